@@ -39,6 +39,7 @@ const UNAVAILABLE: i32 = 4;
 const SCRIPT: &str = "for it in *.test; do echo $it; sh $it || { echo \"FAILED $it\"; exit 1; }; done\n";
 
 /// A clone in which a user types commands.
+#[derive(Clone)]
 struct Checkout {
     folder: PathBuf,
     organism: PathBuf,

@@ -223,11 +223,8 @@ fn a_person_decides_and_stops_in_a_browser() {
 
 #[track_caller]
 fn a_protected_shared_page_refuses_to_start(organism: &Organism) {
-    let file = organism.organism_folder().join("clients/deputy/client.toml");
-    let genesis = ClientConfig::read(&file).expect("valid").genesis;
-    std::fs::write(genesis.with_file_name("pages.toml"), "protect = true\n").expect("writable");
     let watch = ["--as", "deputy", "console", "watch", "--listen", "0.0.0.0:0", "--origin", "http://localhost"];
-    organism.tool(&watch).assert_exit(2, &["`protect` in pages.toml"]);
+    organism.tool(&watch).assert_exit(2, &["needs a login and TLS"]);
 }
 
 /// Starts the served console as the operator, with the client key of the person `approver`.

@@ -138,7 +138,7 @@ fn persons_decide_governance_and_landings_in_human_gated_mode() {
     a_change_voids_the_intents_that_wait(&organism);
     // Only the gate can claim a landing. The tool cannot.
     let landing = intent.get().expect("found above");
-    let claimed = organism.tool_as("gate", &[], &["effect", "claim", landing]);
+    let claimed = organism.tool_as("gate", &[], &["effect", "claim", "--fenced", landing]);
     claimed.assert_exit(REFUSED, &["an effector cannot claim a landing"]);
 
     // The agent's first grant does not reach a landing. So a person still decides.
@@ -247,10 +247,11 @@ fn claim_once_and_report_unknown(organism: &Organism, effector: &[(&str, &str)],
     let answered = |words: &[&str]| {
         eventually("the actuator answers", STEP_TIMEOUT, || Some(run(words)).filter(|it| it.code != Some(UNAVAILABLE)))
     };
-    let won = answered(&["claim", "--once", intent]);
+    let won = answered(&["claim", intent]);
     won.assert_exit(0, &[]);
     answered(&["claim", "--once", intent]).assert_exit(REFUSED, &["already_spent"]);
     answered(&["claim", intent]).assert_exit(REFUSED, &["already_spent"]);
+    answered(&["claim", "--fenced", intent]).assert_exit(REFUSED, &["already_spent"]);
     // A copy that has lost must not end the winner's claim.
     run(&["report", intent, "failed"]).assert_exit(REFUSED, &["--effect-key"]);
     let key = won.json()["effect_key"].as_str().expect("a key").to_owned();
@@ -293,7 +294,7 @@ fn a_release_is_approved_by_a_person_and_claimed_once() {
         assert_eq!(proposed.json()["decided_by"], "HUMAN");
         proposed.json()["intent"].as_str().expect("a digest").to_owned()
     };
-    let claim = |intent: &str| organism.tool_as("gate", &effector, &["effect", "claim", intent]);
+    let claim = |intent: &str| organism.tool_as("gate", &effector, &["effect", "claim", "--fenced", intent]);
     let report = |intent: &str, outcome: &str| {
         let report = ["effect", "report", intent, outcome];
         organism.tool_as("gate", &effector, &report)
@@ -341,7 +342,7 @@ fn a_release_is_approved_by_a_person_and_claimed_once() {
     let folder = organism.organism_folder().join("clients/two");
     std::fs::create_dir(&folder).expect("writable");
     std::fs::write(folder.join("client.toml"), without).expect("writable");
-    let partly = organism.tool_as("two", &effector, &["effect", "claim", &last]);
+    let partly = organism.tool_as("two", &effector, &["effect", "claim", "--fenced", &last]);
     partly.assert_exit(2, &["every voter must be asked"]);
     // An effect that was claimed before a stop cannot be claimed again after it.
     assert_eq!(claim(&last).code, Some(0));

@@ -91,7 +91,7 @@ fn calls_can_move_between_threads(client: &Client) {
     send(client.mission(any()));
     send(client.missions());
     send(client.export_missions(any()));
-    send(client.claim_effect(any()));
+    send(client.claim_fenced_effect(any()));
     send(client.report_effect(any()));
     send(client.raise_red(any()));
     send(client.report_readings(any()));

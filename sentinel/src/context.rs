@@ -37,7 +37,7 @@ use redlatch_types::event::{ChainPlace, Event};
 use redlatch_types::policy::Policy;
 use redlatch_types::proven::{NotProven, ProvenEvent};
 use redlatch_types::receipt::{Receipt, ReceiptError};
-use redlatch_types::records::{RaiseOrderV1, RedScope, RedVerdictV1, SentinelVerdictV1, Verdict};
+use redlatch_types::records::{RaiseOrderV1, RedScope, RedVerdictV1, SentinelRedOutboxV1, SentinelVerdictV1, Verdict};
 use redlatch_types::sign::CannotSign;
 use redlatch_types::{
     Canonical, Digest, Envelope, LatchNumber, Name, NodeId, OrganismId, OutboxEpoch, PublicKey, Refusal, Signed,
@@ -319,9 +319,9 @@ impl<S: Store> SentinelContext<S> {
         }
         failpoint::reach("sentinel.ordered");
         let raised = self.update(|state, now, out| {
-            let request = red_request(order.record(), &officer, state.state_time);
-            let numbers = state.outbox.handle_reds(vec![request], now, out);
-            let number = numbers.first().copied().unwrap_or_default();
+            // State time stands still while the nodes are down, so an order is dated by the clock.
+            let request = red_request(order.record(), &officer, world::now_unix_ms());
+            let number = state.outbox.handle_order(&request, now, out);
             (number, state.red(number))
         });
         let (number, red) = raised.await?;
@@ -372,6 +372,12 @@ impl<S: Store> SentinelContext<S> {
     /// Whether a subject of this name is proven to be revoked.
     pub(crate) fn is_revoked(&self, name: &str) -> bool {
         name.parse().is_ok_and(|it| self.officers().is_revoked(&it))
+    }
+
+    /// The officer who has ordered the RED in this entry, if any.
+    pub(crate) fn officer_of(&self, entry: &Envelope) -> Option<SubjectId> {
+        let record = SentinelRedOutboxV1::from_canonical(&entry.body.0).ok()?;
+        self.officers().author_of(&RedVerdictV1::from_canonical(&record.red_verdict.0).ok()?).cloned()
     }
 
     fn fatal(&self, error: &StoredDataError) -> RequestError {

@@ -27,7 +27,6 @@ use redlatch_service::diagnostics::{Condition, Readiness, Registry};
 use redlatch_service::pins::{ExpectedParty, PartyService, monitor_party};
 use redlatch_service::running::Running;
 use redlatch_service::stored_state::StoredState;
-use redlatch_types::limits::REPLACEMENT_LEVEL;
 use redlatch_types::pins::ReportedPins;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::{GenesisV1, RosterV1};
@@ -265,11 +264,9 @@ async fn load_start_state<S: Store>(
     let new_trust = asks_nodes.then(|| trust.kept().clone());
     let store = parts.store.clone();
     world::blocking(move || store::own(&store, &own_key, new_trust.as_ref())).await?;
+    // From here on, an admitted gate, runner or brain is accepted only with the key of its admission.
+    dialer.directory().pin_services();
     let has_replacement = trust.in_force().roster.replacement().is_some();
-    if has_replacement || genesis.feature_level >= REPLACEMENT_LEVEL {
-        // From here on, an admitted gate, runner or brain is accepted only with the key of its admission.
-        dialer.directory().pin_services();
-    }
     // A new sentinel may be a successor. It must then raise the REDs of its predecessor that the journal lacks.
     if stored.is_new && has_replacement {
         let store = parts.store.clone();

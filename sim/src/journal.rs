@@ -256,7 +256,7 @@ impl Journal {
                 self.variants.insert(*digest, intent.required_authority_variant);
                 self.landings.extend(landing(intent).map(|it| (*digest, it)));
                 self.calls.extend(intent.payload.call().map(|it| (*digest, it.clone())));
-                self.freeze_requests.insert(position, freeze_request(origin));
+                self.freeze_requests.extend(origin.as_ref().map(|it| (position, freeze_request(it))));
             }
             Event::Prepared(id, it) => {
                 self.transactions.insert(*id, it.binding.intent_digest);

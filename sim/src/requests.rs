@@ -145,7 +145,7 @@ impl Requests {
     fn follow(&mut self, position: u64, event: &Event, intents: &BTreeMap<TransactionId, IntentDigest>) -> Option<()> {
         match event {
             Event::Queue(it, origin) => self.change(position, it.request_id, &it.change, origin.as_deref())?,
-            Event::Frozen(digest, _, record, origin) => {
+            Event::Frozen(digest, _, record, Some(origin)) => {
                 let request = self.by_id.get_mut(&record.request_optional.as_ref()?.request_id)?;
                 let land = record.payload.land()?;
                 let has_landed_base = land.old == self.heads.get(&land.resource).cloned().unwrap_or_default()

@@ -1,6 +1,8 @@
 //! An agent's tools on a real organism: restarts, repeats, stops and outages. tests/interop/agents.sh runs other
 //! people's clients.
 
+mod stopped;
+
 use std::io::{BufRead, BufReader, Read};
 use std::net::TcpStream;
 use std::process::{Child, ChildStdout, Stdio};

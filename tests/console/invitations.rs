@@ -88,3 +88,64 @@ fn a_person_and_an_agent_join_with_one_link_and_one_approval_each() {
     join(&fixture, &eve, "eve", "60").assert_exit(REFUSED, &["was not admitted", "another code"]);
     console.stop();
 }
+
+/// Opens an invitation on a new phone, and makes a passkey. Returns the page and the intent that enrols the passkey.
+fn enrol_phone<'a>(fixture: &Fixture, browser: &'a Browser, invitation: &[&str]) -> (Page<'a>, String) {
+    let folder = fixture.folder.process("served").display().to_string();
+    let invited =
+        fixture.organism.tool(&[&["-o", "json", "invite", "person", "--folder", &folder], invitation].concat());
+    let page = browser.page();
+    page.add_authenticator(true);
+    page.open(invited.json()["link"].as_str().expect("a link"));
+    page.wait_for_text("h1", invitation[0]);
+    page.click("#enrol");
+    page.wait_for_text("#outcome", "Your passkey works");
+    let intent = intent_with(&fixture.organism, &page.text("#code"));
+    (page, intent)
+}
+
+#[test]
+fn a_lost_phone_ends_with_one_change_or_with_two_in_either_order() {
+    let fixture = Fixture::start();
+    let organism = &fixture.organism;
+    let console = serve(&fixture);
+    let browser = Browser::start_with(&["--ignore-certificate-errors"]);
+    let keys = || {
+        let listed = organism.tool(&["-o", "json", "governance"]).json();
+        let keys = listed["human_keys"].as_array().expect("keys").iter();
+        let in_force = keys.filter(|it| it["person"] == "dora" && it["revoked"] == false);
+        Vec::from_iter(in_force.map(|it| it["key"].as_str().expect("an id").to_owned()))
+    };
+    let approve = |intent: &str| organism.approve("deputy", intent).assert_exit(0, &[]);
+    let (mut phone, admission) = enrol_phone(&fixture, &browser, &["dora"]);
+    approve(&admission);
+    phone.wait_for_text("#outcome", "You are enrolled");
+
+    for is_revocation_first in [None, Some(true), Some(false)] {
+        let [lost] = &keys()[..] else { panic!("dora has one passkey") };
+        phone.open(&console.origin);
+        phone.evaluate("void (showProblem = () => setTimeout(() => document.querySelector('#login').click(), 500))");
+        phone.click_and_leave("#login");
+        phone.wait_for_text(".who", "dora");
+
+        let invitation: &[&str] = if is_revocation_first.is_none() { &["dora", "--lost"] } else { &["dora"] };
+        let (new_phone, enrolment) = enrol_phone(&fixture, &browser, invitation);
+        let mut intents = vec![enrolment];
+        if let Some(is_first) = is_revocation_first {
+            intents.insert(usize::from(!is_first), organism.propose(&["key", "revoke", lost]));
+        }
+        approve(&intents[0]);
+        if let Some(voided) = intents.get(1) {
+            let again = || Some(organism.waiting_intent()).filter(|it| !intents.contains(it));
+            approve(&eventually(&format!("{voided} returns"), STEP_TIMEOUT, again));
+        }
+        new_phone.wait_for_text("#outcome", "You are enrolled");
+        eventually("the lost passkey is revoked", STEP_TIMEOUT, || (!keys().contains(lost)).then_some(()));
+        eventually("the lost phone is logged out", STEP_TIMEOUT, || {
+            phone.open(&console.origin);
+            (phone.evaluate("!!document.querySelector('#login')") == true).then_some(())
+        });
+        phone = new_phone;
+    }
+    console.stop();
+}

@@ -30,7 +30,7 @@ impl ReplayedJournal {
     /// Returns the event ids (idempotency keys) of all freezes and withdrawals.
     pub fn event_ids(&self) -> BTreeSet<EventId> {
         let origin = |event: &Event| match event {
-            Event::Frozen(_, _, _, origin) | Event::Withdrawn(_, origin) => Some(origin.event_id),
+            Event::Frozen(_, _, _, Some(origin)) | Event::Withdrawn(_, origin) => Some(origin.event_id),
             _ => None,
         };
         self.events.iter().filter_map(origin).collect()

@@ -87,7 +87,7 @@ async fn organism_problems(configurations: &[Configuration]) -> Option<Vec<Probl
 
 /// Turns a problem of the organism into a finding. `None` if the organism is only degraded, and so still works.
 fn of_problem(problem: Problem) -> Option<Trouble> {
-    (problem.effect != Effect::Degraded).then(|| Trouble {
+    (problem.effect < Effect::Attention).then(|| Trouble {
         severity: Severity::Broken,
         place: "organism".to_owned(),
         what: problem.text,

@@ -56,6 +56,9 @@ pub struct Invite {
     /// person. A person also decides changes of the organism.
     #[arg(long = "repository", value_name = "NAME")]
     pub repositories: Vec<Name>,
+    /// The person has lost their passkey for this console. One change enrols the new passkey, and revokes the lost one.
+    #[arg(long)]
+    pub lost: bool,
     /// Hours for which the link works, at most 168.
     #[arg(long, value_name = "HOURS", default_value_t = HOURS)]
     pub hours: u64,
@@ -67,7 +70,14 @@ pub struct Invite {
 impl Invite {
     /// A request without options.
     pub fn new(role: InvitedRole, name: &str, folder: &Path) -> Invite {
-        Invite { role, name: name.to_owned(), repositories: Vec::new(), hours: HOURS, folder: folder.to_owned() }
+        Invite {
+            role,
+            name: name.to_owned(),
+            repositories: Vec::new(),
+            lost: false,
+            hours: HOURS,
+            folder: folder.to_owned(),
+        }
     }
 
     /// Stores a new invitation, which replaces any earlier one for this name. Returns the invitation and its link.
@@ -76,6 +86,9 @@ impl Invite {
         if !(1..=HOURS_MAX).contains(&self.hours) {
             return Err(Failure::usage(format!("--hours must be between 1 and {HOURS_MAX}")));
         }
+        if self.lost && self.role != InvitedRole::Person {
+            return Err(Failure::usage("only a person has a passkey to lose").hint("leave out --lost"));
+        }
         let secret = redlatch_client::client::random().to_string();
         let created_at = world::now_unix_ms();
         let invitation = Invitation {
@@ -83,6 +96,7 @@ impl Invite {
             role: self.role,
             name: self.name.clone(),
             repositories: self.repositories.iter().map(ToString::to_string).collect(),
+            replaces_passkey: self.lost,
             created_at,
             expires_at: created_at + self.hours * HOUR_MS,
         };

@@ -183,7 +183,23 @@ pub(super) fn faults<E: Engine>(context: &NodeContext<E>) -> Vec<v1::Fault> {
         let mut stalled = Vec::from_iter(stalled.into_values());
         stalled.sort_by_key(|it| !it.is_blocking);
         let branch_faults = stalled.into_iter().take(BRANCHES_MAX).chain(failed_rollbacks.take(BRANCHES_MAX));
-        branch_faults.chain(missing_key(authority)).collect()
+        branch_faults.chain(missing_key(authority)).chain(held_revocations(authority).take(BRANCHES_MAX)).collect()
+    })
+}
+
+/// The waiting revocations that persons cannot approve now, because they have no open intent.
+fn held_revocations(authority: &Authority) -> impl Iterator<Item = v1::Fault> {
+    authority.revocations.iter().filter(|it| !authority.has_open_intent(it)).map(|revocation| {
+        let intent = revocation.intent;
+        let what = format!("the revocation that {} has proposed as intent {intent}", revocation.proposer);
+        let (text, next) = match authority.next_intent_of(revocation) {
+            Ok(_) => (format!("{what} waits, and returns after the reset"), "Propose the reset".to_owned()),
+            Err(refusal) => (
+                format!("{what} waits, and cannot return: {}", refusal.code()),
+                format!("Propose it again to see why, or end it with redlatch intent withdraw {intent}"),
+            ),
+        };
+        v1::Fault { repository: String::new(), text, next, is_blocking: false }
     })
 }
 

@@ -79,8 +79,8 @@ pub enum Step {
 /// What an event says.
 pub fn fact_of_event(event: &Event) -> Fact {
     match event {
-        Event::Frozen(digest, _, intent, origin) => {
-            Fact::Frozen { event: origin.event_id, intent: *digest, scopes: covering_scopes(*digest, intent) }
+        Event::Frozen(digest, _, intent, _) => {
+            Fact::Frozen { event: intent.idempotency_key, intent: *digest, scopes: covering_scopes(*digest, intent) }
         }
         Event::Withdrawn(intent, origin) => Fact::Withdrawn { event: origin.event_id, intent: *intent },
         Event::Authorized(authorized) => Fact::Positive {

@@ -142,9 +142,9 @@ pub enum Event {
     #[n(3)]
     QuorumKeyActivated(#[n(0)] KeyEpoch, #[n(1)] PublicKey, #[n(2)] Digest, #[n(3)] Vec<Envelope>),
     /// The intent is frozen. From now on verifiers and sentinel may sign statements about it. The number is the state
-    /// time of this event.
+    /// time of this event. The origination is absent if the journal has frozen a waiting revocation again.
     #[n(4)]
-    Frozen(#[n(0)] IntentDigest, #[n(1)] u64, #[n(2)] Box<SovereignActionIntentV1>, #[n(3)] Box<Origination>),
+    Frozen(#[n(0)] IntentDigest, #[n(1)] u64, #[n(2)] Box<SovereignActionIntentV1>, #[n(3)] Option<Box<Origination>>),
     /// An authority has decided, and the capability is issued.
     #[n(5)]
     Authorized(#[n(0)] Box<Authorized>),

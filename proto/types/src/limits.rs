@@ -92,6 +92,9 @@ pub const ONE_SERVER_LEVEL: u64 = 11;
 pub const WORK_LEVEL: u64 = 11;
 /// From this feature level on, receipts and intents have their notes and their owners as values.
 pub const NOTE_LEVEL: u64 = 12;
+/// From this feature level on, a stop or revocation covers all that acts for its subject, and a waiting revocation
+/// outlives its intent.
+pub const STOP_LEVEL: u64 = 12;
 /// The highest feature level of this build. New organisms begin at this level.
 pub const LATEST_LEVEL: u64 = NOTE_LEVEL;
 /// Lifetime of an admission.

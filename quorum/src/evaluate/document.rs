@@ -149,6 +149,7 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
         marked_notes: |_| Value::Null,
         typed_notes: |_| Value::Null,
         feature_level_optional: |_| Value::Null,
+        void_receipts: |_| Value::Null,
         blocks: list(block_receipt),
         measured_optional: optional(|it: &Box<_>| evidence::measured(it)),
         contents_optional: optional(|it: &Box<_>| declined::contents(it)),
@@ -158,7 +159,7 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
         pull_request_optional: optional(pull_request),
     })(it);
     written["weakened_checks"] = warnings(it);
-    without(written, &["marked_notes", "typed_notes", "feature_level"])
+    without(written, &["marked_notes", "typed_notes", "feature_level", "void_receipts"])
 }
 
 /// Lists the warnings among the intent's notes, each with its check and its reason.

@@ -21,6 +21,7 @@ mod governance;
 pub(crate) mod intent_index;
 pub(crate) mod missions;
 pub(crate) mod queue;
+pub mod revocations;
 pub(crate) mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,6 +50,7 @@ use evidence::Evidence;
 use intent_index::{IntentIndex, is_open};
 use missions::Missions;
 use queue::{Entry, RequestFacts, Rewritten};
+use revocations::WaitingRevocation;
 
 /// The replicated state that decisions depend on.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Encode, Decode)]
@@ -169,6 +171,19 @@ pub struct Authority {
     #[n(30)]
     #[cbor(skip_if = "CallMemory::is_empty")]
     pub calls: CallMemory,
+    /// The proposed revocations that are not in force yet. Not encoded if empty. It is always empty below feature
+    /// level 12.
+    #[n(31)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub revocations: Vec<WaitingRevocation>,
+    /// Whether persons have yet to accept or refuse the safe defaults of feature level 12. Not encoded if false.
+    #[n(32)]
+    #[cbor(skip_if = "std::ops::Not::not")]
+    pub persons_review_is_due: bool,
+    /// The same for the root, whose next act answers. Not encoded if false.
+    #[n(33)]
+    #[cbor(skip_if = "std::ops::Not::not")]
+    pub root_review_is_due: bool,
     /// An index of the unfinished intents. It is derived from the other fields, so it is not encoded.
     #[cbor(skip)]
     pub(crate) intent_index: IntentIndex,

@@ -31,7 +31,7 @@ use crate::authority::{
 };
 use crate::planted::Bug;
 use crate::updates::{end_intent, raise_counter, release, release_challenges, store_first_outcome};
-use crate::{checks, declined, evidence_rules, gates, heads, mission, queue, repeats};
+use crate::{checks, declined, evidence_rules, gates, heads, mission, queue, repeats, review, revocations};
 
 use stops::{
     attempt_prepared, attempt_stored, chained, grounds_reset, latch_claimed, latched, rollback_ordered, stop_finished,
@@ -41,7 +41,9 @@ use stops::{
 pub fn evolve(state: &mut Authority, event: &Event) {
     intent_index::refresh(state);
     evidence_rules::follow(state, event);
+    review::follow(state, event);
     dispatch(state, event);
+    revocations::follow(state, event);
 }
 
 /// Hands an event to the function that applies it.
@@ -49,7 +51,7 @@ fn dispatch(state: &mut Authority, event: &Event) {
     match event {
         Event::Bootstrapped(genesis, _) => genesis_accepted(state, genesis),
         Event::Ticked(number, time, _) => ticked(state, *number, *time),
-        Event::Frozen(digest, _, intent, origin) => frozen(state, digest, intent, origin),
+        Event::Frozen(digest, _, intent, origin) => frozen(state, digest, intent, origin.as_deref()),
         Event::Withdrawn(digest, origin) => withdrawn(state, digest, origin),
         Event::Refused(subject, ..) => *state.audits.entry(subject.clone()).or_default() += 1,
         Event::StateRoot(_) => {}
@@ -114,8 +116,15 @@ fn ticked(state: &mut Authority, tick: TickNumber, state_time: u64) {
     drop_expired_records(state);
 }
 
-fn frozen(state: &mut Authority, digest: &IntentDigest, intent: &SovereignActionIntentV1, origin: &Origination) {
-    store_first_outcome(state, origin, Accepted::Frozen(*digest));
+fn frozen(
+    state: &mut Authority,
+    digest: &IntentDigest,
+    intent: &SovereignActionIntentV1,
+    origin: Option<&Origination>,
+) {
+    if let Some(origin) = origin {
+        store_first_outcome(state, origin, Accepted::Frozen(*digest));
+    }
     // The freeze is a step of its own. No decision may be in the same entry.
     state.stepped.insert(*digest);
     let live = Intent {
@@ -123,7 +132,7 @@ fn frozen(state: &mut Authority, digest: &IntentDigest, intent: &SovereignAction
         frozen_at: state.clock.state_time,
         stage: IntentStage::Frozen,
         deciders: Vec::new(),
-        lines: declined::lines_of_intent(state, intent, origin),
+        lines: origin.and_then(|it| declined::lines_of_intent(state, intent, it)),
     };
     state.intents.insert(*digest, live);
     intent_index::update(state, digest);

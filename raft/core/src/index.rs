@@ -127,7 +127,7 @@ impl IndexKey {
         match event {
             Event::Bootstrapped(..) => vec![IndexKey::Genesis],
             Event::Ticked(n, ..) => vec![IndexKey::Tick(*n)],
-            Event::Frozen(d, _, intent, o) => of_freeze(*d, intent, o),
+            Event::Frozen(d, _, intent, o) => of_freeze(*d, intent, o.as_deref()),
             Event::Authorized(a) => of_decision(a),
             Event::Prepared(id, _) => vec![IndexKey::Prepared(*id)],
             Event::Committed(m) => of_marker(m.transaction_id, m.marker),
@@ -214,10 +214,10 @@ fn origin(origination: &Origination) -> IndexKey {
     IndexKey::Origin(origination.subject_id.clone(), origination.event_id)
 }
 
-fn of_freeze(digest: IntentDigest, intent: &SovereignActionIntentV1, by: &Origination) -> Vec<IndexKey> {
+fn of_freeze(digest: IntentDigest, intent: &SovereignActionIntentV1, by: Option<&Origination>) -> Vec<IndexKey> {
     let land = intent.payload.land();
     let candidate = land.map(|it| IndexKey::Candidate(it.candidate_digest(), digest));
-    [IndexKey::Frozen(digest), origin(by)].into_iter().chain(candidate).collect()
+    [IndexKey::Frozen(digest)].into_iter().chain(by.map(origin)).chain(candidate).collect()
 }
 
 fn of_marker(id: TransactionId, marker: MarkerNumber) -> Vec<IndexKey> {

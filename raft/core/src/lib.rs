@@ -68,6 +68,8 @@ pub mod queue;
 pub mod registry;
 pub mod repeats;
 pub mod replay;
+mod review;
+mod revocations;
 mod rules_digests;
 pub mod scope;
 pub mod state;

@@ -441,5 +441,11 @@ redlatch_types::planted_bugs! {
         GrantDecidesSecondRun,
         /// The verifiers decide a call that may already have run in leaves that a recovery has lost.
         LostCallsRepeat,
+        /// A waiting revocation ends with its intent.
+        RevocationIsLost,
+        /// The clients of a revoked person stay enrolled.
+        RevokedPersonKeepsClients,
+        /// A stopped subject proposes.
+        StoppedSubjectProposes,
     }
 }

@@ -32,7 +32,7 @@ use thiserror::Error;
 
 use crate::admit::{Command, open_command};
 use crate::authority::Authority;
-use crate::decide::{claims, decide, recovery};
+use crate::decide::{claims, decide, due_revocation, recovery};
 use crate::evolve::evolve;
 use crate::state::{EntryId, State};
 use crate::{mission, queue};
@@ -86,6 +86,7 @@ enum Derived {
     StateRoot(EntryId),
     MissionStep,
     RequestEnd,
+    Revocation,
     Refused(SubjectId),
     RedChained(OutboxEpoch, Digest),
     EffectWithheld(TransactionId, MarkerNumber),
@@ -212,6 +213,7 @@ impl Replay {
                 });
             }
             Derived::RequestEnd => return queue::due(state),
+            Derived::Revocation => return due_revocation(state),
             Derived::Refused(subject) => can_be_audited(state, &subject),
             Derived::RedChained(number, root) => {
                 number == state.outbox.number.next() && state.outbox.early.get(&number) == Some(&root)
@@ -259,7 +261,10 @@ fn cause_of(event: &Event) -> Cause<RawCommand> {
         Event::Bootstrapped(_, genesis) => RawCommand::Bootstrap(genesis.clone()),
         Event::Ticked(number, _, readings) => RawCommand::Tick(*number, readings.clone()),
         Event::QuorumKeyActivated(_, _, _, confirmations) => RawCommand::ActivateQuorumKey(confirmations.clone()),
-        Event::Frozen(_, _, it, by) if it.request_optional.is_none() => client_command(RawCommand::FreezeIntent, by),
+        Event::Frozen(.., None) => return Cause::State(Derived::Revocation),
+        Event::Frozen(_, _, it, Some(by)) if it.request_optional.is_none() => {
+            client_command(RawCommand::FreezeIntent, by)
+        }
         Event::Withdrawn(_, by) => client_command(RawCommand::Withdraw, by),
         Event::ChallengeIssued(_, _, by) => client_command(RawCommand::OpenChallenge, by),
         Event::Authorized(body) => authorization_of(body),
@@ -285,7 +290,7 @@ fn cause_of(event: &Event) -> Cause<RawCommand> {
         Event::DeclineRecorded(_, _, decline) => RawCommand::RecordDecline(decline.clone()),
         Event::CheckRequested(it, by) if it.requested_optional.is_some() => client_command(RawCommand::Queue, by),
         Event::CheckRequested(_, by) => client_command(RawCommand::RequestCheck, by),
-        Event::Frozen(.., by) | Event::Queue(_, Some(by)) => client_command(RawCommand::Queue, by),
+        Event::Frozen(.., Some(by)) | Event::Queue(_, Some(by)) => client_command(RawCommand::Queue, by),
         Event::Queue(_, None) => return Cause::State(Derived::RequestEnd),
         Event::Evidence(_, by) => client_command(RawCommand::Evidence, by),
         Event::CheckReported(_, _, receipt) => RawCommand::ReportCheck(receipt.clone()),

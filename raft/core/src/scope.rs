@@ -11,11 +11,11 @@
 //! The fence, the dispatch of jobs and the status for gates all ask [`Authority::reach`]. A new command does not compile
 //! until `main_act` says what it does. A command without an act only records, declines or stops something.
 
-use redlatch_types::limits::SCOPE_LEVEL;
+use redlatch_types::limits::{SCOPE_LEVEL, STOP_LEVEL};
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{
-    ActorKind, EvidenceActV1, LandPayload, LandingRequestV1, MissionActV1, MissionAnswerV1, MissionCommandV1,
-    MissionDecision, QueueActV1, ReleaseTermsV1, ReviewVerdict, RunActV1, SovereignActionIntentV1,
+    ActionPayload, ActorKind, EvidenceActV1, LandPayload, LandingRequestV1, MissionActV1, MissionAnswerV1,
+    MissionCommandV1, MissionDecision, QueueActV1, ReleaseTermsV1, ReviewVerdict, RunActV1, SovereignActionIntentV1,
 };
 use redlatch_types::{IntentDigest, MissionNumber, Name, PublicKey, SubjectId, TransactionId};
 
@@ -46,7 +46,8 @@ pub enum Act<'a> {
     Build(&'a ReleaseTermsV1, &'a SubjectId, &'a SubjectId),
     /// This party's measurement, its request for a measurement, or its receipt for a policy's decision.
     Statement(&'a SubjectId),
-    /// This person's yes, to an intent or in a mission. Only a stop that names the person covers it.
+    /// This subject's proposal, or this person's yes to an intent or in a mission. Only a stop that names the subject
+    /// covers it.
     Consent(&'a SubjectId, Option<&'a SovereignActionIntentV1>),
 }
 
@@ -93,12 +94,9 @@ impl Authority {
             }
         };
         if let Some(governance) = self.governance.as_ref().filter(|_| has_scope_level) {
-            // A stop of a person also covers the clients through which that person acts as a human or an operator. So
-            // add the person behind each such client. The stop does not cover the person's agents.
             let clients = reach.parties.iter().filter_map(|it| governance.subjects.get(it));
-            let personal_clients = clients.filter(|it| matches!(it.actor_kind, ActorKind::Human | ActorKind::Operator));
-            let persons = Vec::from_iter(personal_clients.map(|it| it.person().clone()));
-            reach.parties.extend(persons);
+            let principals = Vec::from_iter(clients.map(|it| it.principal().clone()));
+            reach.parties.extend(principals);
         }
         reach
     }
@@ -113,6 +111,10 @@ impl Authority {
         if let Some((land, governance)) = intent.payload.land().zip(self.governance.as_ref()) {
             let checks = governance.constitution.possible_checks_of(&land.resource);
             reach.listed.extend(checks.flat_map(|it| it.runners.clone()));
+            // The journal cannot see who has signed the receipts among the evidence.
+            if level >= STOP_LEVEL && !intent.evidence.is_empty() {
+                reach.listed.extend(governance.runners().map(|it| it.subject_id.clone()));
+            }
         }
         let number = intent.mission_id_optional.as_ref().and_then(|it| it.number());
         if let Some((number, mission)) = number.and_then(|it| Some((it, self.mission(it)?))) {
@@ -152,7 +154,25 @@ pub(crate) fn acts_of<'a>(state: &'a Authority, command: &'a Command) -> Vec<Act
         let runners = it.receipts.iter().filter_map(|receipt| signer(state, receipt.key()));
         acts.extend(runners.map(Act::Statement));
     }
+    if state.feature_level() >= STOP_LEVEL && !Bug::StoppedSubjectProposes.planted() {
+        acts.extend(proposer(state, command).map(|it| Act::Consent(it, None)));
+    }
     acts
+}
+
+/// The subject that proposes something with this command. A stop that names the subject refuses the command, although a
+/// proposal permits nothing. A stopped person can still propose a reset.
+fn proposer<'a>(state: &'a Authority, command: &Command) -> Option<&'a SubjectId> {
+    let caller = state.governance.as_ref()?.subject_by_key(command.client()?.key())?;
+    let is_person = matches!(caller.actor_kind, ActorKind::Human | ActorKind::Operator);
+    let proposes = if let Command::FreezeIntent(it) = command {
+        !(is_person && matches!(it.payload.payload, ActionPayload::ResetFrozen(_)))
+    } else if let Command::Mission(it) = command {
+        matches!(it.payload.act, MissionActV1::New(_) | MissionActV1::Ready(_) | MissionActV1::Branch(_))
+    } else {
+        matches!(command, Command::Queue(it) if matches!(it.payload, QueueActV1::Front(_)))
+    };
+    proposes.then_some(&caller.subject_id)
 }
 
 fn signer<'a>(state: &'a Authority, key: &PublicKey) -> Option<&'a SubjectId> {

@@ -24,7 +24,7 @@ use redlatch_types::{Canonical, Digest, NotCanonical, Refusal, RosterEpoch, Sign
 
 use crate::admit::{Command, admit};
 use crate::authority::Authority;
-use crate::decide::{Outcome, decide, recovery};
+use crate::decide::{Outcome, decide, due_revocation, recovery};
 use crate::evolve::evolve;
 use crate::index::IndexKey;
 use crate::{mission, queue};
@@ -248,8 +248,8 @@ impl State {
         applied.outcomes.push(outcome);
     }
 
-    /// Applies and returns the events of missions and requests that follow from a command's events, or that are
-    /// due in this state.
+    /// Applies and returns the events of missions, requests and revocations that follow from a command's events, or
+    /// that are due in this state.
     fn derive_events(&mut self, decided: &[Event], applied: &mut Applied) -> Vec<Event> {
         let mut derived = Vec::new();
         for event in decided {
@@ -259,7 +259,9 @@ impl State {
                 derived.push(event);
             }
         }
-        while let Some(event) = queue::due(&self.authority).or_else(|| mission::due(&self.authority)) {
+        let due =
+            |state: &Authority| queue::due(state).or_else(|| mission::due(state)).or_else(|| due_revocation(state));
+        while let Some(event) = due(&self.authority) {
             evolve(&mut self.authority, &event);
             self.append(&event, applied);
             derived.push(event);

@@ -54,6 +54,7 @@ mod relying_parties;
 mod replacement;
 mod replay;
 mod resealed;
+mod revocations;
 mod rollback;
 mod root;
 mod rules_digests;

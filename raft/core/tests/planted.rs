@@ -8,7 +8,7 @@ use redlatch_journal::planted::Bug;
 use super::{
     added_pins, admissions, authorize, bindings, blocks, boot, checks, deciders, declined_work, declines, gates,
     genesis, governance, heads, human, invariants, laws, missions, old_tests, passkeys, positive, proof,
-    recorded_approvals, recovery, red, replacement, rollback, root, scope,
+    recorded_approvals, recovery, red, replacement, revocations, rollback, root, scope,
 };
 
 /// The test that must fail with this bug.
@@ -19,6 +19,11 @@ fn noticed_by(bug: Bug) -> fn() {
             scope::every_scope_stops_exactly_the_commands_that_it_reaches
         }
         Bug::StoppedPersonDecides => scope::a_stopped_person_declines_and_approves_nothing,
+        Bug::RevocationIsLost => revocations::a_revocation_returns_after_a_change_a_stop_and_its_expiry,
+        Bug::RevokedPersonKeepsClients => {
+            revocations::the_revocation_of_a_person_covers_their_clients_but_not_their_agents
+        }
+        Bug::StoppedSubjectProposes => revocations::a_stopped_subject_proposes_nothing_but_a_person_proposes_the_reset,
         Bug::ResultOutlivesStop => scope::a_result_from_before_the_stop_of_its_runner_never_counts,
         Bug::UndoneIsReleased => heads::a_rollback_voids_the_open_release_and_later_ones_of_its_commit,
         Bug::FreeHeadIsBase => heads::a_free_branch_has_no_head_and_is_no_base,
@@ -304,6 +309,8 @@ fn breaks(bug: Bug) -> &'static [&'static str] {
         Bug::SourceUnfenced | Bug::MissionIgnoresRepository | Bug::StoppedRunnerProves | Bug::StoppedPersonDecides => {
             &["M1-L4"]
         }
+        Bug::StoppedSubjectProposes => &["M1-L4"],
+        Bug::RevocationIsLost | Bug::RevokedPersonKeepsClients => &["M1-I26"],
         Bug::ResultOutlivesStop => &["M1-I14"],
         Bug::UndoneIsReleased => &["M1-I34"],
         Bug::FreeHeadIsBase => &["M1-I27"],

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::settings::{ArchiveSettings, DiskLimits, NodeSigningKeys, PartyAddresses, Timing};
 
 /// The node's configuration. Relative paths are relative to the folder of the file.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default)]
 pub struct NodeConfig {
     /// Folder of the store. It is created if missing.
@@ -46,6 +46,28 @@ pub struct NodeConfig {
     pub logs: Logs,
     /// The node's certificate, the certificate authority, and the pinned keys of others.
     pub tls: Tls,
+}
+
+impl Default for NodeConfig {
+    fn default() -> NodeConfig {
+        NodeConfig {
+            data: PathBuf::default(),
+            genesis: PathBuf::default(),
+            number: 0,
+            rejoin: false,
+            quarantine: true,
+            peers: BTreeMap::default(),
+            verifiers: BTreeMap::default(),
+            sentinel: String::default(),
+            keys: KeyFiles::default(),
+            listen: Listen::default(),
+            timing: TimingConfig::default(),
+            disk: DiskConfig::default(),
+            archive: ArchiveConfig::default(),
+            logs: Logs::default(),
+            tls: Tls::default(),
+        }
+    }
 }
 
 /// Files of the node's signing keys: PKCS#8 PEM, readable by their owner only.

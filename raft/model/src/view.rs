@@ -117,12 +117,10 @@ fn meets(reach: Option<&Reach<'_>>, scopes: &[RedScope]) -> bool {
 }
 
 /// Whether the journal knows what this scope names, such as a live intent, a live mission or an enrolled subject.
-///
-/// A RED on an unknown mission or subject stops nothing yet, and a RED on an unknown intent stops everything.
 pub fn has_target(authority: &Authority, scope: &RedScope) -> bool {
     let is_enrolled = |subject| {
         let governance = authority.governance.as_ref();
-        governance.is_some_and(|it| it.subjects.contains_key(subject))
+        governance.is_some_and(|it| it.enrolled(subject).is_some())
     };
     let is_live = |id: &MissionId| id.number().and_then(|it| authority.mission(it)).is_some();
     match scope {
@@ -414,6 +412,8 @@ pub fn in_force(authority: &Authority) -> Option<v1::GovernanceResponse> {
     let repositories = governance.repositories.clone().into_iter();
     let repositories = repositories.map(|(name, url)| RepositoryV1 { name, url });
     Some(v1::GovernanceResponse {
+        persons_review_is_due: authority.persons_review_is_due,
+        root_review_is_due: authority.root_review_is_due,
         relayed_repositories: authority
             .gates
             .values()

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use minicbor::{Decode, Encode};
 use redlatch_types::event::Event;
 use redlatch_types::proven::ProvenEvent;
-use redlatch_types::records::{ActorKind, ClientIdentityV1};
+use redlatch_types::records::{ActorKind, ClientIdentityV1, RedVerdictV1};
 use redlatch_types::{PublicKey, SubjectId};
 
 /// A subject and the leaf that describes it.
@@ -82,6 +82,11 @@ impl Officers {
     /// Whether this subject is proven to be revoked.
     pub fn is_revoked(&self, subject: &SubjectId) -> bool {
         self.0.contains_key(subject) && !self.is_enrolled(subject)
+    }
+
+    /// The subject on whose order the sentinel has raised this RED.
+    pub fn author_of(&self, red: &RedVerdictV1) -> Option<&SubjectId> {
+        self.0.keys().find(|it| red.is_ordered_by(it))
     }
 
     /// The owner of this key, if the owner may order a stop.

@@ -67,7 +67,10 @@ pub(super) fn enrol(
     let enrolment = enrol_locally(role, &name, &folder, host)?;
     if role == PartyRole::Person && passkeys.is_empty() {
         let secret = folder.join(authenticator::FILE);
-        let person = name.parse().map_err(|_| usage("the name is invalid"))?;
+        // The name PERSON-laptop means another computer of that person, so the passkey is that person's.
+        let prefixes = name.match_indices('-').map(|(end, _)| &name[..end]);
+        let mut persons = prefixes.filter(|it| organism.join("clients").join(it).join(authenticator::FILE).exists());
+        let person = persons.next().unwrap_or(&name).parse().map_err(|_| usage("the name is invalid"))?;
         if !secret.exists() {
             authenticator::create_with_record(&secret, person)?;
         }

@@ -74,7 +74,7 @@ impl FirstRules {
 
     fn protection(&self, name: &Name) -> Result<Option<ProtectionV1>, Failure> {
         let protection = Protection { repository: name.to_string(), refs: self.protect.clone(), submodules: false };
-        (!self.protect.is_empty()).then(|| protection.record().map_err(Failure::usage)).transpose()
+        (!self.protect.is_empty()).then(|| protection.with_tags().record().map_err(Failure::usage)).transpose()
     }
 
     /// The check that `--check` describes, or `None` without that option. The runners among `users` run it.

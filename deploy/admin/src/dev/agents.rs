@@ -10,6 +10,7 @@ use redlatch_base::config::{self, Sources};
 use redlatch_base::file::{self, Access};
 use redlatch_client::in_force::InForce;
 use redlatch_client::propose::propose_once;
+use redlatch_client::recorded::{ATTACHED, attached_agents};
 use redlatch_client::{Client, ExitCode, Failure, Reporter};
 use redlatch_terminal::{Common, output};
 use redlatch_types::records::{
@@ -24,8 +25,6 @@ use crate::found::enrolment::check_name;
 
 /// The agent of every development organism.
 const FIRST_AGENT: &str = "agent";
-/// The folder with one file for each attached agent. The file stays empty until the agent's setup is complete.
-const ATTACHED: &str = "attached";
 
 /// Returns the global options with which an attached agent acts. In a development organism, they select the subject
 /// that `--as` names, or else `default_name`, and this function admits that subject if it is new. In any other
@@ -40,6 +39,7 @@ pub async fn own_agent(common: &Common, default_name: &str) -> Result<Common, Fa
     };
     let name = common.subject.as_deref().unwrap_or(default_name);
     let named = Common { subject: Some(name.to_owned()), ..common.clone() };
+    // This file stays empty until the agent's setup is complete.
     let record = folder.join(ATTACHED).join(name);
     let is_unfinished = record.metadata().is_ok_and(|it| it.len() == 0);
     if folder.join("clients").join(name).join("client.toml").exists() && !is_unfinished {
@@ -78,10 +78,13 @@ pub async fn own_agent(common: &Common, default_name: &str) -> Result<Common, Fa
 
 /// The names of the attached agents that are not revoked.
 pub(super) async fn attached(folder: &Path) -> Result<Vec<String>, Failure> {
-    let Ok(files) = std::fs::read_dir(folder.join(ATTACHED)) else { return Ok(Vec::new()) };
+    let mut names = attached_agents(folder);
+    if names.is_empty() {
+        return Ok(names);
+    }
     let rules = Common::of_folder(folder).current_client("operator").await?.in_force().await?;
-    let names = files.flatten().filter_map(|it| it.file_name().into_string().ok());
-    Ok(names.filter(|it| enrolled(&rules, it).is_some()).collect())
+    names.retain(|it| enrolled(&rules, it).is_some());
+    Ok(names)
 }
 
 fn enrolled<'a>(rules: &'a InForce, name: &str) -> Option<&'a ClientIdentityV1> {

@@ -27,13 +27,11 @@ use redlatch_client::config::{ClientConfig, MissionSources, RepositoryAddress, i
 use redlatch_gate::config::GateConfig;
 use redlatch_model::config::{ArchiveConfig, DiskConfig, KeyFiles, Listen, NodeConfig, TimingConfig};
 use redlatch_types::Digest;
-use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::GenesisV1;
 use serde::Serialize;
 
 use super::bundle::Bundle;
 use super::enrolment::{Enrolment, PartyRole};
-use super::pages::{PAGES_FILE, PagesConfig};
 use super::plan::{Plan, SentinelRules};
 use super::provider::Provider;
 use super::{certificates, genesis};
@@ -264,13 +262,7 @@ pub(crate) fn print(
     surroundings: &Surroundings<'_>,
     host: &HostSettings,
 ) -> Result<Vec<(&'static str, String)>, Failure> {
-    let mut rendered = render(party, files(party, surroundings, host), surroundings, host)?;
-    let may_serve_pages = matches!(party.role, PartyRole::Agent | PartyRole::Operator | PartyRole::Person);
-    // `pages.toml` makes `console watch` demand a token and TLS. An organism that was founded at an earlier feature
-    // level does not get the file, because its unprotected page must still start after a renewal.
-    if may_serve_pages && surroundings.genesis.feature_level >= TEAM_LEVEL {
-        rendered.push((PAGES_FILE, config::print(&PagesConfig { protect: true })?));
-    }
+    let rendered = render(party, files(party, surroundings, host), surroundings, host)?;
     Ok(rendered.into_iter().map(|(name, text)| (name, with_checksum(&text))).collect())
 }
 

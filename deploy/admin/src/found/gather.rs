@@ -48,11 +48,14 @@ pub struct Gather {
     /// Repository whose branches a git gate protects; may be repeated.
     #[arg(long = "repository", value_name = "NAME")]
     pub repositories: Vec<Name>,
-    /// Let agents act alone only after measured cases. Without this rule any file justifies a promotion.
+    /// Let agents act alone only after measured cases. This is the default.
     #[arg(long)]
     pub evidence_rule: bool,
+    /// Let any file justify a promotion, so that persons alone judge an agent's record.
+    #[arg(long, conflicts_with = "evidence_rule")]
+    pub no_evidence_rule: bool,
     /// A runner service that measures; may be repeated. Default: the first 8 runners.
-    #[arg(long = "runner", value_name = "NAME", requires = "evidence_rule")]
+    #[arg(long = "runner", value_name = "NAME", conflicts_with = "no_evidence_rule")]
     pub runners: Vec<Name>,
     /// Replace a plan that was edited by hand.
     #[arg(long)]
@@ -103,7 +106,7 @@ fn read_all(arguments: &Gather) -> Result<Plan, Failure> {
     } else {
         arguments.runners.iter().map(Name::to_string).collect()
     };
-    Ok(Plan { evidence_rule: arguments.evidence_rule.then_some(EvidenceRule { runners }), ..plan })
+    Ok(Plan { evidence_rule: (!arguments.no_evidence_rule).then_some(EvidenceRule { runners }), ..plan })
 }
 
 /// The runners that an evidence rule gets by default.
@@ -289,6 +292,7 @@ mod tests {
             name: "test".parse().expect("a name"),
             repositories: vec!["demo".parse().expect("a name")],
             evidence_rule: false,
+            no_evidence_rule: true,
             runners: Vec::new(),
             force: false,
             boot_policy: BootChoice::Refuse,
@@ -317,7 +321,7 @@ mod tests {
     #[test]
     fn plans_an_evidence_rule_with_runners_of_the_plan_and_a_sentinel_that_demotes() {
         let folder = tempfile::tempdir().expect("a folder");
-        let mut request = Gather { evidence_rule: true, ..arguments(folder.path()) };
+        let mut request = Gather { no_evidence_rule: false, ..arguments(folder.path()) };
         assert_eq!(problems_of(&request), Ok(0));
         let mut plan = plan::read(&request.out).expect("a plan");
         assert!(terms::of(&plan, 0).expect("the terms").contains("until persons list a second runner"));

@@ -6,15 +6,21 @@ use redlatch_base::config::{self, Sources};
 use redlatch_client::{ClientConfig, Failure};
 use serde::{Deserialize, Serialize};
 
-pub(super) const PAGES_FILE: &str = "pages.toml";
+const PAGES_FILE: &str = "pages.toml";
 
 /// The protection that the shared page of `console watch` must have.
-#[derive(Debug, Default, Deserialize, Serialize)]
+#[derive(Debug, Deserialize, Serialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct PagesConfig {
-    /// Whether `console watch` refuses to listen beyond loopback without a token and TLS. Otherwise it only warns.
+    /// Whether `console watch` refuses to listen beyond loopback without a token and TLS.
     pub protect: bool,
+}
+
+impl Default for PagesConfig {
+    fn default() -> PagesConfig {
+        PagesConfig { protect: true }
+    }
 }
 
 impl PagesConfig {

@@ -192,6 +192,18 @@ pub(crate) fn read(path: &Path) -> Result<Plan, Failure> {
     })
 }
 
+/// Refuses a plan that leaves out a key whose absence means the unsafe choice, as plans of earlier releases do.
+pub(crate) fn check_states_its_choices(path: &Path) -> Result<(), Failure> {
+    let keys = text::parse(&file::read_file(path)?, "#", |it| it.parse::<toml::Table>().map_err(|it| it.to_string()));
+    let keys = keys.map_err(Failure::usage)?;
+    let lacking = match (keys.get("boot_policy"), keys.get("sentinel").and_then(|it| it.get("demotes"))) {
+        (None, _) => r#"boot_policy = "refuse" at its top"#,
+        (_, None) => "demotes = true under [sentinel]",
+        (Some(_), Some(_)) => return Ok(()),
+    };
+    Err(Failure::usage(format!("{} leaves a choice open", path.display())).hint(format!("add {lacking}")))
+}
+
 /// Parses the bytes of a plan.
 pub(crate) fn parse(bytes: &[u8]) -> Result<Plan, String> {
     text::parse(bytes, "#", parse_text)

@@ -97,6 +97,7 @@ pub fn sign(
     }
     let target = arguments.target()?;
     let plan = checked_plan(&arguments.plan)?;
+    super::plan::check_states_its_choices(&arguments.plan)?;
     let now = world::now_unix_ms();
     check_clock(now, &arguments.plan)?;
     if let Some(path) = &arguments.out {

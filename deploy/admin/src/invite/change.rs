@@ -60,7 +60,8 @@ pub(super) fn of_person(
             .hint("invite without --repository; redlatch propose subject scopes changes them"));
     }
     if rules.human_keys.iter().all(|it| it.id() != passkey.id()) {
-        return Ok(Some(ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(passkey.clone())))));
+        let change = if invitation.replaces_passkey { replacement(passkey, rules)? } else { None };
+        return Ok(Some(ActionPayload::KeyChange(Box::new(change.unwrap_or(KeyPayload::Enrol(passkey.clone()))))));
     }
     if rules.subjects.iter().any(|it| is_active_client_of_person(it) && it.public_key == console_key) {
         return Ok(None);
@@ -70,6 +71,32 @@ pub(super) fn of_person(
     let unused = names.map_while(|it| it.parse::<SubjectId>().ok()).find(|it| find(it).is_none());
     let unused = unused.ok_or_else(|| refused(format!("the name {name}-phone is too long")))?;
     Ok(Some(admit(client(unused, person.scopes.clone()), Vec::new())))
+}
+
+/// The change that ends the person's lost passkey. `None` if the person has no passkey for this console.
+///
+/// If an owner rule needs that passkey, no other person may approve its replacement. Then this only revokes it, so that a
+/// thief cannot use it while the root acts.
+fn replacement(passkey: &HumanKeyV1, rules: &InForce) -> Result<Option<KeyPayload>, Failure> {
+    let is_at_console = |it: &&HumanKeyV1| {
+        it.subject_id == passkey.subject_id
+            && it.relying_party_optional == passkey.relying_party_optional
+            && it.revoked_at_optional.is_none()
+    };
+    match Vec::from_iter(rules.human_keys.iter().filter(is_at_console))[..] {
+        [] => Ok(None),
+        [lost] if rules.closed_owner_rules(Some(lost.id())) != rules.closed_owner_rules(None) => {
+            Ok(Some(KeyPayload::Revoke(lost.id())))
+        }
+        [lost] => {
+            Ok(Some(KeyPayload::Rotate(lost.id(), HumanKeyV1 { scopes: lost.scopes.clone(), ..passkey.clone() })))
+        }
+        _ => Err(Failure::new(
+            ExitCode::Refused,
+            format!("{} has several passkeys for this console", passkey.subject_id),
+        )
+        .hint("end the lost one with redlatch propose key revoke KEY, and invite again without --lost")),
+    }
 }
 
 fn admit(subject: ClientIdentityV1, human_keys: Vec<HumanKeyV1>) -> ActionPayload {

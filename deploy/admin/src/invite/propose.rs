@@ -126,7 +126,11 @@ async fn step(
     let damaged = || Failure::new(ExitCode::Error, "the invitation's files are damaged");
     if let Some(intent) = &progress.proposed {
         let intent: IntentDigest = intent.parse().map_err(|_| damaged())?;
-        await_end(client, intent).await?;
+        match await_end(client, intent).await {
+            // The journal freezes a replacement again after the reset.
+            Err(failure) if invitation.replaces_passkey && failure.cause == Some(FailureCause::Stopped) => {}
+            ended => ended?,
+        }
     }
     let client = client.for_call().await?;
     let rules = client.in_force().await?;

@@ -62,6 +62,9 @@ pub struct Invitation {
     /// The newcomer's name.
     pub name: String,
     pub(super) repositories: Vec<String>,
+    /// Whether the new passkey takes the place of a lost one.
+    #[serde(default)]
+    pub(super) replaces_passkey: bool,
     pub(super) created_at: u64,
     pub(super) expires_at: u64,
 }

@@ -28,7 +28,10 @@ const WAYS_OUT: &str = "the boot policy refuses the installed programs until per
 pub(super) async fn list_before_restart(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Failure> {
     let green_rules = async {
         let client = host::operator().await?;
-        host::require(client.status().await?.state == State::Green, "the organism is not green")?;
+        host::require(
+            matches!(client.status().await?.state, State::Green | State::Attention),
+            "the organism is not green",
+        )?;
         client.in_force().await
     };
     let Ok(rules) = green_rules.await else {

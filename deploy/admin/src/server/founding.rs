@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use redlatch_base::file::{self, Access};
 use redlatch_client::git::Git;
+use redlatch_client::propose::Protection;
 use redlatch_client::{Client, ClientConfig, ExitCode, Failure, Reporter};
 use redlatch_terminal::output;
 use redlatch_types::{Canonical, SubjectId};
@@ -156,6 +157,7 @@ fn confirm_terms(
     if refs.is_empty() {
         refs.push(Git::of_directory(&clone).line(&["symbolic-ref", "HEAD"]).map_err(invalid)?);
     }
+    let refs = Protection { refs, ..Protection::default() }.with_tags().refs;
     let autonomy = if settings.allow_autonomy { "can earn the right to land alone" } else { "never land alone" };
     let upgrades = match settings.boot_policy.unwrap_or_default() {
         BootChoice::Alarm => "need no approval",

@@ -49,7 +49,8 @@ pub(super) struct ServerSettings {
     /// A host that the setup may reach, such as a package registry; may be repeated. It then has no other network.
     #[arg(long, value_name = "HOST[:PORT]")]
     pub(super) setup_host: Vec<String>,
-    /// Protect the refs that begin so; may be repeated. Default: the repository's default branch.
+    /// Protect the refs that begin so; may be repeated. Default: the repository's default branch. All tags are
+    /// protected too, unless a prefix below refs/tags/ names some.
     #[arg(long, value_name = "PREFIX")]
     pub(super) protect: Vec<String>,
     /// Let agents earn the right to land alone. Otherwise persons decide every action.

@@ -29,7 +29,9 @@ pub(super) const SAVE: &str = "redlatch-backup.service";
 const RELAY: &str = "redlatch-relay.service";
 const WATCHER: &str = "redlatch-watcher.service";
 const TIMER: &str = "redlatch-backup.timer";
+const DUE: &str = "redlatch-backup-due.path";
 const COPY: &str = "redlatch-backup-copy.service";
+const WEBHOOK_URL: &str = "webhook.url";
 /// The port that the watcher's shipped unit listens on.
 const WATCHER_PORT: u16 = 7490;
 
@@ -48,7 +50,7 @@ pub(super) fn create_accounts() -> Result<(), Failure> {
 }
 
 /// Name and text of each unit. `tool` is the path of `redlatch`.
-pub(super) fn texts(settings: &ServerSettings, tool: &Path) -> [(&'static str, String); 6] {
+pub(super) fn texts(settings: &ServerSettings, tool: &Path) -> [(&'static str, String); 7] {
     let relay = include_str!("../../../systemd/redlatch-relay.service");
     // The console gets the restrictions at the end of the relay's unit, but may listen on a port below 1024.
     let (_, hardening) = relay.split_once("StateDirectoryMode=0700\n").unwrap_or_default();
@@ -66,6 +68,7 @@ pub(super) fn texts(settings: &ServerSettings, tool: &Path) -> [(&'static str, S
         (WATCHER, include_str!("../../../systemd/redlatch-watcher.service").replace(host::BACKUP, COPIED)),
         (SAVE, save),
         (COPY, include_str!("backup-copy.service").to_owned()),
+        (DUE, include_str!("backup-due.path").to_owned()),
         (TIMER, timer.replace("[Timer]\n", &format!("[Timer]\nUnit={COPY}\n"))),
     ];
     units.map(|(name, text)| (name, text.replace("=/usr/bin/redlatch ", &format!("={} ", tool.display()))))
@@ -76,7 +79,7 @@ fn console(settings: &ServerSettings) -> String {
     let escaped = |text: &str| text.replace('%', "%%");
     let [certificate, key] = settings.tls_files().map(|it| escaped(&it.to_string_lossy()));
     let webhook = settings.notify.as_deref().filter(|it| !it.is_empty());
-    let webhook = webhook.map(|it| format!(" --notify {} --notify-secret %d/{WEBHOOK_SECRET}", escaped(it)));
+    let webhook = webhook.map(|_| format!(" --notify %d/{WEBHOOK_URL} --notify-secret %d/{WEBHOOK_SECRET}"));
     format!(
         include_str!("console.service"),
         port = settings.console_port(),
@@ -96,6 +99,12 @@ pub(super) fn prepare(settings: &ServerSettings) -> Result<(), Failure> {
         let secret = format!("whsec_{}", BASE64_STANDARD.encode(random().0));
         file::create_file(&own_file(WEBHOOK_SECRET), secret.as_bytes(), Access::Private)?;
     }
+    // The URL of a webhook is often its only secret, and every account can read a unit.
+    file::replace_file(
+        &own_file(WEBHOOK_URL),
+        settings.notify.as_deref().unwrap_or_default().as_bytes(),
+        Access::Private,
+    )?;
     for (name, text) in texts(settings, &binary("redlatch")?) {
         file::replace_file(&Path::new(UNITS).join(name), text.as_bytes(), Access::Public)?;
     }
@@ -178,7 +187,7 @@ pub(super) fn restart_seats() -> Result<(), Failure> {
 /// Starts the services that need a journal.
 pub(super) async fn start_services(settings: &ServerSettings) -> Result<(), Failure> {
     restart_console(settings).await?;
-    let mut units = Vec::from([RELAY, WATCHER, TIMER].map(str::to_owned));
+    let mut units = Vec::from([RELAY, WATCHER, TIMER, DUE].map(str::to_owned));
     let runners = units_of(|it| it == PartyRole::Runner);
     if settings.has_runners() {
         units.extend(runners);

@@ -65,9 +65,12 @@ pub(crate) enum EffectCommand {
     Claim {
         /// Digest of the intent, or its first digits.
         intent: ShortId,
-        /// Succeed at most once, among all processes. Use it unless the changed system checks the fencing token itself.
+        /// Succeed at most once, among all processes. This is the default.
         #[arg(long)]
         once: bool,
+        /// The changed system refuses a fencing token that it has seen, so a repeated claim may succeed again.
+        #[arg(long, conflicts_with = "once")]
+        fenced: bool,
     },
     /// Report how a claimed effect or its rollback ended.
     Report {
@@ -84,7 +87,7 @@ pub(crate) enum EffectCommand {
         /// Report the rollback that a stop ordered, instead of the effect. `done` means that the old head is restored.
         #[arg(long)]
         rollback: bool,
-        /// The effect key that `claim --once` has printed.
+        /// The effect key that `claim` has printed. Not needed after `claim --fenced`.
         #[arg(long, value_name = "HEX", conflicts_with = "rollback")]
         effect_key: Option<Digest>,
     },
@@ -129,11 +132,14 @@ pub(crate) async fn run(command: EffectCommand, common: &Common) -> Done {
         EffectCommand::Serve { check } => serve(check, common).await,
         #[cfg(feature = "host")]
         EffectCommand::Config(ConfigCommand::Check) => serve(true, common).await,
-        EffectCommand::Claim { intent, once } => {
+        EffectCommand::Claim { intent, fenced, .. } => {
             let client = gate()?;
             let intent = client.find_intent(&intent).await?;
-            let claimed =
-                if once { client.claim_effect_once(intent).await? } else { client.claim_effect(intent).await? };
+            let claimed = if fenced {
+                client.claim_fenced_effect(intent).await?
+            } else {
+                client.claim_effect_once(intent).await?
+            };
             common.print(&claimed, claimed_text)
         }
         EffectCommand::Report { intent, outcome, head, detail, rollback, effect_key } => {
@@ -162,11 +168,8 @@ async fn serve(only_check: bool, common: &Common) -> Done {
         return Ok(0);
     }
     let checked = redlatch_effector::check(&config).await?;
-    let warnings = redlatch_effector::warnings(&config)?;
-    common.print(&redlatch_client::answer::CheckedActions { checked, warnings }, |it| {
-        let warnings = it.warnings.iter().map(|it| format!("warning: {it}\n"));
-        format!("{}ok: {} actions\n", String::from_iter(warnings), it.checked.len())
-    })
+    common
+        .print(&redlatch_client::answer::CheckedActions { checked }, |it| format!("ok: {} actions\n", it.checked.len()))
 }
 
 fn actions_text(answer: &Actions) -> String {

@@ -268,6 +268,9 @@ fn arguments() -> Option<Arguments> {
             arguments.common.command_line = CommandLine::of(&command, &matches);
             if recorded::applies_to(&matches) {
                 arguments.common.use_recorded_organism();
+                if !matches!(arguments.command, Command::Attach(_)) {
+                    arguments.common.attached = redlatch_door::attached_in_clone(&arguments.common);
+                }
             }
             // Clap leaves the arguments after `brain WORD` unparsed, so search them here for the choice of JSON.
             if matches!(arguments.command, Command::Brain(_)) && asks_for_json(std::env::args_os()) {

@@ -88,6 +88,8 @@ enum Kind {
     },
     /// Decide who must approve a repository, a path or a call: read a CODEOWNERS file, or set one rule.
     Owners(Box<owners::OwnersChange>),
+    /// Replace the unsafe defaults of earlier releases: protect tags, and the scripts and tests of old checks.
+    SafeDefaults,
     /// Decide which paths of a repository the brain's service reads and shows. The list replaces the present one.
     Brain {
         /// A file, a folder or a pattern with *, ** and ?; may be repeated. '**' is every path.
@@ -317,6 +319,12 @@ pub(crate) async fn run(arguments: Propose, common: &Common) -> Done {
     let is_tried = matches!(&arguments.change, Kind::Check(it) if it.is_tried);
     let proposal = Proposal { ttl, event_id };
     let change = arguments.change(common).await?;
+    if matches!(
+        change,
+        Change::RevokeSubject(_) | Change::RevokeKey(_) | Change::RotateKey(..) | Change::RevokeGrant(_)
+    ) {
+        common.check_not_guessed()?;
+    }
     let check = match &change {
         Change::Check(check) if is_tried => check,
         _ => return proposal.submit(&change, common).await,
@@ -357,6 +365,7 @@ impl Propose {
                 Change::Forge(propose::ForgeRules { repository, accounts, others, approvals })
             }
             Kind::Owners(it) => it.change()?,
+            Kind::SafeDefaults => Change::SafeDefaults,
             Kind::Brain { paths, repository, .. } => Change::Serve(propose::ServedPaths {
                 repository: repository.map(|it| it.to_string()).unwrap_or_default(),
                 paths,

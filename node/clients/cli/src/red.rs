@@ -5,13 +5,13 @@ mod drill;
 mod show;
 
 use clap::{Args, Subcommand};
+use redlatch_client::Unsuccessful;
 use redlatch_client::answer::{Raised, Readings};
 use redlatch_client::red::{self, Reading};
 use redlatch_terminal::output::{self, Format};
 use redlatch_terminal::{Common, Done};
 use redlatch_types::Digest;
 use redlatch_types::mandate::NegativeVerb;
-use redlatch_types::records::RedScope;
 
 #[derive(Subcommand)]
 pub(crate) enum RedCommand {
@@ -29,10 +29,10 @@ pub(crate) enum RedCommand {
 
 #[derive(Args)]
 pub(crate) struct Raise {
-    /// What to stop: intent:DIGEST, mission:NAME, subject:NAME, action:CLASS, repository:NAME or everything. The
-    /// digest must be whole, because a stop waits for no lookup.
+    /// What to stop: everything, subject:NAME, repository:NAME, mission:NAME, action:CLASS, a commit, or an id that
+    /// redlatch has printed. A name that is unknown or ambiguous stops everything.
     #[arg(long)]
-    scope: RedScope,
+    scope: String,
     /// Reason for the stop, for people.
     #[arg(long)]
     reason: String,
@@ -56,8 +56,11 @@ fn verb(text: &str) -> Result<NegativeVerb, String> {
 }
 
 pub(crate) async fn run(command: RedCommand, common: &Common) -> Done {
+    if matches!(command, RedCommand::Raise(_)) {
+        common.check_not_guessed()?;
+    }
     // Say so if the command uses the development organism that this clone has recorded. Otherwise an operator who has
-    // forgotten `--config` could believe that production has stopped.
+    // forgotten `--config` could believe that this is production.
     common.name_recorded_organism();
     match command {
         RedCommand::Raise(arguments) => raise(arguments, common).await,
@@ -80,40 +83,35 @@ async fn show_stops(common: &Common) -> Done {
 }
 
 async fn raise(arguments: Raise, common: &Common) -> Done {
-    let request = red::Raise {
-        scope: arguments.scope,
-        reason: arguments.reason,
-        verbs: arguments.verbs,
-        order_id: arguments.order_id,
-    };
+    let Raise { scope: name, reason, verbs, order_id } = arguments;
     let client = common.client("operator")?;
-    let mut answer = client.raise_red(&request).await?;
-    // Print the RED before asking the nodes about its scope, so that the person sees it at once.
+    let stopped = client.stop(&red::Order { name, reason, verbs, order_id }).await?;
+    // Print the RED before the wait for a rollback, so that the person sees it at once.
     if common.output == Format::Table {
-        output::write_text(&text(&answer, common.verbose))?;
+        output::write_text(&text(&stopped.answer, common))?;
     }
-    // Use the scope in the answer, which can differ from the requested scope. For example, an order to roll back a
-    // review gets the scope of that review's landing.
-    answer.note = client.scope_warning(&answer.scope.parse().unwrap_or(request.scope)).await;
-    match (common.output, &answer.note) {
-        (Format::Json, _) => drop(output::print(Format::Json, &answer, |_| String::new())?),
-        (Format::Table, Some(note)) => output::note(note),
-        (Format::Table, None) => {}
-    }
-    Ok(0)
+    let result = match stopped.await_verbs(&client).await {
+        Ok(()) => Ok(stopped.answer),
+        Err(failure) => Err(Unsuccessful { failure, answer: Some(Box::new(stopped.answer)) }),
+    };
+    common.print_result(result, |_| String::new())
 }
 
 /// The text for a raised RED. It says only that the sentinel has stored the order. It does not claim that the stop is
 /// in force, because the nodes may be down.
-fn text(raised: &Raised, is_verbose: bool) -> String {
+fn text(raised: &Raised, common: &Common) -> String {
     let number = raised.outbox_epoch;
+    let folder = common.dir.as_ref().filter(|_| common.config.is_none());
+    let place = folder.map(|it| format!(" (development) in {}", it.display())).unwrap_or_default();
     let mut pairs = vec![
         ("RED", format!("{number}, stored: this order to stop stays until persons end it")),
-        ("scope", raised.scope.clone()),
+        ("scope", raised.stopped.join(" and ")),
+        ("organism", format!("{}{place}", raised.organism)),
     ];
-    pairs.extend(is_verbose.then(|| ("order", raised.order_id.clone())));
+    pairs.extend(common.verbose.then(|| ("order", raised.order_id.clone())));
     pairs.push(("next", "redlatch status shows when the stop is in force".to_owned()));
-    output::lines(&pairs)
+    let first_line = raised.note.as_ref().map(|it| format!("{it}\n")).unwrap_or_default();
+    first_line + &output::lines(&pairs)
 }
 
 fn readings_text(answer: &Readings) -> String {

@@ -46,7 +46,7 @@ pub(crate) async fn run(arguments: &StatusArguments, common: &Common) -> Done {
     let (report, text) = fetch(&client, common).await?;
     common.print(&report, |_| text)?;
     Ok(match report.state {
-        State::Green => EXIT_GREEN,
+        State::Green | State::Attention => EXIT_GREEN,
         State::Unavailable => EXIT_ERROR,
         State::Stopped => EXIT_STOPPED,
     })

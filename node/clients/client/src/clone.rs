@@ -92,7 +92,7 @@ pub(crate) fn without_login(address: &str) -> String {
     format!("{scheme}://{}", &rest[host_at..])
 }
 
-/// Finds the protected branch that the current branch follows, or else the default branch of the repository.
+/// Finds the protected branch for the current branch's work, or else the default branch of the repository.
 /// `is_target` says which branches are protected. Returns the branch's name, and its head commit if it has a commit.
 ///
 /// # Errors
@@ -102,27 +102,30 @@ pub(crate) fn branch(
     address: &str,
     is_target: impl Fn(&str) -> bool,
 ) -> Result<(String, Option<Vec<u8>>), Failure> {
-    branch_or_default(git, address, followed_ref(git).filter(|it| is_target(it)))
+    branch_or_default(git, address, Vec::from_iter(own_refs(git).into_iter().filter(|it| is_target(it))))
 }
 
-/// The remote's ref that the current branch follows.
-pub(crate) fn followed_ref(git: &Git) -> Option<String> {
-    upstream(git, "remoteref")
+/// The refs for which the current branch's work may be meant, the likeliest first: the ref with the branch's own name,
+/// and the remote's ref that the branch follows.
+pub(crate) fn own_refs(git: &Git) -> Vec<String> {
+    let refs = of_current_branch(git, "%(refname) %(upstream:remoteref)").unwrap_or_default();
+    refs.split_whitespace().map(str::to_owned).collect()
 }
 
-/// Like [`branch`], if the caller knows which protected branch the current branch follows.
+/// Like [`branch`], if the caller knows which of [`own_refs`] are protected.
 pub(crate) fn branch_or_default(
     git: &Git,
     address: &str,
-    followed: Option<String>,
+    own: Vec<String>,
 ) -> Result<(String, Option<Vec<u8>>), Failure> {
-    let arguments = ["ls-remote", "--symref", "--end-of-options", address, "HEAD"];
-    let listed = git.for_remote().line(&[&arguments[..], &Vec::from_iter(followed.as_deref())].concat())?;
+    let mut arguments = vec!["ls-remote", "--symref", "--end-of-options", address, "HEAD"];
+    arguments.extend(own.iter().map(String::as_str));
+    let listed = git.for_remote().line(&arguments)?;
     let mut heads = listed_refs(listed.as_bytes());
     let default = default_in(&listed);
-    // Use the followed branch only if this repository has it. The clone may follow a branch of another remote.
-    let followed = followed.and_then(|it| heads.remove_entry(&it)).map(|(name, head)| (name, Some(head)));
-    let found = followed.or(default.map(|it| (it.to_owned(), heads.remove("HEAD"))));
+    // Use such a ref only if this repository has it. The clone may follow a branch of another remote.
+    let own = own.into_iter().find_map(|it| heads.remove_entry(&it)).map(|(name, head)| (name, Some(head)));
+    let found = own.or(default.map(|it| (it.to_owned(), heads.remove("HEAD"))));
     found.ok_or_else(|| {
         Failure::usage("the repository has no default branch yet")
             .hint("name the branch with --ref, such as --ref main")
@@ -144,7 +147,12 @@ fn default_in(listed: &str) -> Option<&str> {
 
 /// A field of the upstream of the current branch.
 fn upstream(git: &Git, field: &str) -> Option<String> {
-    let format = format!("--format=%(if)%(HEAD)%(then)%(upstream:{field})%(end)");
+    of_current_branch(git, &format!("%(upstream:{field})"))
+}
+
+/// The current branch in a format of `git for-each-ref`.
+fn of_current_branch(git: &Git, format: &str) -> Option<String> {
+    let format = format!("--format=%(if)%(HEAD)%(then){format}%(end)");
     let listed = git.line(&["for-each-ref", &format, "refs/heads/"]).ok()?;
     listed.lines().find(|it| !it.is_empty()).map(str::to_owned)
 }

@@ -30,7 +30,7 @@ pub fn event_view(event: &Event) -> EventView {
             group_key: key.to_string(),
             public_key_package: transcript.to_string(),
         },
-        Event::Frozen(digest, at, intent, origin) => {
+        Event::Frozen(digest, at, intent, _) => {
             let land = intent.payload.land();
             let heads = intent.payload.swap();
             let executor = intent.executor_subject_id_optional.as_ref();
@@ -47,7 +47,7 @@ pub fn event_view(event: &Event) -> EventView {
                 old: heads.map(|(old, _)| hex::encode(&old.0)),
                 new: heads.map(|(_, new)| hex::encode(&new.0)),
                 call: intent.payload.call().map(|it| call_text(&it.call)),
-                event_id: origin.event_id.to_string(),
+                event_id: intent.idempotency_key.to_string(),
                 expires_at: rfc3339(intent.expires_at),
                 request: intent.request_optional.as_ref().map(|it| it.request_id.to_string()),
                 asker: intent.asker().map(ToString::to_string),

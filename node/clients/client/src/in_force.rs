@@ -13,12 +13,13 @@ use redlatch_journal::decide::reset_lowers;
 use redlatch_journal::evidence::Canary;
 use redlatch_journal::registry::{Classification, classify};
 use redlatch_proto::v1;
+use redlatch_types::HumanKeyId;
 use redlatch_types::event::Ground;
 use redlatch_types::limits::{ADMISSION_LEVEL, LATEST_LEVEL, TEAM_LEVEL, WORK_LEVEL};
 use redlatch_types::records::{
     ActionClass, ActionPayload, ActorKind, Allowance, AuthorityVariant, AutonomyEpochV1, AutonomyGrantV1,
-    ClientIdentityV1, ConstitutionV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, Ingress, ORGANISM_REALM, RepositoryV1,
-    ResetPayload, RosterV1, SafetyKernelV1, SafetyState,
+    ClientIdentityV1, ConstitutionV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, Ingress, KeyPayload, ORGANISM_REALM,
+    OwnerRule, RepositoryV1, ResetPayload, RosterV1, SafetyKernelV1, SafetyState,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest, GrantId, KeyEpoch, Name, NotCanonical, Refusal, SubjectId};
@@ -58,6 +59,10 @@ pub struct InForce {
     pub repositories: Vec<RepositoryV1>,
     /// The repositories whose gates are relays.
     pub relayed: BTreeSet<String>,
+    /// Whether persons have yet to accept or refuse `propose safe-defaults`.
+    pub persons_review_is_due: bool,
+    /// Whether the root has yet to answer about the unsafe defaults in the kernel.
+    pub root_review_is_due: bool,
 }
 
 impl InForce {
@@ -85,6 +90,8 @@ impl InForce {
                 committed_today: used_today.collect::<Result<_, NotCanonical>>()?,
                 repositories: decode_all(&answer.repositories)?,
                 relayed: answer.relayed_repositories.iter().cloned().collect(),
+                persons_review_is_due: answer.persons_review_is_due,
+                root_review_is_due: answer.root_review_is_due,
                 kernel: SafetyKernelV1::from_canonical(&answer.kernel)?,
                 constitution: ConstitutionV1::from_canonical(&answer.constitution)?,
                 roster: RosterV1::from_canonical(&answer.roster)?,
@@ -138,6 +145,40 @@ impl InForce {
             canaries: BTreeMap::new(),
             repositories: Vec::new(),
             relayed: BTreeSet::new(),
+            persons_review_is_due: false,
+            root_review_is_due: false,
+        })
+    }
+
+    /// The owner rules that only the root can open again, once `revoked` is revoked. A new passkey of an owner needs the
+    /// approvals of the rule's owners, and in these rules too few of them have a passkey.
+    pub fn closed_owner_rules(&self, revoked: Option<HumanKeyId>) -> Vec<OwnerRule> {
+        let is_enrolled = |person: &&SubjectId| {
+            self.subjects.iter().any(|it| it.subject_id == **person && it.revoked_at_optional.is_none())
+        };
+        let has_key = |person: &&SubjectId| {
+            self.human_keys.iter().any(|it| it.subject_id == **person && self.is_usable(it) && Some(it.id()) != revoked)
+        };
+        let mut rules = self.constitution.owner_rules();
+        rules.retain(|rule| {
+            let enrolled = rule.owners.persons.iter().filter(is_enrolled);
+            (enrolled.clone().filter(has_key).count() as u64) < rule.owners.approvals.min(enrolled.count() as u64)
+        });
+        rules
+    }
+
+    /// What those who decide a change must know, if it revokes the last passkey that an owner rule needs.
+    pub fn last_owner_key_warning(&self, change: &ActionPayload) -> Option<String> {
+        let ActionPayload::KeyChange(change) = change else { return None };
+        let KeyPayload::Revoke(key) = **change else { return None };
+        let closed_before = self.closed_owner_rules(None);
+        let closed = self.closed_owner_rules(Some(key)).into_iter().filter(|it| !closed_before.contains(it));
+        let closed = Vec::from_iter(closed.map(|it| format!("{} in {}", it.owned, it.realm)));
+        (!closed.is_empty()).then(|| {
+            let closed = closed.join(", ");
+            format!(
+                "this is an owner's last passkey. Only the root can replace it, and until then {closed} stays closed"
+            )
         })
     }
 

@@ -32,6 +32,17 @@ pub fn is_configured_by_variable() -> bool {
     ["REDLATCH_DIR", config::ENV_FILE, "REDLATCH_GENESIS"].into_iter().any(|it| environment::variable(it).is_some())
 }
 
+/// The folder of a development organism that has one file for each attached agent.
+pub const ATTACHED: &str = "attached";
+
+/// The names of the agents that `redlatch attach` has added to the development organism in this folder, ascending.
+pub fn attached_agents(organism: &Path) -> Vec<String> {
+    let files = std::fs::read_dir(organism.join(ATTACHED)).into_iter().flatten().flatten();
+    let mut names = Vec::from_iter(files.filter_map(|it| it.file_name().into_string().ok()));
+    names.sort();
+    names
+}
+
 /// The local configuration of a clone.
 pub struct CloneRecord(Git);
 

@@ -83,6 +83,8 @@ use visitor::Visitor;
 
 /// How long the first page may wait for the nodes.
 const FIRST_VIEW_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a page waits for the nodes, although the latest view has not reached them.
+const OUTAGE_PATIENCE: Duration = Duration::from_secs(1);
 
 /// How long running requests may take after the console was told to stop.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -174,6 +176,23 @@ impl ConsoleContext {
         let is_known = |view: &Arc<LiveView>| view.read_at.is_some() || view.problem.is_some();
         let mut live = self.live.clone();
         let _ = world::timeout(FIRST_VIEW_TIMEOUT, live.wait_for(is_known)).await;
+    }
+
+    /// Runs a call to the nodes, but gives up early during an outage, so that the page with the stop button appears.
+    pub(crate) async fn unless_down<T>(&self, call: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+        let mut live = self.live.clone();
+        let outage = async {
+            world::sleep(OUTAGE_PATIENCE).await;
+            let is_down = live.wait_for(|it| it.problem.is_some()).await.is_ok();
+            if !is_down {
+                std::future::pending::<()>().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            result = call => result,
+            () = outage => Err(Failure::new(ExitCode::Unavailable, "the nodes do not answer").hint("Stop works without them")),
+        }
     }
 
     /// The latest view of the organism.
@@ -410,6 +429,7 @@ mod tests {
             command_line: Default::default(),
             recorded: None,
             is_found_by_origin: false,
+            attached: Vec::new(),
         };
         Arc::new(ConsoleContext {
             common,

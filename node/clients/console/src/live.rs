@@ -21,11 +21,13 @@ use std::time::Duration;
 use futures::future::join_all;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
+use redlatch_client::answer::View;
 use redlatch_client::answer::{Blocks, Effect, Manifest, Problem, Queue, State, Status};
 use redlatch_client::approve::person::Person;
 use redlatch_client::health::{self, Observed};
 use redlatch_client::in_force::InForce;
 use redlatch_client::manifest::Work;
+use redlatch_client::red::show;
 use redlatch_client::{Client, Failure, block, manifest, observe, status};
 use redlatch_journal::IndexKey;
 use redlatch_proto::v1;
@@ -123,8 +125,14 @@ impl LiveView {
             State::Stopped => Condition::Stopped,
             State::Unavailable => Condition::Unavailable,
             State::Green if self.status.problems.is_empty() => Condition::Running,
-            State::Green => Condition::Degraded,
+            State::Green | State::Attention => Condition::Degraded,
         }
+    }
+
+    /// Whether the sentinel or the actuator has a stop. Both answer while the nodes are down.
+    pub(crate) fn has_stop_outside_journal(&self) -> bool {
+        self.observed.outbox.iter().filter_map(View::seen).any(|it| !it.open.is_empty())
+            || self.observed.hold.iter().filter_map(View::seen).any(|it| !it.held.is_empty())
     }
 
     /// The problems of the status. If the view is not current, returns a single outage that says why.
@@ -230,6 +238,7 @@ async fn follow_organism(common: &Common, views: Sender<Arc<LiveView>>, work: Re
             }
             Err(failure) => {
                 reader = None;
+                read_stop_path(common, &mut view).await;
                 Some(failure.text)
             }
         };
@@ -238,6 +247,16 @@ async fn follow_organism(common: &Common, views: Sender<Arc<LiveView>>, work: Re
         views.send_replace(Arc::new(view));
         world::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Asks only the sentinel and the actuator.
+async fn read_stop_path(common: &Common, view: &mut LiveView) {
+    let client = common.client("approver");
+    let outbox = async { show::outbox(&client.clone()?).await };
+    let hold = async { show::hold(&client.clone()?).await };
+    let (outbox, hold) = futures::join!(outbox, hold);
+    view.observed.outbox = Some(show::view(outbox));
+    view.observed.hold = Some(show::view(hold));
 }
 
 /// Reads everything once, after replacing the reader if it is missing or older than `CLIENT_LIFETIME`.

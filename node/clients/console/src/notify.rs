@@ -55,7 +55,7 @@ const SECRET_BYTES: std::ops::RangeInclusive<usize> = 24..=64;
 /// Options for the webhook that gets notifications.
 #[derive(Args, Clone, Debug)]
 pub(super) struct NotifySettings {
-    /// Webhook that gets a message when an approval or a mission waits for persons, a RED latches, a repository drifts or has stale parts, a grant runs out or an outage lasts: https://…
+    /// Webhook that gets a message when an approval or a mission waits for persons, a RED latches, a repository drifts or has stale parts, a grant runs out or an outage lasts: https://…, or the absolute path of a file with that URL.
     #[arg(long, value_name = "URL", requires = "notify_secret")]
     notify: Option<String>,
     /// File with the secret that signs the messages: whsec_ and 24 to 64 random bytes in base64.
@@ -160,6 +160,9 @@ impl NotifySettings {
             return Ok(None);
         };
         let usage = |text: String| Failure::new(ExitCode::Usage, format!("--notify: {text}"));
+        let in_file = url.starts_with('/').then(|| file::read_private(Path::new(url))).transpose()?;
+        let in_file = in_file.map(|it| String::from_utf8_lossy(&it).trim().to_owned());
+        let url = in_file.as_ref().unwrap_or(url);
         let service = if url.starts_with("http://") {
             HttpService::local(url).map_err(usage)?
         } else {

@@ -15,6 +15,8 @@ use maud::{DOCTYPE, Markup, html};
 use redlatch_base::exit::ExitCode;
 use redlatch_client::{Failure, escape};
 use redlatch_journal::development::WEBAUTHN_ORIGIN;
+use redlatch_types::MissionNumber;
+use redlatch_types::records::ActorKind;
 
 use super::ConsoleContext;
 use super::html::{Tone, plain, problem, scopes, sentence};
@@ -63,7 +65,7 @@ pub(super) fn page(context: &ConsoleContext, title: &str, live: &str, body: Mark
                     }
                 }
                 span.who { (organism(context, &view)) }
-                @if !context.shows_only { (stop_button()) }
+                @if !context.shows_only { (stop_button(context, &view)) }
             }
             (strip(&view, live))
             p #stop-outcome role="status" {}
@@ -121,6 +123,7 @@ fn strip(view: &LiveView, live: &str) -> Markup {
         Condition::Stopped => {
             (Tone::Bad, "Stopped", "/stops", scopes(view.stops.iter().flat_map(|it| &it.ground.scopes)))
         }
+        Condition::Unknown if view.has_stop_outside_journal() => (Tone::Bad, "Stopped", "/stops", worst),
         Condition::Unknown => (Tone::Doubt, "Unknown", "/organism", format!("do not rely on this page: {worst}")),
     };
     html! {
@@ -303,9 +306,13 @@ fn status(failure: &Failure) -> StatusCode {
     }
 }
 
-/// The stop button, with a form for the stop's scope and reason. The script adds the page's own intent or mission to
-/// the choice of scopes.
-fn stop_button() -> Markup {
+/// The stop button, with a form for the stop's scope and reason. Each choice says what it stops. While the nodes do not
+/// answer, any choice would stop everything, so there is no other.
+fn stop_button(context: &ConsoleContext, view: &LiveView) -> Markup {
+    let subjects = view.rules.iter().filter(|_| view.is_current()).flat_map(|it| &it.subjects);
+    let agents = subjects.filter(|it| it.actor_kind == ActorKind::Agent && it.revoked_at_optional.is_none());
+    let is_unambiguous = |name: &str| context.client().is_ok_and(|it| it.other_meanings_of(name).is_empty());
+    let missions = view.missions.iter().filter(|_| view.is_current()).flatten();
     html! {
         details #red {
             summary { "Stop" }
@@ -313,8 +320,15 @@ fn stop_button() -> Markup {
                 p { "From now on, nothing in the scope takes effect. Persons have to reopen it." }
                 label for="red-scope" { "What to stop" }
                 select #red-scope {
-                    option value="everything" selected { "Everything" }
+                    option value="everything" selected { "Everything: all agents, landings and calls" }
+                    @for agent in agents.map(|it| &it.subject_id).filter(|it| is_unambiguous(it.as_str())) {
+                        option value={ "subject:" (agent) } { "All that " (agent) " does" }
+                    }
+                    @for mission in missions.map(|it| MissionNumber(it.summary.mission).id()) {
+                        option value={ "mission:" (mission) } { "All work on mission " (mission) }
+                    }
                 }
+                p.quiet { "If the nodes cannot look up your choice at once, everything stops." }
                 label for="red-reason" { "Why? People will read this" }
                 input #red-reason type="text" required maxlength="500" autocomplete="off";
                 button #raise-red type="submit" { "Stop it now" }

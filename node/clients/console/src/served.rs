@@ -9,6 +9,7 @@
 //! person's commands with that key, so the journal and the sentinel know who acts. The client key approves nothing:
 //! each approval needs the person's passkey.
 
+mod backup_due;
 mod login;
 mod public;
 mod sessions;
@@ -105,7 +106,8 @@ impl ServedConsole {
             let notifying = notify::run(settings, views.subscribe());
             let warning = warn_unlisted_origin(views.subscribe(), &context.origin);
             let proposing = propose_claims(&store, || common.client("operator"));
-            futures::join!(live::follow(common.clone(), views), notifying, warning, proposing).0
+            let announcing = backup_due::announce(&self.folder, views.subscribe());
+            futures::join!(live::follow(common.clone(), views), notifying, warning, proposing, announcing).0
         };
         let background = async { futures::join!(accepting, Box::pin(reading)).0 };
         tokio::select! {

@@ -61,7 +61,7 @@ impl SharedPage {
         let token = self.token_file.as_deref().map(serving::token).transpose()?;
         let missing = serving::missing_protections(self.listen, token.is_some(), tls.is_some());
         if !missing.is_empty() && PagesConfig::of_client(common.client("approver")?.config())?.protect {
-            let text = format!("`protect` in pages.toml forbids a page on {} without a login and TLS", self.listen);
+            let text = format!("a page on {} needs a login and TLS, because others can reach it", self.listen);
             return Err(Failure::new(ExitCode::Usage, text)
                 .hint("pass --token-file, --tls-certificate and --tls-key, or listen on 127.0.0.1"));
         }

@@ -6,8 +6,9 @@
 //! The command first computes all edits in memory, and then writes the files.
 
 mod edit;
+pub(crate) mod shell;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use redlatch_client::{ExitCode, Failure, environment};
 use redlatch_terminal::{Common, Done, output};
 
 use crate::context;
-use crate::host::Host;
+use crate::host::{Host, Layout};
 use crate::words::usage;
 
 /// How long the nodes may take to say whose key this is.
@@ -62,18 +63,13 @@ impl Attach {
         let root = Path::new(&root).canonicalize().map_err(FileError::io("find", Path::new(&root)))?;
         let mut edits = Edits { root, files: BTreeMap::new() };
         self.plan(&mut edits, command.as_deref())?;
-        self.keep_hook_out_of_commits(&mut edits)?;
+        self.keep_out_of_commits(&mut edits)?;
         let answer = Attached { host: self.host.layout().name.to_owned(), changed: edits.write()? };
         common.print(&answer, |it| match it.changed.as_slice() {
             [] => "nothing to change\n".to_owned(),
             changed => output::lines(&Vec::from_iter(changed.iter().map(|it| ("changed", it.clone())))),
         })?;
         if !self.undo {
-            let layout = self.host.layout();
-            output::note(&format!(
-                "you may commit {}, but not {}: it names paths of this machine",
-                layout.instructions, layout.servers
-            ));
             output::note(&format!(
                 "next: start {} in this project, and say yes if it asks whether to trust the changed files",
                 answer.host
@@ -82,27 +78,32 @@ impl Attach {
         Ok(0)
     }
 
-    /// Lists the file with the hook in git's `info/exclude`, or removes that entry if there is no hook. Warns if git
-    /// already tracks the file. The hook names paths of this machine, so in any other clone it would block every call.
-    fn keep_hook_out_of_commits(&self, edits: &mut Edits) -> Result<(), Failure> {
+    /// Keeps the files that name this machine's paths and this agent out of commits, or ends that if they no longer do.
+    /// An untracked file is listed in git's `info/exclude`. In a tracked file, git is told to ignore the local edit.
+    fn keep_out_of_commits(&self, edits: &mut Edits) -> Result<(), Failure> {
         let git = Git::in_folder(&edits.root);
-        let hooks = self.host.layout().hooks;
-        let (_, hooks_text) = edits.read(hooks)?;
-        let has_hook = edit::has_hook(self.host, &hooks_text);
-        if has_hook && !git.line(&["ls-files", hooks])?.is_empty() {
-            output::note(&format!(
-                "warning: git tracks {hooks}. Do not commit the hook: it blocks every call elsewhere"
-            ));
-        }
+        let Layout { servers, hooks, .. } = self.host.layout();
         let exclude = git.line(&["rev-parse", "--path-format=absolute", "--git-path", "info/exclude"])?;
-        let lines = format!("\n# redlatch attach\n/{hooks}\n");
-        edits.change(&exclude, |text| {
-            Ok(match (has_hook, text.contains(&lines)) {
-                (true, true) => text.to_owned(),
-                (true, false) => format!("{text}{lines}"),
-                (false, _) => text.replace(&lines, ""),
-            })
-        })
+        for name in BTreeSet::from([servers, hooks]) {
+            let (path, text) = edits.read(name)?;
+            let is_private = (name == servers && edit::has_server(self.host, &text))
+                || (name == hooks && edit::has_hook(self.host, &text));
+            let is_edited = edits.files.get(&path).is_some_and(|(before, after)| before != after);
+            let real_name = path.strip_prefix(&edits.root).unwrap_or(&path).to_string_lossy().into_owned();
+            if (is_private || is_edited) && !git.line(&["ls-files", "--", &real_name])?.is_empty() {
+                let option = if is_private { "--skip-worktree" } else { "--no-skip-worktree" };
+                git.run(&["update-index", option, "--", &real_name])?;
+            }
+            let lines = format!("\n# redlatch attach\n/{real_name}\n");
+            edits.change(&exclude, |text| {
+                Ok(match (is_private, text.contains(&lines)) {
+                    (true, true) => text.to_owned(),
+                    (true, false) => format!("{text}{lines}"),
+                    (false, _) => text.replace(&lines, ""),
+                })
+            })?;
+        }
+        Ok(())
     }
 
     /// Computes the edits of the host's files. `command` is the command line that starts `redlatch` as the agent. If it
@@ -117,12 +118,19 @@ impl Attach {
         }
         // Hosts can share one file of instructions, also through a link. So keep the instruction as long as any
         // attached host reads this file.
-        let instructions_path = edits.real_path(layout.instructions)?;
+        let instructions = edits.instructions_of(host)?;
+        let instructions_path = edits.real_path(instructions)?;
         let is_needed = Host::value_variants().iter().any(|other| {
             let is_attached = edits.read(other.layout().servers).is_ok_and(|(_, text)| edit::has_server(*other, &text));
-            is_attached && edits.real_path(other.layout().instructions).is_ok_and(|it| it == instructions_path)
+            let path = edits.instructions_of(*other).and_then(|it| edits.real_path(it));
+            is_attached && path.is_ok_and(|it| it == instructions_path)
         });
-        edits.change(layout.instructions, |text| edit::instruction(text, is_needed))
+        edits.change(instructions, |text| edit::instruction(text, is_needed))?;
+        if instructions != layout.instructions {
+            // Release 1.1.0 has created this file with nothing but the instruction.
+            edits.change(layout.instructions, |text| edit::instruction(text, false))?;
+        }
+        Ok(())
     }
 }
 
@@ -176,6 +184,18 @@ impl Edits {
             }
         }
         Ok(path)
+    }
+
+    /// The file of instructions that a host reads in this project. Claude Code reads `AGENTS.md` only while there is no
+    /// `CLAUDE.md`, so a new `CLAUDE.md` would hide the project's own instructions.
+    fn instructions_of(&self, host: Host) -> Result<&'static str, Failure> {
+        const SHARED: &str = "AGENTS.md";
+        let own = host.layout().instructions;
+        let (own_path, own_text) = self.read(own)?;
+        let has_only_ours = edit::instruction(&own_text, false).is_ok_and(|it| it.is_empty());
+        let (shared_path, shared_text) = self.read(SHARED)?;
+        let uses_shared = host == Host::Claude && has_only_ours && !shared_text.is_empty() && own_path != shared_path;
+        Ok(if uses_shared { SHARED } else { own })
     }
 
     /// The real path of a file, and its text with the edits so far.
@@ -260,6 +280,43 @@ mod tests {
         }
         attach(root, Host::Codex, true).unwrap();
         assert_eq!(std::fs::read_to_string(root.join("CLAUDE.md")).unwrap(), "# Rules\n");
+    }
+
+    #[test]
+    fn claude_keeps_the_instructions_in_agents_md() {
+        let root = tempfile::tempdir().unwrap();
+        let (root, shared) = (root.path(), root.path().join("AGENTS.md"));
+        // This leaves the file that release 1.1.0 has always written.
+        attach(root, Host::Claude, false).unwrap();
+        std::fs::write(&shared, "# Rules\n").unwrap();
+        attach(root, Host::Claude, false).unwrap();
+        let text = std::fs::read_to_string(&shared).unwrap();
+        assert!(text.starts_with("# Rules\n") && text.contains("redlatch guards"), "{text}");
+        assert!(!root.join("CLAUDE.md").exists());
+        attach(root, Host::Claude, true).unwrap();
+        assert_eq!(std::fs::read_to_string(&shared).unwrap(), "# Rules\n");
+    }
+
+    #[test]
+    fn no_commit_takes_the_private_files_along_even_if_git_tracks_them() {
+        let root = tempfile::tempdir().unwrap();
+        let git = Git::in_folder(root.path());
+        std::fs::write(root.path().join(".mcp.json"), "{\n  \"mcpServers\": {\n    \"own\": {}\n  }\n}\n").unwrap();
+        for line in ["init -q", "add -A", "-c user.name=a -c user.email=a@example.com commit -qm first"] {
+            git.run(&Vec::from_iter(line.split(' '))).unwrap();
+        }
+        for undo in [false, true] {
+            for host in Host::value_variants() {
+                let mut edits = Edits { root: root.path().canonicalize().unwrap(), files: BTreeMap::new() };
+                let attach = Attach { host: *host, hook: !undo, undo };
+                attach.plan(&mut edits, (!undo).then_some(&["redlatch".to_owned()])).unwrap();
+                attach.keep_out_of_commits(&mut edits).unwrap();
+                edits.write().unwrap();
+            }
+            let added = git.line(&["add", "-A", "--dry-run"]).unwrap();
+            assert!(added.lines().all(|it| it.ends_with(".md'")), "{added}");
+        }
+        assert_eq!(git.line(&["ls-files", "-t"]).unwrap(), "H .mcp.json");
     }
 
     #[test]

@@ -28,6 +28,7 @@ mod rest;
 mod words;
 
 pub use attach::Attach;
+pub use attach::shell::attached_in_clone;
 pub use hook::Hook;
 pub use mcp::Mcp;
 pub use rest::Serve;

@@ -60,6 +60,10 @@ pub struct Common {
     /// Whether the clone has no record of its own, and has found that organism by its git remote `origin`.
     #[arg(skip)]
     pub is_found_by_origin: bool,
+    /// The agents that are attached in the current clone. A command of their shells must not act under another name,
+    /// which their stop would not cover.
+    #[arg(skip)]
+    pub attached: Vec<String>,
 }
 
 impl Common {
@@ -75,6 +79,7 @@ impl Common {
             command_line: CommandLine::default(),
             recorded: None,
             is_found_by_origin: false,
+            attached: Vec::new(),
         }
     }
 
@@ -91,6 +96,35 @@ impl Common {
             self.recorded = clone.as_ref().and_then(CloneRecord::organism);
             self.dir = self.recorded.clone().and_then(Result::ok);
             self.is_found_by_origin = self.dir.is_some() && clone.is_some_and(|it| it.folder().is_none());
+        }
+    }
+
+    /// Refuses an organism that was only found by the clone's `origin`. Stops and revocations call this, because the
+    /// person may mean production, and would believe that it is safe now.
+    ///
+    /// # Errors
+    /// [`Failure`] with the same command for each of the two organisms.
+    pub fn check_not_guessed(&self) -> Result<(), Failure> {
+        let Some(folder) = self.dir.as_ref().filter(|_| self.is_found_by_origin) else { return Ok(()) };
+        let folder = escape::shell_word(&folder.to_string_lossy());
+        let words = Vec::from_iter(std::env::args_os().skip(1).map(|it| escape::shell_word(&it.to_string_lossy())));
+        let words = words.join(" ");
+        Err(Failure::usage("nothing was stopped or revoked, because this clone names no organism").hint(format!(
+            "for production, run redlatch --config FILE {words}\n\
+             for the development organism of this repository, run redlatch --dir {folder} {words}"
+        )))
+    }
+
+    /// The subject of a development organism as which a command acts.
+    fn acting_subject<'a>(&'a self, default: &'a str) -> Result<&'a str, Failure> {
+        match (&self.subject, self.attached.as_slice()) {
+            (Some(named), _) => Ok(named),
+            (None, [only]) if default == "agent" => Ok(only),
+            (None, [_, _, ..]) if default == "agent" => {
+                Err(Failure::usage("several agents are attached in this clone, so redlatch cannot tell who asks")
+                    .hint("an agent uses redlatch's tools, or adds --as with its own name; a person adds --as agent"))
+            }
+            (None, _) => Ok(default),
         }
     }
 
@@ -125,7 +159,7 @@ impl Common {
         let file = match (&self.config, &self.dir) {
             (Some(file), _) => Some(file.clone()),
             (None, Some(dir)) => {
-                let name = self.subject.as_deref().unwrap_or(default_subject);
+                let name = self.acting_subject(default_subject)?;
                 let file = dir.join("clients").join(name).join("client.toml");
                 if file.is_file() {
                     check_not_copied(dir, &file)?;

@@ -203,6 +203,5 @@ mod tests {
         let actions = Path::new("../../../deploy/actions").canonicalize().unwrap();
         let actions = EffectorConfig { actions, ..EffectorConfig::default() }.actions().unwrap();
         assert_eq!(Vec::from_iter(actions.keys().map(Name::as_str)), ["app", "apply", "plan", "publish", "write-file"]);
-        assert!(!actions.values().any(|it| it.definition.lacks_repeat_rule()));
     }
 }

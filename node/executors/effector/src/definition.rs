@@ -18,6 +18,8 @@ use serde_json::{Map, Value};
 
 /// Longest time limit of a program.
 const SECONDS_MAX: u64 = 24 * 60 * 60;
+/// The time in which a call is not repeated, if its definition does not say.
+const ONCE_WITHIN_SECONDS: u64 = 24 * 60 * 60;
 /// What an argument of the type `word` may contain besides ASCII letters and digits. None of it is special to a shell.
 const WORD_SIGNS: &str = "._-+/@:=,";
 /// The placeholders of an action that promotes a release.
@@ -49,13 +51,12 @@ pub(crate) struct Definition {
     #[serde(default)]
     pub(crate) changes_nothing: bool,
     /// The journal refuses a call while the same one is open or unknown, and for this time after it was done. Write a
-    /// number and `s`, `m`, `h` or `d`, up to `"366d"`.
+    /// number and `s`, `m`, `h` or `d`, up to `"366d"`. Default: `"1d"`.
     pub(crate) once_within: Option<String>,
     /// The arguments and inputs that make two calls the same for `once_within`. Without this key, all of them count.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) identified_by: Vec<String>,
-    /// Whether a repeat is harmless. Set this key or `once_within`: without both, a repeat runs, and persons who decide
-    /// it get a warning.
+    /// Whether a repeat is harmless, so that `once_within` does not apply.
     // Left out if false, so that earlier definitions keep their digests.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) repeatable: bool,
@@ -261,13 +262,9 @@ impl Definition {
         match self.once_within.as_deref().and_then(seconds) {
             Some(within_seconds) => RepeatRule::Once { within_seconds, identified_by },
             None if self.repeatable => RepeatRule::Repeatable,
-            None => RepeatRule::Unstated,
+            None if self.release().is_some() => RepeatRule::Unstated,
+            None => RepeatRule::Once { within_seconds: ONCE_WITHIN_SECONDS, identified_by },
         }
-    }
-
-    /// Whether agents can call this action, although it sets neither `once_within` nor `repeatable`.
-    pub(crate) fn lacks_repeat_rule(&self) -> bool {
-        self.release().is_none() && self.repeat_rule() == RepeatRule::Unstated
     }
 
     fn check_repeats(&self) -> Result<(), &'static str> {
@@ -279,7 +276,7 @@ impl Definition {
                 "`once_within` must be a number with s, m, h or d, from \"1s\" to \"366d\"",
             ),
             (is_once && self.repeatable, "`once_within` and `repeatable` exclude each other"),
-            (!is_once && !self.identified_by.is_empty(), "`identified_by` needs `once_within`"),
+            (self.repeatable && !self.identified_by.is_empty(), "`identified_by` and `repeatable` exclude each other"),
             (!self.identified_by.iter().all(is_parameter), "`identified_by` must name only arguments and inputs"),
             (Text::new(&self.identified_by.join(",")).is_err(), "`identified_by` has more than 1,024 bytes"),
             (
@@ -336,7 +333,7 @@ impl Definition {
             Value::String(text) => text,
             mut other => {
                 // Sort the members, so that the same object in another order still counts as a repeat.
-                if self.once_within.is_some() {
+                if !self.repeatable {
                     other.sort_all_objects();
                 }
                 other.to_string()
@@ -380,10 +377,8 @@ impl Definition {
         if path != self.resource {
             return Err(format!("the action's resource is {}, and the call names another one", self.resource));
         }
-        // The journal applies the repeat rule that the call states, so that rule must match the definition. The one
-        // exception: below feature level 11, a call cannot state that it is repeatable, so it may state no rule.
-        let stated = &call.repeat_rule;
-        if *stated != self.repeat_rule() && !(self.repeatable && *stated == RepeatRule::Unstated) {
+        // The journal applies the repeat rule that the call states, so that rule must match the definition.
+        if call.repeat_rule != self.repeat_rule() {
             return Err("the call has another rule about repeats than the definition".to_owned());
         }
         let frozen = || call.arguments.iter().map(|it| (it.name.as_str(), it.value.as_str()));
@@ -497,16 +492,17 @@ mod tests {
             once(7_200, &[]),
             RepeatRule::Repeatable,
             RepeatRule::Unstated,
+            once(86_400, &[]),
         ];
         for (keys, expected) in [
-            ("once_within = '2h'\nidentified_by = ['order']", [true, false, false, false, false]),
-            ("repeatable = true", [false, false, false, true, true]),
-            ("", [false, false, false, false, true]),
+            ("once_within = '2h'\nidentified_by = ['order']", [true, false, false, false, false, false]),
+            ("repeatable = true", [false, false, false, true, false, false]),
+            ("", [false, false, false, false, false, true]),
         ] {
             let refund = definition(&format!(
                 "resource = 'calls/a'\ncommand = ['a']\narguments = {{ note = {{}}, order = {{}} }}\n{keys}"
             ));
-            assert_eq!((refund.check(), refund.lacks_repeat_rule()), (Ok(()), keys.is_empty()));
+            assert_eq!(refund.check(), Ok(()));
             for is_again in [false, true] {
                 let starts =
                     rules.each_ref().map(|it| refund.check_call("calls/a", &call.with_repeats(it, is_again)).is_ok());

@@ -21,4 +21,4 @@ mod programs;
 mod service;
 mod tool;
 
-pub use service::{check, serve, warnings};
+pub use service::{check, serve};

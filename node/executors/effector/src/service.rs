@@ -63,14 +63,6 @@ pub async fn check(gate_config: &Path) -> Result<Vec<String>, Failure> {
     Ok(names)
 }
 
-/// Returns one warning for each action that has no rule about repeats. Such a definition is valid, but may do harm.
-pub fn warnings(gate_config: &Path) -> Result<Vec<String>, Failure> {
-    let actions = read_config(gate_config)?.actions().map_err(usage)?.into_iter();
-    let names = actions.filter(|(_, it)| it.definition.lacks_repeat_rule()).map(|(name, _)| name);
-    let advice = "a repeated call runs again: set `once_within`, such as \"30d\", or `repeatable = true`";
-    Ok(names.map(|name| format!("action {name}: {advice}")).collect())
-}
-
 /// What the rounds and the calls share.
 struct Calls<'a> {
     gate_config: &'a Path,

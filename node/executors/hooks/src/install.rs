@@ -86,9 +86,7 @@ pub(crate) async fn install(repository: &Path, config: &Path) -> Result<(), Gate
 pub(crate) async fn check(repository: &Path, config: &Path) -> Result<(), GateError> {
     forge::refuse(repository)?;
     let repository = Repository::open(repository)?;
-    // Earlier releases installed neither this setting nor its hook.
-    let requires_hook = !setting(&repository.folder, closed::SETTING)?.is_empty();
-    for hook in HOOKS.into_iter().filter(|it| requires_hook || *it != closed::HOOK) {
+    for hook in HOOKS {
         let text = installed::find(&repository.folder, hook)?;
         if !uses_configuration(&text, config)? {
             let text = format!("hook {hook} does not use the configuration {}", config.display());
@@ -97,9 +95,7 @@ pub(crate) async fn check(repository: &Path, config: &Path) -> Result<(), GateEr
     }
     for (key, value) in SETTINGS {
         let found = setting(&repository.folder, key)?;
-        if key == closed::SETTING && !requires_hook {
-            note("redlatch: if the gate's hooks were missing, git would move refs: run redlatch gate install again");
-        } else if key == HOOKS_PATH && Path::new(&found).is_absolute() {
+        if key == HOOKS_PATH && Path::new(&found).is_absolute() {
             // An earlier release wrote this absolute path. It is correct, because the hooks were found.
             note("redlatch: the gate does not move with this repository yet: run redlatch gate install again");
         } else if found != value {

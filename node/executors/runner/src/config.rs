@@ -119,19 +119,19 @@ pub struct ProviderConfig {
     pub ready_command: String,
     /// What the provider can do, in the words that briefs use.
     pub capabilities: Vec<String>,
-    /// The hosts to which the program sends code. If the list is not empty, and none of `proxy`, `api` and `model` is
-    /// set, the program has this machine's whole network.
+    /// The hosts to which the program sends code.
     pub hosts: Vec<String>,
-    /// Whether the program reaches its hosts only through the proxy. `api` implies that.
-    pub proxy: bool,
+    /// Whether the program reaches its hosts only through the proxy. Default: true if it has `hosts`. With `false`
+    /// and without `api`, it has this machine's whole network.
+    pub proxy: Option<bool>,
     /// The provider that the proxy calls for the program, with a key that the program never has.
     pub api: Option<ApiConfig>,
     /// The prices of `api` or `model`, by the beginning of a model's name. If a price is set, calls count against the
     /// mission's budget.
     pub prices: BTreeMap<String, Price>,
     /// The most tokens of `api` or `model` in one mission, before a founder is asked. The same limit applies to
-    /// each day's sealed verdicts. 0: no limit.
-    pub tokens_max: u64,
+    /// each day's sealed verdicts. 0: no limit. Default: 20 million, but no limit for a worker with `prices`.
+    pub tokens_max: Option<u64>,
     /// If a brief names no service, the service with the lowest `priority` is chosen first.
     pub priority: u32,
     /// How long the program may print nothing, in seconds.
@@ -158,10 +158,10 @@ impl Default for ProviderConfig {
             ready_command: String::new(),
             capabilities: Vec::new(),
             hosts: Vec::new(),
-            proxy: false,
+            proxy: None,
             api: None,
             prices: BTreeMap::new(),
-            tokens_max: 0,
+            tokens_max: None,
             priority: 0,
             idle_seconds: 600,
             brain_seconds: 10,

@@ -154,8 +154,7 @@ impl Service for Runner {
     }
 
     fn remarks(files: &Files) -> Vec<String> {
-        let of_provider = files.provider.as_ref().and_then(ProviderSetup::warning);
-        files.isolation.warning().into_iter().chain(of_provider).map(|it| format!("warning: {it}")).collect()
+        files.isolation.warning().into_iter().map(|it| format!("warning: {it}")).collect()
     }
 
     async fn start(

@@ -1,9 +1,7 @@
 //! Resolves the relative paths in a configuration file against the folder of that file.
 //!
-//! Release 0.1.0 resolved them against the working directory. To stay compatible, a file or store that exists only in
-//! the working directory is used there. If it exists in both places, the spelling decides. A path that begins with
-//! `./` or `../` is resolved against the file's folder, because `redlatch init` writes such paths. Any other relative
-//! path is rejected as ambiguous.
+//! Release 0.1.0 resolved them against the working directory. A process must not begin with an empty store while its
+//! data lies there, so a file or store that exists only in the working directory is an error.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -42,7 +40,8 @@ pub(super) fn is_file_relative(path: &str) -> bool {
 /// resolved against the working directory.
 ///
 /// # Errors
-/// A message that names both places, if the path exists in both and does not begin with `./` or `../`.
+/// A message that names both places, if the path exists only in the working directory, or in both and does not begin
+/// with `./` or `../`.
 pub(super) fn resolve(file: &Path, path: &str, try_working_directory: bool) -> Result<PathBuf, String> {
     let named = Path::new(path);
     if path.is_empty() || named.is_absolute() {
@@ -59,7 +58,11 @@ pub(super) fn resolve(file: &Path, path: &str, try_working_directory: bool) -> R
         return Ok(from_file);
     }
     match (is_file_or_store(&from_file), is_file_relative(path)) {
-        (false, _) => Ok(from_working_directory),
+        (false, _) => Err(format!(
+            "{path} means {}, but exists only as {}: write the whole path",
+            from_file.display(),
+            from_working_directory.display()
+        )),
         (true, true) => Ok(from_file),
         (true, false) => Err(format!(
             "{path} is {} and {}: write the whole path",

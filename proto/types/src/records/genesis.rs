@@ -72,6 +72,17 @@ impl ClientIdentityV1 {
     pub fn person(&self) -> &SubjectId {
         self.person_optional.as_ref().unwrap_or(&self.subject_id)
     }
+
+    /// The subject for which this client acts: the person behind a computer, a phone or an operator's tool. A stop, a
+    /// revocation and the scopes of that person cover the client. A person's agents and services act for themselves.
+    pub fn principal(&self) -> &SubjectId {
+        if matches!(self.actor_kind, ActorKind::Human | ActorKind::Operator) { self.person() } else { &self.subject_id }
+    }
+
+    /// Whether this is the subject itself, or one of the clients that act for it.
+    pub fn acts_for(&self, subject: &SubjectId) -> bool {
+        self.subject_id == *subject || self.principal() == subject
+    }
 }
 
 /// The record that an offline root signs to start an organism.

@@ -14,7 +14,7 @@ use super::evidence::MeasuredV1;
 use super::notes::IntentNotesV1;
 use super::queue::{ChangeApprovalV1, RequestedV1, ReviewedV1};
 use super::refs::PullRequestV1;
-use crate::bytes::Digest;
+use crate::bytes::{Digest, PublicKey};
 use crate::codec::Canonical;
 use crate::ids::{AutonomyEpoch, ConstitutionEpoch, EventId, GrantId, IntentDigest, MissionId, Name, SubjectId};
 use crate::stored::MarkedNotes;
@@ -217,6 +217,29 @@ pub struct SovereignActionIntentV1 {
     /// The feature level at which the intent was frozen, from level 12 on. It tells verifiers what the nodes can read.
     #[n(58)]
     pub feature_level_optional: Option<u64>,
+    /// The receipts that verifiers must ignore, because a stop has named their runner. From level 12 on.
+    #[n(59)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub void_receipts: Vec<VoidReceiptsV1>,
+}
+
+/// The receipts of one runner that a stop has voided.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
+#[cbor(map)]
+pub struct VoidReceiptsV1 {
+    /// The runner's key.
+    #[n(0)]
+    pub signer: PublicKey,
+    /// When the stop was reset. Later receipts count again. `None` while the stop lasts.
+    #[n(1)]
+    pub reset_at_optional: Option<u64>,
+}
+
+impl VoidReceiptsV1 {
+    /// Whether a receipt that this key has signed at this time is void.
+    pub fn covers(&self, signer: &PublicKey, signed_at: u64) -> bool {
+        self.signer == *signer && self.reset_at_optional.is_none_or(|it| signed_at <= it)
+    }
 }
 
 impl SovereignActionIntentV1 {

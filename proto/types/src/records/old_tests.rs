@@ -44,6 +44,12 @@ impl OldTestsV1 {
 }
 
 impl CheckV1 {
+    /// Whether the check protects neither its scripts nor the tests inside source files, as checks from before feature
+    /// level 11 do.
+    pub fn has_old_defaults(&self) -> bool {
+        self.options == super::CheckOptions::NONE && self.terms.ci_optional.is_none()
+    }
+
     /// Digest of the changed paths that can have tests, in any order. `None` if there is no such path.
     pub fn changed_tests(&self, changed: &[String]) -> Option<Digest> {
         let is_test_path = path_matcher(&self.terms.test_paths);

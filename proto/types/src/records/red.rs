@@ -102,7 +102,8 @@ pub struct RedVerdictV1 {
     /// The reason, for people.
     #[n(5)]
     pub reason: Text,
-    /// The last state time that the sentinel knew.
+    /// For an order, the time at which it has arrived, by the sentinel's clock. Otherwise the last state time that the
+    /// sentinel knew.
     #[n(6)]
     pub issued_at: u64,
 }

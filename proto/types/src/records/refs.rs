@@ -31,6 +31,11 @@ pub struct ProtectionV1 {
 }
 
 impl ProtectionV1 {
+    /// Whether any tag is protected.
+    pub fn has_tags(&self) -> bool {
+        self.ref_prefixes.is_empty() || self.ref_prefixes.iter().any(|it| it.as_str().starts_with(super::TAGS))
+    }
+
     /// Whether the list is within its limit, and every prefix begins with `refs/heads/` or `refs/tags/`.
     pub fn is_valid(&self) -> bool {
         let is_prefix = |it: &Text| ["refs/heads/", TAGS].iter().any(|kind| it.as_str().starts_with(kind));

@@ -21,7 +21,7 @@ pub(super) struct Receipts {
 
 impl Receipts {
     /// Checks what a file proves about a candidate. A receipt is ignored if its signer is not an accepted runner, or if
-    /// the signer's key has been revoked or replaced.
+    /// the signer's key has been revoked or replaced, or if a stop has voided the receipt.
     ///
     /// # Errors
     /// Returns a reason to reject if the file is not a receipt of this organism and epoch. Also returns a reason if an
@@ -48,6 +48,14 @@ impl Receipts {
         if case.ended_keys.contains(key) {
             return Ok(EvidenceKind::NotCounted(format!(
                 "ignored a receipt by {key}: its runner is revoked or has another key"
+            )));
+        }
+        // The journal itself voids the results of named checks, without a look at the runner's clock.
+        let is_of_named_check = receipt.check_optional.is_some() && !case.checks.is_empty();
+        if !is_of_named_check && case.intent().void_receipts.iter().any(|it| it.covers(key, receipt.generated_at_clock))
+        {
+            return Ok(EvidenceKind::NotCounted(format!(
+                "ignored a receipt by {key}: a stop has named its runner, so attest again after the reset"
             )));
         }
         receipt.check(candidate).map_err(|error| error.to_string())?;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 use redlatch_types::in_force::RootInForce;
-use redlatch_types::limits::{ADMISSION_LEVEL, DAY_MS};
+use redlatch_types::limits::{ADMISSION_LEVEL, DAY_MS, STOP_LEVEL};
 use redlatch_types::records::{
-    AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1, ConstitutionV1, HumanKeyV1, OrganismKind, RosterV1,
+    ActorKind, AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1, ConstitutionV1, HumanKeyV1, OrganismKind, RosterV1,
     SafetyKernelV1, SovereignActionIntentV1, Text, grants_digest,
 };
 use redlatch_types::{Digest, GrantId, HumanKeyId, KeyEpoch, Name, OrganismId, PublicKey, Scope, SubjectId};
@@ -165,6 +165,24 @@ impl Governance {
     /// The subject's record, if the subject is enrolled and not revoked.
     pub fn enrolled(&self, subject: &SubjectId) -> Option<&ClientIdentityV1> {
         self.subjects.get(subject).filter(|s| s.revoked_at_optional.is_none())
+    }
+
+    /// The subject and the clients that act for it, as far as they are not revoked. Below [`STOP_LEVEL`], a revocation
+    /// and a change of scopes cover only the subject itself.
+    pub(crate) fn acting_for<'a>(&'a self, subject: &'a SubjectId) -> impl Iterator<Item = &'a ClientIdentityV1> {
+        let has_clients = self.feature_level >= STOP_LEVEL && !Bug::RevokedPersonKeepsClients.planted();
+        let enrolled = self.subjects.values().filter(|it| it.revoked_at_optional.is_none());
+        enrolled.filter(move |it| it.subject_id == *subject || (has_clients && it.acts_for(subject)))
+    }
+
+    /// The runners that are not revoked.
+    pub(crate) fn runners(&self) -> impl Iterator<Item = &ClientIdentityV1> {
+        self.subjects.values().filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at_optional.is_none())
+    }
+
+    /// Whether the client acts for a revoked person.
+    pub(crate) fn has_revoked_principal(&self, client: &ClientIdentityV1) -> bool {
+        self.subjects.get(client.principal()).is_some_and(|it| it.revoked_at_optional.is_some())
     }
 
     /// Digest over all grants.

@@ -19,7 +19,7 @@ use redlatch_types::records::{
     CommitMarkerV1, ConstitutionV1, GrantPayload, HumanKeyV1, KeyPayload, Mode, RedScope, ResetPayload, RestoredGrant,
     SafetyState, SovereignActionIntentV1, SubjectPayload, Tier, grants_digest,
 };
-use redlatch_types::{Canonical, Digest, GrantId, IntentDigest, KeyEpoch, Refusal, TransactionId};
+use redlatch_types::{Canonical, Digest, GrantId, IntentDigest, KeyEpoch, Refusal, SubjectId, TransactionId};
 
 use super::payload::check_payload;
 use super::recheck::check_still_authorised;
@@ -343,7 +343,8 @@ pub(super) fn subject_changes(governance: &Governance, change: &SubjectPayload, 
         | SubjectPayload::Rescope(..)
         | SubjectPayload::Readmit(..) => {
             let record = change.record(|id| governance.enrolled(id));
-            record.iter().map(enrolled).collect()
+            let clients = Vec::from_iter(record.iter().flat_map(|it| clients_with_scopes_of(governance, it)));
+            record.iter().chain(&clients).map(enrolled).collect()
         }
         SubjectPayload::AddRepository(added) => {
             let repository = Event::RepositoryAdded(Box::new(added.repository.clone()));
@@ -352,17 +353,33 @@ pub(super) fn subject_changes(governance: &Governance, change: &SubjectPayload, 
             events
         }
         SubjectPayload::Revoke(subject) => {
-            let grants = governance.grants.iter();
-            let mut events: Vec<Event> = grants
-                .filter(|(_, stored)| stored.grant.subject_id == *subject)
-                .map(|(id, _)| Event::GrantRevoked(*id))
-                .collect();
-            events.extend(governance.subjects.get(subject).map(|identity| {
-                Event::SubjectChanged(Box::new(ClientIdentityV1 { revoked_at_optional: Some(now), ..identity.clone() }))
-            }));
-            events
+            let revoked = Vec::from_iter(governance.acting_for(subject));
+            let is_revoked = |id: &SubjectId| revoked.iter().any(|it| it.subject_id == *id);
+            let grants = governance.grants.iter().filter(|(_, stored)| is_revoked(&stored.grant.subject_id));
+            let events = grants.map(|(id, _)| Event::GrantRevoked(*id));
+            events.chain(revoked.iter().map(|it| revocation_of(it, now))).collect()
         }
     }
+}
+
+/// The event that revokes one subject.
+pub(super) fn revocation_of(subject: &ClientIdentityV1, now: u64) -> Event {
+    Event::SubjectChanged(Box::new(ClientIdentityV1 { revoked_at_optional: Some(now), ..subject.clone() }))
+}
+
+/// The new records of the clients whose scopes change with those of their person. `next` is the person's next record. A
+/// client gains the scopes that the person gains, and keeps no scope that the person lacks.
+fn clients_with_scopes_of(governance: &Governance, next: &ClientIdentityV1) -> Vec<ClientIdentityV1> {
+    let Some(before) = governance.enrolled(&next.subject_id).filter(|it| it.scopes != next.scopes) else {
+        return Vec::new();
+    };
+    let with_scopes = |client: &ClientIdentityV1| {
+        let mut scopes = next.scopes.clone();
+        scopes.retain(|it| client.scopes.contains(it) || !before.scopes.contains(it));
+        (scopes != client.scopes).then(|| ClientIdentityV1 { scopes, ..client.clone() })
+    };
+    let clients = governance.acting_for(&next.subject_id).filter(|it| it.subject_id != next.subject_id);
+    clients.filter_map(with_scopes).collect()
 }
 
 /// The events that change a person's keys.

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::SubjectId;
-use redlatch_types::limits::{APPROVAL_LEVEL, APPROVALS_PER_INTENT_MAX, TEAM_LEVEL};
+use redlatch_types::limits::{APPROVAL_LEVEL, APPROVALS_PER_INTENT_MAX, STOP_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{
     ActionClass, ActorKind, ClientIdentityV1, ConstitutionV1, HumanKeyV1, ORGANISM_REALM, SafetyKernelV1,
 };
@@ -90,7 +90,10 @@ impl<'a> OrganismAfter<'a> {
     }
 
     fn can_propose(&self, subject: &ClientIdentityV1) -> bool {
+        let loses_principal = self.removed_subject.is_some_and(|it| subject.acts_for(it))
+            || self.governance.has_revoked_principal(subject);
         subject.revoked_at_optional.is_none()
+            && !(loses_principal && self.feature_level >= STOP_LEVEL)
             && !matches!(subject.actor_kind, ActorKind::Gate | ActorKind::Brain)
             && subject.scopes.iter().any(|it| it.as_str() == ORGANISM_REALM)
             && self.removed_subject != Some(&subject.subject_id)

@@ -6,17 +6,19 @@
 
 use redlatch_types::event::{Accepted, Event, Origination};
 use redlatch_types::limits::{
-    EFFECT_DEADLINE_MS_MAX, INTENT_TTL_MS_MAX, INTENTS_OPEN_MAX, INTENTS_OPEN_PER_SUBJECT_MAX, NOTE_LEVEL,
+    EFFECT_DEADLINE_MS_MAX, INTENT_TTL_MS_MAX, INTENTS_OPEN_MAX, INTENTS_OPEN_PER_SUBJECT_MAX, NOTE_LEVEL, STOP_LEVEL,
 };
 use redlatch_types::records::{
     ActionPayload, ActorKind, AuthorityVariant, AutonomyGrantV1, BuildResult, CANONICALIZATION_VERSION,
-    ChangeApprovalV1, ClientIdentityV1, GrantPayload, NoteV1, ProposalV1, SovereignActionIntentV1,
+    ChangeApprovalV1, ClientIdentityV1, GrantPayload, NoteV1, ProposalV1, RedScope, SovereignActionIntentV1,
+    VoidReceiptsV1,
 };
 use redlatch_types::{Canonical, Digest, EventId, GrantId, Name, Refusal, SubjectId};
 
 use super::payload::check_payload;
 use super::{bundled, effects, terms};
 use crate::admit::ClientCommand;
+use crate::authority::revocations::WaitingRevocation;
 use crate::authority::{Authority, Governance};
 use crate::checks::check_landing;
 use crate::client::{ClientCheck, check_client, origination};
@@ -27,11 +29,10 @@ use crate::planted::Bug;
 use crate::queue::{Entry, approves_change};
 use crate::registry::{Classification, classify, registry_digest};
 use crate::rules_digests::RulesDigests;
-use crate::{declined, evidence_rules, owners, repeats};
+use crate::{declined, evidence_rules, owners, repeats, revocations};
 
-/// Freezes the intent for a client's proposal. The fence lets this pass, because a frozen intent permits nothing.
-/// Otherwise no subject could propose the reset that ends a stop. The rules of checks and missions can still refuse a
-/// landing because of a stop.
+/// Freezes the intent for a client's proposal. A frozen intent permits nothing, so the fence refuses only a proposer
+/// that a stop names. The rules of checks and missions can still refuse a landing because of another stop.
 pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> Decision {
     let subject = match check_client(state, command)? {
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
@@ -94,6 +95,7 @@ pub(super) fn compose(
         contents_optional: declined::contents_of_intent(state, proposal, classified.variant),
         declined_optional: earlier_decline.map(Box::new),
         measured_optional: evidence_rules::check_proposal(state, proposal, classified.variant)?,
+        void_receipts: void_receipts(state, governance, proposal),
         request_optional: entry.map(|it| Box::new(state.requested(it))),
         change_optional: change.filter(|_| classified.variant == AuthorityVariant::Human).map(Box::new),
         ..IntentParts::of(state, governance, subject, (proposal, event_id), &classified, grant).build()
@@ -101,7 +103,22 @@ pub(super) fn compose(
     intent.set_notes(notes, governance.feature_level);
     effects::check(state, governance, &intent)?;
     owners::check_intent(governance, &intent)?;
+    revocations::check_room(state, &intent)?;
     Ok(intent)
+}
+
+/// The receipts that must not count for a landing, because a stop has named their runner.
+fn void_receipts(state: &Authority, governance: &Governance, proposal: &ProposalV1) -> Vec<VoidReceiptsV1> {
+    if governance.feature_level < STOP_LEVEL || proposal.payload.land().is_none() || proposal.evidence.is_empty() {
+        return Vec::new();
+    }
+    let of_runner = |runner: &ClientIdentityV1| {
+        let scope = RedScope::Subject(runner.subject_id.clone());
+        let is_stopped = state.grounds.values().any(|it| it.scopes.contains(&scope));
+        let reset_at_optional = if is_stopped { None } else { Some(*state.trusted_since.get(&runner.subject_id)?) };
+        Some(VoidReceiptsV1 { signer: runner.public_key, reset_at_optional })
+    };
+    governance.runners().filter_map(of_runner).collect()
 }
 
 /// The event that freezes a composed intent.
@@ -110,7 +127,25 @@ pub(super) fn record(state: &Authority, intent: SovereignActionIntentV1, origin:
     if state.intents.contains_key(&digest) {
         return Err(Refusal::WrongState);
     }
-    Ok((vec![Event::Frozen(digest, state.clock.state_time, Box::new(intent), origin)], Accepted::Frozen(digest)))
+    Ok((vec![Event::Frozen(digest, state.clock.state_time, Box::new(intent), Some(origin))], Accepted::Frozen(digest)))
+}
+
+/// The event that freezes a waiting revocation again, if one is due and lawful.
+pub(crate) fn due_revocation(state: &Authority) -> Option<Event> {
+    let intent = revocations::without_intent(state).find_map(|it| state.next_intent_of(it).ok())?;
+    Some(Event::Frozen(intent.digest(), state.clock.state_time, Box::new(intent), None))
+}
+
+impl Authority {
+    /// Composes the next intent of a waiting revocation.
+    ///
+    /// # Errors
+    /// The [`Refusal`] that its proposer would get now. The revocation then goes on waiting.
+    pub fn next_intent_of(&self, revocation: &WaitingRevocation) -> Result<SovereignActionIntentV1, Refusal> {
+        let proposer = governance(self)?.enrolled(&revocation.proposer).ok_or(Refusal::Unauthorized)?;
+        let (proposal, event_id) = revocations::proposal(self, revocation)?;
+        compose(self, proposer, (&proposal, event_id), None)
+    }
 }
 
 /// Returns the role that a request's next intent has if persons approve the change and not one commit. If the request
@@ -355,7 +390,7 @@ impl<'a> IntentParts<'a> {
             waived_checks: proposal.waived_checks.clone(),
             pull_request_optional: proposal.pull_request_optional.clone(),
             redefined_checks: Vec::new(), blocks: Vec::new(), measured_optional: None,
-            marked_notes: Default::default(), typed_notes: Default::default(),
+            marked_notes: Default::default(), typed_notes: Default::default(), void_receipts: Vec::new(),
             feature_level_optional: Some(governance.feature_level).filter(|it| *it >= NOTE_LEVEL),
             contents_optional: None, declined_optional: None, request_optional: None, change_optional: None,
         }

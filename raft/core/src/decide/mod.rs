@@ -35,6 +35,7 @@ mod withdraw;
 
 pub use activate::reset_lowers;
 pub use authorize::check_approval;
+pub(crate) use freeze::due_revocation;
 pub use joining::roster_after_step;
 pub use relying_parties::origin_is_sound;
 

@@ -8,8 +8,8 @@
 
 use redlatch_types::event::Event;
 use redlatch_types::limits::{
-    ADMISSION_LEVEL, APPROVAL_LEVEL, CREDENTIAL_ID_LEN_MAX, GRANTS_MAX, HUMAN_KEYS_MAX, SCOPES_MAX, SUBJECTS_MAX,
-    TEAM_LEVEL,
+    ADMISSION_LEVEL, APPROVAL_LEVEL, CREDENTIAL_ID_LEN_MAX, GRANTS_MAX, HUMAN_KEYS_MAX, SCOPES_MAX, STOP_LEVEL,
+    SUBJECTS_MAX, TEAM_LEVEL,
 };
 use redlatch_types::records::{
     ActionPayload, ActorKind, AttestationClass, AutonomyGrantV1, ClientIdentityV1, ConstitutionV1, GrantPayload,
@@ -302,6 +302,7 @@ pub(super) fn subject_can_be_rotated(
 fn subject_is_sound(governance: &Governance, subject: &ClientIdentityV1) -> bool {
     let name = subject.subject_id.as_str();
     subject.revoked_at_optional.is_none()
+        && (governance.feature_level < STOP_LEVEL || !governance.has_revoked_principal(subject))
         && subject.scopes.len() <= SCOPES_MAX
         && !roster::names(&governance.roster).contains(name)
         && name != terms::OWNER

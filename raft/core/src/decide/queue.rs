@@ -10,7 +10,7 @@
 use redlatch_types::event::{Accepted, Event, Origination};
 use redlatch_types::limits::{
     CHECK_LISTED_MAX, REQUEST_REMARKS_MAX, REQUEST_TTL_MS_MAX, REQUESTS_OPEN_MAX, REQUESTS_OPEN_PER_SUBJECT_MAX,
-    TEAM_LEVEL,
+    STOP_LEVEL, TEAM_LEVEL,
 };
 use redlatch_types::records::{
     ActorKind, AuthorityVariant, BuildResult, BuildV1, ClientIdentityV1, ContentsV1, LandingMethod, LandingRequestV1,
@@ -174,9 +174,18 @@ impl<'a> Call<'a> {
         matches!(self.caller.actor_kind, ActorKind::Human | ActorKind::Operator)
     }
 
+    /// Refuses a caller that lacks the scope of the request's repository, or that acts for a person who lacks it.
+    fn check_scope(&self, entry: &Entry) -> Result<(), Refusal> {
+        let realm = entry.request.land.resource.repository.as_str();
+        let principal = self.governance.subjects.get(self.caller.principal());
+        let has_scope = self.caller.has_scope(realm) && principal.is_none_or(|it| it.has_scope(realm));
+        ensure(has_scope || self.governance.feature_level < STOP_LEVEL, Refusal::OutsideScope)
+    }
+
     fn move_to_front(self, id: &Digest) -> Decision {
-        self.state.request(id).ok_or(Refusal::UnknownIntent)?;
+        let entry = self.state.request(id).ok_or(Refusal::UnknownIntent)?;
         ensure(self.is_person(), Refusal::Unauthorized)?;
+        self.check_scope(entry)?;
         self.change(*id, QueueChange::MovedToFront)
     }
 
@@ -301,6 +310,9 @@ impl<'a> Call<'a> {
         let ends_as_agent = is_withdrawal && caller.subject_id == entry.agent;
         let ends_as_person = person_may_end && is_person;
         ensure(ends_as_gate || ends_as_agent || ends_as_person, Refusal::Unauthorized)?;
+        if !ends_as_gate && !ends_as_agent {
+            self.check_scope(entry)?;
+        }
         // Only the gate can name a refusal.
         ensure(ends_as_gate || refusal.is_none(), Refusal::Unauthorized)?;
         ensure((1..=REQUEST_REMARKS_MAX).contains(&remarks.len()), Refusal::LimitExceeded)?;

@@ -6,14 +6,14 @@ use std::collections::BTreeSet;
 
 use redlatch_types::event::{Accepted, Event, Ground, GroundCause};
 use redlatch_types::limits::{LATEST_LEVEL, TEAM_LEVEL};
-use redlatch_types::limits::{NODES_MAX, VERIFIER_SEATS, VOTERS_MAX, VOTERS_MIN};
+use redlatch_types::limits::{NODES_MAX, STOP_LEVEL, VERIFIER_SEATS, VOTERS_MAX, VOTERS_MIN};
 use redlatch_types::records::{
     ActorKind, AddedPinV1, FeatureSupportV1, KeyPayload, RedScope, RejoinV1, ReplacedPersonsV1, RootActV1, Seat,
     SubjectPayload,
 };
 use redlatch_types::{GroundNumber, Refusal, Signed, SubjectId};
 
-use super::activate::{key_changes, subject_changes};
+use super::activate::{key_changes, revocation_of, subject_changes};
 use super::deciders::OrganismAfter;
 use super::payload::{key_can_be_enrolled, subject_can_be_enrolled, subject_can_be_rotated};
 use super::recovery::revoke_again;
@@ -211,7 +211,11 @@ pub(super) fn raise_feature_level(state: &Authority, supports: &[Signed<FeatureS
     let keeps_deciders = organism_after.can_be_governed() || !before.can_be_governed();
     require(keeps_deciders, Refusal::KernelFloor, Bug::NobodyLeft)?;
     let envelopes = supports.iter().map(|s| s.envelope().clone()).collect();
-    Ok((vec![Event::FeatureLevelRaised(level, envelopes)], accepted))
+    // At lower levels, the revocation of a person has left that person's clients enrolled.
+    let enrolled = governance.subjects.values().filter(|it| it.revoked_at_optional.is_none());
+    let left_over = enrolled.filter(|it| level >= STOP_LEVEL && governance.has_revoked_principal(it));
+    let revocations = left_over.map(|it| revocation_of(it, state.clock.state_time));
+    Ok(([Event::FeatureLevelRaised(level, envelopes)].into_iter().chain(revocations).collect(), accepted))
 }
 
 /// Turns a node that has lost its disk into a learner. The node votes again after its next promotion.

@@ -11,13 +11,18 @@ use crate::authority::intent_index::is_open;
 use crate::client::{ClientCheck, check_client, origination};
 use crate::guard::Decision;
 
-/// Withdraws an intent, and its landing request. Only its proposer may do so, and only before the commit.
+/// Withdraws an intent, and its landing request. Only its proposer may do so, and only before the commit. Also
+/// ends a waiting revocation whose latest intent is void.
 pub(super) fn withdraw(state: &Authority, command: &ClientCommand<WithdrawalV1>) -> Decision {
     let subject = match check_client(state, command)? {
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
         ClientCheck::New(subject) => subject,
     };
     let digest = command.payload.intent_digest;
+    let event = Event::Withdrawn(digest, origination(command, &subject.subject_id));
+    if state.may_end_revocation(digest, subject) {
+        return Ok((vec![event], Accepted::Withdrawn(digest)));
+    }
     let intent = state.intents.get(&digest).ok_or(Refusal::UnknownIntent)?;
     if intent.intent.proposer_subject_id != subject.subject_id {
         return Err(Refusal::Unauthorized);
@@ -26,7 +31,6 @@ pub(super) fn withdraw(state: &Authority, command: &ClientCommand<WithdrawalV1>)
     if !is_open(state, &intent.stage) || state.is_in_use(digest) {
         return Err(Refusal::WrongState);
     }
-    let event = Event::Withdrawn(digest, origination(command, &subject.subject_id));
     let end = ended_with(state, digest, RequestEnd::Withdrawn, (&subject.subject_id, &command.payload.reason));
     Ok(([event].into_iter().chain(end).collect(), Accepted::Withdrawn(digest)))
 }

@@ -70,6 +70,11 @@ impl Shape {
             // No scenario has a rollback or a runner. `heads.rs` and `scope.rs` test them.
             undone: _,
             trusted_since: _,
+            // The intents show each revocation that waits. `revocations.rs` tests the others.
+            revocations: _,
+            // No decision reads them.
+            persons_review_is_due: _,
+            root_review_is_due: _,
             // The same for declined landings. `declined_work.rs` tests them.
             declined: _,
             // The same for landing requests. `queue.rs` explores them.

@@ -112,7 +112,7 @@ impl Outbox {
 
     /// Signs a RED in force as the next entry. If there is no room, it joins the RED on everything.
     fn sign_again(&mut self, red: StandingV1, request: RedRequest) {
-        let number = if self.has_room() { self.chain(&request, Link::Previous) } else { self.entry_for(request) };
+        let number = if self.has_room() { self.chain(&request, Link::Previous) } else { self.entry_for(&request) };
         if let Some(standing) = self.standing_mut(number) {
             let repeats = standing.repeats.get_or_insert_default();
             repeats.push(red.number);

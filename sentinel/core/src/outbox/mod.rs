@@ -17,7 +17,7 @@
 //!   the first entry that is not acknowledged, and has no gaps.
 //! - **Stored without a token.** If the hardware token with the key fails, the RED is chained and stored without its
 //!   signature. It withholds intents at once, and is delivered when the token has signed it.
-//! - **Bounded.** Equal requests are merged before they are chained. The last slot for open entries
+//! - **Bounded.** Equal requests of rules are merged before they are chained. The last slot for open entries
 //!   is reserved for a RED of scope *everything*. When the other slots are full, further requests
 //!   join this RED. No request is dropped.
 //! - **Not rolled back.** Other parties remember a *head*, the number and hash of the last RED that
@@ -334,10 +334,19 @@ impl Outbox {
     /// request. Never refuses.
     pub fn handle_reds(&mut self, reds: Vec<RedRequest>, now: u64, out: &mut Vec<Effect>) -> Vec<OutboxEpoch> {
         let (merged, indexes) = coalesce(reds);
-        let numbers: Vec<_> = merged.into_iter().map(|red| self.entry_for(red)).collect();
+        let numbers: Vec<_> = merged.iter().map(|red| self.entry_for(red)).collect();
         self.lanes.make_due(now);
         self.write_and_deliver(now, out);
         indexes.into_iter().filter_map(|index| numbers.get(index).copied()).collect()
+    }
+
+    /// Like [`Outbox::handle_reds`], for the order of an officer. While the outbox has room, an order joins no other
+    /// RED, so that those who reset read each person and each reason.
+    pub fn handle_order(&mut self, order: &RedRequest, now: u64, out: &mut Vec<Effect>) -> OutboxEpoch {
+        let number = self.new_entry(order);
+        self.lanes.make_due(now);
+        self.write_and_deliver(now, out);
+        number
     }
 
     /// Compares the outbox with the head that a party remembers. The actuator's answer also
@@ -433,17 +442,19 @@ impl Outbox {
         }
     }
 
-    /// Returns the number of the entry for `red`: an open entry that already asks for as much, or a new entry. If the
-    /// outbox has no room, this is the RED on everything in the reserved slot.
-    fn entry_for(&mut self, red: RedRequest) -> OutboxEpoch {
-        if let Some(number) = self.open_entry(|verdict, source| asks_for(verdict, source, &red)) {
-            return number;
-        }
+    /// Returns the number of the entry for `red`: an open entry that already asks for as much, or a new entry.
+    fn entry_for(&mut self, red: &RedRequest) -> OutboxEpoch {
+        self.open_entry(|verdict, source| asks_for(verdict, source, red)).unwrap_or_else(|| self.new_entry(red))
+    }
+
+    /// Chains `red`, and returns its number. If the outbox has no room, returns the RED on everything in the reserved
+    /// slot.
+    fn new_entry(&mut self, red: &RedRequest) -> OutboxEpoch {
         if self.has_room() {
-            return self.chain(&red, Link::Previous);
+            return self.chain(red, Link::Previous);
         }
         let on_everything = self.open_entry(|verdict, _| is_everything(verdict));
-        on_everything.unwrap_or_else(|| self.chain(&widened(&red), Link::Previous))
+        on_everything.unwrap_or_else(|| self.chain(&widened(red), Link::Previous))
     }
 
     /// Whether more than the reserved slot is free.

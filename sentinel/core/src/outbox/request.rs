@@ -25,7 +25,7 @@ pub struct RedRequest {
     pub proposer: Option<SubjectId>,
     /// The reason, for people.
     pub reason: Text,
-    /// The last state time that the sentinel knew.
+    /// For an order, the time at which it has arrived. Otherwise the last state time that the sentinel knew.
     pub issued_at: u64,
 }
 

@@ -186,7 +186,7 @@ fn subjects_can_use_their_configurations() {
     assert_eq!(is_protected(), Some(true));
     host.write_private("pages.toml", "protected = true");
     assert_eq!(is_protected(), None);
-    std::fs::remove_file(host.path("pages.toml")).expect("removed");
+    host.write_private("pages.toml", "protect = false");
     assert_eq!(is_protected(), Some(false));
     let host = Host::new(PartyRole::Gate);
     host.install();

@@ -3,7 +3,7 @@
   vars:
     redlatch_callers: >-
       {{ groups.gates | d([]) + groups.effectors | d([]) + (groups.runners | d([]) + groups.watchers | d([]) if redlatch_role == 'sentinel' else []) }}
-    redlatch_has_firewall: "{{ redlatch_role in ['sentinel', 'actuator'] and redlatch_people is defined }}"
+    redlatch_has_firewall: "{{ redlatch_role in ['sentinel', 'actuator'] }}"
   # A connected gate changes only with the administrator's token. Check mode cannot compare installed options.
   when:
     - not redlatch_has.is_connected or [inventory_dir, redlatch_connect['admin-token-file'] | d('')] | path_join is file

@@ -15,7 +15,7 @@
       changed_when: redlatch_plan is file and lookup('file', redlatch_plan) != redlatch_previous
       redlatch.organism.tool:
         words:
-          - [found, plan, --evidence-rule]
+          - [found, plan]
           - "{{ [redlatch_public ~ '/'] | product(redlatch_founders, ['.enrol']) | map('join') | list }}"
           - "{{ q('fileglob', inventory_dir ~ '/people/*') }}"
           - {name: "{{ redlatch_organism }}", out: "{{ redlatch_plan }}", boot-policy: "{{ redlatch_boot_policy | d([]) }}"}

@@ -34,11 +34,20 @@ fn outbox_text(outbox: &Outbox) -> String {
         .open
         .iter()
         .map(|entry| {
-            vec![or_dash(entry.outbox_epoch), entry.progress.clone(), entry.scope.clone(), entry.reason.clone()]
+            vec![
+                or_dash(entry.outbox_epoch),
+                entry.progress.clone(),
+                entry.scope.clone(),
+                ordered(entry.ordered_by.as_deref(), entry.ordered_at.as_deref()),
+                entry.reason.clone(),
+            ]
         })
         .collect();
-    let open =
-        if rows.is_empty() { String::new() } else { output::table(&["RED", "PROGRESS", "SCOPE", "REASON"], &rows) };
+    let open = if rows.is_empty() {
+        String::new()
+    } else {
+        output::table(&["RED", "PROGRESS", "SCOPE", "ORDERED BY", "REASON"], &rows)
+    };
     head + &open + &causes_text(&outbox.raised_for)
 }
 
@@ -49,6 +58,11 @@ fn causes_text(causes: &[Cause]) -> String {
         format!("RED {} was raised for {name}\n", it.outbox_epoch)
     });
     lines.collect()
+}
+
+/// Who has ordered a RED and when, or `-` for a RED of the sentinel's own rules.
+fn ordered(by: Option<&str>, at: Option<&str>) -> String {
+    by.zip(at).map_or_else(|| "-".to_owned(), |(by, at)| format!("{by} at {at}"))
 }
 
 /// A number, or `-` if there is none.
@@ -70,7 +84,7 @@ fn latches_text(latches: &[Latch]) -> String {
                 or_dash(latch.terminal_at),
                 or_dash(latch.acknowledged_at),
                 latch.scopes.join(" "),
-                latch.ordered_by.clone().unwrap_or_else(|| "-".to_owned()),
+                ordered(latch.ordered_by.as_deref(), latch.ordered_at.as_deref()),
                 latch.reason.clone(),
             ]
         })

@@ -61,7 +61,4 @@ pub struct Called {
 pub struct CheckedActions {
     /// The names of the actions.
     pub checked: Vec<String>,
-    /// Warnings about settings that are valid, but may do harm.
-    #[serde(default)]
-    pub warnings: Vec<String>,
 }

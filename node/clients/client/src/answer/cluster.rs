@@ -66,6 +66,8 @@ pub struct Process {
 pub enum State {
     /// Nothing is stopped, every repository can land, and a RED would take effect.
     Green,
+    /// Work can land, but persons or the root must repair or decide something that weakens a protection.
+    Attention,
     /// A RED is open, or something is latched, frozen or held.
     Stopped,
     /// Nothing can land in some repository, or a RED would not take effect.
@@ -78,6 +80,7 @@ impl State {
     pub fn word(self) -> &'static str {
         match self {
             State::Green => "green",
+            State::Attention => "attention",
             State::Stopped => "stopped",
             State::Unavailable => "unavailable",
         }
@@ -91,6 +94,7 @@ impl State {
 pub enum Effect {
     Stopped,
     Unavailable,
+    Attention,
     Degraded,
 }
 
@@ -100,6 +104,7 @@ impl Effect {
         match self {
             Effect::Stopped => "stopped",
             Effect::Unavailable => "unavailable",
+            Effect::Attention => "attention",
             Effect::Degraded => "degraded",
         }
     }

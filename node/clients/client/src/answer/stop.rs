@@ -16,9 +16,13 @@ pub struct Raised {
     pub outbox_epoch: Decimal,
     /// The id with which the order can be repeated.
     pub order_id: String,
-    /// What the RED stops.
+    /// Name of the organism.
+    pub organism: String,
+    /// The scope of the RED, which can differ from the name in the order.
     pub scope: String,
-    /// A warning if the scope names something that the nodes do not know.
+    /// All scopes that the RED stops. A stop of an intent also stops its proposer.
+    pub stopped: Vec<String>,
+    /// Why everything is stopped, if the order has named something narrower.
     pub note: Option<String>,
 }
 
@@ -122,6 +126,10 @@ pub struct OutboxEntry {
     pub scope: String,
     /// Why it was raised.
     pub reason: String,
+    /// The person or operator who has ordered it.
+    pub ordered_by: Option<String>,
+    /// When the sentinel has got that order.
+    pub ordered_at: Option<String>,
     /// How far the stop has come: `chained`, `latched`, `terminal` or `closed`. Before these stages, the RED is
     /// `unsigned` while the sentinel's hardware token fails to sign.
     pub progress: String,
@@ -143,6 +151,8 @@ pub struct Latch {
     /// The officer who has ordered the RED. `None` if the sentinel has raised it by itself, or has not named the
     /// officer.
     pub ordered_by: Option<String>,
+    /// When the sentinel has got that order.
+    pub ordered_at: Option<String>,
     /// Position of the leaf that has latched the RED.
     pub latched_at: Decimal,
     /// Position of the leaf that has completed the stop.

@@ -133,7 +133,7 @@ impl Sample for String {
 
 impl Sample for Effect {
     fn sample(samples: &mut Samples) -> Self {
-        [Effect::Stopped, Effect::Unavailable, Effect::Degraded][samples.random_below(3)]
+        [Effect::Stopped, Effect::Unavailable, Effect::Attention, Effect::Degraded][samples.random_below(4)]
     }
 }
 
@@ -284,7 +284,7 @@ structures! {
     }
     Location { address, is_origin, push_command, pull_command }
     Latch {
-        latch, outbox_epoch, scopes, reason, ordered_by, latched_at, terminal_at, acknowledged_at, rollbacks
+        latch, outbox_epoch, scopes, reason, ordered_by, ordered_at, latched_at, terminal_at, acknowledged_at, rollbacks
     }
     Leaf { position, event_view }
     ListedJournals { journals }
@@ -323,7 +323,7 @@ structures! {
     NewNode { node, number, config }
     OpenClaims { open, not_undone }
     Outbox { head, health, open, raised_for }
-    OutboxEntry { outbox_epoch, scope, reason, progress, latch }
+    OutboxEntry { outbox_epoch, scope, reason, ordered_by, ordered_at, progress, latch }
     PolicyUpdated { policy, history, roster_epoch, changed, nodes, witnesses, added, removed }
     Pinned { name, pins, build_id, policy, as_pinned, note }
     Pins { key, builds, policy }
@@ -343,7 +343,7 @@ structures! {
     Present { subject, instance, ingress, activity, age_ms, time_to_live_ms }
     Attached { host, changed }
     Proof { receipt }
-    Raised { outbox_epoch, order_id, scope, note }
+    Raised { outbox_epoch, order_id, organism, scope, stopped, note }
     Drilled { repository, r#ref, intent, outbox_epoch, reset }
     Readings { reds }
     DecisionTimes {
@@ -452,14 +452,14 @@ structures! {
     Actions { actions, unanswered }
     DefinedAction { action, realm, about, resource, arguments, inputs }
     Called { intent, state, decided_by, detail, exit_code, output_digest, output, repeats }
-    CheckedActions { checked, warnings }
+    CheckedActions { checked }
     AskedVerifier { name, note }
     IssuedCertificates { certificates }
     IssuedCertificate { party, fingerprint, file }
     InstalledCertificate { holder, files, expires_at_ms, reload }
 }
 
-variants! { State: Green {} Stopped {} Unavailable {} }
+variants! { State: Green {} Attention {} Stopped {} Unavailable {} }
 
 variants! { Severity: Broken {} Unknown {} Soon {} }
 

@@ -196,7 +196,7 @@ pub(crate) fn stored_digest(leaf: &[u8]) -> Result<EventId, Failure> {
 /// The client's command that the event answers.
 fn origination(event: &Event) -> Option<&Origination> {
     match event {
-        Event::Frozen(.., origin)
+        Event::Frozen(.., Some(origin))
         | Event::Withdrawn(_, origin)
         | Event::Queue(_, Some(origin))
         | Event::ChallengeIssued(.., origin)

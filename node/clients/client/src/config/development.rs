@@ -25,6 +25,11 @@ impl ClientConfig {
         self.genesis.parent().filter(|it| it.join("DEVELOPMENT").exists())
     }
 
+    /// The names of the agents that `redlatch attach` has added to a development organism, ascending.
+    pub fn attached_agents(&self) -> Vec<String> {
+        self.development_folder().map(crate::recorded::attached_agents).unwrap_or_default()
+    }
+
     /// Whether `redlatch dev` holds the lock of its folder. `None` if it has never run there. The probe takes a shared
     /// lock for a moment, and a starting `dev` waits for that.
     fn is_locked(&self) -> Option<bool> {

@@ -14,6 +14,7 @@ use redlatch_types::records::{
     SubjectPayload,
 };
 
+use crate::failure::Failure;
 use crate::in_force::InForce;
 
 /// Actions with which persons can repair an organism. The journal uses the same actions when it checks that enough
@@ -57,6 +58,26 @@ pub(crate) fn of(rules: &InForce) -> Vec<Decider> {
     deciders.filter(|it| it.can_approve || !it.may_be_absent).collect()
 }
 
+/// Refuses a new person whose name says that it is a computer of an enrolled person, who could then approve twice.
+pub(crate) fn check_not_second_voice(rules: &InForce, change: &ActionPayload) -> Result<(), Failure> {
+    let ActionPayload::SubjectChange(change) = change else { return Ok(()) };
+    let is_person = |it: &ClientIdentityV1| it.actor_kind == ActorKind::Human && it.person_optional.is_none();
+    let Some(new) = change.record(|_| None).filter(is_person) else { return Ok(()) };
+    let name = &new.subject_id;
+    let mut persons = rules.subjects.iter().filter(|it| is_active(it) && is_person(it)).map(|it| &it.subject_id);
+    let is_new = !matches!(**change, SubjectPayload::Rotate(_));
+    match persons.find(|it| is_new && name.as_str().starts_with(&format!("{it}-"))) {
+        Some(person) => Err(Failure::usage(format!(
+            "{name} names a computer of {person}, who would get a second voice"
+        ))
+        .hint(format!(
+            "for a computer, use a passkey of {person}, or --person {person}; another person needs a name that does \
+                 not begin with {person}-"
+        ))),
+        None => Ok(()),
+    }
+}
+
 /// Notes and warnings for the proposer of a change, about how the change affects who can decide.
 pub(crate) fn notes(rules: &InForce, change: &ActionPayload) -> Vec<String> {
     let new_person = new_person(change).map(|name| {
@@ -77,7 +98,8 @@ pub(crate) fn notes(rules: &InForce, change: &ActionPayload) -> Vec<String> {
     let realms = new_realms_without_approvers(rules, change).into_iter().map(|realm| {
         format!("warning: after this change, too few persons can approve in {realm}: see redlatch upgrade check")
     });
-    notes.chain(single_key).chain(realms).collect()
+    let last_key = rules.last_owner_key_warning(change).map(|it| format!("warning: {it}"));
+    notes.chain(single_key).chain(realms).chain(last_key).collect()
 }
 
 /// The realms in which enough persons can approve now, but too few could after the change.

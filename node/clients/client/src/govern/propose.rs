@@ -24,6 +24,7 @@ mod mode;
 mod overlay;
 mod owners;
 mod refs;
+mod safe_defaults;
 mod served_paths;
 mod test_paths;
 mod warnings;
@@ -205,6 +206,7 @@ async fn prepare(
     payload: &mut ActionPayload,
     ttl: u64,
 ) -> Result<(u64, u64), Failure> {
+    deciders::check_not_second_voice(in_force, payload)?;
     for text in deciders::notes(in_force, payload) {
         client.reporter().notice(text);
     }
@@ -326,6 +328,7 @@ async fn payload(client: &Client, change: &Change, in_force: &InForce, now: u64)
         Change::Forge(it) => amend(it.amended(in_force, now)?),
         Change::Owners(it) => amend(it.amended(in_force, now, reporter)?),
         Change::Protect(it) => amend(it.amended(in_force, now, reporter)?),
+        Change::SafeDefaults => amend(safe_defaults::amended(in_force, now, reporter)?),
         Change::Serve(it) => amend(it.amended(in_force, now)?),
         Change::Reset { cause, grounds } => ActionPayload::ResetFrozen(reset(cause, grounds, in_force, reporter)?),
         Change::Adopt(it) => ActionPayload::AdoptHead(it.payload(client).await?),

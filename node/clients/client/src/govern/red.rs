@@ -2,7 +2,7 @@
 //! stops.
 //!
 //! ```text
-//!   red raise ─▶ signed order ─▶ sentinel: durable in its outbox ─▶ answered ─▶ nodes: is the scope known?
+//!   red raise ─▶ nodes: what does the name mean? ─▶ signed order ─▶ sentinel: durable in its outbox
 //!   red report ─▶ sentinel: readings of what it watches, as the enrolled subject of the certificate
 //!   red show  ─▶ sentinel (outbox) · journal (latches, unproven) · actuator (HOLD, signed)
 //! ```
@@ -10,43 +10,41 @@
 //! A RED is an order to stop. The sentinel keeps it in its outbox, a signed list on disk. The actuator holds (blocks)
 //! the scope, and the journal latches it: from then on, nothing in the scope commits.
 //!
-//! Raising a RED needs only the sentinel. Each order has an id, and the same id always leads to the same RED. So an
+//! Raising a RED needs only the sentinel: without the nodes, it stops everything. Each order has an id, and the same id always leads to the same RED. So an
 //! order can be repeated safely if its outcome is unknown.
 
 mod own;
 mod report;
-mod scope;
+mod rollback;
 pub mod show;
+mod target;
 
 use std::pin::pin;
 use std::time::Duration;
 
-use futures::future::{Either, select};
+use futures::future::{Either, OptionFuture, join, select};
 use redlatch_base::client_type;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::transport::{self, Failed};
 use redlatch_base::world::{self, Monotonic};
-use redlatch_journal::IndexKey;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
-use redlatch_proto::v1::leaf_at::At;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
-use redlatch_types::event::Event;
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{RaiseOrderV1, RedScope, SovereignActionIntentV1, Text};
-use redlatch_types::{Canonical, Digest, Envelope, EventId, IntentDigest};
+use redlatch_types::{Canonical, Digest, Envelope, EventId};
 use tonic::Status;
 
 pub use own::OwnStop;
 
 use crate::answer::Raised;
 use crate::client::{Client, random};
+use crate::escape;
 use crate::failure::Failure;
+use target::{Doubt, Target};
 
 /// Pause before an order is sent again.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
-/// If a rollback order names a review: how long to wait for the nodes to say which landing has used that review.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// After the known sentinel has accepted a call: how long to wait for the nodes to say whether it has been replaced.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -67,8 +65,60 @@ pub struct Raise {
     pub order_id: Option<Digest>,
 }
 
+/// An order to stop what a person has named.
+#[derive(Clone, Debug)]
+pub struct Order {
+    /// A scope, a bare name, a commit, or an id that the tool has printed.
+    pub name: String,
+    /// Reason for the stop, for people.
+    pub reason: String,
+    /// What the stop does besides freezing its scope, for example a rollback.
+    pub verbs: Vec<NegativeVerb>,
+    /// Order id of an earlier attempt: repeat that order.
+    pub order_id: Option<Digest>,
+}
+
+/// A stop that the sentinel has stored.
+#[derive(Debug)]
+pub struct Stopped {
+    /// What is stopped.
+    pub answer: Raised,
+    verbs: Vec<NegativeVerb>,
+    target: Result<Target, Doubt>,
+}
+
+impl Stopped {
+    /// Checks that the stop has also carried out its verbs. Waits for the outcome of a rollback.
+    ///
+    /// # Errors
+    /// [`Failure`] that names the way out. The stop itself stays in force.
+    pub async fn await_verbs(&self, client: &Client) -> Result<(), Failure> {
+        let Ok(Target { scope, intent }) = &self.target else {
+            let text = "the stop is stored, but only freezes: it has demoted, revoked and undone nothing else";
+            let failure = Failure::new(ExitCode::Error, text).hint("repeat the order with a name that redlatch knows");
+            return if self.verbs.is_empty() { Ok(()) } else { Err(failure) };
+        };
+        if !self.verbs.contains(&NegativeVerb::Rollback) {
+            return Ok(());
+        }
+        let way_out = match intent.as_ref().filter(|it| it.payload.land().is_some()) {
+            Some(landing) => format!(
+                "if the branch has the work, run this in a clone after the reset: redlatch land --revert {}",
+                landing.digest()
+            ),
+            None => "a rollback undoes only a landing, release or call; undo anything else by hand".to_owned(),
+        };
+        if let RedScope::Intent(digest) = scope {
+            return rollback::await_undone(client, self.answer.outbox_epoch.0, *digest, &way_out).await;
+        }
+        let text = format!("{}: it has had no effect, or its effect is over 24 hours old", rollback::NOT_UNDONE);
+        Err(Failure::new(ExitCode::Error, text).hint(way_out))
+    }
+}
+
 impl Client {
-    /// Orders the sentinel to raise RED. Needs no node, so it works while the whole cluster is down.
+    /// Orders the sentinel to raise RED. If the nodes do not know the scope, or do not answer, this stops everything. So
+    /// it works while the whole cluster is down.
     ///
     /// # Errors
     /// [`Failure`] if the sentinel refuses the order or does not answer. If the sentinel does not answer, the failure's
@@ -87,68 +137,130 @@ impl Client {
     /// }
     /// ```
     pub async fn raise_red(&self, request: &Raise) -> Result<Raised, Failure> {
+        let Raise { scope, reason, verbs, order_id } = request.clone();
+        Ok(self.stop(&Order { name: scope.to_string(), reason, verbs, order_id }).await?.answer)
+    }
+
+    /// Like [`Client::raise_red`], for any name that a person may type.
+    ///
+    /// # Errors
+    /// As for [`Client::raise_red`].
+    pub async fn stop(&self, order: &Order) -> Result<Stopped, Failure> {
         if self.has_dev_ended()
             && let Some(start) = self.config().start_hint()
         {
             self.reporter().notice(format!("nothing is stopped yet, and this command keeps trying; {start}"));
         }
-        raise(&self.with_whole_deadline(), request).await
-    }
-
-    /// Returns a warning if the journal does not know the name in the scope of a RED. Returns `None` if the name is
-    /// known, or if no node answers at once.
-    pub async fn scope_warning(&self, scope: &RedScope) -> Option<String> {
-        scope::note(&self.clone(), scope).await
-    }
-}
-
-async fn raise(client: &Client, arguments: &Raise) -> Result<Raised, Failure> {
-    if arguments.reason.trim().is_empty() {
-        return Err(Failure::usage("--reason is empty: an order says why")
-            .hint("describe the reason for the people who will read it"));
-    }
-    let order_id = arguments.order_id.unwrap_or_else(random);
-    let to_undo = intent_to_undo(client, arguments).await?;
-    let order = RaiseOrderV1 {
-        order_id,
-        scope: to_undo.as_ref().map_or_else(|| arguments.scope.clone(), |it| RedScope::Intent(it.digest())),
-        verbs: arguments.verbs.clone(),
-        rollback_candidate_plan_digest_optional: to_undo.map(|it| it.rollback.digest(&it.payload)),
-        reason: Text::lossy(&arguments.reason),
-    };
-    let repeat = format!("run it again with --order-id {order_id}: this cannot raise a second RED");
-    let raised = submit_order(client, &order).await.map_err(|failure| {
+        order.check()?;
+        let order_id = order.order_id.unwrap_or_else(random);
         // Advise a repeat only if the sentinel gave no clear answer. A refused order would be refused again, and a
         // missing key or address would still be missing.
-        match failure.code {
+        Box::pin(stop(&self.with_whole_deadline(), order, order_id)).await.map_err(|failure| match failure.code {
             ExitCode::Unavailable | ExitCode::Indeterminate => Failure {
                 event_id: Some(EventId(order_id)),
-                is_repeat: arguments.order_id.is_some(),
-                ..failure.hint(repeat)
+                is_repeat: order.order_id.is_some(),
+                ..failure.hint(format!("run it again with --order-id {order_id}: this cannot raise the same RED twice"))
             },
             _ => failure,
-        }
-    })?;
-    Ok(Raised {
-        outbox_epoch: raised.into(),
-        order_id: order_id.to_string(),
-        scope: order.scope.to_string(),
-        note: None,
-    })
+        })
+    }
 }
 
-/// Signs an order with the client's key and sends it to the sentinel. Returns the number of its RED. Needs no node.
+impl Order {
+    fn check(&self) -> Result<(), Failure> {
+        if self.reason.trim().is_empty() {
+            return Err(Failure::usage("the reason is empty: an order says why")
+                .hint("describe the reason for the people who will read it"));
+        }
+        if self.verbs.contains(&NegativeVerb::Rollback) && self.plain_scope().is_some() {
+            return Err(Failure::usage("the verb rollback needs an intent or a commit as its scope")
+                .hint("each intent has its own rollback plan"));
+        }
+        Ok(())
+    }
+
+    /// The scope, if the name is one that the order can have without a lookup. An intent needs a lookup, because the
+    /// journal stops everything for an intent that it has dropped.
+    fn plain_scope(&self) -> Option<RedScope> {
+        self.name.trim().parse().ok().filter(|it| !matches!(it, RedScope::Intent(_)))
+    }
+
+    /// The record that stops this scope. It asks for a rollback only if the scope is the intent that binds the plan.
+    fn record(&self, order_id: Digest, scope: &RedScope, intent: Option<&SovereignActionIntentV1>) -> RaiseOrderV1 {
+        let to_undo =
+            intent.filter(|_| matches!(scope, RedScope::Intent(_)) && self.verbs.contains(&NegativeVerb::Rollback));
+        let verbs = self.verbs.iter().copied().filter(|it| *it != NegativeVerb::Rollback || to_undo.is_some());
+        RaiseOrderV1 {
+            order_id,
+            scope: scope.clone(),
+            verbs: verbs.collect(),
+            rollback_candidate_plan_digest_optional: to_undo.map(|it| it.rollback.digest(&it.payload)),
+            reason: Text::lossy(self.reason.trim()),
+        }
+    }
+
+    /// The record that freezes everything in place of a doubtful name. It has an id of its own, which follows from the
+    /// order's id, because the sentinel may have a narrower RED for that one.
+    fn widened(&self, order_id: Digest) -> RaiseOrderV1 {
+        RaiseOrderV1 {
+            order_id: Digest::of_parts(&[b"redlatch/v1/wider-order\0", &order_id.0]),
+            scope: RedScope::Everything,
+            verbs: Vec::new(),
+            rollback_candidate_plan_digest_optional: None,
+            reason: Text::lossy(&format!("{} (ordered for {})", self.reason.trim(), self.name.trim())),
+        }
+    }
+}
+
+async fn stop(client: &Client, order: &Order, order_id: Digest) -> Result<Stopped, Failure> {
+    // A plain scope is most often right, so its order does not wait for the lookup.
+    let plain = order.plain_scope().map(|it| order.record(order_id, &it, None));
+    let sending = OptionFuture::from(plain.as_ref().map(|it| submit_order(client, it)));
+    let (sent, target) = join(sending, target::find(client, order.name.trim())).await;
+    let record = match &target {
+        Ok(Target { scope, intent }) => order.record(order_id, scope, intent.as_ref()),
+        Err(_) => order.widened(order_id),
+    };
+    let response = match sent.transpose()? {
+        Some(response) if target.is_ok() => response,
+        _ => submit_order(client, &record).await?,
+    };
+    // The RED itself says what is in effect. It differs from the order if the sentinel's outbox is full.
+    let stored = Envelope::from_canonical(&response.entry).ok().and_then(|it| show::verdict_of(&it));
+    let scope = stored.and_then(|(_, it)| RedScope::from_kind_and_value(it.scope_kind, &it.scope_value));
+    let scope = scope.unwrap_or_else(|| record.scope.clone());
+    let note = match &target {
+        Err(doubt) => Some(format!("{} {doubt}", escape::value(order.name.trim()))),
+        Ok(_) if scope == RedScope::Everything && record.scope != scope => {
+            Some("the sentinel's outbox is full".to_owned())
+        }
+        Ok(_) => None,
+    };
+    let intent =
+        target.as_ref().ok().and_then(|it| it.intent.as_ref()).filter(|_| matches!(scope, RedScope::Intent(_)));
+    let proposer = intent.map(|it| RedScope::Subject(it.proposer_subject_id.clone()));
+    let answer = Raised {
+        outbox_epoch: response.outbox_epoch.into(),
+        order_id: order_id.to_string(),
+        organism: client.genesis.organism_name.to_string(),
+        scope: scope.to_string(),
+        stopped: [scope].into_iter().chain(proposer).map(|it| it.to_string()).collect(),
+        note: note.map(|why| format!("everything is stopped, because {why}")),
+    };
+    Ok(Stopped { answer, verbs: order.verbs.clone(), target })
+}
+
+/// Signs an order with the client's key and sends it to the sentinel. Needs no node.
 ///
 /// # Errors
 /// [`Failure`] if the sentinel refuses the order or does not answer before the deadline. Then the same order can be sent
 /// again, because it cannot raise a second RED.
-pub async fn submit_order(client: &Client, order: &RaiseOrderV1) -> Result<u64, Failure> {
+async fn submit_order(client: &Client, order: &RaiseOrderV1) -> Result<v1::RaiseResponse, Failure> {
     // The client does not check that its key belongs to an operator or a person. The sentinel checks that, because it
     // follows the journal.
     let sealed = Envelope::seal(client.genesis.scope(), &client.key()?, order);
     let client = &client.with_whole_deadline();
-    let raised = call_current_sentinel(client, |it| send_order(it, sealed.to_canonical())).await?;
-    Ok(raised.outbox_epoch)
+    call_current_sentinel(client, |it| send_order(it, sealed.to_canonical())).await
 }
 
 /// Runs `call` against the sentinel that this client knows, and at the same time asks the nodes for a newer roster.
@@ -184,40 +296,6 @@ async fn client_of_later_sentinel(client: &Client) -> Option<Client> {
     let current = client.for_call().await.unwrap_or_else(|_| client.clone());
     let latest = current.credentials().directory().roster()?;
     (latest.sentinel.key != client.rosters().roster().sentinel.key).then_some(current)
-}
-
-/// Returns the intent that the order should roll back, or `None` if the order asks for no rollback.
-///
-/// The order may name a *review*, which is the intent in which persons approve the change of a landing request. Then
-/// this returns the landing that has used that approval.
-async fn intent_to_undo(client: &Client, arguments: &Raise) -> Result<Option<SovereignActionIntentV1>, Failure> {
-    if !arguments.verbs.contains(&NegativeVerb::Rollback) {
-        return Ok(None);
-    }
-    let RedScope::Intent(intent) = arguments.scope else {
-        return Err(Failure::usage("the verb rollback needs --scope intent:DIGEST")
-            .hint("each intent has its own rollback plan"));
-    };
-    let named = frozen_intent(client, intent).await?;
-    let Some(request) = named.request_optional.as_ref().filter(|_| named.is_review()) else {
-        return Ok(Some(named));
-    };
-    // A stop must not wait for a leader, so ask only briefly. Without an answer, the order names the review itself.
-    let last = world::timeout(REQUEST_TIMEOUT, client.last_intent_of(request.request_id)).await;
-    match last.ok().flatten().filter(|it| *it != intent) {
-        Some(landing) => frozen_intent(client, landing).await.map(Some),
-        None => Ok(Some(named)),
-    }
-}
-
-async fn frozen_intent(client: &Client, intent: IntentDigest) -> Result<SovereignActionIntentV1, Failure> {
-    let at = At::IndexKey(IndexKey::Frozen(intent).to_bytes());
-    let leaf = client.ask(async |left| client.nodes.leaf(at, left).await);
-    let (_, leaf) = leaf.await?;
-    match Event::from_canonical(&leaf) {
-        Ok(Event::Frozen(_, _, frozen, _)) if frozen.digest() == intent => Ok(*frozen),
-        _ => Err(Failure::new(ExitCode::Error, "unexpected leaf from a node instead of the intent's freeze")),
-    }
 }
 
 /// Sends an order until the sentinel answers or the deadline has passed.
@@ -291,6 +369,28 @@ mod tests {
         }
         for bad in ["", "intent:ab", "action:fly", "subject:A", "all", "grant:x"] {
             assert!(bad.parse::<RedScope>().is_err(), "{bad}");
+        }
+    }
+
+    fn order(name: &str, verbs: &[NegativeVerb]) -> Order {
+        Order { name: name.to_owned(), reason: "harm".to_owned(), verbs: verbs.to_vec(), order_id: None }
+    }
+
+    #[test]
+    fn a_wider_stop_only_freezes_and_keeps_the_typed_name() {
+        let order = order("subject:claud", &[NegativeVerb::Revoke, NegativeVerb::Demote]);
+        let wider = order.widened(Digest::ZERO);
+        assert_eq!((wider.scope, wider.verbs), (RedScope::Everything, Vec::new()));
+        assert_eq!(wider.reason.as_str(), "harm (ordered for subject:claud)");
+        assert_ne!(wider.order_id, Digest::ZERO);
+    }
+
+    #[test]
+    fn a_rollback_needs_an_intent_and_every_order_a_reason() {
+        assert!(order("subject:claude", &[NegativeVerb::Rollback]).check().is_err());
+        assert!(Order { reason: " ".to_owned(), ..order("everything", &[]) }.check().is_err());
+        for name in ["intent:9abb5c70bc3b", "9abb5c70bc3b", "no such thing"] {
+            assert_eq!(order(name, &[NegativeVerb::Rollback]).check(), Ok(()), "{name}");
         }
     }
 

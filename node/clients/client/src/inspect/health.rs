@@ -76,6 +76,8 @@ impl Status {
             Some(rules) if has_majority => {
                 problems.extend(of_boot_policy(self, rules, &parties));
                 problems.extend(of_organism(self, rules, &parties));
+                problems.extend(of_owners(rules));
+                problems.extend(of_old_defaults(rules));
                 problems.extend(landings::problems(self, rules, observed, &parties));
             }
             None if has_majority => {
@@ -119,6 +121,7 @@ impl Status {
         self.state = match problems.first().map(|it| it.effect) {
             Some(Effect::Stopped) => State::Stopped,
             Some(Effect::Unavailable) => State::Unavailable,
+            Some(Effect::Attention) => State::Attention,
             Some(Effect::Degraded) | None => State::Green,
         };
         self.problems = problems;
@@ -173,7 +176,7 @@ impl Problem {
 
 /// The number of problems with each effect, in the text format of Prometheus.
 pub fn metrics(problems: &[Problem]) -> String {
-    let series = [Effect::Degraded, Effect::Stopped, Effect::Unavailable].map(|effect| {
+    let series = [Effect::Attention, Effect::Degraded, Effect::Stopped, Effect::Unavailable].map(|effect| {
         let count = problems.iter().filter(|it| it.effect == effect).count();
         format!("{{effect=\"{}\"}} {count}", effect.word())
     });
@@ -200,6 +203,32 @@ fn gauge(name: GaugeName, help: &str, series: impl IntoIterator<Item = String>) 
     let name = name.as_str();
     let lines = Vec::from_iter(series.into_iter().map(|it| format!("{name}{it}\n")));
     format!("# HELP {name} {help}\n# TYPE {name} gauge\n{}", lines.concat())
+}
+
+/// The unsafe defaults of an earlier release about which persons or the root have not answered yet.
+fn of_old_defaults(rules: &InForce) -> Vec<Problem> {
+    let of_persons = (
+        rules.persons_review_is_due,
+        "the constitution has unsafe defaults of an earlier release: unprotected tags, or checks that protect no scripts",
+        "Run redlatch propose safe-defaults, and let persons approve or decline it",
+    );
+    let of_root = (
+        rules.root_review_is_due,
+        "the kernel has unsafe defaults of an earlier release: unlisted builds run, or no evidence rule is required",
+        "Let the root sign redlatch root draft --boot-policy refuse --require-evidence-rule true, or an act that keeps them",
+    );
+    let due = [of_persons, of_root].into_iter().filter(|(is_due, ..)| *is_due);
+    due.map(|(_, text, next)| Problem::new(Effect::Attention, text, next)).collect()
+}
+
+/// The owner rules that no person can use or change any more.
+fn of_owners(rules: &InForce) -> Vec<Problem> {
+    let closed = rules.closed_owner_rules(None).into_iter().map(|rule| {
+        let text = format!("{} is closed, because too few of its owners have a passkey: {}", rule.owned, rule.owners);
+        let next = "Let the root sign an act from redlatch root draft --person-key NAME=FILE";
+        Problem::new(Effect::Attention, text, next).at(rule.realm.as_str())
+    });
+    closed.collect()
 }
 
 fn stop(text: impl Into<String>) -> Problem {

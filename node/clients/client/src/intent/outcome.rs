@@ -231,7 +231,7 @@ impl IntentOutcome {
             }
             IntentOutcome::Committed(_) if call_of(intent).is_some() => Some(format!("redlatch effect wait {digest}")),
             IntentOutcome::Committed(_) if intent.action.is_external() => {
-                Some(format!("redlatch effect claim --once {digest}"))
+                Some(format!("redlatch effect claim {digest}"))
             }
             IntentOutcome::Lapsed => hint(Refusal::EffectLapsed),
             IntentOutcome::Withheld => hint(Refusal::RedLatched),

@@ -75,19 +75,20 @@ struct Committed {
 }
 
 impl Client {
-    /// Claims a committed effect. Carry it out only after success, and then at once.
+    /// Claims a committed effect for a system that refuses a fencing token which it has seen, so a repeat succeeds again.
+    /// Carry the effect out only after success, and then at once.
     ///
     /// # Errors
     /// [`Failure`] if the effect is not committed, if a stop covers it, or if that is not known.
-    pub async fn claim_effect(&self, intent: IntentDigest) -> Result<Claimed, Failure> {
+    pub async fn claim_fenced_effect(&self, intent: IntentDigest) -> Result<Claimed, Failure> {
         self.claim_with(intent, None).await
     }
 
-    /// Like [`Client::claim_effect`], but at most one call succeeds, among all processes. If the journal accepts the
+    /// Like [`Client::claim_fenced_effect`], but at most one call succeeds, among all processes. If the journal accepts the
     /// claim, but the nodes or the actuator then do not permit the effect, the call reports the effect as failed.
     ///
     /// # Errors
-    /// As [`Client::claim_effect`], and `already_spent` after any other claim.
+    /// As [`Client::claim_fenced_effect`], and `already_spent` after any other claim.
     pub async fn claim_effect_once(&self, intent: IntentDigest) -> Result<Claimed, Failure> {
         self.claim_with(intent, Some(random())).await
     }
@@ -119,8 +120,9 @@ impl Client {
         let record = target.record(request.outcome, request.head.as_deref(), &request.detail)?;
         let reported = report(client, &signer, &record).await;
         reported.map_err(|failure| match failure.refusal {
-            Some(Refusal::WrongState) if !request.rollback => failure
-                .hint("report only a claimed effect; after claim --once, pass the --effect-key that it has printed"),
+            Some(Refusal::WrongState) if !request.rollback => {
+                failure.hint("report only a claimed effect, with the --effect-key that the claim has printed")
+            }
             _ => failure,
         })
     }
@@ -259,11 +261,13 @@ async fn claim(
 fn not_claimed(failure: Failure, intent: IntentDigest, key: Option<Digest>) -> Failure {
     let show = format!("redlatch intent show {intent}");
     match (failure.refusal, key) {
-        (Some(Refusal::AlreadySpent), _) => failure.hint(format!("do not carry out the effect: {show} says how far it is")),
+        (Some(Refusal::AlreadySpent), _) => {
+            failure.hint(format!("do not carry out the effect: {show} says how far it is"))
+        }
         (None, Some(key)) => failure.hint(format!(
-            "{CLAIM_AGAIN}, with --once. If that is refused, and redlatch -o json intent show {intent} has the effect key \
+            "{CLAIM_AGAIN}. If that is refused, and redlatch -o json intent show {intent} has the effect key \
              {key}, run redlatch effect report {intent} failed --effect-key {key}"
-)),
+        )),
         _ => failure,
     }
 }

@@ -313,10 +313,6 @@ function closeRed() {
 }
 
 function prepareRed(red) {
-  const [, kind, id] = location.pathname.match(/^\/(intent|mission)s\/([0-9a-z]+)$/) ?? [];
-  if (kind) {
-    document.getElementById("red-scope").add(new Option(`Only this ${kind}`, `${kind}:${id}`));
-  }
   red.addEventListener("toggle", () => red.open && document.getElementById("red-reason").focus());
   red.addEventListener("keydown", (event) => event.key === "Escape" && closeRed());
 }

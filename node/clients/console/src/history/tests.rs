@@ -140,7 +140,7 @@ fn a_withdrawal_with_a_refusal_code_is_a_refusal() {
     {
         let mut world = World::new();
         let intent_digest = world.freeze_landing(MAIN, 0, 1);
-        let Some(Event::Frozen(.., mut origin)) = world.events.last().cloned() else { panic!("no freeze") };
+        let Some(Event::Frozen(.., Some(mut origin))) = world.events.last().cloned() else { panic!("no freeze") };
         origin.payload.0 = WithdrawalV1 { intent_digest, reason: Text::lossy(reason) }.to_canonical();
         world.events.push(Event::Withdrawn(intent_digest, origin));
         assert_eq!(outcomes(&world), [expected]);

@@ -78,8 +78,8 @@ pub(super) async fn live(State(context): Context, Path(digest): Path<String>, ur
 }
 
 async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Response, Failure> {
-    let client = context.current_client().await?;
-    let standing = Standing::fetch(context, &client, digest).await?;
+    let client = context.unless_down(context.current_client()).await?;
+    let standing = context.unless_down(Standing::fetch(context, &client, digest)).await?;
     let intent = &standing.intent;
     let in_force = client.in_force().await?;
     // The served console hides the content of an action in a realm outside the person's scopes.

@@ -32,7 +32,7 @@ use crate::request::{Context, Query, complete};
 
 pub(super) async fn show(State(context): Context, Path(id): Path<String>) -> Response {
     context.wait_for_first_view().await;
-    or_failure(&context, complete(page_of(&context, &id)))
+    or_failure(&context, complete(context.unless_down(page_of(&context, &id))))
 }
 
 /// Returns the parts of the page that change. The query's `head` is the last event that the page shows. If the mission

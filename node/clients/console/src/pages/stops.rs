@@ -7,6 +7,7 @@
 use maud::{Markup, html};
 use redlatch_client::answer::View;
 use redlatch_client::in_force::InForce;
+use redlatch_types::SubjectId;
 use redlatch_types::event::GroundCause;
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{ActionClass, RedScope};
@@ -35,7 +36,10 @@ pub(super) fn parts(context: &ConsoleContext) -> Markup {
                 Condition::Running | Condition::Degraded => p.empty { "Nothing is stopped." },
                 // Outages of single repositories do not hide a stop.
                 Condition::Unavailable if view.alarms().iter().all(|it| !it.repository.is_empty()) => p.empty { "Nothing is stopped." },
-                Condition::Unknown | Condition::Unavailable => p.warning { "The console cannot tell what is stopped now." },
+                Condition::Unknown | Condition::Unavailable => {
+                    (of_stop_path(&view))
+                    p.warning { "The nodes do not answer, so the console cannot tell what else is stopped now." }
+                },
                 Condition::Stopped => (progress(&view)),
             }
             (actions::gaps(context, &history))
@@ -58,11 +62,13 @@ pub(super) fn banner(view: &LiveView) -> Markup {
         @for stop in &view.stops {
             p.alarm {
                 a href="/stops" { "Stop " (stop.ground.number) } " covers " strong { (sentence(&scopes(&stop.ground.scopes))) }
-                ". By " (author(view, stop)) @if let Some(at) = stop.at { ", " (time(at)) } ": " (quoted(&stop.reason))
+                ". By " (author(view, stop)) @if let Some(at) = ordered_at(view, stop) { ", " (time(at)) } ": " (quoted(&stop.reason))
             }
         }
         @if view.condition() == Condition::Stopped {
             (progress(view))
+        } @else if view.has_stop_outside_journal() {
+            (of_stop_path(view))
         } @else if view.rules.as_ref().is_some_and(|it| reopen::lowered(it).next().is_some()) {
             p.warning { "A reset has lowered grants. " a href="/stops" { "See Stops" } " for their return." }
         }
@@ -78,15 +84,26 @@ fn progress(view: &LiveView) -> Markup {
         @if view.observed.outbox.is_none() {
             @for it in view.alarms().iter().filter(|it| it.is_open_red()) { p.alarm { (sentence(&it.text)) } }
         }
+        (of_stop_path(view))
+        @for line in open_rollbacks(view) { p.alarm { (line) } }
+    }
+}
+
+/// What the sentinel and the actuator know. They answer while the nodes are down.
+fn of_stop_path(view: &LiveView) -> Markup {
+    html! {
         @if let Some(View::Seen(outbox)) = &view.observed.outbox {
             @for red in outbox.open.iter().filter(|it| it.latch.is_none()) {
-                p.alarm { "The sentinel has a RED on " (sentence(&red.scope)) " that is not in the journal yet: " (quoted(&red.reason)) }
+                p.alarm {
+                    "The sentinel has a RED on " (sentence(&red.scope)) " that is not in the journal yet"
+                    @if let Some((by, at)) = red.ordered_by.as_ref().zip(red.ordered_at.as_ref()) { ". By " strong { (plain(by)) } ", " (plain(at)) }
+                    ": " (quoted(&red.reason))
+                }
             }
         }
         @if let Some(View::Seen(hold)) = &view.observed.hold {
             @for scope in &hold.held { p.alarm { "The actuator blocks " (sentence(scope)) "." } }
         }
-        @for line in open_rollbacks(view) { p.alarm { (line) } }
     }
 }
 
@@ -117,12 +134,21 @@ pub(super) fn open_rollbacks(view: &LiveView) -> impl Iterator<Item = Markup> {
     })
 }
 
+fn officer<'a>(view: &'a LiveView, stop: &Stop) -> Option<&'a SubjectId> {
+    let mut subjects = view.rules.iter().flat_map(|it| &it.subjects).map(|it| &it.subject_id);
+    stop.red.as_ref().and_then(|red| subjects.find(|subject| red.is_ordered_by(subject)))
+}
+
+/// When the stop was ordered. The time of its latch is too early after an outage, in which the journal's clock stands
+/// still.
+fn ordered_at(view: &LiveView, stop: &Stop) -> Option<u64> {
+    officer(view, stop).and(stop.red.as_ref()).map(|it| it.issued_at).or(stop.at)
+}
+
 /// Who has ordered the stop: a person or operator, the root, or the sentinel by itself.
 fn author(view: &LiveView, stop: &Stop) -> Markup {
-    let mut subjects = view.rules.iter().flat_map(|it| &it.subjects).map(|it| &it.subject_id);
-    let officer = stop.red.as_ref().and_then(|red| subjects.find(|subject| red.is_ordered_by(subject)));
     html! {
-        @match (officer, &stop.ground.cause) {
+        @match (officer(view, stop), &stop.ground.cause) {
             (Some(officer), _) => strong { (plain(officer)) },
             (None, GroundCause::RootAct(_)) => "the holder of the root key",
             (None, _) => "the sentinel, which names no person",
@@ -151,7 +177,7 @@ pub(super) fn card(context: &ConsoleContext, view: &LiveView, index: &Index, sto
             dl {
                 (row("why", html! { (quoted(&stop.reason)) " " span.quiet { "(" (stop.ground.cause) ")" } }))
                 (row("who", author(view, stop)))
-                @if let (Some(at), Some(position)) = (stop.at, stop.position) { (row("when", html! { (time(at)) " · " (actions::receipt(context, position)) })) }
+                @if let (Some(at), Some(position)) = (ordered_at(view, stop), stop.position) { (row("when", html! { (time(at)) " · " (actions::receipt(context, position)) })) }
                 (row("covers", html! { @for it in &stop.ground.scopes { div { (scope(context, it)) } } }))
                 @if !stop.verbs.is_empty() { (row("does", html! { (list(measures)) @if !has_rollback { "; it undoes nothing" } })) }
                 @if let Some((intent, at)) = stop.reset {

@@ -1,8 +1,9 @@
 //! `mcp --few-tools`: a short list of tools, because a model reads the whole list in every session.
 //!
 //! When the MCP server starts, it finds out which tools the agent needs. It lists only those tools, and leaves out the
-//! schemas of their answers. One extra tool, `more`, describes and calls all unlisted tools. So the list never has to
-//! change during a session. That matters, because some hosts (the programs that run an agent) would miss a change.
+//! schemas of their answers. One extra tool, `more`, describes and calls the unlisted tools that only read. So the list
+//! never has to change during a session. That matters, because some hosts (the programs that run an agent) would miss a
+//! change. A tool that writes is always listed, so that the host's rules for its name apply.
 
 use std::time::Duration;
 
@@ -12,38 +13,31 @@ use rmcp::model::{Tool, ToolAnnotations};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::catalog::{CATALOG, Operation};
+use crate::catalog::{CATALOG, Effect, Operation};
 use crate::operations::mission;
 use crate::reply::{Arguments, Next, Reply, State};
 use crate::words::usage;
 
 /// The name of the tool that reaches all tools outside the list.
 pub(super) const MORE: &str = "more";
-const ABOUT_MORE: &str = "Reaches redlatch's other tools. \
+const ABOUT_MORE: &str = "Reaches redlatch's other tools, which only read. \
     Without `arguments`, it describes the tool. With `arguments`, even {}, it calls the tool.";
 /// The name of the tool whose answer is short, unless the argument [`MANIFEST`] is true.
 pub(super) const STATUS: &str = "status";
 const MANIFEST: &str = "manifest";
 /// The name and purpose of each tool that may be unlisted. The description of `more` quotes these purposes.
-const PURPOSES: [(&str, &str); 18] = [
+const PURPOSES: [(&str, &str); 11] = [
     ("actions", "list deployments and other commands that redlatch runs for you after approval"),
-    ("call", "ask for such a command"),
     ("queue", "list waiting landings"),
     ("receipt", "get signed proof of what became of a landing"),
     ("journal", "read past decisions"),
     ("autonomy", "see whether you may land without a person"),
-    ("mission_new", "start a tracked task"),
     ("mission_next", "get its next step"),
-    ("mission_update", "report on it"),
     ("north", "find where to start"),
     ("seek", "search the code"),
     ("context", "read found code"),
     ("impact", "see what a change reaches"),
-    ("remember", "keep a note"),
     ("recall", "read notes"),
-    ("prove", "see what editing a file affects, which apply requires"),
-    ("apply", "turn a patch into a commit, without landing it"),
-    ("jobs", "list indexing jobs"),
 ];
 /// How long the starting server waits for the nodes to report the facts in `Needs`.
 const FACTS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -92,17 +86,17 @@ impl Needs {
 
     fn lists(self, tool: &str) -> bool {
         match tool {
-            "status" | "land" | "wait" | "withdraw" | "check_log" => true,
+            "status" | "land" | "wait" | "withdraw" | "check_log" | "call" | "mission_new" | "mission_update" => true,
             "queue" => self.has_queue,
-            "actions" | "call" => self.has_calls,
-            "mission_next" | "mission_update" => self.has_mission,
-            "north" | "seek" | "context" | "impact" => self.has_brain,
+            "actions" => self.has_calls,
+            "mission_next" => self.has_mission,
+            "north" | "seek" | "context" | "impact" | "remember" | "prove" | "apply" | "jobs" => self.has_brain,
             _ => false,
         }
     }
 
     fn unlisted(self) -> impl Iterator<Item = &'static Operation> {
-        CATALOG.iter().filter(move |it| !self.lists(it.name))
+        CATALOG.iter().filter(move |it| !self.lists(it.name) && matches!(it.effect, Effect::Reads | Effect::Asks))
     }
 
     /// Returns the short list: the listed tools, followed by `more`.
@@ -120,8 +114,7 @@ impl Needs {
             "required": ["tool"],
             "additionalProperties": false,
         });
-        // `more` may run the tool `call`, so it gets the same cautious hints as `call`.
-        let hints = ToolAnnotations::new().read_only(false).destructive(true).idempotent(false);
+        let hints = ToolAnnotations::new().read_only(true);
         let more = Tool::new(MORE, ABOUT_MORE, input.as_object().cloned().unwrap_or_default()).with_annotations(hints);
         listed.map(|it| super::tool(it, short_input(it))).chain([more]).collect()
     }
@@ -218,8 +211,11 @@ mod tests {
             for operation in CATALOG.iter() {
                 let more = Arguments::from_iter([("tool".to_owned(), json!(operation.name))]);
                 let is_listed = tools.iter().any(|it| it.name == operation.name);
-                assert_ne!(is_listed, needs.read_more(more).is_ok(), "{}", operation.name);
-                assert!(is_listed || PURPOSES.iter().any(|(name, _)| *name == operation.name), "{}", operation.name);
+                let is_reached = needs.read_more(more).is_ok();
+                let lacks_brain = operation.effect == Effect::Stores && !needs.has_brain;
+                assert_eq!(u8::from(is_listed) + u8::from(is_reached), u8::from(!lacks_brain), "{}", operation.name);
+                assert!(!is_reached || matches!(operation.effect, Effect::Reads | Effect::Asks), "{}", operation.name);
+                assert!(!is_reached || PURPOSES.iter().any(|(name, _)| *name == operation.name), "{}", operation.name);
             }
             let length = length(tools);
             println!("{needs:?}: {length} characters");

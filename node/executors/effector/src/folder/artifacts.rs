@@ -23,6 +23,8 @@ use crate::actions::to_text;
 /// Most bytes of one caller's files. Each file counts as at least [`FILE_BYTES_MIN`].
 const CALLER_BYTES_MAX: u64 = 2 * RELEASE_BYTES_MAX;
 const FILE_BYTES_MIN: u64 = 4 << 20;
+/// The folder for the files of promoted releases, which are never removed. No subject can have this name.
+const PROMOTED: &str = "+promoted";
 
 /// Why the effector does not take a piece.
 #[derive(Debug, PartialEq, Eq)]
@@ -109,21 +111,37 @@ impl Artifacts {
         })
     }
 
-    /// Copies a file that a release's manifest has `listed` into a program's folder. Returns `false` if the file is
-    /// missing, or if the copy does not have the listed size and digest.
+    /// Copies a file that a promoted release has `listed` into a program's folder, and keeps it for good. Returns `false`
+    /// if the file is missing, or if the copy does not have the listed size and digest.
     pub(crate) fn copy(&self, listed: &CallInputV1, folder: &Path) -> Result<bool, FileError> {
         let Some(source) = self.find(listed.digest) else {
             return Ok(false);
         };
         file::create_private_folder(folder)?;
         let copy = folder.join(listed.name.as_str());
-        let bytes = fs::copy(source, &copy).map_err(FileError::io("write", &copy))?;
-        Ok(bytes == listed.bytes && file::digest_file(&copy)? == listed.digest)
+        let bytes = fs::copy(&source, &copy).map_err(FileError::io("write", &copy))?;
+        let is_intact = bytes == listed.bytes && file::digest_file(&copy)? == listed.digest;
+        if is_intact {
+            self.keep_promoted(&source, listed.digest)?;
+        }
+        Ok(is_intact)
+    }
+
+    fn keep_promoted(&self, source: &Path, digest: Digest) -> Result<(), FileError> {
+        let folder = self.0.join(PROMOTED);
+        let kept = folder.join(digest.to_string());
+        if !kept.exists() {
+            file::create_private_folder(&folder)?;
+            fs::hard_link(source, &kept).map_err(FileError::io("keep", &kept))?;
+            [&kept, &folder].into_iter().try_for_each(|it| file::sync_folder(it))?;
+        }
+        Ok(())
     }
 
     /// Removes the old files, except the `needed` ones. Ignores errors, because the next cleanup tries again.
     pub(crate) fn remove_old(&self, needed: &[Digest]) {
-        for entry in entries(&self.0).flat_map(|it| entries(&it.path())).filter(is_old) {
+        let callers = entries(&self.0).filter(|it| it.file_name() != PROMOTED);
+        for entry in callers.flat_map(|it| entries(&it.path())).filter(is_old) {
             let digest = entry.file_name().to_str().and_then(|it| it.parse().ok());
             if digest.is_none_or(|it| !needed.contains(&it)) {
                 let _ = fs::remove_file(entry.path());
@@ -148,6 +166,24 @@ mod tests {
     use std::time::UNIX_EPOCH;
 
     use super::*;
+
+    #[test]
+    fn the_files_of_a_promoted_release_outlive_the_cleanup() {
+        let [state, work] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let artifacts = Artifacts(state.path().to_owned());
+        for content in [b"old", b"new"] {
+            artifacts.put(&"robin".parse().unwrap(), (Digest::of(content), 3), 0, content).unwrap();
+            File::open(artifacts.find(Digest::of(content)).unwrap())
+                .unwrap()
+                .set_modified(std::time::UNIX_EPOCH)
+                .unwrap();
+        }
+        let listed =
+            CallInputV1 { name: redlatch_types::records::Text::lossy("app"), digest: Digest::of(b"old"), bytes: 3 };
+        assert!(artifacts.copy(&listed, work.path()).unwrap());
+        artifacts.remove_old(&[]);
+        assert_eq!([b"old", b"new"].map(|it| artifacts.find(Digest::of(it)).is_some()), [true, false]);
+    }
 
     #[test]
     fn an_upload_can_be_repeated_and_is_kept_only_with_its_digest() {

@@ -267,6 +267,7 @@ pub(crate) mod tests {
             marked_notes: Default::default(),
             typed_notes: Default::default(),
             feature_level_optional: None,
+            void_receipts: Vec::new(),
             measured_optional: None,
             contents_optional: None,
             request_optional: None,

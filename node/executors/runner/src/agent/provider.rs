@@ -229,9 +229,9 @@ impl Provider {
         !self.setup.config.prices.is_empty()
     }
 
-    /// The configured `tokens_max`, or `None` if there is no limit.
+    /// The limit in tokens, or `None` if there is no limit.
     pub(super) fn tokens_max(&self) -> Option<u64> {
-        Some(self.setup.config.tokens_max).filter(|it| *it > 0)
+        self.setup.tokens_max()
     }
 
     /// Creates the permit for a duty. Persons have confirmed the mission on the basis of what this service announced:

@@ -169,6 +169,7 @@ structs! {
         rollback, expires_at, effect_deadline_ms, mission_id_optional, ingress,
         asks_persons_optional, base_optional, waived_checks, pull_request_optional, contents_optional
     }
+    VoidReceiptsV1 { signer, reset_at_optional }
     WithdrawalV1 { intent_digest, reason }
     AgentQuorumDecisionV1 {
         binding, executor_subject_id, four_verifier_principals, signed_votes_dissents,
@@ -290,7 +291,8 @@ structs! {
         mission_head_block_candidate_promotion_digest, mode_grant_tier_risk_scope_budget_digest,
         metric_evidence_rollout_rollback_digest, evidence, rollback, mission_id_optional,
         idempotency_key, nonce, expires_at, effect_deadline_ms, ingress, effects,
-        base_optional, waived_checks, redefined_checks, marked_notes, typed_notes, feature_level_optional, pull_request_optional, blocks, measured_optional,
+        base_optional, waived_checks, redefined_checks, marked_notes, typed_notes, feature_level_optional, void_receipts,
+        pull_request_optional, blocks, measured_optional,
         request_optional, change_optional,
         contents_optional, declined_optional
     }

@@ -78,6 +78,8 @@ pub enum Change {
     Forge(super::ForgeRules),
     /// Replace the paths of a repository that the brain serves.
     Serve(ServedPaths),
+    /// Replace the unsafe defaults of earlier releases in the constitution.
+    SafeDefaults,
     /// Accept the present head of a ref that has moved without its gate.
     Adopt(Adoption),
     /// Reopen what a stop or an act of the root has closed.
@@ -162,6 +164,7 @@ impl Change {
                 | Change::Owners(_)
                 | Change::Forge(_)
                 | Change::Serve(_)
+                | Change::SafeDefaults
                 | Change::RatifyBlock(_)
                 | Change::ArchiveBlock(..)
                 | Change::Evidence(_)
@@ -202,6 +205,7 @@ impl Change {
             Change::Owners(it) => it.content(),
             Change::Protect(it) => it.content(),
             Change::Serve(it) => it.content(),
+            Change::SafeDefaults => Content::of("propose safe-defaults"),
             Change::Adopt(it) => {
                 of("propose adopt").text("ref", &it.reference).texts("repository", it.repository.as_slice())
             }

@@ -5,6 +5,7 @@
 //! removes one rule, or imports all rules for paths from a CODEOWNERS file.
 
 mod codeowners;
+mod dialect;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -21,9 +22,11 @@ use crate::in_force::InForce;
 use crate::progress::Reporter;
 
 use codeowners::Handles;
+use dialect::Dialect;
 
-/// Where GitHub looks for the CODEOWNERS file, in the order in which it looks.
-const LOCATIONS: [&str; 3] = [".github/CODEOWNERS", "CODEOWNERS", "docs/CODEOWNERS"];
+/// Where the forges look for the file. The folder of a forge comes first, because it says how to read the file.
+const LOCATIONS: [&str; 5] =
+    [".github/CODEOWNERS", ".gitlab/CODEOWNERS", ".gitea/CODEOWNERS", "CODEOWNERS", "docs/CODEOWNERS"];
 /// GitHub ignores a larger file.
 const CODEOWNERS_BYTES_MAX: u64 = 3_000_000;
 
@@ -124,7 +127,10 @@ impl Ownership {
             OwnersEdit::Import(path, mappings) => {
                 let handles = Handles::new(persons(in_force), mappings).map_err(Failure::usage)?;
                 let bytes = file::read_at_most(path, CODEOWNERS_BYTES_MAX)?;
-                let import = codeowners::read(&String::from_utf8_lossy(&bytes), &handles, &realm, self.approvals);
+                let dialect =
+                    Dialect::of(&path.canonicalize().unwrap_or(path.clone()), &addresses(path, &realm, in_force));
+                let import =
+                    codeowners::read(&String::from_utf8_lossy(&bytes), dialect, &handles, &realm, self.approvals);
                 for warning in &import.warnings {
                     reporter.notice(format!("warning: {warning}"));
                 }
@@ -174,6 +180,13 @@ impl Ownership {
             }
         }
     }
+}
+
+/// The addresses of the repository: the one that persons have approved, and `origin` of the clone that has the file.
+fn addresses(file: &Path, realm: &Name, in_force: &InForce) -> Vec<String> {
+    let approved = in_force.repositories.iter().filter(|it| it.name == *realm).map(|it| it.url.to_string());
+    let folder = file.parent().filter(|it| it.is_dir()).unwrap_or(Path::new("."));
+    approved.chain(Git::in_folder(folder).line(&["config", "remote.origin.url"])).collect()
 }
 
 /// The enrolled persons. A subject that is only an additional client of a person is left out.

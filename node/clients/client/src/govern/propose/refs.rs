@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use redlatch_base::text::cut_list;
 use redlatch_link::spelling::ref_name_flaw;
-use redlatch_types::records::{ConstitutionV1, GitRef, LandPayload, ProtectionV1, Text};
+use redlatch_types::records::{ConstitutionV1, GitRef, LandPayload, ProtectionV1, TAGS, Text};
 use redlatch_types::{Bytes, Digest, Name};
 use serde::{Deserialize, Serialize};
 
@@ -61,6 +61,16 @@ impl Protection {
             .ok_or("name a few branches, or prefixes below refs/heads/ or refs/tags/".to_owned())
     }
 
+    /// Adds all tags to a list that names only branches. A tag often starts a release, so a list of branches must not
+    /// leave the tags to everyone.
+    #[must_use]
+    pub fn with_tags(mut self) -> Protection {
+        if !self.refs.is_empty() && !self.refs.iter().any(|it| it.starts_with(TAGS)) {
+            self.refs.push(TAGS.to_owned());
+        }
+        self
+    }
+
     pub(super) fn content(&self) -> Content {
         Content::of("propose protect")
             .text("repository", &self.repository)
@@ -74,7 +84,7 @@ impl Protection {
         if in_force.relayed.contains(&repository) {
             reporter.notice("the forge enforces this only after the approval and another redlatch gate connect");
         }
-        let record = Protection { repository, ..self.clone() }.record().map_err(Failure::usage)?;
+        let record = Protection { repository, ..self.clone() }.with_tags().record().map_err(Failure::usage)?;
         let mut next = ConstitutionV1 {
             old_runtime_approval_digest: Digest::ZERO,
             effective_at: now,

@@ -15,6 +15,7 @@ use redlatch_types::event::Event;
 use redlatch_types::records::{
     EffectOutcomeV1, OutcomeKind, PermitBeatV1, RedScope, RedVerdictV1, RollbackOrderV1, SentinelRedOutboxV1,
 };
+use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Envelope, IntentDigest, LatchNumber, SubjectId, TransactionId};
 use tonic::Status;
 
@@ -115,6 +116,8 @@ fn entry(entry: &v1::OutboxEntry) -> OutboxEntry {
     OutboxEntry {
         outbox_epoch: read.as_ref().map(|(number, _)| Decimal(*number)),
         scope: scope.unwrap_or(RedScope::Everything).to_string(),
+        ordered_by: entry.ordered_by.clone(),
+        ordered_at: entry.ordered_by.as_ref().and(read.as_ref()).map(|(_, it)| rfc3339(it.issued_at)),
         reason: read.map_or_else(String::new, |(_, it)| it.reason.to_string()),
         progress: entry.progress.clone(),
         latch: entry.latch.map(Decimal),
@@ -175,6 +178,7 @@ impl Latches {
                     verdict.as_ref().and_then(|(_, red)| self.subjects.iter().find(|it| red.is_ordered_by(it)));
                 let latch = Latch {
                     ordered_by: officer.map(ToString::to_string),
+                    ordered_at: officer.and(verdict.as_ref()).map(|(_, it)| rfc3339(it.issued_at)),
                     latch: receipt.latch_epoch.0.into(),
                     outbox_epoch: receipt.sentinel_outbox_epoch.0.into(),
                     scopes: ground.scopes.iter().map(ToString::to_string).collect(),

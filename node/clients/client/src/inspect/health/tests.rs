@@ -127,6 +127,8 @@ fn an_open_red_is_a_stop_before_any_node_knows_it() {
     stopped(|it| it.hold(&[], "red_outstanding"));
     stopped(|it| {
         let red = OutboxEntry {
+            ordered_by: None,
+            ordered_at: None,
             outbox_epoch: None,
             scope: "everything".to_owned(),
             reason: String::new(),

@@ -120,7 +120,7 @@ pub(super) fn check_moves(plan: &Plan<'_>) -> Result<(), Failure> {
     Err(Cause::new(Refusal::UnlandableCandidate, FailureCause::AlreadyLanded).failure())
 }
 
-/// Refuses to create a branch whose name looks like a slip of the default branch.
+/// Refuses to create a branch whose name looks like a slip of the default branch, or is that of a tag in the clone.
 ///
 /// # Errors
 /// [`Failure`] that names the default branch, and the option that creates the branch anyway.
@@ -128,6 +128,15 @@ pub(super) fn check_new_name(git: &Git, remote: &str, reference: &str) -> Result
     let Some(name) = reference.strip_prefix(BRANCHES) else {
         return Ok(());
     };
+    if git.run(&["show-ref", "--verify", "--quiet", &format!("{TAGS}{name}")]).is_ok() {
+        let name = escape::value(name);
+        return Err(Cause::over(Refusal::UnlandableCandidate, format!("{name} is a tag of this clone, and no branch"))
+            .failure()
+            .caused_by(FailureCause::BranchNameSlip)
+            .hint(format!(
+                "land the tag with --ref {TAGS}{name} --ask, or add --new-branch to create a branch {name}"
+            )));
+    }
     let Some((default, _)) = clone::default_branch(git, remote)? else {
         return Ok(());
     };

@@ -57,18 +57,18 @@ impl<'a> Target<'a> {
         let Caller { client, signer, rules } = caller;
         let git = Git::in_folder(&arguments.source).with_lazy_fetch();
         let find_branch = || -> Result<_, Failure> {
-            let (remote, followed) = together(
+            let (remote, mut own) = together(
                 || Remote::find(client, (signer, rules), &git, arguments.repository.as_ref(), &arguments.repo),
-                || arguments.reference.is_empty().then(|| clone::followed_ref(&git)).flatten(),
+                || if arguments.reference.is_empty() { clone::own_refs(&git) } else { Vec::new() },
             );
             let remote = remote?;
             if !arguments.reference.is_empty() {
                 return Ok((remote, arguments.reference.clone(), None));
             }
             let protection = rules.constitution.protection_of(&remote.name);
-            // Use the upstream of the current branch only if it is protected, and never for a pull request.
-            let followed = followed.filter(|it| arguments.pull_request.is_none() && protection.covers(it));
-            let (reference, listed_head) = clone::branch_or_default(&git, &remote.address, followed)?;
+            // Use a ref of the current branch only if it is protected, and never for a pull request.
+            own.retain(|it| arguments.pull_request.is_none() && protection.covers(it));
+            let (reference, listed_head) = clone::branch_or_default(&git, &remote.address, own)?;
             Ok((remote, reference, listed_head))
         };
         let (found_branch, (named_commit, was_shallow)) =

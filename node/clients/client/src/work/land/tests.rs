@@ -172,6 +172,9 @@ fn refuses_only_new_names_that_look_like_the_default_branch() {
     assert_eq!(failure.code, ExitCode::Refused);
     assert_eq!(failure.hint.as_deref(), Some("land with --ref main, or add --new-branch to create master"));
     check("../origin", "refs/heads/next").expect("a new branch");
+    world.run("cd work; git -c user.name=a -c user.email=a@example.com commit -q --allow-empty -m a; git tag next");
+    let hint = check("../origin", "refs/heads/next").expect_err("a tag").hint.unwrap_or_default();
+    assert!(hint.contains("--ref refs/tags/next"), "{hint}");
     check("../empty", MAIN).expect("the first branch");
 }
 

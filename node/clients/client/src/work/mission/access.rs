@@ -17,7 +17,6 @@ use super::brief::StepFile;
 use super::hints::join;
 use super::terms::Defaults;
 use crate::failure::Failure;
-use crate::progress::Reporter;
 
 impl StepFile {
     /// Sets the access in `terms`, which must already list the step's services. When a mission is renewed, `proposed`
@@ -90,20 +89,24 @@ pub(super) fn rows(terms: &StepTermsV1) -> impl Iterator<Item = (&'static str, S
     rows.into_iter().filter(|(_, it)| !it.is_empty())
 }
 
-/// Refuses a brief that has a priced service but no budget, because the service's first call would stall. Warns if the
-/// budget does not limit the calls of some service to its provider.
-pub(super) fn check_budget(brief: &BriefV1, reporter: &Reporter) -> Result<(), Failure> {
+/// Refuses a brief that has a priced service but no budget, because the service's first call would stall. Also refuses
+/// a budget that would limit no call to a provider.
+pub(super) fn check_budget(brief: &BriefV1) -> Result<(), Failure> {
     if let Some(service) = brief.steps.iter().find_map(|it| it.terms.access.priced.first())
         && brief.budget == 0
     {
         return Err(Failure::usage(format!("the calls of {service} count against the budget, and the brief has none"))
             .hint("set `budget` at the top of the brief, in the unit of the operator's prices"));
     }
-    if let Some(services) = brief.steps.iter().map(|it| unpriced(&it.terms)).find(|it| !it.is_empty()) {
-        reporter.notice(format!(
-            "warning: the budget does not limit the calls of {services}. Only `tokens_max` does, which the presets \
-             set; see docs/operate/proxy.md#budgets"
-        ));
+    let has_prices = brief.steps.iter().any(|it| !it.terms.access.priced.is_empty());
+    if let Some(services) = brief.steps.iter().map(|it| unpriced(&it.terms)).find(|it| !it.is_empty())
+        && brief.budget > 0
+        && !has_prices
+    {
+        return Err(Failure::usage(format!(
+            "the budget would limit no call of {services}, because they have no prices"
+        ))
+        .hint("let their operator set `prices`, or remove `budget`: then only their `tokens_max` limits them"));
     }
     Ok(())
 }
@@ -130,6 +133,11 @@ mod tests {
         );
         assert_eq!(terms.work_optional.as_ref().unwrap().cost, 0);
         assert_eq!(brief_with(file, Defaults::Proposed(&brief.steps)).unwrap(), brief);
-        assert!(check_budget(&BriefV1 { budget: 0, ..brief }, &Reporter::default()).is_err());
+        assert_eq!(check_budget(&brief), Ok(()));
+        let mut brief = BriefV1 { budget: 0, ..brief };
+        assert!(check_budget(&brief).is_err());
+        brief.steps[0].terms.access.priced.clear();
+        assert_eq!(check_budget(&brief), Ok(()));
+        assert!(check_budget(&BriefV1 { budget: 50, ..brief }).is_err_and(|it| it.text.contains("no prices")));
     }
 }

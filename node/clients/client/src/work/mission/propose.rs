@@ -116,7 +116,7 @@ async fn propose(client: &Client, arguments: &New) -> Result<Answered<MissionCha
             file.check_spelling()?;
             check_readiness(&readiness, brief.budget)?;
             check_parties(&brief, &rules, client.reporter())?;
-            super::access::check_budget(&brief, client.reporter())?;
+            super::access::check_budget(&brief)?;
             warn_about_costs(&brief, client.reporter());
             client.warn_of_unmatched(&rules, brief.steps.iter().filter_map(definition));
             draft(&attempt, &brief).await?

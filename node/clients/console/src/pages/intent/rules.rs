@@ -47,6 +47,7 @@ pub(super) fn content(context: &ConsoleContext, intent: &SovereignActionIntentV1
             super::evidence::concerns(rules.constitution.evidence_optional.as_deref(), new.as_deref())
         }
         ActionPayload::ResetFrozen(_) if knows_before => stops::open_rollbacks(&context.live()).collect(),
+        payload if knows_before => Vec::from_iter(rules.last_owner_key_warning(payload).map(|it| sentence(&it))),
         _ => Vec::new(),
     };
     Content {

@@ -20,6 +20,9 @@ use crate::config::{Price, ProviderConfig, RunnerConfig};
 use crate::model::Model;
 use crate::proxy::{Upstream, price_of};
 
+/// The default of `tokens_max`.
+const TOKENS_MAX: u64 = 20_000_000;
+
 /// Longest wait for the brain. It must fit into the ten minutes that the journal gives a run beyond its time limit.
 const BRAIN_SECONDS_MAX: u64 = 120;
 
@@ -82,12 +85,12 @@ impl ProviderSetup {
 
     /// Whether the program needs the host's network.
     pub fn needs_network(&self) -> bool {
-        self.model.is_none() && !self.config.hosts.is_empty() && !self.config.proxy
+        self.model.is_none() && !self.config.hosts.is_empty() && !self.needs_proxy()
     }
 
     /// Whether the program must have no other way out than the proxy.
     pub fn needs_proxy(&self) -> bool {
-        self.config.proxy
+        self.config.proxy == Some(true)
     }
 
     /// The entries of `prices` whose names can match no model. Calls to the intended model would get another entry's
@@ -98,19 +101,12 @@ impl ProviderSetup {
         texts.map(move |it| Flaw { text: format!("`{section}.prices`: {it}"), is_tolerated: false })
     }
 
-    /// A warning for the operator if the provider's calls are measured, but no limit applies to all of them.
-    pub(crate) fn warning(&self) -> Option<String> {
-        let section: &str = self.role.into();
+    /// The most tokens of one mission, or `None` for no limit. By default the calls that no budget covers have a limit:
+    /// those without prices, and a reviewer's sealed verdicts.
+    pub(crate) fn tokens_max(&self) -> Option<u64> {
         let is_measured = self.model.is_some() || self.upstream.is_some();
-        if !is_measured || self.config.tokens_max > 0 {
-            return None;
-        }
-        if self.config.prices.is_empty() {
-            return Some(format!(
-                "nothing limits the provider's calls: set `{section}.tokens_max` or `{section}.prices`"
-            ));
-        }
-        (self.role == Role::Reviewer).then(|| format!("no budget covers sealed verdicts: set `{section}.tokens_max`"))
+        let lacks_budget = self.config.prices.is_empty() || self.role == Role::Reviewer;
+        self.config.tokens_max.or((is_measured && lacks_budget).then_some(TOKENS_MAX)).filter(|it| *it > 0)
     }
 
     /// The file with the key that the program must not read.
@@ -153,7 +149,7 @@ fn entries(section: &str, hosts: &[String]) -> Result<Vec<String>, Failure> {
 fn check_limits(section: &str, config: &ProviderConfig) -> Result<(), Failure> {
     let invalid = |key: &str, what: &str| Err(Failure::new(ExitCode::Usage, format!("`{section}.{key}`: {what}")));
     let mut surcharges = config.prices.values().filter_map(|it| it.long);
-    if config.model.is_none() && config.api.is_none() && config.tokens_max > 0 {
+    if config.model.is_none() && config.api.is_none() && config.tokens_max > Some(0) {
         return invalid("tokens_max", &format!("only the calls to [{section}.api] can be measured"));
     } else if surcharges.any(|it| it.input_percent.min(it.output_percent) < 100) {
         return invalid("prices", "a percentage of `long` is below 100; write 200 for twice the price");
@@ -168,17 +164,19 @@ fn check_limits(section: &str, config: &ProviderConfig) -> Result<(), Failure> {
 fn upstream(section: &str, config: &mut ProviderConfig) -> Result<Option<Arc<Upstream>>, Failure> {
     let invalid = |key: &str, what: &str| Failure::new(ExitCode::Usage, format!("`{section}.{key}`: {what}"));
     let real = |path: &Path| path.canonicalize().unwrap_or(path.to_owned());
-    if config.model.is_some() && (config.api.is_some() || config.proxy) {
+    if config.model.is_some() && (config.api.is_some() || config.proxy == Some(true)) {
         return Err(invalid("model", "it has no program, so remove `api` and `proxy`"));
     } else if config.model.is_none() && config.api.is_none() && !config.prices.is_empty() {
         return Err(invalid("prices", &format!("only the calls to [{section}.api] can be measured")));
     } else if config.api.iter().any(|api| config.key_files.values().any(|it| real(it) == real(&api.key_file))) {
         return Err(invalid("key_files", "it would give the key of `api` to the program, so remove that entry"));
     }
-    config.proxy |= config.api.is_some();
+    let has_hosts = config.model.is_none() && !config.hosts.is_empty();
+    let has_proxy = config.api.is_some() || config.proxy.unwrap_or(has_hosts);
+    config.proxy = Some(has_proxy);
     // Without the proxy, nothing enforces the hosts, so keep each name as it is if it fits into one entry.
     let (kept, parsed): (Vec<_>, Vec<_>) =
-        config.hosts.drain(..).partition(|it| !config.proxy && it.len() <= NAME_LEN_MAX);
+        config.hosts.drain(..).partition(|it| !has_proxy && it.len() <= NAME_LEN_MAX);
     config.hosts = [kept, entries(section, &parsed)?].concat();
     let upstream = config.api.as_ref().map(|it| Upstream::new(it, &config.prices)).transpose();
     let upstream = upstream.map_err(|bad| invalid(&format!("api.{}", bad.key), &bad.what))?;
@@ -199,9 +197,9 @@ mod tests {
     }
 
     #[test]
-    fn a_section_keeps_the_network_until_it_names_the_proxy_or_an_api() {
-        assert!(setup(json!({"hosts": ["a.example"]})).unwrap().needs_network());
-        assert!(!setup(json!({"hosts": ["a.example"], "proxy": true})).unwrap().needs_network());
+    fn a_section_has_the_whole_network_only_if_it_switches_the_proxy_off() {
+        assert!(setup(json!({"hosts": ["a.example"], "proxy": false})).unwrap().needs_network());
+        assert!(setup(json!({"hosts": ["a.example"]})).unwrap().needs_proxy());
         let switched = setup(json!({"hosts": ["A.example:80"], "api": {"url": "http://localhost:1"}})).unwrap();
         assert!(!switched.needs_network());
         assert_eq!(switched.config.hosts, ["a.example/80", "localhost/1"]);
@@ -210,7 +208,7 @@ mod tests {
     #[test]
     fn announces_long_hosts_with_and_without_the_proxy() {
         let host = format!("{0}.{0}.example", "a".repeat(60));
-        for section in [json!({"hosts": [host]}), json!({"hosts": [host], "proxy": true})] {
+        for section in [json!({"hosts": [host]}), json!({"hosts": [host], "proxy": false})] {
             let announced = setup(section).unwrap().config.hosts;
             let announced = Vec::from_iter(announced.iter().map(|it| Name::new(it).unwrap()));
             assert_eq!(endpoint::as_typed(&announced), [&*host]);
@@ -218,10 +216,10 @@ mod tests {
     }
 
     #[test]
-    fn an_older_section_still_starts_and_its_gaps_are_named() {
+    fn calls_without_prices_have_a_limit_and_a_price_without_a_model_is_a_flaw() {
         let api = json!({"url": "http://localhost:1"});
-        assert!(setup(json!({"api": api})).unwrap().warning().is_some());
-        assert_eq!(setup(json!({"api": api, "tokens_max": 1})).unwrap().warning(), None);
+        assert_eq!(setup(json!({"api": api})).unwrap().tokens_max(), Some(TOKENS_MAX));
+        assert_eq!(setup(json!({"api": api, "tokens_max": 0})).unwrap().tokens_max(), None);
         let price = json!({"input": 1, "output": 1});
         let priced = setup(json!({"api": api, "prices": {"": price, "big-*": price, "a/b:c@1.2": price}})).unwrap();
         let flaws = Vec::from_iter(priced.flaws());

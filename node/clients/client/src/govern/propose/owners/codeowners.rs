@@ -1,8 +1,8 @@
 //! Converts a CODEOWNERS file into owner rules, for `redlatch propose owners`. This module does no I/O.
 //!
-//! It reads the file as GitHub does, and maps each *handle* (an account, a team or an email address) to persons.
+//! It reads the file as its forge does, and maps each *handle* (an account, a team or an email address) to persons.
 //!
-//! A line that GitHub skips is skipped with a warning. A line that GitHub obeys is never dropped silently, because its
+//! A line that GitHub skips is skipped with a warning. A line that a forge obeys is never dropped silently, because its
 //! files would then lose their owners. If such a line cannot be converted, it is reported as *unmapped*, and the caller
 //! refuses the import.
 
@@ -10,6 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::records::{Owned, OwnerRule, Owners, Text};
 use redlatch_types::{Name, SubjectId};
+
+use super::dialect::{Dialect, may_overlap};
 
 /// Maps each handle to its persons. The handles are in lower case, because forges ignore their case.
 pub(super) struct Handles(BTreeMap<String, Vec<SubjectId>>);
@@ -55,7 +57,7 @@ fn is_handle(word: &str) -> bool {
 
 /// Converts each line of the file into a rule, in the file's order. A rule needs the approval of `approvals` owners, or
 /// of all its owners if it has fewer than that.
-pub(super) fn read(text: &str, handles: &Handles, realm: &Name, approvals: u64) -> Import {
+pub(super) fn read(text: &str, dialect: Dialect, handles: &Handles, realm: &Name, approvals: u64) -> Import {
     let mut import = Import::default();
     let mut reported_handles = BTreeSet::new();
     for (number, line) in (1_u64..).zip(text.trim_start_matches('\u{feff}').lines()) {
@@ -67,8 +69,19 @@ pub(super) fn read(text: &str, handles: &Handles, realm: &Name, approvals: u64) 
             import.unmapped.push(format!("a section of GitLab (line {number}; name the owners in each line)"));
             continue;
         }
+        let pattern = &match dialect.convert(pattern) {
+            Ok(converted) => converted,
+            Err(why) => {
+                import.unmapped.push(format!("the pattern {pattern} (line {number}; {why})"));
+                continue;
+            }
+        };
         if let Some(flaw) = syntax_flaw(pattern, names) {
-            import.warnings.push(format!("line {number} is skipped, as on GitHub: {flaw}"));
+            if dialect == Dialect::GitHub {
+                import.warnings.push(format!("line {number} is skipped, as on GitHub: {flaw}"));
+            } else {
+                import.unmapped.push(format!("line {number} ({flaw})"));
+            }
             continue;
         }
         let owned = Text::new(pattern).ok().map(Owned::Paths);
@@ -90,6 +103,15 @@ pub(super) fn read(text: &str, handles: &Handles, realm: &Name, approvals: u64) 
         rule.owners = Owners::new(approvals.min(persons.len() as u64), persons);
         if are_all_mapped && !names.is_empty() && rule.owners.approvals < approvals {
             import.warnings.push(format!("line {number} has too few persons, so {pattern} needs {}", rule.owners));
+        }
+        let loses_files = |earlier: &OwnerRule| {
+            earlier.owners != rule.owners
+                && matches!(&earlier.owned, Owned::Paths(it) if may_overlap(it.as_str(), pattern))
+        };
+        if dialect == Dialect::Gitea && import.rules.iter().any(loses_files) {
+            let why =
+                "on Gitea every matching line counts, and here only the last, so rewrite it as .github/CODEOWNERS";
+            import.unmapped.push(format!("line {number}, which overlaps an earlier line ({why})"));
         }
         import.rules.push(rule);
     }
@@ -135,7 +157,23 @@ mod tests {
     fn import(lines: &[&str], mappings: &[&str], approvals: u64) -> Import {
         let mappings = Vec::from_iter(mappings.iter().map(ToString::to_string));
         let handles = Handles::new(vec![id("anna"), id("ben")], &mappings).expect("valid");
-        read(&lines.join("\r\n"), &handles, &id("demo"), approvals)
+        read(&lines.join("\r\n"), Dialect::GitHub, &handles, &id("demo"), approvals)
+    }
+
+    #[test]
+    fn the_files_of_gitlab_and_gitea_keep_their_owners_or_are_refused() {
+        let handles = Handles::new(vec![id("anna"), id("ben")], &[]).expect("valid");
+        let import = |dialect, text: &str| read(text, dialect, &handles, &id("demo"), 1);
+        let owns = |dialect, text, file| PathRules::new(import(dialect, text).rules).rule_of(file).is_some();
+        assert!(owns(Dialect::GitLab, "db/schema.sql @anna", "api/db/schema.sql"));
+        assert!(!owns(Dialect::GitHub, "db/schema.sql @anna", "api/db/schema.sql"));
+        assert!(owns(Dialect::Gitea, ".* @anna", "code.txt") && owns(Dialect::Gitea, ".* @anna", "src/deep/code.txt"));
+        assert!(
+            owns(Dialect::Gitea, r"web/.*\\.js @anna", "web/a/b.js") && owns(Dialect::Gitea, "web/.* @anna", "web/b")
+        );
+        for (dialect, text) in [(Dialect::Gitea, ".* @anna\nweb/.* @ben"), (Dialect::GitLab, "* @anna\n!/docs/")] {
+            assert_eq!(import(dialect, text).unmapped.len(), 1, "{text}");
+        }
     }
 
     #[test]

@@ -1,0 +1,41 @@
+//! Finds the agents whose shells run in the current clone.
+
+use std::path::Path;
+
+use clap::ValueEnum;
+use redlatch_client::git::Git;
+use redlatch_client::recorded::attached_agents;
+use redlatch_terminal::Common;
+
+use crate::host::Host;
+
+/// The agents of a development organism that `redlatch attach` has connected in this clone, or in one of its worktrees.
+pub fn attached_in_clone(common: &Common) -> Vec<String> {
+    let is_unnamed = common.config.is_none() && common.subject.is_none();
+    let mut agents = common.dir.as_deref().filter(|_| is_unnamed).map(attached_agents).unwrap_or_default();
+    if agents.is_empty() {
+        return agents;
+    }
+    // Outside a clone git fails, and no agent is attached there.
+    let git = Git::in_folder(Path::new("."));
+    let own = git.line(&["rev-parse", "--show-toplevel"]).unwrap_or_default();
+    let mut settings = settings_in(&own);
+    if !agents.iter().any(|it| names(&settings, it)) {
+        // A new worktree lacks the untracked settings, so it belongs to the agents of the first worktree.
+        let worktrees = git.line(&["worktree", "list", "--porcelain"]).unwrap_or_default();
+        settings = settings_in(worktrees.lines().find_map(|it| it.strip_prefix("worktree ")).unwrap_or_default());
+    }
+    agents.retain(|it| names(&settings, it));
+    agents
+}
+
+/// The text of all hosts' lists of servers in a worktree.
+fn settings_in(worktree: &str) -> String {
+    let files = Host::value_variants().iter().map(|it| Path::new(worktree).join(it.layout().servers));
+    files.filter_map(|it| std::fs::read_to_string(it).ok()).collect()
+}
+
+/// Whether the settings, in JSON or TOML, start a program with `--as` and this name.
+fn names(settings: &str, agent: &str) -> bool {
+    settings.split_whitespace().collect::<String>().contains(&format!(r#""--as","{agent}""#))
+}

@@ -1,0 +1,35 @@
+//! Earlier releases had defaults that are unsafe, and persons or the root have signed them. The journal never
+//! reinterprets what is signed. It remembers, from the raise to [`STOP_LEVEL`] on, who still has to answer about them.
+
+use redlatch_types::builds::BootPolicy;
+use redlatch_types::event::Event;
+use redlatch_types::limits::STOP_LEVEL;
+use redlatch_types::records::{ActionPayload, ConstitutionV1, OrganismKind};
+
+use crate::authority::Authority;
+
+/// Updates the due answers. Must run before the event is applied, while a declined intent is still in the state.
+pub(crate) fn follow(state: &mut Authority, event: &Event) {
+    if let Event::FeatureLevelRaised(level, _) = event
+        && let Some(governance) =
+            state.governance.as_ref().filter(|it| (it.feature_level + 1..=*level).contains(&STOP_LEVEL))
+    {
+        let kernel = &governance.kernel;
+        let is_strict = BootPolicy::of(kernel) == BootPolicy::Refuse && kernel.evidence_rule_required;
+        state.root_review_is_due = governance.kind == OrganismKind::Production && !is_strict;
+        state.persons_review_is_due = !is_safe(&governance.constitution);
+    } else if let Event::ConstitutionAmended(accepted) = event {
+        state.persons_review_is_due &= !is_safe(accepted);
+    } else if let Event::Declined(intent, ..) = event
+        && let Some(ActionPayload::ConstitutionAmend(refused)) = state.intents.get(intent).map(|it| &it.intent.payload)
+    {
+        state.persons_review_is_due &= !is_safe(&refused.constitution);
+    } else if let Event::RootActed(_, Some(_), _) = event {
+        state.root_review_is_due = false;
+    }
+}
+
+fn is_safe(constitution: &ConstitutionV1) -> bool {
+    constitution.checks.iter().all(|it| !it.has_old_defaults())
+        && constitution.protections.iter().all(|it| it.has_tags())
+}

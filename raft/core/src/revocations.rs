@@ -1,0 +1,143 @@
+//! Keeps a proposed revocation until it is in force, or until persons or its proposer end it.
+//!
+//! Every change of the organism and every stop voids the intents that wait, and an intent also expires. That is the
+//! safe outcome for an action that gives power, but not for one that takes power away. So the journal freezes such an
+//! action again by itself, as a new intent that persons decide.
+
+use redlatch_types::event::Event;
+use redlatch_types::limits::{DAY_MS, HOUR_MS, INTENTS_OPEN_PER_SUBJECT_MAX, STOP_LEVEL};
+use redlatch_types::records::{
+    ActionPayload, ActorKind, ClientIdentityV1, GrantPayload, KeyPayload, ORGANISM_REALM, ProposalV1, RollbackPlan,
+    SovereignActionIntentV1, SubjectPayload,
+};
+use redlatch_types::{EventId, IntentDigest, Name, Refusal};
+
+use crate::authority::revocations::WaitingRevocation;
+use crate::authority::{Authority, Governance, IntentStage, TransactionStage};
+use crate::guard::{ensure, governance};
+use crate::planted::Bug;
+use crate::updates::end_intent;
+
+/// How long persons have for an intent that the journal has frozen again.
+const LIFETIME_MS: u64 = DAY_MS;
+/// How long its activation may take after its COMMIT.
+const ACTIVATION_MS: u64 = HOUR_MS;
+
+impl Authority {
+    /// Whether the latest intent of a revocation can still take effect.
+    pub fn has_open_intent(&self, revocation: &WaitingRevocation) -> bool {
+        let Some((live, governance)) = self.intents.get(&revocation.intent).zip(self.governance.as_ref()) else {
+            return false;
+        };
+        let deadline = match &live.stage {
+            IntentStage::InTransaction(id) => match self.transactions.get(id).map(|it| &it.stage) {
+                Some(TransactionStage::Committed(marker, _)) => marker.effect_deadline,
+                Some(TransactionStage::Prepared) | None => u64::MAX,
+            },
+            IntentStage::Frozen | IntentStage::Authorized(_) => u64::MAX,
+        };
+        live.intent.autonomy_epoch == governance.epoch.autonomy_epoch
+            && self.clock.state_time < deadline.min(live.intent.expires_at)
+    }
+
+    /// Whether `subject` may end the waiting revocation whose latest intent is `intent`. Its proposer may. Once that
+    /// proposer is revoked, so may every person and operator with the scope `organism`.
+    pub(crate) fn may_end_revocation(&self, intent: IntentDigest, subject: &ClientIdentityV1) -> bool {
+        let governs =
+            matches!(subject.actor_kind, ActorKind::Human | ActorKind::Operator) && subject.has_scope(ORGANISM_REALM);
+        let is_enrolled = |id| self.governance.as_ref().is_some_and(|it| it.enrolled(id).is_some());
+        let mut without_intent = self.revocations.iter().filter(|it| it.intent == intent && !self.has_open_intent(it));
+        without_intent.any(|it| it.proposer == subject.subject_id || (governs && !is_enrolled(&it.proposer)))
+    }
+}
+
+/// Whether the action would revoke a subject, a passkey or a grant that is still in force. The replacement of a passkey
+/// revokes the old one.
+fn takes_power_away(governance: &Governance, payload: &ActionPayload) -> bool {
+    if let ActionPayload::SubjectChange(change) = payload
+        && let SubjectPayload::Revoke(subject) = &**change
+    {
+        governance.enrolled(subject).is_some()
+    } else if let ActionPayload::KeyChange(change) = payload
+        && let KeyPayload::Revoke(id) | KeyPayload::Rotate(id, _) = &**change
+    {
+        let key = governance.human_keys.get(id).map(|it| &it.key);
+        key.is_some_and(|it| it.revoked_at_optional.is_none() && governance.enrolled(&it.subject_id).is_some())
+    } else if let ActionPayload::GrantChange(change) = payload
+        && let GrantPayload::Revoke(id) = &**change
+    {
+        governance.grants.contains_key(id)
+    } else {
+        false
+    }
+}
+
+/// Refuses a further revocation of a proposer who has too many waiting, so that the state stays bounded.
+pub(crate) fn check_room(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
+    let of_proposer = state.revocations.iter().filter(|it| it.proposer == intent.proposer_subject_id);
+    let others = of_proposer.filter(|it| it.payload != intent.payload).count();
+    let has_room = others < INTENTS_OPEN_PER_SUBJECT_MAX || !takes_power_away(governance(state)?, &intent.payload);
+    ensure(has_room, Refusal::LimitExceeded)
+}
+
+/// Updates the waiting revocations after an event has been applied.
+pub(crate) fn follow(state: &mut Authority, event: &Event) {
+    if let Event::Frozen(digest, ..) = event {
+        remember(state, *digest);
+    } else if let Event::FeatureLevelRaised(..) = event {
+        let open = Vec::from_iter(state.unfinished_intents().map(|(digest, _)| *digest));
+        open.into_iter().for_each(|digest| remember(state, digest));
+    } else if let Event::Withdrawn(digest, _) | Event::Declined(digest, ..) = event {
+        state.revocations.retain(|it| it.intent != *digest);
+    } else if let Event::GrantGiven(Some(old), grant) | Event::GrantDemoted(old, grant) = event {
+        // A grant's id is its digest, so a reset or a renewal gives the grant another id.
+        let revoke = |id| ActionPayload::GrantChange(Box::new(GrantPayload::Revoke(id)));
+        for revocation in state.revocations.iter_mut().filter(|it| it.payload == revoke(*old)) {
+            revocation.payload = revoke(grant.id());
+        }
+    } else if let Event::SubjectChanged(_) | Event::HumanKeyChanged(_) | Event::GrantRevoked(_) = event
+        && let Some(governance) = &state.governance
+    {
+        state.revocations.retain(|it| takes_power_away(governance, &it.payload));
+    }
+}
+
+/// Remembers a live intent if it is a revocation. It replaces an earlier intent of its proposer for the same action.
+fn remember(state: &mut Authority, digest: IntentDigest) {
+    let Some((live, governance)) = state.intents.get(&digest).zip(state.governance.as_ref()) else { return };
+    if governance.feature_level < STOP_LEVEL
+        || !takes_power_away(governance, &live.intent.payload)
+        || Bug::RevocationIsLost.planted()
+    {
+        return;
+    }
+    let proposer = live.intent.proposer_subject_id.clone();
+    let revocation = WaitingRevocation { payload: live.intent.payload.clone(), proposer, intent: digest };
+    let is_same = |it: &WaitingRevocation| it.payload == revocation.payload && it.proposer == revocation.proposer;
+    if let Some(index) = state.revocations.iter().position(is_same) {
+        let earlier = state.revocations.remove(index);
+        // A stop leaves its void intents in the state, where they would fill the proposer's quota.
+        let is_undecided = state.intents.get(&earlier.intent).is_some_and(|it| it.stage == IntentStage::Frozen);
+        if is_undecided && !state.has_open_intent(&earlier) {
+            end_intent(state, &earlier.intent);
+        }
+    }
+    state.revocations.push(revocation);
+}
+
+/// The revocations that need a new intent now. None does during a stop, because the reset would void that intent.
+pub(crate) fn without_intent(state: &Authority) -> impl Iterator<Item = &WaitingRevocation> {
+    state.revocations.iter().filter(|it| state.grounds.is_empty() && !state.has_open_intent(it))
+}
+
+/// The proposal for the next intent of a revocation, and its event id. It names no grant, so persons decide.
+pub(crate) fn proposal(state: &Authority, revocation: &WaitingRevocation) -> Result<(ProposalV1, EventId), Refusal> {
+    let payload = revocation.payload.clone();
+    let realm = Name::new(ORGANISM_REALM).map_err(|_| Refusal::NotCanonical)?;
+    let expires_at = state.clock.state_time.saturating_add(LIFETIME_MS);
+    let proposal = ProposalV1 {
+        expected_store_version: state.resources.get(&payload.resource().id()).map_or(0, |it| it.store_version),
+        ..ProposalV1::new(realm, payload, RollbackPlan::FreezeRef, expires_at, ACTIVATION_MS)
+    };
+    Ok((proposal, EventId(revocation.intent.0)))
+}

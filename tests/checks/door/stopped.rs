@@ -1,0 +1,191 @@
+//! Each kind of subject is stopped and then revoked, and tries every way in which it can act.
+
+use super::*;
+
+/// A way in which a subject can permit or propose something.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Way {
+    /// `redlatch land` under the subject's name.
+    Land,
+    /// A plain `redlatch land` in the agent's clone.
+    Shell,
+    /// The same in a worktree that the agent has added.
+    Worktree,
+    Mcp,
+    Rest,
+    /// Any tool call of the agent's host.
+    Hook,
+    Propose,
+    Approve,
+    /// A landing of another agent, with a receipt that the subject has signed before.
+    Receipt,
+}
+
+/// The subject that is stopped and revoked, the client that acts for it, and that client's ways.
+const TABLE: [(&str, &str, &[Way]); 5] = [
+    ("claude", "claude", &[Way::Land, Way::Shell, Way::Worktree, Way::Mcp, Way::Rest, Way::Hook]),
+    ("deputy", "deputy", &[Way::Propose, Way::Approve]),
+    ("deputy", "deputy-laptop", &[Way::Propose, Way::Approve]),
+    ("olga", "olga", &[Way::Propose]),
+    ("runner", "runner", &[Way::Receipt]),
+];
+
+/// The ways that reach the journal through an ingress. A new ingress does not compile until it is listed here.
+fn ways_through(ingress: Ingress) -> &'static [Way] {
+    match ingress {
+        Ingress::Cli => &[Way::Land, Way::Shell, Way::Worktree, Way::Propose, Way::Approve, Way::Receipt],
+        Ingress::Mcp => &[Way::Mcp],
+        Ingress::Rest => &[Way::Rest],
+        Ingress::Hook => &[Way::Hook],
+        // No program lets a subject choose these.
+        Ingress::Job | Ingress::Recovery | Ingress::Migration => &[],
+    }
+}
+
+struct Scene {
+    organism: Organism,
+    clone: Checkout,
+    /// A commit of `agent`, and the runner's receipt for it.
+    attested: [String; 2],
+}
+
+impl Scene {
+    fn plain_land(&self, folder: &Path) -> Answer {
+        let mut tool = command(&binary("redlatch"));
+        tool.current_dir(folder).env("REDLATCH_DIR", &self.clone.organism);
+        Answer::of(tool.args(["-o", "json", "land", "--ref", "topic", "--new-branch"]))
+    }
+
+    fn land_by_rest(&self, client: &str) -> String {
+        let port = free_port();
+        let file = self.organism.path("token");
+        let mut serve = self.clone.command(client, &format!("serve --token-file {file} --listen 127.0.0.1:{port}"));
+        let mut server =
+            Landing(Process::start(&mut serve, Path::new(&self.organism.path(&format!("serve-{port}.log")))));
+        let has_started = eventually("the server starts or ends", STEP_TIMEOUT, || {
+            server.0.ended().map(|_| false).or(server.0.output().contains("Ctrl-C").then_some(true))
+        });
+        if !has_started {
+            return server.0.output();
+        }
+        let token = std::fs::read_to_string(&file).expect("a token").trim().to_owned();
+        Rest { server, port, token }.post("land", "Content-Type: application/json\r\n", "{}").1.to_string()
+    }
+
+    /// Tries one way, and returns all that the client is told.
+    fn attempt(&self, client: &str, way: Way) -> String {
+        let tool = |line: &str| Answer::of(&mut self.clone.command(client, &format!("-o json {line}")));
+        let answer = match way {
+            Way::Land => tool("land --ref topic --new-branch"),
+            Way::Shell => self.plain_land(&self.clone.folder),
+            Way::Worktree => self.plain_land(&self.clone.folder.with_file_name("linked")),
+            Way::Mcp => {
+                return Mcp::of(&mut self.clone.command(client, "mcp --wait 0")).call("land", &json!({})).to_string();
+            }
+            Way::Rest => return self.land_by_rest(client),
+            Way::Hook => hook(&Checkout { subject: client.to_owned(), ..self.clone.clone() }, "hook claude", "ls"),
+            Way::Propose => tool("propose subject scopes agent organism"),
+            Way::Approve => {
+                let proposed = self.organism.propose(&["subject", "scopes", "agent", "organism"]);
+                tool(&format!("approve --yes {proposed}"))
+            }
+            Way::Receipt => {
+                let [commit, receipt] = &self.attested;
+                self.organism.author("main").land_with(&[], commit, 600, &["--evidence", receipt])
+            }
+        };
+        assert_ne!(answer.code, Some(0), "{client}, {way:?}: {answer:#?}");
+        answer.out + &answer.err
+    }
+
+    fn assert_refused(&self, subject: &str, words: &[&str]) {
+        for (_, client, ways) in TABLE.iter().filter(|(it, ..)| *it == subject) {
+            for way in *ways {
+                let told = self.attempt(client, *way);
+                assert!(words.iter().any(|it| told.contains(it)), "{client}, {way:?}: {told}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_stopped_or_revoked_subject_acts_in_no_way() {
+    for way in Ingress::ALL.iter().flat_map(|it| ways_through(*it)) {
+        assert!(TABLE.iter().any(|(.., ways)| ways.contains(way)), "{way:?} has no row");
+    }
+    let organism = Organism::start("stopped");
+    let author = organism.author("main");
+    let commit = author.commit("attested");
+    let attested = [commit.clone(), author.attest(&commit)];
+    let clone = Checkout::new(organism.path("claude").into(), organism.organism_folder());
+    clone.git("worktree add -q ../linked");
+    Answer::of(&mut clone.command("claude", "attach claude")).assert_exit(0, &[]);
+    for newcomer in ["deputy-laptop --new person", "olga --new operator"] {
+        clone.json("operator", &format!("admit {newcomer}"));
+    }
+    let mut scene = Scene { organism, clone, attested };
+    let subjects = ["runner", "claude", "deputy", "olga"];
+
+    for subject in subjects {
+        let stopped = scene.clone.json("approver", &format!("red raise --scope {subject} --reason harm"));
+        assert_eq!(stopped["stopped"], json!([format!("subject:{subject}")]));
+        scene.organism.wait_until_stops_end(subject);
+        scene.assert_refused(subject, &["frozen", "stopped", "a stop has named its runner"]);
+    }
+    scene.clone.json("deputy-laptop", "red raise --scope subject:claude --reason again");
+    scene.organism.reopen(&[], "repaired");
+    scene.assert_refused("runner", &["a stop has named its runner"]);
+
+    for subject in subjects {
+        scene.organism.propose_and_approve(&["subject", "revoke", subject]);
+        scene.assert_refused(subject, &["revoked", "not enrolled", "unauthorized"]);
+    }
+    eventually("the sentinel has read the revocation", STEP_TIMEOUT, || {
+        let shown = Answer::of(&mut scene.clone.command("deputy-laptop", "red show"));
+        (shown.out + &shown.err).contains("deputy-laptop is revoked").then_some(())
+    });
+    Answer::of(&mut scene.clone.command("deputy-laptop", "red raise --scope everything --reason x"))
+        .assert_exit(REFUSED, &[]);
+    assert_eq!(scene.organism.head(), None);
+}
+
+#[test]
+fn a_stop_covers_what_its_name_means_or_else_everything() {
+    let mut organism = Organism::start("meant");
+    let author = organism.author("main");
+    let commit = author.commit("first");
+    author.land(&commit, 600).assert_exit(0, &[]);
+    let clone = Checkout::of(&organism, "agent");
+    let stop = |name: &str| clone.json("operator", &format!("red raise --scope {name} --reason harm"));
+
+    let of_commit = stop(&commit[..7]);
+    let scope = of_commit["scope"].as_str().expect("a scope").to_owned();
+    assert_eq!(of_commit["stopped"], json!([scope, "subject:agent"]), "{of_commit}");
+    assert_eq!(of_commit["organism"], "dev");
+    assert_eq!(stop(&scope[.."intent:".len() + 12])["scope"], scope);
+    assert_eq!(stop("demo")["scope"], "repository:demo");
+    organism.reopen(&[], "repaired");
+
+    let withdrawn = organism.propose(&["subject", "scopes", "agent", "organism"]);
+    clone.json("operator", &format!("intent withdraw --intent {withdrawn}"));
+    assert_eq!(stop(&withdrawn)["stopped"], json!(["subject:operator"]));
+    let undo = Answer::of(
+        &mut clone.command("approver", &format!("red raise --scope {withdrawn} --verb rollback --reason x")),
+    );
+    undo.assert_exit(1, &["nothing was undone"]);
+
+    for name in ["repository:shop", "subject:Claude", "0123456789ab"] {
+        let wider = Answer::of(&mut clone.command("approver", &format!("red raise --scope {name} --reason typo")));
+        wider.assert_exit(0, &[]);
+        assert!(wider.out.starts_with("everything is stopped, because"), "{wider:#?}");
+    }
+    let grants = || clone.json("operator", "governance")["grants"].clone();
+    let before = grants();
+    let revoking =
+        Answer::of(&mut clone.command("approver", "red raise --scope subject:agnet --verb revoke --reason typo"));
+    revoking.assert_exit(1, &["only freezes"]);
+    organism.wait_until_stops_end("after the typos");
+    assert_eq!(grants(), before);
+    let latches = clone.json("operator", "red show")["latches"].to_string();
+    assert!(latches.contains("typo (ordered for subject:Claude)") && latches.contains("0123456789ab"), "{latches}");
+}
