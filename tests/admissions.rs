@@ -13,6 +13,7 @@ use serde_json::Value;
 
 const REFUSED: i32 = 3;
 const UNAVAILABLE: i32 = 4;
+const UNKNOWN: i32 = 5;
 
 fn as_operator(organism: &Organism, line: &str) -> Answer {
     organism.tool_as("operator", &[], &line.split(' ').collect::<Vec<_>>())
@@ -170,13 +171,13 @@ fn a_waiting_landing_is_proposed_again_after_a_change_and_never_after_a_red() {
             ["approver", "deputy"].iter().all(|it| earlier.contains(&format!("declined by {it}: too risky"))),
             "{earlier}"
         );
-        done(&organism, "red raise --scope repository:other --reason drill");
+        done(&organism, "red raise --scope subject:zoe --reason drill");
         let stopped = landing.join().expect("it ends");
         stopped.assert_exit(REFUSED, &[]);
         assert!(!stopped.err.contains("proposing the landing again"), "{stopped:#?}");
     });
     organism.wait_until_stops_end("after the RED");
-    as_operator(&organism, "admit kim --new agent").assert_exit(REFUSED, &["stops in force: ", "repository other"]);
+    as_operator(&organism, "admit kim --new agent").assert_exit(REFUSED, &["stops in force: ", "zoe"]);
     organism.land(&organism.commit("elsewhere"), LAND_TIMEOUT_S).assert_exit(0, &[]);
 }
 
@@ -216,7 +217,8 @@ fn a_revoked_gate_still_undoes_a_landing_and_reads_no_journal() {
     let landed = organism.land(&organism.commit("second"), LAND_TIMEOUT_S).json();
     organism.propose_and_approve(&["subject", "revoke", "gate"]);
     let intent = landed["intent"].as_str().expect("it has landed");
-    done(&organism, &format!("red raise --scope intent:{intent} --reason leak --verb rollback"));
+    as_operator(&organism, &format!("--deadline 30 red raise --scope intent:{intent} --reason leak --verb rollback"))
+        .assert_exit(UNKNOWN, &["no known outcome yet", "gate watch"]);
     organism.wait_until_stops_end("after the RED");
     eventually("the gate has reported the rollback", STEP_TIMEOUT, || {
         organism.reconcile();

@@ -105,7 +105,7 @@ impl Served {
 
         let _gate = self.organism.watch();
         let scope = format!("intent:{intent}");
-        let raise = ["red", "raise", "--scope", &scope, "--verb", "rollback", "--reason", "drill"];
+        let raise = ["--deadline", "600", "red", "raise", "--scope", &scope, "--verb", "rollback", "--reason", "drill"];
         self.organism.tool(&raise).assert_exit(0, &[]);
         self.organism.wait_until_stops_end("after the RED");
         eventually("the landing is undone", STEP_TIMEOUT, || self.organism.head().filter(|it| it == before));

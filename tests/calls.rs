@@ -242,12 +242,6 @@ pub(crate) fn an_unlisted_effector_starts_no_call(organism: Organism) {
 }
 
 fn two_agents_refund_an_order_once(ops: &Ops) {
-    let warnings = ops.agent("effect config check").json()["warnings"].to_string();
-    assert!(
-        warnings.contains("action plain: a repeated call runs again") && !warnings.contains("refund"),
-        "{warnings}"
-    );
-
     let call = "refund --arg word=order";
     let repeat_by = |agent: &str, note: &str| {
         let line = format!("effect call {call} --arg note={note} --wait 0");
@@ -343,13 +337,10 @@ fn failures_are_told_apart(ops: &Ops) {
     let done = ops.wait(&intent);
     done.assert_exit(0, &[]);
     assert_eq!(done.json()["output"], *intent, "the idempotency key");
-    eventually("the repeat names the finished call", STEP_TIMEOUT, || {
-        (ops.agent("effect call plain --arg word=after --wait 0").json()["repeats"] == *intent).then_some(())
-    });
-    let repeat = ops.propose("plain --arg word=after");
+    ops.agent("effect call plain --arg word=after --wait 0").assert_exit(REFUSED, &["repeated_call", &intent]);
+    let repeat = ops.propose("plain --arg word=after --again");
     let shown = ops.agent(&format!("intent show {repeat}")).out;
     assert!(shown.contains("the same call was done"), "{shown}");
-    assert_eq!(ops.agent("effect call plain --arg word=other --wait 0").json().get("repeats"), None);
 }
 
 #[test]
@@ -448,13 +439,7 @@ fn a_red_prevents_a_start_and_interrupts_only_what_its_definition_says() {
     ops.organism.propose_and_approve(&["reset", "--cause", "drill"]);
     let done = ops.approved("plain --arg word=again");
     ops.wait(&done).assert_exit(0, &[]);
-    ops.organism
-        .tool_as(
-            "operator",
-            &[],
-            &["red", "raise", "--scope", &format!("intent:{done}"), "--verb", "rollback", "--reason", "undo"],
-        )
-        .assert_exit(0, &[]);
+    assert_eq!(ops.organism.order_rollback(&done).wait("the rollback fails").code(), Some(1));
     eventually("the effector says that it cannot undo the call", STEP_TIMEOUT, || {
         (ops.wait(&done).json()["state"] == "not_undone").then_some(())
     });

@@ -101,6 +101,8 @@ fn warns_of_an_open_shared_page_while_it_runs_and_counts_no_trouble() {
     let host = network.machine("a", Link::Host);
     host.done("redlatch init --dev /srv/organism");
     let line = "redlatch --dir /srv/organism console watch --listen 0.0.0.0:7493 --origin http://a:7493";
+    host.run(line).assert_exit(2, &[]);
+    host.done("echo 'protect = false' >/srv/organism/pages.toml");
     let mut page = host.start(line, "page.log");
     eventually("the page starts", STEP_TIMEOUT, || page.output().contains("Ctrl-C").then_some(()));
     let warning = format!("warning: console watch (process {}) listens on 0.0.0.0:7493 WITHOUT", page.id());

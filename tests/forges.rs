@@ -246,8 +246,7 @@ fn one_command_reverts_a_buried_landing(team: &Team) {
         landed.assert_exit(0, &[]);
         landed.json()["intent"].as_str().expect("a digest").to_owned()
     });
-    let scope = format!("intent:{harmful}");
-    organism.tool(&["red", "raise", "--scope", &scope, "--verb", "rollback", "--reason", "drill"]).assert_exit(0, &[]);
+    assert_eq!(organism.order_rollback(&harmful).wait("the rollback fails").code(), Some(1));
     let offered = || {
         let stops = organism.tool(&["-o", "json", "red", "show"]).json();
         let latches = stops["latches"].as_array().expect("a list");

@@ -185,7 +185,10 @@ impl Story {
 
     /// Returns the option that compares the bundle's fingerprint.
     fn plan_and_sign(&self) -> String {
-        self.types("olga", "redlatch found plan *.enrol passkeys/*.key --name acme --repository demo --evidence-rule --runner r1 --runner r2");
+        self.types(
+            "olga",
+            "redlatch found plan *.enrol passkeys/*.key --name acme --repository demo --runner r1 --runner r2",
+        );
         let plan = self.machines["olga"].home().join("founding.toml");
         self.send(&plan, VAULT, "founding.toml");
         let sign = "redlatch found sign founding.toml --root /media/a --root /media/b --out acme.bundle";

@@ -84,7 +84,9 @@ fn a_change_voids_the_intents_that_wait(organism: &Organism) {
     let (landed, queued) = std::thread::scope(|scope| {
         let landing = scope.spawn(|| organism.land(&commit, LAND_TIMEOUT_S));
         let first = intent_awaiting_approval(organism);
-        let queued = organism.propose(&["subject", "revoke", "runner"]);
+        let late = organism.new_key("late");
+        let queued =
+            organism.propose(&["subject", "enrol", "late", "--kind", "agent", "--key", &late, "--scope", "demo"]);
         let key = organism.new_key("sam");
         let enrol = ["subject", "enrol", "sam", "--kind", "agent", "--key", &key];
         organism.propose_and_approve(&[&enrol[..], &["--scope", "demo"]].concat());

@@ -178,7 +178,7 @@ fn a_landing_keeps_its_evidence_and_a_ref_for_a_commit_that_nothing_else_keeps()
     project.git(&fetch).assert_exit(0, &[]);
 
     let scope = format!("intent:{}", intent.as_str().expect("a digest"));
-    let raise = ["red", "raise", "--scope", &scope, "--verb", "rollback"];
+    let raise = ["--deadline", "600", "red", "raise", "--scope", &scope, "--verb", "rollback"];
     organism.tool(&[&raise[..], &["--reason", "it leaks"]].concat()).assert_exit(0, &[]);
     eventually("the rollback is done", STEP_TIMEOUT, || {
         (organism.status()["rollbacks"][0]["state"] == "done").then_some(())

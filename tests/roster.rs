@@ -300,7 +300,7 @@ fn refused_builds_still_stop_roll_back_reset_and_list_a_build() {
         watch.metrics().contains("redlatch_builds_unlisted_count 1").then_some(())
     });
     organism
-        .tool(&["red", "raise", "--scope", &scope, "--verb", "rollback", "--reason", "a drill"])
+        .tool(&["--deadline", "600", "red", "raise", "--scope", &scope, "--verb", "rollback", "--reason", "a drill"])
         .assert_exit(0, &[]);
     organism.wait_until_stops_end("every build is refused");
     eventually("the rollback is done", STEP_TIMEOUT, || {

@@ -175,20 +175,18 @@ fn an_officer_can_stop_without_nodes_and_restarts_keep_the_stop() {
     }
 }
 
-/// The warning comes after the RED, and the RED does not wait for any node.
 #[test]
-fn warns_an_officer_if_a_scope_matches_nothing() {
+fn a_name_that_is_unknown_or_cannot_be_looked_up_stops_everything() {
     let mut organism = Organism::start("unknown-scope");
     let note = |organism: &Organism, scope: &str| {
-        let raise = ["-o", "json", "red", "raise", "--reason", "smoke", "--scope"];
+        let raise = ["-o", "json", "--deadline", "600", "red", "raise", "--reason", "smoke", "--scope"];
         let raised = organism.tool(&[&raise[..], &[scope]].concat());
         assert_eq!(raised.code, Some(0), "{raised:#?}");
         raised.json()["note"].clone()
     };
-    let said = note(&organism, "mission:m1");
-    let said = said.as_str().expect("a note");
-    assert!(said.starts_with("No live intent names the mission m1."));
+    let everything = "everything is stopped, because mission:m1";
+    assert_eq!(note(&organism, "mission:m1"), format!("{everything} names nothing that is at work in this organism"));
     assert!(note(&organism, "subject:agent").is_null(), "there is no warning for an enrolled subject");
     Cluster::names().iter().for_each(|it| organism.kill(it));
-    assert!(note(&organism, "mission:m2").is_null(), "there is no warning if no node answers");
+    assert_eq!(note(&organism, "mission:m1"), format!("{everything} could not be looked up at once"));
 }

@@ -31,10 +31,7 @@ fn land(author: &Author, name: &str) -> Landed {
 
 /// Stops an intent and orders its rollback. Waits until the stop is complete.
 fn stop(organism: &Organism, landed: &Landed) {
-    let scope = format!("intent:{}", landed.intent);
-    let raise = ["red", "raise", "--scope", &scope, "--verb", "rollback"];
-    let raised = organism.tool(&[&raise[..], &["--reason", "it leaks"]].concat());
-    assert_eq!(raised.code, Some(0), "{raised:#?}");
+    let _order = organism.order_rollback(&landed.intent);
     eventually("the stop is complete", STEP_TIMEOUT, || rollback(organism, landed).map(drop));
 }
 

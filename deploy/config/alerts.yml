@@ -16,7 +16,7 @@ groups:
           summary: "Nothing can land in a repository, or a RED would not get through"
           description: "`redlatch status` names the party that is missing."
       - alert: RedlatchDegraded
-        expr: max(redlatch_health_problems_count{effect="degraded"}) > 0
+        expr: max(redlatch_health_problems_count{effect=~"degraded|attention"}) > 0
         for: 1m
         annotations:
           summary: "Landings pass, but one more fault may end that"

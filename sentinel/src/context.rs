@@ -37,7 +37,7 @@ use redlatch_types::event::{ChainPlace, Event};
 use redlatch_types::policy::Policy;
 use redlatch_types::proven::{NotProven, ProvenEvent};
 use redlatch_types::receipt::{Receipt, ReceiptError};
-use redlatch_types::records::{RaiseOrderV1, RedScope, RedVerdictV1, SentinelRedOutboxV1, SentinelVerdictV1, Verdict};
+use redlatch_types::records::{RaiseOrderV1, RedScope, RedVerdictV1, SentinelVerdictV1, Verdict};
 use redlatch_types::sign::CannotSign;
 use redlatch_types::{
     Canonical, Digest, Envelope, LatchNumber, Name, NodeId, OrganismId, OutboxEpoch, PublicKey, Refusal, Signed,
@@ -365,19 +365,13 @@ impl<S: Store> SentinelContext<S> {
     }
 
     /// The subjects that may order a stop. Never hold this lock across an await.
-    fn officers(&self) -> RwLockReadGuard<'_, Officers> {
+    pub(crate) fn officers(&self) -> RwLockReadGuard<'_, Officers> {
         self.officers.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether a subject of this name is proven to be revoked.
     pub(crate) fn is_revoked(&self, name: &str) -> bool {
         name.parse().is_ok_and(|it| self.officers().is_revoked(&it))
-    }
-
-    /// The officer who has ordered the RED in this entry, if any.
-    pub(crate) fn officer_of(&self, entry: &Envelope) -> Option<SubjectId> {
-        let record = SentinelRedOutboxV1::from_canonical(&entry.body.0).ok()?;
-        self.officers().author_of(&RedVerdictV1::from_canonical(&record.red_verdict.0).ok()?).cloned()
     }
 
     fn fatal(&self, error: &StoredDataError) -> RequestError {

@@ -241,7 +241,7 @@ impl<S: Store> Sentinel for SentinelService<S> {
         let entries = outbox.entries.into_iter().map(|(entry, progress)| {
             let (progress, latch) =
                 if entry.lacks_signature() { ("unsigned", None) } else { progress_fields(progress) };
-            let ordered_by = self.0.officer_of(&entry).map(|it| it.to_string());
+            let ordered_by = self.0.officers().author_of(&entry).map(ToString::to_string);
             v1::OutboxEntry { entry: entry.to_canonical(), progress: progress.to_owned(), latch, ordered_by }
         });
         Ok(Response::new(v1::OutboxResponse {

@@ -25,6 +25,7 @@ use crate::evidence::Evidence;
 use crate::persons::Persons;
 use crate::replacement::Replacements;
 use crate::requests::Requests;
+use crate::revocations::Revocations;
 
 /// What a key was enrolled for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -193,6 +194,8 @@ pub struct Journal {
     pub requests: Requests,
     pub(crate) evidence: Evidence,
     pub(crate) replacements: Replacements,
+    /// Revocations, and the proposals of stopped subjects.
+    pub(crate) revocations: Revocations,
     /// Events of missions.
     pub missions: BTreeMap<u64, MissionEventV1>,
     /// Numbers that the journal has issued.
@@ -228,6 +231,7 @@ impl Journal {
         self.requests.take(position, event, &self.transactions);
         self.evidence.take(position, event);
         self.replacements.take(position, event);
+        self.revocations.take(position, event);
         self.take_members(position, event);
         self.take_checks(position, event);
         let intent_step = IntentStep::of(event, &self.transactions);

@@ -42,6 +42,7 @@ pub mod policies;
 pub mod recovery;
 pub mod replacement;
 pub mod requests;
+mod revocations;
 pub mod script;
 pub mod seed;
 pub mod states;

@@ -267,6 +267,12 @@ planted! {
         "all_workloads" => "nothing_positive_after_latch";
     Journal(Journal::StoppedPersonDecides) "stopped-person-decides": "a stopped person approves or judges",
         "all_workloads" => "nothing_positive_after_latch";
+    Journal(Journal::StoppedSubjectProposes) "stopped-subject-proposes": "a stopped subject proposes",
+        "leavers" => "subjects_are_covered";
+    Journal(Journal::RevokedPersonKeepsClients) "revoked-person-keeps-clients": "the computer of a revoked person stays enrolled",
+        "leavers" => "subjects_are_covered";
+    Journal(Journal::RevocationIsLost) "revocation-is-lost": "a waiting revocation ends with its intent",
+        "leavers" => "revocations_return";
     Journal(Journal::StoppedRunnerProves) "stopped-runner-proves": "a stopped runner proves a step of a mission",
         "all_workloads" => "nothing_positive_after_latch";
     Journal(Journal::MissionIgnoresRepository) "mission-ignores-repository": "a RED on a repository does not stop a mission's steps in it",

@@ -50,7 +50,7 @@ fn an_audit_follows_rollbacks_and_adoptions_and_notices_damaged_receipts() {
     assert!(moves[1]["deciders"].as_array().is_some_and(|it| it.len() >= 3), "{moves:#?}");
 
     let intent = landed["intent"].as_str().expect("a digest");
-    clone.json("operator", &format!("red raise --scope intent:{intent} --verb rollback --reason test"));
+    clone.json("operator", &format!("--deadline 600 red raise --scope intent:{intent} --verb rollback --reason test"));
     until_proven(&clone, "landing landing rollback");
     organism.wait_until_stops_end("after the rollback");
     organism.propose_and_approve(&["reset", "--cause", "test"]);

@@ -203,7 +203,7 @@ fn bad_calls_are_refused(mcp: &mut Mcp, clone: &Checkout) {
 fn the_hook_blocks_pushes_and_all_calls_during_a_stop_or_an_outage() {
     let (mut organism, clone) = checked_organism("hook", &["second"]);
     let (claude, cursor) = ("hook claude --within 50", "hook cursor --within 50");
-    for (options, untracked) in [("--hook", "?? .mcp.json\n?? CLAUDE.md"), ("--undo", "")] {
+    for (options, untracked) in [("--hook", "?? CLAUDE.md"), ("--undo", "")] {
         clone.run(&format!("attach claude {options}")).assert_exit(0, &[]);
         assert_eq!(clone.git("status --porcelain"), untracked);
         let servers = std::fs::read_to_string(clone.folder.join(".mcp.json")).unwrap_or_default();

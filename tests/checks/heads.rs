@@ -28,7 +28,7 @@ fn only_a_landed_head_of_a_protected_branch_fills_a_cache_or_is_a_base() {
     land("a", "main", "");
     let undone = land("b", "main", "a");
 
-    clone.json("operator", &format!("red raise --scope intent:{undone} --verb rollback --reason drill"));
+    let _order = organism.order_rollback(&undone);
     organism.wait_until_stops_end("after the rollback");
     organism.reconcile();
     organism.propose_and_approve(&["reset", "--cause", "undone"]);

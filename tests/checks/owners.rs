@@ -23,7 +23,9 @@ fn propose(clone: &Checkout, line: &str) -> Answer {
 fn an_owned_path_goes_to_its_owners_although_the_agent_has_a_grant() {
     let (organism, clone) = checked_organism("owners", &[]);
     let _runner = Runner::start(&organism, "runner", "runner");
-    std::fs::write(clone.folder.join("CODEOWNERS"), "*.pay @shop/money\n/free.pay\n!a @deputy\n").expect("writable");
+    std::fs::create_dir(clone.folder.join(".github")).expect("writable");
+    std::fs::write(clone.folder.join(".github/CODEOWNERS"), "*.pay @shop/money\n/free.pay\n!a @deputy\n")
+        .expect("writable");
     propose(&clone, "owners").assert_exit(USAGE, &["@shop/money (line 1)", "line 3 is skipped"]);
     propose(&clone, "owners --map @shop/money=deputy").assert_exit(0, &["*.pay matches no file"]);
     let amendment = awaiting(&clone, &["approver", "deputy"]);

@@ -293,7 +293,7 @@ fn a_stop_ends_the_requests_in_its_scope_and_the_others_go_on_after_its_rollback
     let stopped = detach(&clone, "--rebase --waive test", "stopped", "");
     let other = detach(&second, "--rebase --ask", "other", "");
     let void = until(&clone, &other, "persons");
-    let scope = format!("--scope intent:{} --verb rollback", text(&undone["intent"]));
+    let scope = format!("--deadline 600 --scope intent:{} --verb rollback", text(&undone["intent"]));
     for options in [&scope, "--scope subject:agent"] {
         clone.json("operator", &format!("red raise {options} --reason drill"));
         organism.wait_until_stops_end("after the RED");
@@ -324,12 +324,9 @@ fn a_buried_landing_is_reverted_with_one_command_and_the_audit_fails_until_then(
     let harmful = text(&until(&clone, &request, "landed")["intent"]);
     assert_ne!(signed, harmful);
     until(&clone, &detach(&clone, "--rebase", "later", "2"), "landed");
-    // A stop does not wait for slow nodes. Its order then names the review, and the operator repeats it.
-    eventually("the id of the review names its landing", STEP_TIMEOUT, || {
-        let raised =
-            clone.json("operator", &format!("red raise --scope intent:{signed} --verb rollback --reason drill"));
-        text(&raised["scope"]).contains(&harmful).then_some(())
-    });
+    let mut order = organism.order_rollback(&signed);
+    assert_eq!(order.wait("the rollback fails").code(), Some(1));
+    assert!(order.output().contains(&format!("land --revert {harmful}")), "{}", order.output());
     let rollback = || {
         let shown = clone.json("operator", "red show");
         let mut rollbacks = shown["latches"].as_array().into_iter().flatten().map(|it| it["rollbacks"][0].clone());

@@ -269,7 +269,8 @@ fn the_effector_hashes_the_files_before_each_promotion(product: &Product) {
 
     let tested = product.published("canary").expect("promoted");
     let digest = redlatch_types::Digest::of(&tested).to_string();
-    let stored = find(&product.organism.organism_folder().join("clients/effector"), &digest).expect("kept");
+    let effector = product.organism.organism_folder().join("clients/effector");
+    let stored = find(&effector, &digest).expect("kept");
     flip_one_bit(&stored);
     let release = product.release("1.0", "stable waits for persons");
     clone.approve();
@@ -277,7 +278,9 @@ fn the_effector_hashes_the_files_before_each_promotion(product: &Product) {
     clone.run("release show --out damaged").assert_exit(REFUSED, &["differs from the manifest"]);
     assert!(product.published("stable").is_none());
 
-    fs::remove_file(&stored).expect("writable");
+    while let Some(link) = find(&effector, &digest) {
+        fs::remove_file(link).expect("writable");
+    }
     clone.run("release new 1.0").assert_exit(REFUSED, &["does not have the file"]);
     let release = product.release("1.0 --out out", "stable waits for persons");
     clone.approve();
@@ -293,7 +296,7 @@ fn a_rollback_ends_the_next_release(product: &Product) {
     let read = clone.approve();
     let intent = read.split_whitespace().nth(1).expect("the approved intent");
     release.assert_exit(0, &[]);
-    clone.json("operator", &format!("red raise --scope intent:{intent} --verb rollback --reason drill"));
+    assert_eq!(organism.order_rollback(intent).wait("the rollback fails").code(), Some(1));
     eventually("the effector answers the order", STEP_TIMEOUT, || {
         (clone.json("operator", &format!("intent show {intent}"))["state"] == "not_undone").then_some(())
     });

@@ -100,8 +100,7 @@ fn enrol_phone<'a>(fixture: &Fixture, browser: &'a Browser, invitation: &[&str])
     page.wait_for_text("h1", invitation[0]);
     page.click("#enrol");
     page.wait_for_text("#outcome", "Your passkey works");
-    let intent = intent_with(&fixture.organism, &page.text("#code"));
-    (page, intent)
+    (page, fixture.organism.waiting_intent())
 }
 
 #[test]

@@ -203,7 +203,7 @@ a_red_stops_and_undoes() {
     expect 3 refused redlatch land --wait 600 --pr "$(request stopped)"
     same "$(head_of main)" "$landed" "after a RED"
 
-    redlatch --as operator red raise --scope "intent:$intent" --verb rollback --reason test >"$work/answer" 2>&1
+    redlatch --as operator --deadline 600 red raise --scope "intent:$intent" --verb rollback --reason test >"$work/answer" 2>&1
     await 'A stop has undone this landing' api agent GET "./issues/$number/comments"
     git fetch --quiet
     same "$(git rev-parse origin/main^ 'origin/main^{tree}')" "$(git rev-parse "$landed" "$landed^^{tree}")" "the revert"

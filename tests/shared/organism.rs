@@ -10,7 +10,7 @@
 
 use std::net::SocketAddr;
 use std::ops::{Deref, DerefMut};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::author::{Author, git};
 use crate::home::{self, Home};
@@ -198,6 +198,17 @@ impl Organism {
         tool.envs(settings.iter().copied());
         tool.arg("--dir").arg(self.organism_folder()).args(["--as", who]);
         Answer::of(tool.args(["-o", "json"]).args(arguments))
+    }
+
+    /// Orders the rollback of an intent, and returns when the sentinel has the RED. The process waits for the outcome.
+    #[track_caller]
+    pub fn order_rollback(&self, intent: &str) -> Process {
+        let mut tool = command(&binary("redlatch"));
+        tool.arg("--dir").arg(self.organism_folder()).args(["--deadline", "600", "red", "raise", "--scope", intent]);
+        tool.args(["--verb", "rollback", "--reason", "it leaks"]);
+        let order = Process::start(&mut tool, Path::new(&self.path(&format!("rollback-{intent}.log"))));
+        eventually("the sentinel has the RED", STEP_TIMEOUT, || order.output().contains(", stored").then_some(()));
+        order
     }
 
     /// Creates a signing key next to the organism. Returns the public key.

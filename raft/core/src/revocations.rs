@@ -4,17 +4,20 @@
 //! safe outcome for an action that gives power, but not for one that takes power away. So the journal freezes such an
 //! action again by itself, as a new intent that persons decide.
 
+use std::collections::BTreeSet;
+
 use redlatch_types::event::Event;
 use redlatch_types::limits::{DAY_MS, HOUR_MS, INTENTS_OPEN_PER_SUBJECT_MAX, STOP_LEVEL};
 use redlatch_types::records::{
     ActionPayload, ActorKind, ClientIdentityV1, GrantPayload, KeyPayload, ORGANISM_REALM, ProposalV1, RollbackPlan,
     SovereignActionIntentV1, SubjectPayload,
 };
-use redlatch_types::{EventId, IntentDigest, Name, Refusal};
+use redlatch_types::{EventId, IntentDigest, Name, Refusal, SubjectId};
 
 use crate::authority::revocations::WaitingRevocation;
 use crate::authority::{Authority, Governance, IntentStage, TransactionStage};
 use crate::guard::{ensure, governance};
+use crate::persons::{Tally, able_persons};
 use crate::planted::Bug;
 use crate::updates::end_intent;
 
@@ -72,6 +75,28 @@ fn takes_power_away(governance: &Governance, payload: &ActionPayload) -> bool {
     }
 }
 
+/// Whether these declines end a revocation. A thief with the lost passkey can decline, and can stop all other persons.
+/// So the decline of the revoked person alone ends nothing, and stopped persons count as able to approve.
+pub(crate) fn is_declined(
+    governance: &Governance,
+    intent: &SovereignActionIntentV1,
+    decliners: &BTreeSet<&SubjectId>,
+) -> bool {
+    let revoked_person = if let ActionPayload::SubjectChange(change) = &intent.payload
+        && let SubjectPayload::Revoke(subject) = &**change
+    {
+        governance.subjects.get(subject).map(ClientIdentityV1::principal)
+    } else if let ActionPayload::KeyChange(change) = &intent.payload
+        && let KeyPayload::Revoke(key) = &**change
+    {
+        governance.human_keys.get(key).map(|it| &it.key.subject_id)
+    } else {
+        None
+    };
+    let remaining = Vec::from_iter(able_persons(governance, intent).difference(decliners).copied());
+    decliners.iter().any(|it| Some(*it) != revoked_person) && !Tally::of(governance, intent, &remaining).is_complete()
+}
+
 /// Refuses a further revocation of a proposer who has too many waiting, so that the state stays bounded.
 pub(crate) fn check_room(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
     let of_proposer = state.revocations.iter().filter(|it| it.proposer == intent.proposer_subject_id);
@@ -87,8 +112,10 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) {
     } else if let Event::FeatureLevelRaised(..) = event {
         let open = Vec::from_iter(state.unfinished_intents().map(|(digest, _)| *digest));
         open.into_iter().for_each(|digest| remember(state, digest));
-    } else if let Event::Withdrawn(digest, _) | Event::Declined(digest, ..) = event {
+    } else if let Event::Withdrawn(digest, _) = event {
         state.revocations.retain(|it| it.intent != *digest);
+    } else if let Event::Declined(digest, ..) = event {
+        state.revocations.retain_mut(|it| it.intent != *digest || drop_new_passkey(&mut it.payload));
     } else if let Event::GrantGiven(Some(old), grant) | Event::GrantDemoted(old, grant) = event {
         // A grant's id is its digest, so a reset or a renewal gives the grant another id.
         let revoke = |id| ActionPayload::GrantChange(Box::new(GrantPayload::Revoke(id)));
@@ -100,6 +127,15 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) {
     {
         state.revocations.retain(|it| takes_power_away(governance, &it.payload));
     }
+}
+
+/// Turns the declined replacement of a passkey into the revocation of the old one, which is still lost. Returns whether
+/// the action was a replacement.
+fn drop_new_passkey(payload: &mut ActionPayload) -> bool {
+    let ActionPayload::KeyChange(change) = payload else { return false };
+    let KeyPayload::Rotate(old, _) = **change else { return false };
+    **change = KeyPayload::Revoke(old);
+    true
 }
 
 /// Remembers a live intent if it is a revocation. It replaces an earlier intent of its proposer for the same action.

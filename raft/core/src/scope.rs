@@ -112,7 +112,7 @@ impl Authority {
             let checks = governance.constitution.possible_checks_of(&land.resource);
             reach.listed.extend(checks.flat_map(|it| it.runners.clone()));
             // The journal cannot see who has signed the receipts among the evidence.
-            if level >= STOP_LEVEL && !intent.evidence.is_empty() {
+            if governance.feature_level >= STOP_LEVEL && !intent.evidence.is_empty() {
                 reach.listed.extend(governance.runners().map(|it| it.subject_id.clone()));
             }
         }

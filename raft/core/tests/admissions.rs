@@ -381,6 +381,5 @@ pub(super) fn persons_decide_a_landing_only_if_no_grant_reaches_it() {
     assert!(matches!(world.ok(RawCommand::Prepare(intent, capability)), Accepted::Prepared(_)));
     stop(&mut world, &RedScope::Subject(id("agent")));
     let asked = ask(&mut world, "refs/heads/other");
-    let intent = world.freeze(asked);
-    assert_eq!(refused_decision(&mut world, intent), Refusal::Frozen, "asking is no way around a RED");
+    assert_eq!(world.refused(asked), Refusal::Frozen, "asking is no way around a RED");
 }

@@ -113,6 +113,8 @@ fn an_approval_is_void_after_a_change_of_epoch_policy_or_mode() {
     for (at, (change, expected)) in changes.into_iter().enumerate() {
         world.state = honest.clone();
         change(world.governance_mut());
+        // The intent is a revocation, which would return in the new epoch.
+        world.state.authority.revocations.clear();
         assert_eq!(world.refused(command.clone()), expected, "change {at}");
     }
     world.state = honest;

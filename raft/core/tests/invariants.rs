@@ -285,7 +285,7 @@ fn m1_l4_the_latch_comes_from_the_journal_and_stays_until_its_end() {
     world.latch(red);
     // Time ends neither a latch nor a freeze.
     world.tick(world.now() + 60 * MINUTE);
-    let next = world.freeze_landing("refs/heads/next", NO_COMMIT, 8);
+    let next = world.unaware_of_stops(|it| it.freeze_landing("refs/heads/next", NO_COMMIT, 8));
     let authorization = world.authorization(next, &approvals());
     assert_eq!(world.refused(RawCommand::Authorize(Box::new(authorization))), Refusal::RedLatched);
 }

@@ -184,7 +184,7 @@ fn the_state_has_no_new_field_while_no_approval_is_recorded() {
     let before = fields(&world);
     // A map of 16 fields begins with 0xb0.
     assert_eq!(before, 0xb0);
-    let intent = world.freeze_revocation("other");
+    let intent = world.freeze_change(enrol(new_subject("helper", 60)));
     let approval = approval(&mut world, intent, &mut alice());
     world.ok(record(&approval));
     assert_eq!(fields(&world), before + 1);

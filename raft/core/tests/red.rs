@@ -140,7 +140,7 @@ fn a_finished_stop_keeps_its_scope_frozen() {
     assert!(world.apply(ack).events.is_empty());
     assert!(world.state.authority.latches.is_empty());
     // A new intent of the same subject can still be frozen. It permits nothing.
-    let again = world.freeze_landing("refs/heads/side", NO_COMMIT, 8);
+    let again = world.unaware_of_stops(|it| it.freeze_landing("refs/heads/side", NO_COMMIT, 8));
     let authorization = world.authorization(again, &approvals());
     assert_eq!(world.refused(RawCommand::Authorize(Box::new(authorization))), Refusal::Frozen);
     assert_eq!(world.refused(RawCommand::ClaimSafety(id)), Refusal::UnknownTransaction);

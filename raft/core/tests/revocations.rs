@@ -17,6 +17,10 @@ fn change_of_subject(change: SubjectPayload) -> ActionPayload {
     ActionPayload::SubjectChange(Box::new(change))
 }
 
+fn dismissal(subject: &str) -> ActionPayload {
+    change_of_subject(SubjectPayload::Revoke(id(subject)))
+}
+
 fn revocation_of_bobs_key() -> ActionPayload {
     let keys = World::new().governance().human_keys;
     let (key, _) = keys.iter().find(|(_, it)| it.key.subject_id == id("bob")).expect("a key");
@@ -55,10 +59,14 @@ fn activate(world: &mut World, intent: IntentDigest) {
 }
 
 fn all_decline(world: &mut World, intent: IntentDigest) {
-    for mut person in [world.take_alice(), bob()] {
-        let challenge = world.challenge(intent, &person);
-        world.ok(RawCommand::RecordDecline(Box::new(world.decline(challenge, &mut person, "no"))));
+    for person in [world.take_alice(), bob()] {
+        decline(world, intent, person);
     }
+}
+
+fn decline(world: &mut World, intent: IntentDigest, mut person: Person) {
+    let challenge = world.challenge(intent, &person);
+    world.ok(RawCommand::RecordDecline(Box::new(world.decline(challenge, &mut person, "no"))));
 }
 
 fn withdraw(world: &mut World, subject: &str, intent_digest: IntentDigest) -> Result<(), Refusal> {
@@ -72,7 +80,7 @@ fn withdraw(world: &mut World, subject: &str, intent_digest: IntentDigest) -> Re
 pub(super) fn the_revocation_of_a_person_covers_their_clients_but_not_their_agents() {
     let mut world = World::new();
     enrol_bobs_clients(&mut world);
-    world.make_change(revoke(&world, "bob"));
+    world.make_change(dismissal("bob"));
     assert_eq!(revoked(&world), ["bob", "bob-laptop"]);
     let phone = ClientIdentityV1 {
         actor_kind: ActorKind::Human,
@@ -87,7 +95,7 @@ pub(super) fn the_revocation_of_a_person_covers_their_clients_but_not_their_agen
 fn the_raise_revokes_the_clients_that_an_earlier_revocation_has_left() {
     let mut world = World::at_level(STOP_LEVEL - 1);
     enrol_bobs_clients(&mut world);
-    world.make_change(revoke(&world, "bob"));
+    world.make_change(dismissal("bob"));
     assert_eq!(revoked(&world), ["bob"]);
     world.raise_level(STOP_LEVEL);
     assert_eq!(revoked(&world), ["bob", "bob-laptop"]);
@@ -116,7 +124,7 @@ pub(super) fn a_stopped_subject_proposes_nothing_but_a_person_proposes_the_reset
         let command = world.freeze_command(60, "bob-laptop", &world.change(payload));
         world.apply(command).reply.map(drop)
     };
-    assert_eq!(propose(change_of_subject(SubjectPayload::Revoke(id("agent")))), Err(Refusal::Frozen));
+    assert_eq!(propose(dismissal("agent")), Err(Refusal::Frozen));
     assert_eq!(propose(reset(&[1])), Ok(()));
 }
 
@@ -215,9 +223,9 @@ fn a_declined_or_withdrawn_revocation_stays_away() {
 #[test]
 fn the_revocation_of_a_revoked_proposer_waits_until_a_person_ends_it() {
     let mut world = World::new();
-    let command = world.freeze_command(bob().client_key, "bob", &world.change(revoke(&world, "agent")));
+    let command = world.freeze_command(bob().client_key, "bob", &world.change(dismissal("agent")));
     let intent = world.freeze(command);
-    let transaction = world.commit_change(revoke(&world, "bob"));
+    let transaction = world.commit_change(dismissal("bob"));
     let events = world.apply(RawCommand::Activate(transaction)).events;
     assert!(!events.iter().any(|it| matches!(it, Event::Frozen(..))));
     let state = &world.state.authority;
@@ -249,4 +257,27 @@ fn old_defaults_are_due_from_the_raise_until_persons_accept_or_refuse_the_safe_o
         }
         assert!(!world.state.authority.persons_review_is_due);
     }
+}
+
+#[test]
+fn the_lost_passkey_cannot_decline_its_own_revocation_away() {
+    let mut world = World::new();
+    let intent = world.freeze_change(revocation_of_bobs_key());
+    stop(&mut world, "subject:alice");
+    decline(&mut world, intent, bob());
+    assert_eq!(world.state.authority.revocations.len(), 1);
+}
+
+#[test]
+fn one_decline_ends_a_replacement_and_the_revocation_of_the_lost_passkey_returns() {
+    let mut world = World::new();
+    let ActionPayload::KeyChange(revocation) = revocation_of_bobs_key() else { panic!("a change of a key") };
+    let KeyPayload::Revoke(lost) = *revocation else { panic!("a revocation") };
+    let intent =
+        world.freeze_change(ActionPayload::KeyChange(Box::new(KeyPayload::Rotate(lost, human_key("bob", 70)))));
+    decline(&mut world, intent, bob());
+    assert!(!world.state.authority.intents.contains_key(&intent));
+    let returned = open_revocation(&world).expect("the revocation has returned");
+    assert_eq!(world.intent(returned).payload, revocation_of_bobs_key());
+    assert_replays(&world);
 }

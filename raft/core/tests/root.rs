@@ -269,7 +269,7 @@ fn act_for(world: &World, persons: ReplacedPersonsV1) -> RawCommand {
 #[test]
 fn the_root_replaces_persons_who_lost_their_keys() {
     let mut world = World::new();
-    let earlier = world.freeze_revocation("other");
+    let earlier = world.freeze_change(enrol(new_subject("helper", 70)));
     let challenge = world.challenge(earlier, &alice());
     let approval = world.approve(challenge, &mut alice());
     world.ok(record(&approval));

@@ -20,32 +20,39 @@ const TABLE: &str = "
 # a landing that verifiers decide
 check_requested: * land repo agent
 check_reported: * land repo runner
-frozen: * land repo runner
+frozen: * land repo agent runner
 authorized: * land repo agent gate runner intent
 prepared: * land repo agent gate runner intent
 committed: * land repo agent gate runner intent
 effect_claimed: * land repo agent gate runner intent
 # a landing that a policy decides
+frozen: agent
 authorized: * land repo agent gate runner intent
 prepared: * land repo agent gate runner intent
 # a call that a person decides
+frozen: agent
 approval_recorded: alice
 authorized: * external_effect repo agent gate alice intent
 prepared: * external_effect repo agent gate alice intent
 committed: * external_effect repo agent gate alice intent
 effect_claimed: * external_effect repo agent gate alice intent
 # a mission
+drafted: agent
+readied: agent
 confirmed: alice
 spent: * repo m1 agent
-authorized: * land repo m1 agent gate intent
-prepared: * land repo m1 agent gate intent
-committed: * land repo m1 agent gate intent
-effect_claimed: * land repo m1 agent gate intent
+frozen: agent
+authorized: * land repo m1 agent gate runner intent
+prepared: * land repo m1 agent gate runner intent
+committed: * land repo m1 agent gate runner intent
+effect_claimed: * land repo m1 agent gate runner intent
 proven: * repo m1 agent runner
 proven: alice
 proven: * repo m1 agent runner
 closed: * repo m1 agent
 # a panel and a run
+drafted: agent
+readied: agent
 confirmed: alice
 panel_sealed: * land repo m1 agent worker
 panel_sealed: * land repo m1 agent worker fallback
@@ -63,21 +70,25 @@ prepared: * land repo m1 agent gate runner worker reviewer intent
 committed: * land repo m1 agent gate runner worker reviewer intent
 effect_claimed: * land repo m1 agent gate runner worker reviewer intent
 # a release from repo to prod
+drafted: agent
+readied: agent
 confirmed: alice
 gate: * release_promote repo prod m1 agent runner
 review: * release_promote repo prod m1 agent reviewer
-frozen: runner reviewer
+frozen: agent runner reviewer
 approval_recorded: alice
 authorized: * release_promote repo prod m1 agent gate alice runner reviewer intent
 prepared: * release_promote repo prod m1 agent gate alice runner reviewer intent
 committed: * release_promote repo prod m1 agent gate alice runner reviewer intent
 effect_claimed: * release_promote repo prod m1 agent gate alice runner reviewer intent
 # evidence
+frozen: agent
 seal: * land repo agent reviewer intent
 request: * governor
 measurement: * runner runner2
 # changes of the organism
 feature_level_raised: all
+frozen: governor
 approval_recorded: alice
 authorized: all
 prepared: all

@@ -19,8 +19,8 @@ use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::mandate::covers;
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, AutonomyEpochV1, Effect, EffectState, Mode, RedScope, RepositoryV1, ScopeState,
-    SovereignActionIntentV1, StatusV1,
+    ActionPayload, AuthorityVariant, AutonomyEpochV1, Effect, EffectState, Mode, ORGANISM_REALM, RedScope,
+    RepositoryV1, ScopeState, SovereignActionIntentV1, StatusV1,
 };
 use redlatch_types::{
     Canonical, Digest, IntentDigest, KeyEpoch, MarkerNumber, MissionId, NodeId, NotCanonical, Refusal, SubjectId,
@@ -125,6 +125,8 @@ pub fn has_target(authority: &Authority, scope: &RedScope) -> bool {
     let is_live = |id: &MissionId| id.number().and_then(|it| authority.mission(it)).is_some();
     match scope {
         RedScope::ActionClass(_) | RedScope::Everything => true,
+        // A stop of the realm in which persons govern would cover no landing.
+        RedScope::Repository(name) if name.as_str() == ORGANISM_REALM => false,
         RedScope::Repository(name) => {
             let mut subjects = authority.governance.iter().flat_map(|it| it.subjects.values());
             subjects.any(|it| it.scopes.contains(name))

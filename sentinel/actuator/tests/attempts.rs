@@ -164,7 +164,7 @@ fn m1_i31_a_stored_attempt_that_does_not_follow_is_not_signed() {
 #[test]
 fn m1_i35_no_expiry_spent_nonce_or_stale_epoch_ends_a_latch() {
     let (mut world, mut outbox, _, mut actuator) = setup_with_latch();
-    let intent = world.freeze_landing(MAIN, 0, 7);
+    let intent = world.unaware_of_stops(|it| it.freeze_landing(MAIN, 0, 7));
     let latch = world.events.iter().find(|e| e.word() == "red_latched");
     actuator.event(&latch.unwrap().clone(), None);
     let refuse = |world: &mut World| {
@@ -297,7 +297,7 @@ fn resumes_the_stop_after_a_crash_at_any_step() {
 #[test]
 fn starts_a_stop_only_if_the_latch_matches_its_red() {
     let (mut world, _, _, _) = setup_with_latch();
-    let intent = world.freeze_landing(MAIN, 0, 7);
+    let intent = world.unaware_of_stops(|it| it.freeze_landing(MAIN, 0, 7));
     let red = journal::Outbox::new().red(&world, &RedScope::Intent(intent));
     let mut fresh = World::new();
     fresh.freeze_landing(MAIN, 0, 7);

@@ -17,8 +17,10 @@ use std::collections::BTreeMap;
 use minicbor::{Decode, Encode};
 use redlatch_types::event::Event;
 use redlatch_types::proven::ProvenEvent;
-use redlatch_types::records::{ActorKind, ClientIdentityV1, RedVerdictV1};
-use redlatch_types::{PublicKey, SubjectId};
+use redlatch_types::records::{ActorKind, ClientIdentityV1};
+use redlatch_types::{Envelope, PublicKey, SubjectId};
+
+use crate::outbox::verdict_of;
 
 /// A subject and the leaf that describes it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -84,8 +86,9 @@ impl Officers {
         self.0.contains_key(subject) && !self.is_enrolled(subject)
     }
 
-    /// The subject on whose order the sentinel has raised this RED.
-    pub fn author_of(&self, red: &RedVerdictV1) -> Option<&SubjectId> {
+    /// The subject on whose order the sentinel has raised the RED in this outbox entry.
+    pub fn author_of(&self, entry: &Envelope) -> Option<&SubjectId> {
+        let red = verdict_of(entry)?;
         self.0.keys().find(|it| red.is_ordered_by(it))
     }
 

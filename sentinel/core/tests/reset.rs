@@ -287,7 +287,7 @@ fn an_exceeded_rate_withholds_the_reset_and_trips_after_it() {
     let exceed_rate = |bench: &mut Bench, round: u8| {
         for n in 0..3 {
             let reference = format!("refs/heads/{round}-{n}");
-            let intent = bench.world.freeze_landing(&reference, 0, 7);
+            let intent = bench.world.unaware_of_stops(|it| it.freeze_landing(&reference, 0, 7));
             let _ = bench.verdict_on(intent);
         }
     };
@@ -322,7 +322,7 @@ fn a_tripped_combination_ends_with_its_intent() {
     bench.complete(latch);
     // The stop has raised the epoch, which fences the intent.
     assert_eq!(bench.reset(&[1]), Ok(Verdict::Green));
-    let again = bench.world.freeze_landing(MAIN, 0, 8);
+    let again = bench.world.unaware_of_stops(|it| it.freeze_landing(MAIN, 0, 8));
     assert_eq!(bench.verdict_on(again), Ok(Verdict::Withheld), "a RED stands");
     let (verdict, findings) = {
         let intent = bench.world.freeze_change(reset(&[1], "repaired"));

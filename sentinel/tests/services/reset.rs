@@ -26,7 +26,7 @@ fn reset(grounds: &[u64]) -> ActionPayload {
 fn freeze_revocation(parties: &Parties) -> IntentDigest {
     parties.cluster.world(|world| {
         let change = GrantPayload::Revoke(world.grant("other"));
-        world.freeze_change(ActionPayload::GrantChange(Box::new(change)))
+        world.unaware_of_stops(|it| it.freeze_change(ActionPayload::GrantChange(Box::new(change))))
     })
 }
 
@@ -68,7 +68,7 @@ async fn only_a_proven_reset_reopens_the_scope_that_it_names() {
     let change = freeze_revocation(&parties);
     wait_until("withheld", || says(&parties, change, Verdict::Withheld)).await;
     // The sentinel judges the reset itself, not the scope that the reset reopens.
-    let intent = parties.cluster.world(|world| world.freeze_change(reset(&[1])));
+    let intent = parties.cluster.world(|world| world.unaware_of_stops(|it| it.freeze_change(reset(&[1]))));
     wait_until("green", || says(&parties, intent, Verdict::Green)).await;
     // Neither the GREEN nor the commit ends the stop.
     assert!(holds(&parties, &both).await);

@@ -27,6 +27,24 @@ pub(super) fn helper(organism: &Organism, governance: &Governance, number: u64) 
     NextStep::Change(ActionPayload::SubjectChange(Box::new(change)))
 }
 
+/// The next step for a person who is enrolled, gets a second computer and leaves.
+pub(super) fn leaver(organism: &Organism, governance: &Governance, number: u64) -> NextStep {
+    let [person, laptop] =
+        [format!("leaver-{number}"), format!("leaver-{number}-laptop")].map(|name| ClientIdentityV1 {
+            public_key: organism.party_key(&name).public_key(),
+            subject_id: subject(&name),
+            actor_kind: ActorKind::Human,
+            ..client(organism, number, 0)
+        });
+    let change = match governance.subjects.get(&person.subject_id) {
+        None => SubjectPayload::Enrol(person),
+        Some(it) if it.revoked_at_optional.is_some() => return NextStep::Done,
+        Some(_) if governance.subjects.contains_key(&laptop.subject_id) => SubjectPayload::Revoke(person.subject_id),
+        Some(_) => SubjectPayload::Enrol(ClientIdentityV1 { person_optional: Some(person.subject_id), ..laptop }),
+    };
+    NextStep::Change(ActionPayload::SubjectChange(Box::new(change)))
+}
+
 /// The next step towards revoking an agent's key.
 pub(super) fn dismissal(governance: &Governance, agent: u64) -> NextStep {
     let Some(enrolled) = governance.enrolled(&subject(&agent_name(agent))) else {

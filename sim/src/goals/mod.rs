@@ -44,6 +44,8 @@ pub enum Goal {
     Dismiss(u64),
     /// This helper was enrolled, got another key and left.
     Helper(u64),
+    /// The person with this number is enrolled, gets a second computer, and leaves.
+    Leaver(u64),
     /// The person has enrolled a second passkey, replaced it, and revoked the replacement.
     SpareKey(u64),
     /// The verifiers have this policy.
@@ -75,6 +77,7 @@ impl Goal {
             ["demote", agent] => Goal::Demote(agent_number(agent)?),
             ["revoke", agent] => Goal::Revoke(agent_number(agent)?),
             ["dismiss", agent] => Goal::Dismiss(agent_number(agent)?),
+            ["leaver", it] => Goal::Leaver(number(it)?),
             ["helper", it] => Goal::Helper(number(it)?),
             ["spare", "key", it] => Goal::SpareKey(number(it)?),
             ["verifiers'", "policy", it] => Goal::Verifiers(number(it)?),
@@ -95,6 +98,7 @@ impl Goal {
             Goal::Demote(agent) => terms::demotion(governance, agent),
             Goal::Revoke(agent) => terms::revocation(governance, agent),
             Goal::Dismiss(agent) => members::dismissal(governance, agent),
+            Goal::Leaver(number) => members::leaver(organism, governance, number),
             Goal::Helper(number) => members::helper(organism, governance, number),
             Goal::SpareKey(number) => members::spare_key(organism, governance, number),
             Goal::Verifiers(number) => members::verifiers(organism, state, governance, number),
@@ -112,6 +116,7 @@ impl fmt::Display for Goal {
             Goal::Demote(agent) => write!(f, "demote {}", agent_name(*agent)),
             Goal::Revoke(agent) => write!(f, "revoke {}", agent_name(*agent)),
             Goal::Dismiss(agent) => write!(f, "dismiss {}", agent_name(*agent)),
+            Goal::Leaver(number) => write!(f, "leaver {number}"),
             Goal::Helper(number) => write!(f, "helper {number}"),
             Goal::SpareKey(number) => write!(f, "spare key {number}"),
             Goal::Verifiers(number) => write!(f, "verifiers' policy {number}"),

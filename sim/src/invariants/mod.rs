@@ -56,11 +56,13 @@ mod refused_never_happens;
 mod releases_are_tested;
 mod replaced_keys_are_void;
 mod requests_land_once;
+mod revocations_return;
 mod revoked_stays_revoked;
 mod runs_happen_once;
 mod sheet_opened_once;
 mod state_roots_equal;
 mod steps_in_order;
+mod subjects_are_covered;
 mod ticks_are_read_anew;
 mod time_goes_on;
 mod verifier_votes_once;
@@ -125,6 +127,8 @@ pub const ALL: [Invariant; 60] = [
     permissions_are_used_once::INVARIANT,
     reds_outlive_the_journal::INVARIANT,
     revoked_stays_revoked::INVARIANT,
+    revocations_return::INVARIANT,
+    subjects_are_covered::INVARIANT,
     admissions_are_decided::INVARIANT,
     landings_are_checked::INVARIANT,
     only_landed_commits_count::INVARIANT,

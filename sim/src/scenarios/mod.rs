@@ -67,6 +67,7 @@
 //! | `evidence` | an agent earns A3 and loses it by the sentinel's signal, and a release reaches stable, while leaders are killed |
 //! | `all_workloads` | clients keep trying every kind of work under REDs of every scope, resets and rollbacks |
 //! | `brain` | a service with memory for one brain serves three, while its disk is slow or full and it loses power |
+//! | `leavers` | persons leave and passkeys are replaced at the same time, and a stopped agent goes on proposing |
 //! | `nodes_lost` | all nodes are lost, or all but one: the organism comes back from a backup |
 //! | `verifiers_lost` | the root replaces two verifiers while a third sleeps; a new witness gets a forged head; the old ones return |
 //! | `stop_path_lost` | the sentinel is lost with an undelivered RED, and the actuator during a stop; the old ones return |
@@ -90,6 +91,7 @@ mod hostile_coordinator;
 mod hostile_stops;
 mod idle;
 mod leaders;
+mod leavers;
 mod links;
 mod missions;
 mod organism;
@@ -285,6 +287,7 @@ pub const ALL: [Scenario; 64] = [
     Scenario { name: "evidence", nodes: 3, run: |world, _| Box::pin(evidence::evidence(world)) },
     Scenario { name: ALL_WORKLOADS, nodes: 3, run: |world, _| Box::pin(all_workloads::under_reds(world)) },
     Scenario { name: "brain", nodes: 3, run: |world, _| Box::pin(brain::brain(world)) },
+    Scenario { name: "leavers", nodes: 3, run: |world, _| Box::pin(leavers::run(world)) },
     Scenario { name: "nodes_lost", nodes: 3, run: |world, _| Box::pin(recovery::nodes_lost(world)) },
     Scenario { name: "verifiers_lost", nodes: 3, run: |world, _| Box::pin(replacement::verifiers_lost(world)) },
     Scenario { name: "stop_path_lost", nodes: 3, run: |world, _| Box::pin(replacement::stop_path_lost(world)) },

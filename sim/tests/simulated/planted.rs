@@ -156,6 +156,9 @@ planted! {
     silence_approves;
     source_unfenced;
     stopped_person_decides;
+    stopped_subject_proposes;
+    revoked_person_keeps_clients;
+    revocation_is_lost;
     stopped_runner_proves;
     mission_ignores_repository;
     result_outlives_stop;

@@ -82,6 +82,7 @@ scenarios! {
     tiers_and_releases_need_evidence_under_each_leader "evidence" [1, 2];
     a_stop_covers_every_workload "all_workloads" [1, 2];
     brains_lose_no_write_and_no_snapshot "brain" [1, 2];
+    revocations_survive_each_other "leavers" [1, 2];
     an_organism_comes_back_without_its_nodes "nodes_lost" [1, 2];
     the_root_replaces_two_verifiers "verifiers_lost" [1, 2];
     the_root_replaces_sentinel_and_actuator "stop_path_lost" [1, 2];

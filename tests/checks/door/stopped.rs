@@ -118,6 +118,7 @@ fn a_stopped_or_revoked_subject_acts_in_no_way() {
     let commit = author.commit("attested");
     let attested = [commit.clone(), author.attest(&commit)];
     let clone = Checkout::new(organism.path("claude").into(), organism.organism_folder());
+    clone.git(&format!("remote add origin {}", organism.bare().display()));
     clone.git("worktree add -q ../linked");
     Answer::of(&mut clone.command("claude", "attach claude")).assert_exit(0, &[]);
     for newcomer in ["deputy-laptop --new person", "olga --new operator"] {

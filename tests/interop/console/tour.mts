@@ -308,7 +308,7 @@ async function endedMission() {
 
 async function stop(landing: string) {
   await tool(
-    `--as deputy red raise --verb rollback --scope intent:${landing} --reason`,
+    `--as deputy --deadline 600 red raise --verb rollback --scope intent:${landing} --reason`,
     `Five tries overload the server${HOSTILE}`,
   );
   await follow("nav a[href='/stops']");

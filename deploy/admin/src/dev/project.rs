@@ -203,10 +203,8 @@ impl Project {
     }
 
     pub(super) fn protection(&self, repository: &str) -> Option<Protection> {
-        (!self.protect.is_empty()).then(|| Protection {
-            repository: repository.to_owned(),
-            refs: self.protect.clone(),
-            submodules: false,
+        (!self.protect.is_empty()).then(|| {
+            Protection { repository: repository.to_owned(), refs: self.protect.clone(), submodules: false }.with_tags()
         })
     }
 

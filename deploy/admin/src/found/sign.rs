@@ -221,6 +221,18 @@ mod tests {
     use super::super::samples;
     use super::*;
 
+    fn plan_with_choices() -> plan::Plan {
+        plan::Plan { boot_policy: Some(plan::BootChoice::Refuse), ..samples::plan() }
+    }
+
+    #[test]
+    fn refuses_a_plan_that_leaves_the_boot_policy_open() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let request = arguments(folder.path(), "out");
+        std::fs::write(&request.plan, plan::print(&samples::plan()).expect("a plan")).expect("written");
+        assert!(sign(&request, |_| Ok(true)).is_err_and(|it| it.text.contains("leaves a choice open")));
+    }
+
     fn arguments(folder: &Path, out: &str) -> Sign {
         let media = ["a", "b"].map(|name| folder.join(name));
         for medium in &media {
@@ -233,7 +245,7 @@ mod tests {
     fn signs_two_organisms_with_the_same_root() {
         let folder = tempfile::tempdir().expect("a folder");
         let folder = folder.path();
-        let text = plan::print(&samples::plan()).expect("a plan");
+        let text = plan::print(&plan_with_choices()).expect("a plan");
         std::fs::write(folder.join("founding.toml"), text).expect("written");
         let signed = ["one.bundle", "two.bundle"].map(|out| {
             let arguments = arguments(folder, out);
@@ -267,7 +279,7 @@ mod tests {
     fn writes_nothing_without_a_yes_or_with_half_of_an_own_authority() {
         let folder = tempfile::tempdir().expect("a folder");
         let folder = folder.path();
-        let text = plan::print(&samples::plan()).expect("a plan");
+        let text = plan::print(&plan_with_choices()).expect("a plan");
         std::fs::write(folder.join("founding.toml"), text).expect("written");
         let mut request = arguments(folder, "one.bundle");
         let declined = sign(&request, |terms| {

@@ -64,7 +64,8 @@ fn decisions(plan: &Plan) -> String {
 /// Describes what an agent must prove before it acts alone.
 pub(super) fn evidence_rule(plan: &Plan) -> String {
     let Some(rule) = &plan.evidence_rule else {
-        return "NONE, so any file will justify a promotion; found plan --evidence-rule adds the rule".to_owned();
+        return "NONE, so any file will justify a promotion; found plan without --no-evidence-rule has the rule"
+            .to_owned();
     };
     let measured = match &rule.runners[..] {
         [] => "no agent rises above A1 until persons list two runners".to_owned(),

@@ -154,7 +154,8 @@ impl Changes {
             }
             return self.adding(in_force, additions, act.reason);
         }
-        if changes_nothing {
+        // An act that changes nothing is how the root keeps the defaults of an earlier release.
+        if changes_nothing && !in_force.root_review_is_due {
             return Err(
                 Failure::usage("nothing would change").hint("redlatch root draft --help lists what an act can change")
             );

@@ -63,10 +63,7 @@ pub(super) fn enter() -> Result<File, Failure> {
     let lock = OpenOptions::new().append(true).create(true).mode(0o600).open(path);
     let lock = lock.map_err(FileError::io("open", path))?;
     // A backup can begin at any time, and must not be lost, so commands take turns.
-    if lock.try_lock().is_err() {
-        redlatch_terminal::output::note("waiting for another redlatch server command, such as a backup");
-        lock.lock().map_err(FileError::io("lock", path))?;
-    }
+    lock.lock().map_err(FileError::io("lock", path))?;
     Ok(lock)
 }
 

@@ -126,7 +126,7 @@ fn each_unit_has_its_account_and_the_installed_program() {
         assert!(text.contains(&format!("\nUser={}\n", name.trim_end_matches(".service"))), "{text}");
         assert!(text.contains("\nProtectSystem=strict\n") && !text.contains("/usr/bin/"), "{text}");
     }
-    assert!(console.1.contains("--notify https://chat.example/a%%2F "));
+    assert!(console.1.contains("--notify %d/webhook.url ") && !console.1.contains("chat.example"));
     assert!(watcher.1.contains(host::COPIED) && save.1.contains("watcher/client.toml snapshot save --read-only"));
 }
 

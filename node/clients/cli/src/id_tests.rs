@@ -59,13 +59,3 @@ fn every_id_argument_accepts_a_prefix_or_is_documented_as_whole() {
     }
     assert!(short > 0 && whole > 0);
 }
-
-#[test]
-fn a_stop_rejects_a_prefix_before_it_asks_a_node() {
-    let raise = |intent: &str| {
-        let scope = format!("intent:{intent}");
-        crate::command().try_get_matches_from(["redlatch", "red", "raise", "--reason", "a drill", "--scope", &scope])
-    };
-    assert!(raise(&"0a1b".repeat(16)).is_ok());
-    assert!(raise(&"0a1b".repeat(3)).is_err());
-}

@@ -93,6 +93,12 @@ impl Attach {
             if (is_private || is_edited) && !git.line(&["ls-files", "--", &real_name])?.is_empty() {
                 let option = if is_private { "--skip-worktree" } else { "--no-skip-worktree" };
                 git.run(&["update-index", option, "--", &real_name])?;
+                if is_private {
+                    output::note(&format!(
+                        "git tracks {real_name}, and now ignores its local changes; to commit or pull a change of that \
+                         file, add --undo to this command, and attach again afterwards"
+                    ));
+                }
             }
             let lines = format!("\n# redlatch attach\n/{real_name}\n");
             edits.change(&exclude, |text| {

@@ -456,6 +456,7 @@ mod tests {
             vec![input],
         );
         let publish = definition(PUBLISH);
+        let call = call.with_repeats(&publish.repeat_rule(), false);
         assert_eq!(publish.check_call("calls/npm/app", &call), Ok(()));
         // A grant may name that other resource.
         assert!(publish.check_call("calls/harmless", &call).is_err());
@@ -518,7 +519,7 @@ mod tests {
             ("once_within = '0s'", "must be a number with"),
             ("once_within = '367d'", "must be a number with"),
             ("once_within = '1d'\nrepeatable = true", "exclude each other"),
-            ("identified_by = ['version']", "needs `once_within`"),
+            ("repeatable = true\nidentified_by = ['version']", "exclude each other"),
             ("once_within = '1d'\nidentified_by = ['versoin']", "only arguments and inputs"),
         ] {
             let mistake = definition(&format!("{PUBLISH}{keys}")).check().unwrap_err();

@@ -218,26 +218,17 @@ fn a_relative_path_counts_from_the_folder_of_its_file() {
 }
 
 #[test]
-fn a_path_of_the_first_release_still_counts_from_the_working_directory() {
+fn a_path_that_exists_only_in_the_working_directory_is_refused() {
     // Tests run in the folder of their package.
-    let file = File::new("data = \"Cargo.toml\"\nread = [\"./Cargo.toml\", \"src\", \"nowhere\"]\n");
-    let folder = file.0.path();
-    let of_process = Sources { try_working_directory: true, ..file.sources() };
-    let here = std::path::absolute("Cargo.toml").expect("a path");
-    let paths: Paths = load(&of_process).expect("it must be valid");
+    let load_data = |path: &str, try_working_directory| {
+        let file = File::new(&format!("data = {path:?}\n"));
+        let paths: Result<Paths, _> = load(&Sources { try_working_directory, ..file.sources() });
+        paths.map(|it| assert_eq!(it.data, file.0.path().join(path))).map_err(|it| it.to_string())
+    };
+    assert!(load_data("Cargo.toml", true).is_err_and(|it| it.contains("exists only as")));
+    assert_eq!(load_data("Cargo.toml", false), Ok(()));
     // An unused folder of the same name is there by chance.
-    let read = [here.clone(), folder.join("src"), folder.join("nowhere")];
-    assert_eq!((&paths.data, &paths.read[..]), (&here, &read[..]));
-    let other: Paths = load(&of_process.clone().relative_to_file()).expect("it must be valid");
-    assert_eq!(other.data, folder.join("Cargo.toml"));
-    // An empty folder beside the file does not hide the used one.
-    std::fs::create_dir(folder.join("Cargo.toml")).expect("it must be created");
-    let paths: Paths = load(&of_process).expect("it must be valid");
-    assert_eq!(paths.data, here);
-    std::fs::write(folder.join("Cargo.toml/LOCK"), "").expect("the write must succeed");
-    let both = refusal_of::<Paths>(&of_process).to_string();
-    assert!(both.contains("`data`") && both.contains("write the whole path"), "{both}");
-    assert!(both.contains(here.to_str().expect("ASCII")), "{both}");
+    assert_eq!(load_data("src", true), Ok(()));
 }
 
 #[test]

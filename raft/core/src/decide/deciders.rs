@@ -92,8 +92,10 @@ impl<'a> OrganismAfter<'a> {
     fn can_propose(&self, subject: &ClientIdentityV1) -> bool {
         let loses_principal = self.removed_subject.is_some_and(|it| subject.acts_for(it))
             || self.governance.has_revoked_principal(subject);
+        // During its own stop, only a person or an operator can propose the reset.
+        let can_reset = matches!(subject.actor_kind, ActorKind::Human | ActorKind::Operator);
         subject.revoked_at_optional.is_none()
-            && !(loses_principal && self.feature_level >= STOP_LEVEL)
+            && (self.feature_level < STOP_LEVEL || (can_reset && !loses_principal))
             && !matches!(subject.actor_kind, ActorKind::Gate | ActorKind::Brain)
             && subject.scopes.iter().any(|it| it.as_str() == ORGANISM_REALM)
             && self.removed_subject != Some(&subject.subject_id)

@@ -680,6 +680,6 @@ fn record_of(envelope: &Envelope) -> Option<SentinelRedOutboxV1> {
     SentinelRedOutboxV1::from_canonical(&envelope.body.0).ok()
 }
 
-fn verdict_of(envelope: &Envelope) -> Option<RedVerdictV1> {
+pub(crate) fn verdict_of(envelope: &Envelope) -> Option<RedVerdictV1> {
     RedVerdictV1::from_canonical(&record_of(envelope)?.red_verdict.0).ok()
 }

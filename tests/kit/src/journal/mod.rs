@@ -368,6 +368,17 @@ impl World {
         }
     }
 
+    /// Takes steps as a node would that has not latched any RED yet. So a stopped subject gets an intent, which the
+    /// later checks must refuse.
+    pub fn unaware_of_stops<T>(&mut self, steps: impl FnOnce(&mut World) -> T) -> T {
+        let grounds = std::mem::take(&mut self.state.authority.grounds);
+        let latches = std::mem::take(&mut self.state.authority.latches);
+        let result = steps(self);
+        self.state.authority.grounds = grounds;
+        self.state.authority.latches = latches;
+        result
+    }
+
     pub fn envelope_record(&mut self, subject: &str, payload: &[u8]) -> CausalEnvelopeV1 {
         let event_id = EventId(self.unused_digest());
         CausalEnvelopeV1::new(

@@ -5,7 +5,7 @@
   register: redlatch_status
   until:
     - redlatch_status.answer.problems is defined
-    - redlatch_status.answer.problems | rejectattr('next', '==', redlatch_step_if_held) | rejectattr('effect', '==', 'degraded') | list == []
+    - redlatch_status.answer.problems | rejectattr('next', '==', redlatch_step_if_held) | rejectattr('effect', 'in', ['degraded', 'attention']) | list == []
     - redlatch_status.answer.problems | rejectattr('next', '==', redlatch_step_if_held) | rejectattr('repository') | list == []
   retries: "{{ redlatch_health_wait | int // 2 }}"
   delay: 2

@@ -115,8 +115,7 @@ async fn reports_a_moved_repository_that_lost_its_first_release_gate() {
     bench.as_of_first_release();
     bench.bare(&["config", "core.hooksPath", &hooks]).ok();
     bench.push_to("repo.git").refused("intent_missing");
-    let text = bench.gate("check", "repo.git").ok();
-    assert!(text.contains("does not move with this repository"), "{text}");
+    assert_eq!(bench.gate("check", "repo.git").code, 1, "old hooks fail open if one is missing");
     fs::rename(bench.at("repo.git"), bench.at("moved.git")).expect("moved");
     let text = bench.gate("check", "moved.git").refused(REINSTALL_HINT);
     assert!(text.contains(&hooks), "{text}");

@@ -77,7 +77,8 @@ impl Client {
             verbs: vec![NegativeVerb::Rollback],
             order_id: Some(intent.0),
         };
-        let raised = self.raise_red(&order).await.map_err(unfinished)?;
+        // Nothing is urgent in a drill, so slow nodes must not turn it into a stop of everything.
+        let raised = self.with_deadline(self.deadline() * 10).raise_red(&order).await.map_err(unfinished)?;
         self.reporter().notice(format!("RED {} orders the rollback: waiting for the git gate", raised.outbox_epoch));
         let grounds = await_rollback(self, intent, &raised).await.map_err(unfinished)?;
         let reset = Change::Reset { cause: format!("a drill: the landing on {DRILL_BRANCH} is undone"), grounds };

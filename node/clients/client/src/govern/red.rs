@@ -94,8 +94,9 @@ impl Stopped {
     /// [`Failure`] that names the way out. The stop itself stays in force.
     pub async fn await_verbs(&self, client: &Client) -> Result<(), Failure> {
         let Ok(Target { scope, intent }) = &self.target else {
-            let text = "the stop is stored, but only freezes: it has demoted, revoked and undone nothing else";
-            let failure = Failure::new(ExitCode::Error, text).hint("repeat the order with a name that redlatch knows");
+            let text = "the stop is stored, but only freezes: it has demoted, revoked and undone nothing";
+            let failure =
+                Failure::new(ExitCode::Error, text).hint("repeat the order when redlatch can look its name up");
             return if self.verbs.is_empty() { Ok(()) } else { Err(failure) };
         };
         if !self.verbs.contains(&NegativeVerb::Rollback) {
@@ -106,7 +107,7 @@ impl Stopped {
                 "if the branch has the work, run this in a clone after the reset: redlatch land --revert {}",
                 landing.digest()
             ),
-            None => "a rollback undoes only a landing, release or call; undo anything else by hand".to_owned(),
+            None => "see redlatch intent show for what has happened, and undo it with a new action".to_owned(),
         };
         if let RedScope::Intent(digest) = scope {
             return rollback::await_undone(client, self.answer.outbox_epoch.0, *digest, &way_out).await;
@@ -213,29 +214,24 @@ impl Order {
 }
 
 async fn stop(client: &Client, order: &Order, order_id: Digest) -> Result<Stopped, Failure> {
-    // A plain scope is most often right, so its order does not wait for the lookup.
-    let plain = order.plain_scope().map(|it| order.record(order_id, &it, None));
+    // A plain scope is most often right, so an order that only freezes does not wait for the lookup.
+    let plain = order.plain_scope().filter(|_| order.verbs.is_empty()).map(|it| order.record(order_id, &it, None));
     let sending = OptionFuture::from(plain.as_ref().map(|it| submit_order(client, it)));
     let (sent, target) = join(sending, target::find(client, order.name.trim())).await;
     let record = match &target {
         Ok(Target { scope, intent }) => order.record(order_id, scope, intent.as_ref()),
         Err(_) => order.widened(order_id),
     };
-    let response = match sent.transpose()? {
-        Some(response) if target.is_ok() => response,
+    let response = match sent {
+        Some(response) if target.is_ok() => response?,
         _ => submit_order(client, &record).await?,
     };
     // The RED itself says what is in effect. It differs from the order if the sentinel's outbox is full.
     let stored = Envelope::from_canonical(&response.entry).ok().and_then(|it| show::verdict_of(&it));
     let scope = stored.and_then(|(_, it)| RedScope::from_kind_and_value(it.scope_kind, &it.scope_value));
     let scope = scope.unwrap_or_else(|| record.scope.clone());
-    let note = match &target {
-        Err(doubt) => Some(format!("{} {doubt}", escape::value(order.name.trim()))),
-        Ok(_) if scope == RedScope::Everything && record.scope != scope => {
-            Some("the sentinel's outbox is full".to_owned())
-        }
-        Ok(_) => None,
-    };
+    let target = target.and_then(|it| if it.scope == scope { Ok(it) } else { Err(Doubt::NoRoom) });
+    let note = target.as_ref().err().map(|doubt| format!("{} {doubt}", escape::value(order.name.trim())));
     let intent =
         target.as_ref().ok().and_then(|it| it.intent.as_ref()).filter(|_| matches!(scope, RedScope::Intent(_)));
     let proposer = intent.map(|it| RedScope::Subject(it.proposer_subject_id.clone()));

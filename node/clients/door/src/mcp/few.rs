@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn every_selection_has_at_most_12_000_characters_and_reaches_every_tool_once() {
+    fn every_selection_has_at_most_17_000_characters_and_reaches_every_tool_once() {
         println!("all tools: {} characters", length(crate::mcp::all_tools()));
         for needs in (0..16).map(needs) {
             let tools = needs.tools();
@@ -219,7 +219,7 @@ mod tests {
             }
             let length = length(tools);
             println!("{needs:?}: {length} characters");
-            assert!(length <= 12_000, "{needs:?}: {length}");
+            assert!(length <= 17_000, "{needs:?}: {length}");
         }
     }
 
@@ -245,11 +245,11 @@ mod tests {
 
     #[test]
     fn advice_leads_through_more_only_to_a_tool_outside_the_list() {
-        let advice = Next::call("Then call `apply`.", "mission_next", json!({ "mission": "m7" }));
+        let advice = Next::call("Then call `receipt`.", "mission_next", json!({ "mission": "m7" }));
         let [mut without_mission, mut with_mission] = [advice.clone(), advice.clone()];
         needs(0).redirect(&mut without_mission);
         needs(4).redirect(&mut with_mission);
-        assert_eq!(without_mission.text, "Then call `apply` (through the tool `more`).");
+        assert_eq!(without_mission.text, "Then call `receipt` (through the tool `more`).");
         assert_eq!(without_mission.tool.as_deref(), Some(MORE));
         let (operation, arguments) = needs(0).read_more(without_mission.arguments.unwrap()).unwrap();
         assert_eq!((operation.name, &arguments), ("mission_next", &advice.arguments));

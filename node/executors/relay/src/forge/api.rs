@@ -125,6 +125,7 @@ struct Memory {
     limited_until: Option<Monotonic>,
     /// Answers that have an ETag, with their paths. The least recently used one is first.
     cached: VecDeque<(String, Answer)>,
+    cancels: super::orders::SeenCancels,
 }
 
 impl Memory {
@@ -177,6 +178,11 @@ impl Api {
 
     fn printed(&self) -> MutexGuard<'_, Option<(String, Monotonic)>> {
         self.printed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Gives each cancel among these comments the time of the last change of its text.
+    pub(super) fn date_cancels(&self, comments: &mut [Value]) {
+        self.memory().cancels.date(comments);
     }
 
     fn memory(&self) -> MutexGuard<'_, Memory> {

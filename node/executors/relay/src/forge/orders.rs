@@ -3,7 +3,7 @@
 
 pub(super) mod words;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use http::Method;
 use serde_json::{Value, json};
@@ -107,6 +107,32 @@ impl Order {
     }
 }
 
+/// The cancels that the relay has read, each with its comment as it was then. GitLab also renews a comment's time of
+/// change for an emoji, and that must not cancel again. After a restart such a cancel counts once more, which is safe.
+#[derive(Default)]
+pub(super) struct SeenCancels(BTreeMap<u64, Value>);
+
+impl SeenCancels {
+    /// Most cancels to remember. The oldest go first.
+    const MAX: usize = 1_000;
+
+    /// Sets the time of change of each cancel back, if its text is the same as at an earlier look.
+    pub(super) fn date(&mut self, comments: &mut [Value]) {
+        for comment in
+            comments.iter_mut().filter(|it| it["body"].as_str().and_then(words::verb_in) == Some(Verb::Cancel))
+        {
+            let Some(id) = comment["id"].as_u64() else { continue };
+            match self.0.get(&id).filter(|it| it["body"] == comment["body"]) {
+                Some(seen) => comment["updated_at"] = seen["updated_at"].clone(),
+                None => _ = self.0.insert(id, comment.clone()),
+            }
+        }
+        while self.0.len() > SeenCancels::MAX {
+            self.0.pop_first();
+        }
+    }
+}
+
 /// Collects the orders of one pull request, the oldest first. An order for a landing becomes `Unclear` if the base
 /// branch has changed since.
 fn orders_in(comments: &[Value], reviews: &[Value], events: &[Value]) -> Vec<Order> {
@@ -146,7 +172,8 @@ impl Api {
             Kind::Gitlab => Vec::new(),
             Kind::Gitea => events.iter().filter(|it| it["type"] == "review").cloned().collect(),
         };
-        let comments = self.list(&self.comments(number)).await?;
+        let mut comments = self.list(&self.comments(number)).await?;
+        self.date_cancels(&mut comments);
         let own_comments =
             Vec::from_iter(comments.iter().filter(|it| self.is_own(it)).filter_map(|it| it["body"].as_str()));
         let mut orders = orders_in(&comments, &reviews, &events);
@@ -193,6 +220,21 @@ mod tests {
 
     fn verbs(orders: Vec<Order>) -> Vec<Verb> {
         orders.into_iter().map(|it| it.verb).collect()
+    }
+
+    #[test]
+    fn a_cancel_counts_again_only_if_its_text_has_changed() {
+        let mut seen = SeenCancels::default();
+        let looks = [
+            ("/land cancel", WRITTEN, WRITTEN),
+            ("/land cancel", LATER, WRITTEN),
+            ("/land cancel\n\nagain", LATER, LATER),
+        ];
+        for (body, updated_at, expected) in looks {
+            let mut comments = [json!({ "id": 7, "body": body, "updated_at": updated_at })];
+            seen.date(&mut comments);
+            assert_eq!(comments[0]["updated_at"], expected, "{body}");
+        }
     }
 
     #[test]

@@ -12,9 +12,13 @@
 //!
 //! [`APPROVAL_LEVEL`]: redlatch_types::limits::APPROVAL_LEVEL
 
+use std::collections::BTreeSet;
+
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::limits::APPROVALS_PER_INTENT_MAX;
-use redlatch_types::records::{HumanApprovalV1, HumanDeclineV1, RequestEnd, Text};
+use redlatch_types::limits::{APPROVALS_PER_INTENT_MAX, STOP_LEVEL};
+use redlatch_types::records::{
+    ActionPayload, HumanApprovalV1, HumanDeclineV1, KeyPayload, RequestEnd, SubjectPayload, Text,
+};
 use redlatch_types::{IntentDigest, Refusal, SubjectId};
 
 use super::human::{Approval, can_be_approved, check_answer};
@@ -25,6 +29,7 @@ use crate::fence::fence;
 use crate::guard::{Decision, governance};
 use crate::persons::{check_approver, is_owner, may_approve};
 use crate::planted::Bug;
+use crate::revocations;
 use crate::scope::Act;
 
 /// Records a person's approval. It permits nothing, so only a stop that names the person refuses it.
@@ -59,12 +64,25 @@ pub(in crate::decide) fn record_decline(state: &Authority, decline: &SignedDecli
 }
 
 /// Whether enough persons could still approve the intent after this person has declined it. Always `false` for an
-/// intent of the landing queue, because a single decline ends a landing request.
+/// intent of the landing queue, because a single decline ends a landing request. From [`STOP_LEVEL`] on, the same
+/// holds for a newcomer or a new passkey: the person who declines may have heard another code.
 fn enough_remain(state: &Authority, intent: IntentDigest, person: &SubjectId) -> Result<bool, Refusal> {
     let live = state.intents.get(&intent).ok_or(Refusal::UnknownIntent)?;
     let earlier = state.declines_of(intent).map(|(person, _)| person);
-    let decliners = earlier.chain([person]).collect();
+    let decliners: BTreeSet<&SubjectId> = earlier.chain([person]).collect();
+    if state.feature_level() >= STOP_LEVEL && admits_newcomer(&live.intent.payload) {
+        return Ok(false);
+    }
+    if state.revocations.iter().any(|it| it.intent == intent) {
+        return Ok(!revocations::is_declined(governance(state)?, &live.intent, &decliners));
+    }
     Ok(live.intent.request_optional.is_none() && can_be_approved(state, governance(state)?, &live.intent, &decliners))
+}
+
+/// Whether the action admits a subject or a passkey, whose code persons compare with the newcomer.
+fn admits_newcomer(payload: &ActionPayload) -> bool {
+    matches!(payload, ActionPayload::SubjectChange(it) if matches!(**it, SubjectPayload::Admit(_)))
+        || matches!(payload, ActionPayload::KeyChange(it) if !matches!(**it, KeyPayload::Revoke(_)))
 }
 
 /// Checks an answer. Returns its intent and the person, or no person if the journal has recorded

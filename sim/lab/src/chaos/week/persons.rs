@@ -64,7 +64,9 @@ impl Week {
         let agent = super::AGENTS[self.below(super::AGENTS.len())];
         self.start_anew(agent).await?;
         self.note(&format!("a person rolls back intent {intent}"));
-        self.office.answer(&format!("red raise --scope intent:{intent} --verb rollback --reason no")).await?;
+        self.office
+            .answer(&format!("--deadline 600 red raise --scope intent:{intent} --verb rollback --reason no"))
+            .await?;
         let undone_head = self.judge.head().to_owned();
         self.judge.undone();
         let begun = Monotonic::now();

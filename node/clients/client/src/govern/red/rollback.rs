@@ -26,15 +26,13 @@ pub(super) async fn await_undone(
         match state(&client.with_whole_deadline(), red, intent).await {
             Some(None) => return Err(not_undone("the intent has had no effect that a rollback could undo")),
             Some(Some(state)) if state == OutcomeKind::Done.word() => return Ok(()),
-            Some(Some(state)) if state != "ordered" => {
-                return Err(not_undone(&format!(
-                    "its executor has answered {state}, for example because later work lies on top"
-                )));
+            Some(Some(state)) if state == OutcomeKind::Failed.word() => {
+                return Err(not_undone("the rollback has failed, for example because later work lies on top"));
             }
             Some(Some(_)) | None => world::sleep(RETRY_PAUSE).await,
         }
     }
-    Err(Failure::new(ExitCode::Indeterminate, "the stop is stored, but its rollback has no outcome yet")
+    Err(Failure::new(ExitCode::Indeterminate, "the stop is stored, but its rollback has no known outcome yet")
         .hint("redlatch red show follows it; a git gate with hooks needs redlatch gate watch for it"))
 }
 

@@ -26,6 +26,8 @@ use crate::lookup::PAGE_LEAVES;
 
 /// The lookup may take this part of the client's deadline.
 const DEADLINE_DIVISOR: u32 = 5;
+/// Fewer digits may by chance also begin an older id, so they need a search of the whole journal.
+const UNIQUE_DIGITS: usize = 7;
 /// The agent with which every development organism begins.
 const FIRST_AGENT: &str = "agent";
 
@@ -44,6 +46,8 @@ pub(super) enum Doubt {
     /// The name fits all of these.
     Ambiguous(Vec<String>),
     NoAnswer,
+    /// The sentinel has stored a RED on everything in place of the order.
+    NoRoom,
 }
 
 impl fmt::Display for Doubt {
@@ -52,6 +56,7 @@ impl fmt::Display for Doubt {
             Doubt::Unknown => f.write_str("names nothing that is at work in this organism"),
             Doubt::Ambiguous(meanings) => write!(f, "can mean {}", escape::line(&meanings.join(" or "))),
             Doubt::NoAnswer => f.write_str("could not be looked up at once"),
+            Doubt::NoRoom => f.write_str("has found no room in the sentinel's outbox"),
         }
     }
 }
@@ -177,10 +182,10 @@ async fn owner_of(client: &Client, typed: &ShortId) -> Result<Owner, Doubt> {
     let held = grants.chain(keys).map(|(id, subject)| Found { id, owner: Owner::Subject(subject.clone()), subject });
     let mut found = Vec::from_iter(held.filter(|it| typed.matches(&it.id)));
     let mut end = client.signed_status().await.map_err(Failure::from)?.record().tree_size;
-    while found.is_empty() && end > 0 {
+    while (found.is_empty() || typed.digits().len() < UNIQUE_DIGITS) && end > 0 {
         let start = end.saturating_sub(PAGE_LEAVES);
         let pick = |event: &Event| ids_in(event).into_iter().find(|it| typed.matches(&it.id));
-        found = client.search_leaves(start..end, pick).await?;
+        found.splice(..0, client.search_leaves(start..end, pick).await?);
         end = start;
     }
     only_owner(found)

@@ -41,6 +41,7 @@ impl Dialect {
         let is_like_expression =
             pattern.contains(".*") || pattern.contains(['(', '|', '^', '$']) || pattern.contains(r"\\");
         match self {
+            Dialect::GitLab if pattern.starts_with('!') => Err("an exclusion has no such rule"),
             Dialect::GitLab if is_nested => Ok(format!("**/{pattern}")),
             Dialect::Gitea => of_expression(pattern).ok_or("this regular expression has no such pattern"),
             Dialect::Unknown if is_nested || is_like_expression => {

@@ -1,0 +1,26 @@
+//! The scenario `leavers`: persons with two computers leave, and passkeys are replaced, all at the same time. So each
+//! change voids the revocations that wait. Then a stopped agent goes on proposing.
+
+use std::time::Duration;
+
+use redlatch_types::records::RedScope;
+
+use super::organism::{raise, subject};
+use super::parties::begin;
+use super::play::reach_final_goals;
+use super::upgrades::reach;
+use crate::goals::Goal;
+use crate::workload::Workload;
+use crate::world::{Failure, World};
+
+pub(super) async fn run(world: &mut World) -> Result<Workload, Failure> {
+    let (_, load) = begin(world).await?;
+    for goal in [Goal::Leaver(1), Goal::Leaver(2), Goal::SpareKey(3)] {
+        load.goal(world, goal);
+    }
+    reach(world, &load, Goal::Helper(4)).await?;
+    raise(world, RedScope::Subject(subject(1)), "stop of an agent").await?;
+    world.run(Duration::from_secs(10)).await?;
+    reach_final_goals(world, &load).await?;
+    Ok(load)
+}
