@@ -55,7 +55,7 @@ fn an_admission_that_is_cut_off_declined_or_misplaced_leaves_nothing_half_done()
     };
     cut_off();
     let first = waiting(&organism, "");
-    decline(&organism, &first, "unknown");
+    organism.tool_as("deputy", &[], &["decline", &first, "--reason", "unknown", "--yes"]).assert_exit(0, &[]);
     assert!(!Path::new(&file).exists());
     cut_off();
     let second = waiting(&organism, &first);
@@ -185,6 +185,10 @@ fn a_waiting_landing_is_proposed_again_after_a_change_and_never_after_a_red() {
 fn a_node_that_missed_a_revocation_refuses_the_subject_once_it_is_back() {
     let mut organism = Organism::start("missed-revocation");
     done(&organism, "admit sam --new agent");
+    done(&organism, "admit kim --new person --repository demo");
+    let subjects = done(&organism, "governance")["subjects"].take();
+    let kim = subjects.as_array().expect("a list").iter().find(|it| it["subject"] == "kim");
+    assert_eq!(kim.expect("admitted")["scopes"], serde_json::json!(["demo"]));
 
     let mut command = command(&binary("redlatch"));
     command

@@ -188,7 +188,7 @@ fn detects_rolled_back_disks_and_gives_no_green() {
         copy_folder(&data, &data.with_extension("old"));
     }
     organism.start_all();
-    let raise = ["--deadline", "600", "red", "raise", "--scope", "subject:runner"];
+    let raise = ["--deadline", "600", "red", "raise", "--scope", "repository:demo"];
     let raised = organism.tool(&[&raise[..], &["--reason", "smoke"]].concat());
     assert_eq!(raised.code, Some(0), "{raised:#?}");
     organism.wait_until_stops_end("before any disk goes back");

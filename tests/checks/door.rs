@@ -214,7 +214,7 @@ fn the_hook_blocks_pushes_and_all_calls_during_a_stop_or_an_outage() {
     hook(&clone, claude, "git push").assert_exit(BLOCKED, &["`land`"]);
     clone.run(claude).assert_exit(BLOCKED, &["description of the call"]);
     eventually("an agent without a mission gets no tool for one", STEP_TIMEOUT, || {
-        (!Mcp::with_few_tools(&clone).lists("mission_update")).then_some(())
+        (!Mcp::with_few_tools(&clone).lists("mission_next")).then_some(())
     });
     every_tool_names_the_runner_that_has_never_run(&organism, &clone);
 
@@ -236,15 +236,15 @@ fn the_hook_blocks_pushes_and_all_calls_during_a_stop_or_an_outage() {
     organism.kill_all();
     hook(&clone, "hook claude", "ls").assert_exit(BLOCKED, &["is unknown"]);
     let mut mcp = Mcp::with_few_tools(&clone);
-    assert!(mcp.lists("mission_update") && !mcp.lists("remember"));
+    assert!(mcp.lists("mission_next") && !mcp.lists("remember"));
     let status = mcp.call("status", &json!({}));
     assert_eq!(status["state"], "unavailable", "{status:#}");
     assert!(status["untrusted_data"]["stops"] == "unknown" && status["untrusted_data"]["facts"].is_null());
     let whole = mcp.call("status", &json!({ "manifest": true }));
     assert_eq!(whole["untrusted_data"]["facts"][0]["freshness"], "unknown");
-    mcp.until("more", &json!({ "tool": "remember" }), "input_schema");
-    mcp.until("more", &json!({ "tool": "remember", "arguments": { "text": "outage" } }), DONE);
-    let notes = mcp.until("recall", &json!({}), "outage");
+    mcp.until("more", &json!({ "tool": "recall" }), "input_schema");
+    Mcp::start(&clone).until("remember", &json!({ "text": "outage" }), DONE);
+    let notes = mcp.until("more", &json!({ "tool": "recall", "arguments": {} }), "outage");
     assert_eq!(notes["untrusted_data"]["records"][0]["author"], "agent");
 }
 

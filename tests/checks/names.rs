@@ -93,7 +93,7 @@ pub(super) fn a_subject_names_its_only_grant(clone: &Checkout) {
 /// Everything is stopped afterwards.
 pub(super) fn attach_and_a_red_name_the_recorded_organism(clone: &Checkout) {
     let folder = clone.organism.canonicalize().expect("a folder").display().to_string();
-    Answer::of(&mut plain(clone, ".", "attach claude")).assert_exit(0, &[".mcp.json"]);
+    Answer::of(&mut plain(clone, ".", "attach claude")).assert_exit(0, &["naming this agent claude"]);
     let servers = std::fs::read_to_string(clone.folder.join(".mcp.json")).expect("written");
     assert!(servers.contains("--dir") && servers.contains(&folder), "{servers}");
 

@@ -357,7 +357,8 @@ fn a_buried_landing_is_reverted_with_one_command_and_the_audit_fails_until_then(
 
     let revert = text(&clone.json("agent", &format!("{} --detach", &command["redlatch ".len()..]))["request"]);
     let review = text(&until(&clone, &revert, "persons")["intent"]);
-    try_to_approve(&clone, &review).assert_exit(0, &["OPEN rollback: a stop has ordered", "work was stopped: drill"]);
+    try_to_approve(&clone, &review)
+        .assert_exit(0, &["OPEN rollback: a stop has ordered", "work was stopped: it leaks"]);
     until(&clone, &revert, "landed");
     let files = git(&organism.bare(), &["ls-tree", "--name-only", "main"]);
     assert!(files.contains("later") && !files.contains("harmful"), "{files}");

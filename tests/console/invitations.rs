@@ -80,11 +80,9 @@ fn a_person_and_an_agent_join_with_one_link_and_one_approval_each() {
     organism.tool_as("operator", &[], &["intent", "withdraw", "--intent", &intent]).assert_exit(0, &[]);
     join(&fixture, &zoe, "zoe", "600").assert_exit(REFUSED, &["was not admitted"]);
 
-    // One decline leaves the intent open. The next change voids it, and the console must not propose it again.
     let (eve, code_of_eve) = ask_to_join(&fixture, "eve");
     let decline = ["decline", &intent_with(organism, &code_of_eve), "--reason", "another code", "--yes"];
     organism.tool_as("deputy", &[], &decline).assert_exit(0, &[]);
-    organism.approve("approver", &fixture.propose("other", 600)).assert_exit(0, &[]);
     join(&fixture, &eve, "eve", "60").assert_exit(REFUSED, &["was not admitted", "another code"]);
     console.stop();
 }

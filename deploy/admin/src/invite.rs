@@ -53,7 +53,7 @@ pub struct Invite {
     /// The newcomer's name: a-z 0-9 . _ -. An enrolled person gets one more passkey, and a host renews its admission.
     pub name: String,
     /// Repository or realm in which the newcomer acts; may be repeated. Default: the only repository, or all for a
-    /// person. A person also decides changes of the organism.
+    /// person. If you name some, a person decides changes of the organism only if you also name `organism`.
     #[arg(long = "repository", value_name = "NAME")]
     pub repositories: Vec<Name>,
     /// The person has lost their passkey for this console. One change enrols the new passkey, and revokes the lost one.

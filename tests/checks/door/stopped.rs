@@ -80,7 +80,7 @@ impl Scene {
             Way::Shell => self.plain_land(&self.clone.folder),
             Way::Worktree => self.plain_land(&self.clone.folder.with_file_name("linked")),
             Way::Mcp => {
-                return Mcp::of(&mut self.clone.command(client, "mcp --wait 0")).call("land", &json!({})).to_string();
+                return Mcp::of(&mut self.clone.command(client, "mcp")).call("land", &json!({})).to_string();
             }
             Way::Rest => return self.land_by_rest(client),
             Way::Hook => hook(&Checkout { subject: client.to_owned(), ..self.clone.clone() }, "hook claude", "ls"),

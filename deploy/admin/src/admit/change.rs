@@ -40,8 +40,8 @@ const DAYS_LIMIT: u64 = 3_650;
 /// What the operator says about the newcomer.
 #[derive(Args, Clone, Debug)]
 pub struct Options {
-    /// Repository on which the party acts; may be repeated. Default: the only one, or all for a person or operator. With a
-    /// git gate, NAME=URL adds a new repository.
+    /// Repository on which the party acts; may be repeated. Default: the only one, or all for a person or operator. Then a
+    /// person governs only if you name `organism` too. With a git gate, NAME=URL adds a new repository.
     #[arg(long = "repository", value_name = "NAME[=URL]", value_parser = repository)]
     pub repositories: Vec<(Name, Option<Text>)>,
     /// Realm of an effector in which the party acts; may be repeated. With an effector, NAME=HOST:PORT adds its realm.
@@ -532,7 +532,7 @@ impl Change<'_> {
             }
             scopes.extend(defaults);
         }
-        if governs(kind) {
+        if kind == ActorKind::Operator || (governs(kind) && self.options.repositories.is_empty()) {
             scopes.extend(Name::new(ORGANISM_REALM).ok());
         }
         Ok(scopes.into_iter().collect())

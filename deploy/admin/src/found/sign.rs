@@ -222,7 +222,7 @@ mod tests {
     use super::*;
 
     fn plan_with_choices() -> plan::Plan {
-        plan::Plan { boot_policy: Some(plan::BootChoice::Refuse), ..samples::plan() }
+        plan::Plan { boot_policy: Some(plan::BootChoice::Alarm), ..samples::plan() }
     }
 
     #[test]

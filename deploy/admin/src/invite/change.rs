@@ -13,7 +13,7 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Digest, Name, PublicKey, SubjectId};
 
-use super::store::Invitation;
+use super::store::{Invitation, InvitedRole};
 use crate::admit::repositories;
 
 /// Returns the next change to propose, or `None` if everything that the person needs is in force.
@@ -104,18 +104,22 @@ fn admit(subject: ClientIdentityV1, human_keys: Vec<HumanKeyV1>) -> ActionPayloa
     ActionPayload::SubjectChange(Box::new(SubjectPayload::Admit(Box::new(admitted))))
 }
 
-/// The scopes of the invited person: `organism`, and the repositories and realms that the inviter has named. If the
-/// inviter has named none, the person gets all of them.
+/// The scopes of the invited person: the realms that the inviter has named, or else all of them.
 fn scopes(invitation: &Invitation, rules: &InForce) -> Result<Vec<Name>, Failure> {
     let named = named_realms(invitation, rules)?;
-    let mut scopes = if named.is_empty() { repositories(rules) } else { named };
-    scopes.extend(Name::new(ORGANISM_REALM).ok());
-    Ok(Vec::from_iter(scopes))
+    Ok(Vec::from_iter(if named.is_empty() { realms(invitation, rules) } else { named }))
+}
+
+/// The realms in which the newcomer could act. Only a person can get `organism`.
+fn realms(invitation: &Invitation, rules: &InForce) -> BTreeSet<Name> {
+    let mut realms = repositories(rules);
+    realms.extend(Name::new(ORGANISM_REALM).ok().filter(|_| invitation.role == InvitedRole::Person));
+    realms
 }
 
 /// The repositories and realms that the inviter has named.
 pub(super) fn named_realms(invitation: &Invitation, rules: &InForce) -> Result<BTreeSet<Name>, Failure> {
-    let known = repositories(rules);
+    let known = realms(invitation, rules);
     let find = |name: &String| {
         let found = known.iter().find(|it| it.as_str() == name).cloned();
         found.ok_or_else(|| Failure::usage(format!("the organism has no repository named {name}")))

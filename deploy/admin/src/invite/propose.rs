@@ -97,8 +97,8 @@ fn is_voided(failure: &Failure) -> bool {
 /// Waits for the end of the intent. Returns `Ok` if its change is in force, or if the intent is void and no person had
 /// declined it.
 async fn await_end(client: &Client, intent: IntentDigest) -> Result<(), Failure> {
-    // One decline leaves the intent open for the other persons. If the intent then becomes void, a new intent would
-    // hide that decline from them. So note the first decline, and fail with it in that case.
+    // Below level 12, one decline leaves the intent open for the other persons. If the intent then becomes void, a new
+    // intent would hide that decline from them. So note the first decline, and fail with it in that case.
     let first_decline = Arc::new(OnceLock::new());
     let noted = Arc::clone(&first_decline);
     let reporter = Reporter::new(move |progress| {

@@ -116,6 +116,12 @@ fn a_new_person_needs_one_change_and_an_enrolled_one_gets_no_second_voice() {
     assert_eq!(Vec::from_iter(dora.subject.scopes.iter().map(Name::as_str)), ["organism", "shop"]);
     assert_eq!((dora.human_keys.len(), dora.subject.person_optional), (1, None));
     assert!(next("operator", &rules).unwrap_err().text.contains("another party"));
+    for named in [&["shop"][..], &["organism", "shop"]] {
+        let repositories = named.iter().map(ToString::to_string).collect();
+        let invitation = Invitation { repositories, ..create(folder.path(), InvitedRole::Person, "eve").0 };
+        let eve = admitted(change::of_person(&invitation, &passkey("eve", Digest::ZERO), key, &rules));
+        assert_eq!(Vec::from_iter(eve.subject.scopes.iter().map(Name::as_str)), named);
+    }
 
     let added = passkey("anna", Digest::ZERO);
     assert_eq!(next("anna", &rules), Ok(Some(ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(added.clone()))))));

@@ -99,7 +99,7 @@ impl Reader {
         let is_accepted = |it: &&Value| {
             it["context"] == name
                 && it["creator"]["id"] == account
-                && it["creator"]["login"] != "github-actions[bot]"
+                && it["creator"]["login"] != super::dialect::WORKFLOW_ACCOUNT
                 && text(&it["url"]).ends_with(&format!("/statuses/{commit}"))
         };
         Ok(newest(statuses.iter().filter(is_accepted)).map(|(id, it)| CiResult {

@@ -39,7 +39,14 @@ impl Account {
         let name = account["login"].as_str().or(account["username"].as_str())?;
         Some(Account { id: account["id"].as_u64()?, name: name.to_owned(), is_app: account["type"] == "Bot" })
     }
+
+    /// Whether every workflow on GitHub writes as this account.
+    pub(crate) fn is_of_workflows(&self) -> bool {
+        self.name == WORKFLOW_ACCOUNT
+    }
 }
+
+pub(super) const WORKFLOW_ACCOUNT: &str = "github-actions[bot]";
 
 /// A time of the forge, in milliseconds since 1970.
 pub(super) fn time(value: &Value) -> Option<u64> {

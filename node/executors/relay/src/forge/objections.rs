@@ -120,11 +120,15 @@ fn verdicts(reviews: &[Value], head: &str) -> BTreeMap<Account, Verdict> {
     verdicts
 }
 
+fn is_mapped_app(account: &Account, mapped: &[u64]) -> bool {
+    mapped.contains(&account.id) && !account.is_of_workflows()
+}
+
 impl Api {
     /// Whether an account may order, cancel and approve a landing. GitHub does not tell an App's permissions, so an App
     /// is a writer only if persons have mapped it.
     pub(crate) async fn is_writer(&self, account: &Account, demand: &Demand) -> Result<bool, ApiError> {
-        if account.is_app { Ok(demand.mapped.contains(&account.id)) } else { self.may_write(account).await }
+        if account.is_app { Ok(is_mapped_app(account, &demand.mapped)) } else { self.may_write(account).await }
     }
 
     /// The first objection to a landing. Too few approvals come last, because a request can wait for them.
@@ -195,6 +199,13 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn the_account_of_all_workflows_is_no_writer_even_if_persons_have_mapped_it() {
+        let app = |login| Account::of(&json!({ "user": { "id": 9, "login": login, "type": "Bot" } })).unwrap();
+        let writes = ["renovate[bot]", "github-actions[bot]"].map(|it| is_mapped_app(&app(it), &[9]));
+        assert_eq!(writes, [true, false]);
+    }
 
     #[test]
     fn a_request_for_changes_outlives_a_push_and_an_approval_does_not() {

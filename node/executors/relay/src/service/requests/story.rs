@@ -77,8 +77,7 @@ impl Denial {
         match self {
             Denial::MayNotWrite => "Only an account that may write can ask for a landing, or cancel one.",
             Denial::UnmappedApp => {
-                "The orders of an App count only after persons have mapped its account. Map no App that many share, \
-                 such as `github-actions`. An operator proposes that:"
+                "The orders of an App count only after persons have mapped its account. An operator proposes that:"
             }
             Denial::NoSubject => {
                 "This account is not linked to an agent of redlatch yet. An operator can propose the link:"

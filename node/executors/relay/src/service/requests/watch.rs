@@ -210,7 +210,8 @@ impl Round<'_> {
         let (of_writers, others): (Vec<_>, Vec<_>) = new.into_iter().partition(|it| writers.contains(&it.account.id));
         let mut answered_accounts = BTreeSet::from_iter(all.iter().filter(|it| it.is_answered).map(|it| it.account.id));
         let denied = others.into_iter().filter(|it| answered_accounts.insert(it.account.id)).map(|order| {
-            let denial = if order.account.is_app { Denial::UnmappedApp } else { Denial::MayNotWrite };
+            let can_be_mapped = order.account.is_app && !order.account.is_of_workflows();
+            let denial = if can_be_mapped { Denial::UnmappedApp } else { Denial::MayNotWrite };
             (order, denial)
         });
         Ok((of_writers, denied.collect()))
