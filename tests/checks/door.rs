@@ -236,14 +236,14 @@ fn the_hook_blocks_pushes_and_all_calls_during_a_stop_or_an_outage() {
     organism.kill_all();
     hook(&clone, "hook claude", "ls").assert_exit(BLOCKED, &["is unknown"]);
     let mut mcp = Mcp::with_few_tools(&clone);
-    assert!(mcp.lists("mission_next") && !mcp.lists("remember"));
+    assert!(mcp.lists("mission_next") && !mcp.lists("recall"));
     let status = mcp.call("status", &json!({}));
     assert_eq!(status["state"], "unavailable", "{status:#}");
     assert!(status["untrusted_data"]["stops"] == "unknown" && status["untrusted_data"]["facts"].is_null());
     let whole = mcp.call("status", &json!({ "manifest": true }));
     assert_eq!(whole["untrusted_data"]["facts"][0]["freshness"], "unknown");
     mcp.until("more", &json!({ "tool": "recall" }), "input_schema");
-    Mcp::start(&clone).until("remember", &json!({ "text": "outage" }), DONE);
+    mcp.until("remember", &json!({ "text": "outage" }), DONE);
     let notes = mcp.until("more", &json!({ "tool": "recall", "arguments": {} }), "outage");
     assert_eq!(notes["untrusted_data"]["records"][0]["author"], "agent");
 }

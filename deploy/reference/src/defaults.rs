@@ -164,6 +164,7 @@ impl<'a> Evaluator<'a> {
         }
         match (name.as_str(), &arguments[..]) {
             ("String::new" | "PathBuf::new" | "Vec::new" | "BTreeMap::new", []) => Ok(Value::Null),
+            ("String::default" | "PathBuf::default" | "BTreeMap::default", []) => Ok(Value::Null),
             ("SocketAddr::from" | "Some" | "millis", [value]) => Ok(value.clone()),
             ("Duration::from_secs", [seconds]) => Ok(seconds.as_u64().map(|it| it * 1_000).into()),
             _ => name.strip_suffix("::default").map_or_else(|| self.unknown(&name), |it| self.default_of(it)),
