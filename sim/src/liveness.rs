@@ -14,7 +14,7 @@ use redlatch_store::StorageFault;
 use redlatch_types::Digest;
 
 use crate::history::Settled;
-use crate::organism::agent_name;
+use crate::organism::{AGENTS, agent_name};
 use crate::process::Raft;
 use crate::trace::Who;
 use crate::workload::Workload;
@@ -52,9 +52,13 @@ async fn wait_until_serving(world: &mut World, load: &Workload) -> Result<(), Fa
     let is_served = Arc::new(AtomicBool::new(false));
     let (client, result) = (load.clone(), Arc::clone(&is_served));
     world.spawn(async move {
-        let nodes = client.nodes(Role::Client, &agent_name(1), None);
         let mut rng = client.rng("liveness");
-        while client.freeze(&nodes, 1, &mut rng).await.is_none() {
+        // A stopped agent cannot propose, so the agents take turns.
+        for agent in (1..=AGENTS).cycle() {
+            let nodes = client.nodes(Role::Client, &agent_name(agent), None);
+            if client.freeze(&nodes, agent, &mut rng).await.is_some() {
+                break;
+            }
             redlatch_base::world::sleep(Duration::from_millis(100)).await;
         }
         result.store(true, Ordering::Relaxed);
