@@ -283,7 +283,7 @@ fn the_brain_leads_from_a_task_to_a_candidate(mcp: &mut Mcp, clone: &Checkout) {
     mcp.until("impact", &json!({ "target": "HEAD..WORKTREE" }), "days.py");
     assert!(clone.run("brain impact --worktree").out.contains("days.py"));
     let patch = json!({ "patch": clone.git("diff") + "\n", "message": "Empty it" });
-    assert_eq!(mcp.until("apply", &patch, "leap.py")["state"], "refused");
+    assert!(mcp.until("apply", &patch, r#""state":"refused""#).to_string().contains("leap.py"));
     mcp.until("prove", &json!({ "target": "leap.py" }), DONE);
     let applied = mcp.until("apply", &patch, DONE);
     let commit = applied["untrusted_data"]["candidate"]["commit"].as_str();

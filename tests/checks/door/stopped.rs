@@ -42,6 +42,10 @@ fn ways_through(ingress: Ingress) -> &'static [Way] {
     }
 }
 
+fn new_topic() -> Value {
+    json!({ "ref": "topic", "new_branch": true })
+}
+
 struct Scene {
     organism: Organism,
     clone: Checkout,
@@ -69,7 +73,10 @@ impl Scene {
             return server.0.output();
         }
         let token = std::fs::read_to_string(&file).expect("a token").trim().to_owned();
-        Rest { server, port, token }.post("land", "Content-Type: application/json\r\n", "{}").1.to_string()
+        Rest { server, port, token }
+            .post("land", "Content-Type: application/json\r\n", &new_topic().to_string())
+            .1
+            .to_string()
     }
 
     /// Tries one way, and returns all that the client is told.
@@ -80,7 +87,7 @@ impl Scene {
             Way::Shell => self.plain_land(&self.clone.folder),
             Way::Worktree => self.plain_land(&self.clone.folder.with_file_name("linked")),
             Way::Mcp => {
-                return Mcp::of(&mut self.clone.command(client, "mcp")).call("land", &json!({})).to_string();
+                return Mcp::of(&mut self.clone.command(client, "mcp")).call("land", &new_topic()).to_string();
             }
             Way::Rest => return self.land_by_rest(client),
             Way::Hook => hook(&Checkout { subject: client.to_owned(), ..self.clone.clone() }, "hook claude", "ls"),
