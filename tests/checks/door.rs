@@ -99,7 +99,7 @@ fn hook(clone: &Checkout, line: &str, command: &str) -> Answer {
     let call = clone.folder.with_extension("call");
     std::fs::write(&call, json!({ "tool_name": "Bash", "tool_input": { "command": command } }).to_string())
         .expect("writable");
-    Answer::of(clone.command("agent", line).stdin(std::fs::File::open(call).expect("readable")))
+    Answer::of(clone.command(&clone.subject, line).stdin(std::fs::File::open(call).expect("readable")))
 }
 
 #[test]

@@ -90,7 +90,9 @@ impl Scene {
                 return Mcp::of(&mut self.clone.command(client, "mcp")).call("land", &new_topic()).to_string();
             }
             Way::Rest => return self.land_by_rest(client),
-            Way::Hook => hook(&Checkout { subject: client.to_owned(), ..self.clone.clone() }, "hook claude", "ls"),
+            Way::Hook => {
+                hook(&Checkout { subject: client.to_owned(), ..self.clone.clone() }, "hook claude --within 50", "ls")
+            }
             Way::Propose => tool("propose subject scopes agent organism"),
             Way::Approve => {
                 let proposed = self.organism.propose(&["subject", "scopes", "agent", "organism"]);
@@ -146,7 +148,7 @@ fn a_stopped_or_revoked_subject_acts_in_no_way() {
 
     for subject in subjects {
         scene.organism.propose_and_approve(&["subject", "revoke", subject]);
-        scene.assert_refused(subject, &["revoked", "not enrolled", "unauthorized"]);
+        scene.assert_refused(subject, &["revoked", "not an enrolled runner", "unauthorized"]);
     }
     eventually("the sentinel has read the revocation", STEP_TIMEOUT, || {
         let shown = Answer::of(&mut scene.clone.command("deputy-laptop", "red show"));
