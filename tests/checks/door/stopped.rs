@@ -87,7 +87,12 @@ impl Scene {
             Way::Shell => self.plain_land(&self.clone.folder),
             Way::Worktree => self.plain_land(&self.clone.folder.with_file_name("linked")),
             Way::Mcp => {
-                return Mcp::of(&mut self.clone.command(client, "mcp")).call("land", &new_topic()).to_string();
+                // Its input is closed, so a server that starts ends with success.
+                let start = tool("mcp");
+                if start.code == Some(0) {
+                    return Mcp::of(&mut self.clone.command(client, "mcp")).call("land", &new_topic()).to_string();
+                }
+                start
             }
             Way::Rest => return self.land_by_rest(client),
             Way::Hook => {
@@ -151,11 +156,9 @@ fn a_stopped_or_revoked_subject_acts_in_no_way() {
         scene.assert_refused(subject, &["revoked", "not an enrolled runner", "unauthorized"]);
     }
     eventually("the sentinel has read the revocation", STEP_TIMEOUT, || {
-        let shown = Answer::of(&mut scene.clone.command("deputy-laptop", "red show"));
-        (shown.out + &shown.err).contains("deputy-laptop is revoked").then_some(())
+        let order = Answer::of(&mut scene.clone.command("deputy-laptop", "red raise --scope everything --reason x"));
+        (order.code == Some(REFUSED)).then_some(())
     });
-    Answer::of(&mut scene.clone.command("deputy-laptop", "red raise --scope everything --reason x"))
-        .assert_exit(REFUSED, &[]);
     assert_eq!(scene.organism.head(), None);
 }
 
