@@ -93,7 +93,7 @@ founds() {
     local name install options sign=(on root redlatch found sign founding.toml --root root/keys --out bundle --yes)
     ip link set lo up
     enrol_all
-    passes redlatch found plan ./*/*.enrol passkeys/*.key --name acme --repository demo
+    passes redlatch found plan ./*/*.enrol passkeys/*.key --name acme --repository demo --no-evidence-rule
     create_token root && mkdir root/keys root/second
     expect 2 'no second copy' "${sign[@]}" --token "$(uri root)" --root root/second
     passes "${sign[@]}" --token "$(uri root)" --one-copy
