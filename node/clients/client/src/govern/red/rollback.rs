@@ -41,12 +41,14 @@ pub(super) const NOT_UNDONE: &str = "the stop is stored, but nothing was undone"
 
 /// The state of the rollback, or `Some(None)` if the stop has ordered none. `None` until the stop is complete.
 async fn state(client: &Client, red: u64, intent: IntentDigest) -> Option<Option<String>> {
-    let open = show::outbox(client).await.ok()?.open;
-    // The sentinel closes its entry after a majority of the nodes has signed the end of the stop.
-    if open.iter().any(|it| it.outbox_epoch == Some(red.into()) && it.progress != "closed") {
+    // The sentinel closes its entry after a majority of the nodes has signed the end of the stop. A person's
+    // certificate may not read the outbox.
+    let outbox = show::outbox(client).await.ok();
+    let mut entries = outbox.iter().flat_map(|it| &it.open);
+    if entries.any(|it| it.outbox_epoch == Some(red.into()) && it.progress != "closed") {
         return None;
     }
     let status = node_status::of_nodes(client).await.ok().filter(|it| it.has_majority())?;
     let rollback = status.rollbacks.into_iter().rfind(|it| it.intent == intent.to_string());
-    Some(rollback.map(|it| it.state))
+    (rollback.is_some() || outbox.is_some()).then(|| rollback.map(|it| it.state))
 }
