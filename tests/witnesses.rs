@@ -50,7 +50,7 @@ fn permits_need_three_witnesses_and_stops_none(organism: &mut Organism) {
 
     organism.stop("v3");
     organism.kill("v4");
-    let raised = organism.tool(&["red", "raise", "--scope", "subject:agent", "--reason", "test"]);
+    let raised = organism.tool(&["red", "raise", "--scope", "subject:runner", "--reason", "test"]);
     assert_eq!(raised.code, Some(0), "{raised:#?}");
     eventually("the stop is complete", STEP_TIMEOUT, || {
         let shown = organism.tool(&["-o", "json", "red", "show"]);
