@@ -45,9 +45,8 @@ pub(crate) const fn callers_of(call: Call) -> &'static [Role] {
     match call {
         Call::Evaluate => &[Role::Node],
         // Persons and agents both have the role client, so the role cannot exclude agents. The sentinel does that
-        // later, when it checks which key has signed the order.
-        Call::Raise => &[Role::Operator, Role::Client],
-        Call::Outbox => &[Role::Operator],
+        // later, by the key that has signed the order, or by the name of the caller.
+        Call::Raise | Call::Outbox => &[Role::Operator, Role::Client],
         Call::Alarm => &[Role::Verifier, Role::Node],
         Call::Remember => &[Role::Verifier],
         Call::Report => &[Role::Runner, Role::Operator, Role::Gate],
@@ -230,9 +229,15 @@ impl<S: Store> Sentinel for SentinelService<S> {
 
     async fn outbox(&self, request: Request<v1::OutboxRequest>) -> Result<Response<v1::OutboxResponse>, Status> {
         check_role(&request, Call::Outbox)?;
-        let caller = transport::caller(&request)?.name;
-        if self.0.is_revoked(&caller) {
-            return Err(NoAnswer::Denied.status(format!("{caller} is revoked")));
+        let caller = transport::caller(&request)?;
+        let name = caller.name;
+        if self.0.is_revoked(&name) {
+            return Err(NoAnswer::Denied.status(format!("{name} is revoked")));
+        }
+        if caller.role == Role::Client && !name.parse().is_ok_and(|it| self.0.officers().is_officer(&it)) {
+            return Err(
+                NoAnswer::Denied.status(format!("{name} is no person or operator, and may not read the outbox"))
+            );
         }
         let outbox = self.0.outbox().await;
         let outbox = outbox.map_err(|_| NoAnswer::Unavailable.status("the sentinel is stopping"))?;

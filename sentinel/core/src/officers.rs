@@ -34,6 +34,13 @@ pub struct OfficerV1 {
     pub subject: ClientIdentityV1,
 }
 
+impl OfficerV1 {
+    fn may_order(&self) -> bool {
+        matches!(self.subject.actor_kind, ActorKind::Operator | ActorKind::Human)
+            && self.subject.revoked_at_optional.is_none()
+    }
+}
+
 /// All known subjects. Only some of them may order a stop: see [`Officers::name_of`].
 #[derive(Debug, Clone, Default)]
 pub struct Officers(BTreeMap<SubjectId, OfficerV1>);
@@ -92,12 +99,13 @@ impl Officers {
         self.0.keys().find(|it| red.is_ordered_by(it))
     }
 
+    /// Whether this subject may order a stop.
+    pub fn is_officer(&self, subject: &SubjectId) -> bool {
+        self.0.get(subject).is_some_and(OfficerV1::may_order)
+    }
+
     /// The owner of this key, if the owner may order a stop.
     pub fn name_of(&self, key: &PublicKey) -> Option<&SubjectId> {
-        self.0.values().find_map(|OfficerV1 { subject, .. }| {
-            let is_officer = matches!(subject.actor_kind, ActorKind::Operator | ActorKind::Human);
-            (is_officer && subject.public_key == *key && subject.revoked_at_optional.is_none())
-                .then_some(&subject.subject_id)
-        })
+        self.0.values().find(|it| it.may_order() && it.subject.public_key == *key).map(|it| &it.subject.subject_id)
     }
 }

@@ -63,7 +63,7 @@ async fn every_wrong_role_is_refused_on_every_call_of_the_sentinel() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_person_may_order_a_stop_with_a_clients_certificate() {
+async fn a_person_may_order_and_read_a_stop_with_a_clients_certificate() {
     let mut parties = Parties::new().await;
     let (_sentinel, _) = parties.sentinel("repo:refs/").await;
     let scope = RedScope::Subject("agent".parse().unwrap());
@@ -72,8 +72,7 @@ async fn a_person_may_order_a_stop_with_a_clients_certificate() {
     let mut client = parties.sentinel_client(Role::Client, "alice");
     let raised = client.raise(request).await.unwrap().into_inner();
     assert_eq!(raised.outbox_epoch, 1);
-    let status = client.outbox(v1::OutboxRequest {}).await.unwrap_err();
-    assert!(is_kept_out(&status), "{status:?}");
+    assert_eq!(client.outbox(v1::OutboxRequest {}).await.unwrap().into_inner().head, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

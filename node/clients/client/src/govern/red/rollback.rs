@@ -22,33 +22,50 @@ pub(super) async fn await_undone(
 ) -> Result<(), Failure> {
     let until = Monotonic::now().plus(client.deadline());
     let not_undone = |why: &str| Failure::new(ExitCode::Error, format!("{NOT_UNDONE}: {why}")).hint(way_out);
+    let mut outage = None;
     while Monotonic::now() < until {
-        match state(&client.with_whole_deadline(), red, intent).await {
-            Some(None) => return Err(not_undone("the intent has had no effect that a rollback could undo")),
-            Some(Some(state)) if state == OutcomeKind::Done.word() => return Ok(()),
-            Some(Some(state)) if state == OutcomeKind::Failed.word() => {
+        match outcome(&client.with_whole_deadline(), red, intent).await {
+            Ok(Rollback::Done) => return Ok(()),
+            Ok(Rollback::NotOrdered) => {
+                return Err(not_undone("the intent has had no effect that a rollback could undo"));
+            }
+            Ok(Rollback::Failed) => {
                 return Err(not_undone("the rollback has failed, for example because later work lies on top"));
             }
-            Some(Some(_)) | None => world::sleep(RETRY_PAUSE).await,
+            Ok(Rollback::Open) => outage = None,
+            Err(failure) => outage = Some(format!(": {}", failure.text)),
         }
+        world::sleep(RETRY_PAUSE).await;
     }
-    Err(Failure::new(ExitCode::Indeterminate, "the stop is stored, but its rollback has no known outcome yet")
+    let text = format!("the stop is stored, but its rollback has no known outcome yet{}", outage.unwrap_or_default());
+    Err(Failure::new(ExitCode::Indeterminate, text)
         .hint("redlatch red show follows it; a git gate with hooks needs redlatch gate watch for it"))
 }
 
 /// How every failure of a rollback begins.
 pub(super) const NOT_UNDONE: &str = "the stop is stored, but nothing was undone";
 
-/// The state of the rollback, or `Some(None)` if the stop has ordered none. `None` until the stop is complete.
-async fn state(client: &Client, red: u64, intent: IntentDigest) -> Option<Option<String>> {
-    // The sentinel closes its entry after a majority of the nodes has signed the end of the stop. A person's
-    // certificate may not read the outbox.
-    let outbox = show::outbox(client).await.ok();
-    let mut entries = outbox.iter().flat_map(|it| &it.open);
-    if entries.any(|it| it.outbox_epoch == Some(red.into()) && it.progress != "closed") {
-        return None;
+enum Rollback {
+    Open,
+    NotOrdered,
+    Done,
+    Failed,
+}
+
+async fn outcome(client: &Client, red: u64, intent: IntentDigest) -> Result<Rollback, Failure> {
+    // The sentinel closes its entry after a majority of the nodes has signed the end of the stop.
+    let outbox = show::outbox(client).await?;
+    if outbox.open.iter().any(|it| it.outbox_epoch == Some(red.into()) && it.progress != "closed") {
+        return Ok(Rollback::Open);
     }
-    let status = node_status::of_nodes(client).await.ok().filter(|it| it.has_majority())?;
-    let rollback = status.rollbacks.into_iter().rfind(|it| it.intent == intent.to_string());
-    (rollback.is_some() || outbox.is_some()).then(|| rollback.map(|it| it.state))
+    let status = node_status::of_nodes(client).await?;
+    if !status.has_majority() {
+        return Err(Failure::new(ExitCode::Unavailable, "no majority of the nodes answers"));
+    }
+    Ok(match status.rollbacks.iter().rfind(|it| it.intent == intent.to_string()) {
+        None => Rollback::NotOrdered,
+        Some(it) if it.state == OutcomeKind::Done.word() => Rollback::Done,
+        Some(it) if it.state == OutcomeKind::Failed.word() => Rollback::Failed,
+        Some(_) => Rollback::Open,
+    })
 }
