@@ -15,9 +15,9 @@
 //! Functions return `Option<()>` only to leave early with `?`. There, `None` is not an error.
 
 use redlatch_types::event::Origination;
-use redlatch_types::limits::{SCOPE_LEVEL, TEAM_LEVEL};
+use redlatch_types::limits::{SCOPE_LEVEL, STOP_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{
-    AuthorityVariant, ChangedLinesV1, ContentsV1, DeclineRelation, DeclinerV1, EarlierDeclineV1, LandPayload,
+    AuthorityVariant, ChangedLinesV1, ContentsV1, DeclineRelation, DeclinerV1, EarlierDeclineV1, GitRef, LandPayload,
     OutcomeKind, ProposalV1, RollbackOrderV1, SovereignActionIntentV1,
 };
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, MissionId, Refusal, SubjectId};
@@ -134,16 +134,26 @@ pub(crate) fn remember(state: &mut Authority, digest: IntentDigest, person: &Sub
     // Remember the requested head too. The candidate of a pull request is a merge commit that changes with the base.
     let requested = intent.pull_request_optional.iter().map(|it| &it.head);
     let requested = requested.chain(intent.request_optional.iter().map(|it| &it.head));
-    state.declined.insert(DeclinedLanding {
+    let refused = DeclinedLanding {
         repository: land.resource.repository.clone(),
         objects: [&land.new].into_iter().chain(listed).chain(requested).cloned().collect(),
         decliner: decliner.clone(),
         cause: None,
         lines: live.lines.clone(),
-    });
-    let number = intent.mission_id_optional.as_ref()?.number()?;
-    state.missions.as_mut()?.live.get_mut(&number)?.decline_step(decliner);
+    };
+    let mission = intent.mission_id_optional.as_ref().and_then(MissionId::number);
+    insert(state, &land.resource.clone(), refused);
+    state.missions.as_mut()?.live.get_mut(&mission?)?.decline_step(decliner);
     Some(())
+}
+
+/// Remembers refused work. No copy can be compared with work whose lines are unknown, so from [`STOP_LEVEL`] on persons
+/// then decide the repository's landings, as after lines that the state has forgotten. A tag changes no lines.
+fn insert(state: &mut Authority, target: &GitRef, refused: DeclinedLanding) {
+    if refused.lines.is_none() && !target.is_tag() && state.feature_level() >= STOP_LEVEL {
+        state.declined.forgotten.insert(refused.repository.clone());
+    }
+    state.declined.insert(refused);
 }
 
 /// The lines that a new intent changes, as its gate or its proposer has listed them.
@@ -169,13 +179,14 @@ pub(crate) fn remember_removal(state: &mut Authority, id: Digest, person: &Subje
     let entry = state.request(&id)?;
     let listed_contents = state.request_facts.get(&id).and_then(|it| it.own.as_ref());
     let built = entry.landing().map(|it| it.new).filter(|it| *it != entry.request.land.new);
-    state.declined.insert(DeclinedLanding {
+    let refused = DeclinedLanding {
         repository: entry.request.land.resource.repository.clone(),
         objects: [entry.request.land.new.clone()].into_iter().chain(built).collect(),
         decliner: DeclinerV1 { person: person.clone(), intent_digest: IntentDigest(id) },
         cause: Some(DeclineRelation::Removed),
         lines: listed_contents.and_then(ContentsV1::lines).cloned(),
-    });
+    };
+    insert(state, &entry.request.land.resource.clone(), refused);
     Some(())
 }
 
@@ -187,13 +198,14 @@ pub(crate) fn remember_rollback(state: &mut Authority, digest: IntentDigest) -> 
     let live = state.intents.get(&digest)?;
     let land = live.intent.payload.land()?;
     let requested = live.intent.request_optional.iter().map(|it| &it.head).filter(|it| **it != land.new);
-    state.declined.insert(DeclinedLanding {
+    let refused = DeclinedLanding {
         repository: land.resource.repository.clone(),
         objects: [&land.new].into_iter().chain(requested).cloned().collect(),
         decliner: DeclinerV1 { person: SENTINEL_NAME.parse().ok()?, intent_digest: digest },
         cause: Some(DeclineRelation::Undone),
         lines: live.lines.clone(),
-    });
+    };
+    insert(state, &land.resource.clone(), refused);
     Some(())
 }
 

@@ -1,4 +1,5 @@
-//! Keeps a proposed revocation until it is in force, or until persons or its proposer end it.
+//! Keeps a proposed revocation until it is in force, or until persons or its proposer end it. Every change that takes
+//! a key, a scope or a tier away counts as a revocation.
 //!
 //! Every change of the organism and every stop voids the intents that wait, and an intent also expires. That is the
 //! safe outcome for an action that gives power, but not for one that takes power away. So the journal freezes such an
@@ -54,25 +55,40 @@ impl Authority {
     }
 }
 
-/// Whether the action would revoke a subject, a passkey or a grant that is still in force. The replacement of a passkey
-/// revokes the old one.
+/// Whether the action would end a subject, a key, a scope, a grant or a tier that is still in force. The replacement of
+/// a key ends the old one.
 fn takes_power_away(governance: &Governance, payload: &ActionPayload) -> bool {
-    if let ActionPayload::SubjectChange(change) = payload
-        && let SubjectPayload::Revoke(subject) = &**change
-    {
-        governance.enrolled(subject).is_some()
+    if let ActionPayload::SubjectChange(change) = payload {
+        loser(governance, change).is_some()
     } else if let ActionPayload::KeyChange(change) = payload
         && let KeyPayload::Revoke(id) | KeyPayload::Rotate(id, _) = &**change
     {
         let key = governance.human_keys.get(id).map(|it| &it.key);
         key.is_some_and(|it| it.revoked_at_optional.is_none() && governance.enrolled(&it.subject_id).is_some())
-    } else if let ActionPayload::GrantChange(change) = payload
-        && let GrantPayload::Revoke(id) = &**change
-    {
-        governance.grants.contains_key(id)
+    } else if let ActionPayload::GrantChange(change) = payload {
+        match &**change {
+            GrantPayload::Revoke(id) => governance.grants.contains_key(id),
+            GrantPayload::Demote(id, tier) => {
+                let grant = governance.grants.get(id).map(|it| &it.grant);
+                grant.is_some_and(|it| *tier < it.restorable_tier_optional.unwrap_or(it.max_tier))
+            }
+            GrantPayload::Promote(_) | GrantPayload::Renew(_) | GrantPayload::Restore(_) => false,
+        }
     } else {
         false
     }
+}
+
+/// The enrolled subject that this change would revoke, or that would lose its key or a scope.
+fn loser<'a>(governance: &'a Governance, change: &SubjectPayload) -> Option<&'a ClientIdentityV1> {
+    if let SubjectPayload::Revoke(subject) = change {
+        return governance.enrolled(subject);
+    }
+    let next = change.record(|id| governance.enrolled(id))?;
+    let current = governance.enrolled(&next.subject_id)?;
+    let keeps_all = current.public_key == next.public_key && current.scopes.iter().all(|it| next.scopes.contains(it));
+    let is_new_enrolment = !matches!(change, SubjectPayload::Rotate(_) | SubjectPayload::Rescope(..));
+    (!keeps_all && !is_new_enrolment).then_some(current)
 }
 
 /// Whether these declines end a revocation. A thief with the lost passkey can decline, and can stop all other persons.
@@ -82,10 +98,8 @@ pub(crate) fn is_declined(
     intent: &SovereignActionIntentV1,
     decliners: &BTreeSet<&SubjectId>,
 ) -> bool {
-    let revoked_person = if let ActionPayload::SubjectChange(change) = &intent.payload
-        && let SubjectPayload::Revoke(subject) = &**change
-    {
-        governance.subjects.get(subject).map(ClientIdentityV1::principal)
+    let revoked_person = if let ActionPayload::SubjectChange(change) = &intent.payload {
+        loser(governance, change).map(ClientIdentityV1::principal)
     } else if let ActionPayload::KeyChange(change) = &intent.payload
         && let KeyPayload::Revoke(key) = &**change
     {
@@ -118,13 +132,22 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) {
         state.revocations.retain_mut(|it| it.intent != *digest || drop_new_passkey(&mut it.payload));
     } else if let Event::GrantGiven(Some(old), grant) | Event::GrantDemoted(old, grant) = event {
         // A grant's id is its digest, so a reset or a renewal gives the grant another id.
-        let revoke = |id| ActionPayload::GrantChange(Box::new(GrantPayload::Revoke(id)));
-        for revocation in state.revocations.iter_mut().filter(|it| it.payload == revoke(*old)) {
-            revocation.payload = revoke(grant.id());
+        for revocation in &mut state.revocations {
+            if let ActionPayload::GrantChange(change) = &mut revocation.payload
+                && let GrantPayload::Revoke(id) | GrantPayload::Demote(id, _) = &mut **change
+                && id == old
+            {
+                *id = grant.id();
+            }
         }
-    } else if let Event::SubjectChanged(_) | Event::HumanKeyChanged(_) | Event::GrantRevoked(_) = event
-        && let Some(governance) = &state.governance
-    {
+        forget_those_in_force(state);
+    } else if let Event::SubjectChanged(_) | Event::HumanKeyChanged(_) | Event::GrantRevoked(_) = event {
+        forget_those_in_force(state);
+    }
+}
+
+fn forget_those_in_force(state: &mut Authority) {
+    if let Some(governance) = &state.governance {
         state.revocations.retain(|it| takes_power_away(governance, &it.payload));
     }
 }

@@ -40,8 +40,8 @@ pub struct Declined {
     /// The repositories of all declined landings.
     #[n(2)]
     pub(crate) repositories: BTreeSet<Name>,
-    /// The repositories whose oldest refusals have lost their lines. A repository stays here until persons accept that
-    /// loss, by approving a landing in it. Not encoded if empty.
+    /// The repositories with refusals whose lines are lost or unknown. A repository stays here until persons accept
+    /// that, by approving a landing in it. Not encoded if empty.
     #[n(3)]
     #[cbor(skip_if = "BTreeSet::is_empty")]
     pub(crate) forgotten: BTreeSet<Name>,

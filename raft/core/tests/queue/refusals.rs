@@ -38,6 +38,15 @@ pub(crate) fn persons_decide_removed_work_under_any_id() {
 }
 
 #[test]
+fn persons_decide_a_copy_of_work_that_was_removed_before_its_lines_were_read() {
+    let mut world = World::with_queue();
+    let request = world.ask("agent", 2);
+    world.end_request("alice", request, RequestEnd::Removed).unwrap();
+    assert_eq!(relation(&mut world, 3), Some(DeclineRelation::Forgotten));
+    assert_replays(&world);
+}
+
+#[test]
 fn the_removal_of_a_child_is_no_refusal_of_its_parent() {
     let mut world = World::with_queue();
     let parent = world.ask("worker", 2);

@@ -169,29 +169,20 @@ impl Client {
         if is_own {
             return self.end_request(id, RequestEnd::Withdrawn, &remarks).await;
         }
-        let is_listed = self.for_call().await?.wait_until_listed(id).await.unwrap_or(false);
-        let mut removed = self.end_request(id, RequestEnd::Removed, &remarks).await?;
-        if !is_listed {
-            removed.summary +=
-                "; WARNING: the git gate has not read the change, so a copy of it can land without persons";
-        }
-        Ok(removed)
+        self.for_call().await?.wait_until_listed(id).await?;
+        self.end_request(id, RequestEnd::Removed, &remarks).await
     }
 
-    /// Waits until the git gate has listed the changed lines of a request. Returns `false` if that has not happened
-    /// after [`LINES_WAIT`]. A removal waits for this, because the journal recognises a copy of refused work only by
-    /// those lines.
-    async fn wait_until_listed(&self, id: Digest) -> Result<bool, Failure> {
+    /// Waits for at most [`LINES_WAIT`] until the git gate has listed the changed lines of a request. Without those
+    /// lines, a removal sends unrelated landings to persons too.
+    async fn wait_until_listed(&self, id: Digest) -> Result<(), Failure> {
         let started = Monotonic::now();
         let mut listing = self.whole_listing().await?;
-        while let Some((_, Step::List(_))) = listing.find(id) {
-            if started.elapsed() > LINES_WAIT {
-                return Ok(false);
-            }
+        while matches!(listing.find(id), Some((_, Step::List(_)))) && started.elapsed() <= LINES_WAIT {
             self.restart_deadline();
             listing = self.listing_after(Some(listing.version), v1::QueueRequest::default()).await?;
         }
-        Ok(true)
+        Ok(())
     }
 
     /// Like [`Client::remove_request`], but the removal does not count as a "no", so the agent may ask again.
