@@ -14,6 +14,7 @@
 mod actions;
 mod definition;
 mod folder;
+mod hidden;
 mod listener;
 mod output;
 mod process;

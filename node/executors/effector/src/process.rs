@@ -14,6 +14,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe::Receiver;
 use tokio::process::{Child, Command};
 
+use crate::hidden::Readable;
 use crate::output::Output;
 
 /// How long a program may take to end after SIGINT.
@@ -41,14 +42,19 @@ pub(crate) enum Streams {
 }
 
 impl Process {
-    pub(crate) fn start(mut command: Command, streams: Streams, output: Output) -> io::Result<Process> {
+    pub(crate) fn start(
+        mut command: Command,
+        readable: &Readable,
+        streams: Streams,
+        output: Output,
+    ) -> io::Result<Process> {
         let (reader, writer) = io::pipe()?;
         let mut reader = Receiver::from_owned_fd(OwnedFd::from(reader))?;
         match streams {
             Streams::Output => command.stdin(Stdio::null()).stdout(writer.try_clone()?),
             Streams::Protocol => command.stdin(Stdio::piped()).stdout(Stdio::piped()),
         };
-        let child = command.stderr(writer).process_group(0).spawn()?;
+        let child = readable.spawn(command.stderr(writer).process_group(0))?;
         let output = Arc::new(Mutex::new(output));
         let shared = Arc::clone(&output);
         let reader = world::spawn(async move {

@@ -48,7 +48,10 @@ fn read_config(gate_config: &Path) -> Result<EffectorConfig, Failure> {
         return Err(usage(format!("{} does not exist", file.display()))
             .hint("pass --config with the gate.toml that redlatch install has written for an effector"));
     }
-    Ok(config::load(&Sources::none().file(file))?)
+    let mut config: EffectorConfig = config::load(&Sources::none().file(file))?;
+    let gate = redlatch_executor::config::read(gate_config)?;
+    config.private_paths = vec![gate.signing_key, gate.tls.key, gate.state];
+    Ok(config)
 }
 
 /// Checks the definitions and their credentials, and compares each tool with its server. Returns the names of the actions.
