@@ -176,6 +176,9 @@ impl Stored {
             ("GET", ["pulls", _, "reviews"]) => (200, all("reviews").into()),
             ("GET", ["pulls", _, "comments"] | ["merge_requests", _, "reviewers"]) => (200, json!([])),
             ("GET", ["merge_requests", _, "approvals"]) => (200, json!({ "approved_by": all("approvals") })),
+            ("GET", ["merge_requests", _, "versions"]) => {
+                (200, json!([{ "head_commit_sha": opened.head, "created_at": rfc3339(0) }]))
+            }
             ("GET", ["commits", _, "status"]) => (200, json!({ "statuses": Vec::from_iter(all("statuses").pop()) })),
             ("GET", ["repository", "commits", _, "statuses"]) => (200, Value::from_iter(all("statuses").pop())),
             ("POST", ["statuses", _]) => {
@@ -223,6 +226,7 @@ impl Stored {
             }
             ("POST", ["merge_requests", _, "approve"]) => {
                 opened.lists.entry("approvals").or_default().push(json!({ "user": caller }));
+                self.add_to(opened, "comments", super::pulls::approval_note(&caller));
                 (201, json!({}))
             }
             _ => return None,

@@ -71,6 +71,9 @@ impl Stored {
                     self.lists.get("reviewers").into_iter().flatten().filter(|it| it["state"] == "approved");
                 json!({ "approved_by": Value::from_iter(reviewers.map(|it| json!({ "user": it["user"] }))) })
             }
+            (true, "GET", ["merge_requests", "1", "versions"]) => {
+                json!([{ "head_commit_sha": git(&self.bare, &["rev-parse", "topic"]), "created_at": rfc3339(0) }])
+            }
             // GitHub says this of every App, whatever the App may do.
             (false, "GET", ["collaborators", name, "permission"]) if name.starts_with("app") => {
                 json!({ "permission": "none", "role_name": "" })
@@ -175,12 +178,21 @@ impl Stored {
             let reviewers = self.lists.entry("reviewers".to_owned()).or_default();
             reviewers.retain(|it| it["user"] != user);
             reviewers.push(json!({ "user": user, "state": if approves { "approved" } else { "requested_changes" } }));
+            if approves {
+                self.add_item("notes", approval_note(&user));
+            }
         } else {
             let (state, head) =
                 (if approves { "APPROVED" } else { "CHANGES_REQUESTED" }, git(&self.bare, &["rev-parse", "topic"]));
             self.add_item("reviews", json!({ "user": user, "state": state, "commit_id": head }));
         }
     }
+}
+
+/// What GitLab writes among the comments when an account approves.
+pub(super) fn approval_note(author: &Value) -> Value {
+    let now = rfc3339(world::now_unix_ms());
+    json!({ "body": "approved this merge request", "system": true, "author": author, "created_at": now, "updated_at": now })
 }
 
 fn idle_pull_request(number: u64) -> Value {

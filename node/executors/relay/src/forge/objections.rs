@@ -11,7 +11,7 @@ use redlatch_types::records::{ForgeRulesV1, LandPayload, PullRequestV1, QueueAct
 use redlatch_types::{Digest, SubjectId};
 use serde_json::Value;
 
-use super::dialect::{Account, PullRequest};
+use super::dialect::{Account, PullRequest, time};
 use super::orders::Verb;
 use super::{Api, ApiError, Kind};
 
@@ -93,6 +93,19 @@ impl Objection {
         ];
         all.into_iter().find_map(|(applies, objection)| applies.then_some(objection))
     }
+}
+
+/// GitLab does not say for which head an approval is, but writes a note for each approval, and a version for each push.
+/// Returns the accounts that have approved since the merge request has had this head.
+fn approvers_of_head(versions: &[Value], notes: &[Value], head: &str) -> Vec<u64> {
+    let made_at = |version: &Value| time(&version["created_at"]);
+    let (of_head, others): (Vec<_>, Vec<_>) = versions.iter().partition(|it| it["head_commit_sha"] == head);
+    let replaced_at = others.into_iter().filter_map(made_at).max();
+    let Some(pushed_at) = of_head.into_iter().filter_map(made_at).filter(|it| Some(*it) >= replaced_at).min() else {
+        return Vec::new();
+    };
+    let approvals = notes.iter().filter(|it| it["system"] == true && it["body"] == "approved this merge request");
+    approvals.filter(|it| time(&it["created_at"]) >= Some(pushed_at)).filter_map(Account::of).map(|it| it.id).collect()
 }
 
 /// The latest verdict of one reviewer.
@@ -183,12 +196,17 @@ impl Api {
         Ok(match self.config.kind {
             Kind::Github => verdicts(&self.list(&path("reviews")).await?, &shown.head),
             Kind::Gitea => verdicts(&self.list_without_links(&path("reviews")).await?, &shown.head),
-            // GitLab does not say for which head an approval is.
             Kind::Gitlab => {
                 let approvals = self.get(&path("approvals")).await?;
                 let approvers = approvals["approved_by"].as_array().into_iter().flatten().filter_map(Account::of);
+                let mut approvers = Vec::from_iter(approvers);
+                if !approvers.is_empty() {
+                    let versions = self.list(&path("versions")).await?;
+                    let of_head = approvers_of_head(&versions, &self.list(&path("notes")).await?, &shown.head);
+                    approvers.retain(|it| of_head.contains(&it.id));
+                }
                 let objections = verdicts(&self.list(&path("reviewers")).await?, &shown.head);
-                approvers.map(|it| (it, Verdict::Approves)).chain(objections).collect()
+                approvers.into_iter().map(|it| (it, Verdict::Approves)).chain(objections).collect()
             }
         })
     }
@@ -205,6 +223,20 @@ mod tests {
         let app = |login| Account::of(&json!({ "user": { "id": 9, "login": login, "type": "Bot" } })).unwrap();
         let writes = ["renovate[bot]", "github-actions[bot]"].map(|it| is_mapped_app(&app(it), &[9]));
         assert_eq!(writes, [true, false]);
+    }
+
+    #[test]
+    fn an_approval_on_gitlab_counts_only_after_the_push_of_the_head() {
+        let at = |minute| format!("2026-01-01T10:0{minute}:00.000Z");
+        let version = |(head, minute)| json!({ "head_commit_sha": head, "created_at": at(minute) });
+        let note = |(minute, system)| {
+            let author = json!({ "id": minute, "username": "ann" });
+            json!({ "author": author, "body": "approved this merge request", "system": system, "created_at": at(minute) })
+        };
+        let versions = [("new", 7), ("new", 5), ("old", 3), ("new", 1)].map(version);
+        let notes = [(2, true), (4, true), (6, true), (8, false)].map(note);
+        assert_eq!(approvers_of_head(&versions, &notes, "new"), [6]);
+        assert_eq!(approvers_of_head(&versions, &notes, "unlisted"), [0; 0]);
     }
 
     #[test]
