@@ -82,7 +82,7 @@ git -C project add . && git -C project commit --quiet -m first
 crew=()
 for name in claude codex gemini; do
     sed -E -e "s|^url = \"https://[^/\"]*|url = \"$model|" \
-        -e 's|^# (\[worker.prices\])|\1|; s|^# (".*" = \{ exact = true), .*|\1, input = 0, output = 20000 }|' \
+        -e 's|^# (\[worker.prices\])|\1|; s|^# (".*" = \{) input = .*|\1 input = 0, output = 20000 }|' \
         "$scripts/../../../deploy/providers/$name.toml" >"$name.toml"
     crew+=(--worker "$name.toml" --reviewer "$name")
 done

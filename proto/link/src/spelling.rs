@@ -32,8 +32,8 @@ pub fn price_name_flaw(name: &str) -> Option<String> {
     let is_pattern = name.contains(['*', '?', '^', '$', '|', '{', '}', ',', '\\']);
     (is_pattern || name.trim() != name).then(|| {
         format!(
-            "the price {name:?} can match no model, because it is compared as plain text: write one model's name or \
-             its beginning, or \"\" for all models"
+            "the price {name:?} can match no model, because it is compared as plain text: write one model's name, \
+             or \"\" for all models"
         )
     })
 }

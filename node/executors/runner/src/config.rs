@@ -126,7 +126,7 @@ pub struct ProviderConfig {
     pub proxy: Option<bool>,
     /// The provider that the proxy calls for the program, with a key that the program never has.
     pub api: Option<ApiConfig>,
-    /// The prices of `api` or `model`, by the beginning of a model's name. If a price is set, calls count against the
+    /// The prices of `api` or `model`, by a model's name. If a price is set, calls count against the
     /// mission's budget.
     pub prices: BTreeMap<String, Price>,
     /// The most tokens of `api` or `model` in one mission, before a founder is asked. The same limit applies to
@@ -239,9 +239,8 @@ pub struct Price {
     pub cache_read: Option<u64>,
     /// Input that the provider adds to its cache. Default: twice `input`.
     pub cache_write: Option<u64>,
-    /// Whether only the model with exactly this name has the price.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub exact: bool,
+    /// With `false`, every model whose name begins with this name has the price. Default: true, except for the name `""`.
+    pub exact: Option<bool>,
     /// The surcharge for a call with a long input.
     pub long: Option<Surcharge>,
 }

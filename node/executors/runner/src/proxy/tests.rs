@@ -20,7 +20,7 @@ use crate::config::{ApiConfig, Price};
 const KEY: &str = "sk-0123456789";
 /// One unit for each token of an answer.
 const PRICE: Price =
-    Price { input: 0, output: 1_000_000, cache_read: None, cache_write: None, exact: false, long: None };
+    Price { input: 0, output: 1_000_000, cache_read: None, cache_write: None, exact: None, long: None };
 
 type Acts = Arc<Mutex<Vec<RunActV1>>>;
 

@@ -86,12 +86,14 @@ impl Tokens {
     }
 }
 
-/// Returns the price whose name is the longest prefix of the model's name. An `exact` price must match the whole name.
+/// Returns the price with the model's name, or else the price that is not `exact` and has the longest prefix of it.
 ///
 /// If `prices` is empty, every model is free. Otherwise a model without a price is refused.
 pub(crate) fn price_of(prices: &BTreeMap<String, Price>, model: &str) -> Result<Price, Denial> {
     // The map is sorted, so the last matching prefix is the longest.
-    let price = prices.iter().rfind(|(name, it)| if it.exact { model == *name } else { model.starts_with(*name) });
+    let price = prices.iter().rfind(|(name, it)| {
+        if it.exact.unwrap_or(!name.is_empty()) { model == *name } else { model.starts_with(*name) }
+    });
     let price = price.map(|(_, it)| *it);
     price.or(prices.is_empty().then(Price::default)).ok_or_else(|| Denial::Unpriced(format!("the model {model}")))
 }
@@ -422,9 +424,9 @@ mod tests {
     }
 
     #[test]
-    fn an_exact_price_fits_no_longer_name_and_a_long_input_costs_more() {
+    fn a_price_fits_no_longer_name_and_a_long_input_costs_more() {
         let long = Some(Surcharge { above: 100, input_percent: 200, output_percent: 150 });
-        let price = Price { input: 2, output: 10, exact: true, long, ..Price::default() };
+        let price = Price { input: 2, output: 10, long, ..Price::default() };
         let prices = BTreeMap::from([("a".to_owned(), price)]);
         assert_eq!(price_of(&prices, "a"), Ok(price));
         assert!(price_of(&prices, "a-pro").is_err());
@@ -434,7 +436,7 @@ mod tests {
 
     #[test]
     fn the_longest_name_gives_the_price_and_an_unknown_model_has_none() {
-        let price = Price { input: 3, output: 15, cache_read: Some(1), ..Price::default() };
+        let price = Price { input: 3, output: 15, cache_read: Some(1), exact: Some(false), ..Price::default() };
         let prices = BTreeMap::from([("a".to_owned(), Price::default()), ("a-large".to_owned(), price)]);
         assert_eq!(price_of(&prices, "a-large-2"), Ok(price));
         assert!(price_of(&prices, "priority/a").is_err());

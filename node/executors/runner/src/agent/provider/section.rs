@@ -153,7 +153,7 @@ fn check_limits(section: &str, config: &ProviderConfig) -> Result<(), Failure> {
         return invalid("tokens_max", &format!("only the calls to [{section}.api] can be measured"));
     } else if surcharges.any(|it| it.input_percent.min(it.output_percent) < 100) {
         return invalid("prices", "a percentage of `long` is below 100; write 200 for twice the price");
-    } else if config.prices.get("").is_some_and(|it| it.exact) {
+    } else if config.prices.get("").is_some_and(|it| it.exact == Some(true)) {
         return invalid("prices", "the price \"\" can match no model with `exact = true`, so remove that key");
     }
     Ok(())
