@@ -259,6 +259,17 @@ impl Page<'_> {
         self.call("Input.insertText", &json!({"text": text}));
     }
 
+    /// Types the newcomer's code as a person who has heard it, if the loaded page asks for one.
+    pub fn type_heard_code(&self) {
+        self.wait_for(
+            "the page has loaded",
+            "document.querySelector('#approve') && document.readyState === 'complete'",
+        );
+        if let Some(code) = self.evaluate("document.querySelector('#heard-code')?.dataset.code ?? null").as_str() {
+            self.type_into("#heard-code", code);
+        }
+    }
+
     /// Presses the Enter key.
     pub fn press_enter(&self) {
         let down =

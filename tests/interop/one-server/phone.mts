@@ -58,6 +58,9 @@ const acts: Record<string, () => Promise<void>> = {
   // The page must show all texts.
   async approve() {
     await logIn();
+    for (const field of await page.locator("#heard-code").all()) {
+      await field.fill((await field.getAttribute("data-code")) ?? "");
+    }
     for (const text of texts) await sees("body", text);
     await page.tap("#approve");
     await sees("#outcome", "approved");

@@ -29,6 +29,9 @@ for (const device of intent ? ["laptop"] : ["laptop", "phone"]) {
   if (intent) {
     await devices.send("WebAuthn.addCredential", { ...id, credential: JSON.parse(readFileSync(file, "utf8")) });
     await page.goto(new URL(`/intents/${intent}`, start).href);
+    for (const field of await page.locator("#heard-code").all()) {
+      await field.fill((await field.getAttribute("data-code")) ?? "");
+    }
     await page.click("#approve", { timeout: Number(process.env.BUTTON_TIMEOUT_MS ?? 120_000) });
     const answer = await page.waitForSelector('#outcome:has-text("approved"), #problem:not(:empty)');
     if ((await answer.getAttribute("id")) === "problem") {

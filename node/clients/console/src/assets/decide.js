@@ -12,17 +12,35 @@
   const needsReason = (button) => "needsReason" in button.dataset;
   const readElsewhere = document.getElementById("read-elsewhere");
   const sendBack = document.getElementById("send-back");
+  const heardCode = document.getElementById("heard-code");
+  const codeTexts = heardCode === null ? [] : textsWith(new RegExp(heardCode.dataset.code.replace(" ", " ?"), "g"));
   let isBusy = false;
   let isOver = false;
 
+  // The texts of the page that have this code, each as it is and without the code.
+  function textsWith(code) {
+    const walker = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
+    const texts = [];
+    while (walker.nextNode()) {
+      const node = walker.currentNode;
+      texts.push({ node, shown: node.data, hidden: node.data.replace(code, "········") });
+    }
+    return texts.filter((it) => it.shown !== it.hidden);
+  }
+
   function update() {
+    const digits = (text) => text.toLowerCase().replace(/\s/g, "");
+    const isUnheard = heardCode !== null && !digits(heardCode.value).startsWith(digits(heardCode.dataset.code));
+    for (const { node, shown, hidden } of codeTexts) {
+      node.data = isUnheard ? hidden : shown;
+    }
     const lacksPart = document.querySelector("[data-unread]") !== null;
     const isUnread = lacksPart && !readElsewhere.checked;
     document.getElementById("unread").hidden = !lacksPart || buttons.every(needsReason);
     document.getElementById("controls").hidden = isOver || section.querySelector("[data-over]") !== null;
     for (const button of buttons) {
       // A person can decline what they have not read.
-      button.disabled = isBusy || isOver || (isUnread && !needsReason(button));
+      button.disabled = isBusy || isOver || ((isUnread || isUnheard) && !needsReason(button));
     }
     section.setAttribute("aria-busy", String(isBusy));
   }
@@ -79,6 +97,7 @@
     }
   });
   readElsewhere.addEventListener("change", update);
+  heardCode?.addEventListener("input", update);
   document.addEventListener("rendered", update);
   // The bar must cover neither the end of the page nor the element with the focus.
   new ResizeObserver(() => document.documentElement.style.setProperty("--bar", `${section.offsetHeight}px`)).observe(

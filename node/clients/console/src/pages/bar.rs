@@ -43,6 +43,18 @@ pub(super) fn send_back(request: Digest) -> Markup {
     html! { button #send-back type="button" disabled data-path={ "/queue/" (request) "/send-back" } data-needs-reason { "Send back" } }
 }
 
+/// The field for the first two groups of a newcomer's code. Until they are typed, the script hides them on the page, and
+/// allows no approval.
+pub(super) fn heard_code(code: &str) -> Markup {
+    let start = Vec::from_iter(code.split(' ').take(2)).join(" ");
+    html! {
+        label #heard {
+            "Call the newcomer, and type the first 8 characters of their code"
+            input #heard-code data-code=(start) autocomplete="off" autocapitalize="none" spellcheck="false";
+        }
+    }
+}
+
 /// The text field in which the person gives a reason.
 pub(super) fn reason(id: &str, label: &str) -> Markup {
     html! { input id=(id) type="text" aria-label=(label) placeholder=(label) maxlength="500" autocomplete="off"; }

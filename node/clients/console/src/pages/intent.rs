@@ -147,6 +147,7 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
 /// The reason field and the buttons of the decision bar. Only a landing request can be sent back.
 fn controls(intent: &SovereignActionIntentV1) -> Markup {
     html! {
+        @if let Some(code) = rules::codes(&intent.payload).first() { (bar::heard_code(code)) }
         @match &intent.request_optional {
             Some(it) => { (bar::reason("decline-reason", "What must change?")) (bar::send_back(it.request_id)) }
             None => (bar::reason("decline-reason", "Why decline?")),

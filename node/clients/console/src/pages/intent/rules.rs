@@ -35,7 +35,7 @@ pub(super) fn content(context: &ConsoleContext, intent: &SovereignActionIntentV1
     let rows = changed(&before, &after);
     let body = html! {
         @for code in codes(&intent.payload) {
-            p.warning.compare { "Ask the newcomer for their code, by voice or in person. Approve only if it is " code { (code) } }
+            p.warning.compare { "The newcomer reads their code aloud, on a call or in person. It must be " code { (code) } }
         }
         @if let ActionPayload::ResetFrozen(it) = &intent.payload { (reset(context, intent, it, rules)) }
         @else if !knows_before { p.quiet { "The rules have changed since this was proposed, so the page shows only its own terms." } }
@@ -60,7 +60,7 @@ pub(super) fn content(context: &ConsoleContext, intent: &SovereignActionIntentV1
 
 /// The codes that the approver must compare with the newcomer: the fingerprint of each passkey that the action enrols,
 /// and that of a new subject's admission.
-fn codes(payload: &ActionPayload) -> Vec<String> {
+pub(super) fn codes(payload: &ActionPayload) -> Vec<String> {
     match payload {
         ActionPayload::KeyChange(change) => match &**change {
             KeyPayload::Enrol(key) | KeyPayload::Rotate(_, key) => vec![key.fingerprint()],
