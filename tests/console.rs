@@ -1,7 +1,7 @@
 //! Persons enrol passkeys and decide in a real browser, on pages of `redlatch console`. The
 //! browser's authenticators are virtual, and everything else is real.
 
-mod invitations;
+pub(crate) mod invitations;
 
 use std::path::{Path, PathBuf};
 

@@ -2,7 +2,7 @@
 
 mod connect;
 mod drills;
-mod pulls;
+pub(crate) mod pulls;
 mod rehearsal;
 
 use std::net::SocketAddr;
@@ -185,7 +185,7 @@ fn an_app_on_github_lands_a_request_and_outlasts_bad_answers() {
         let (_, text) = page(team.diagnostics(), "/metrics")?;
         text.contains("redlatch_relay_is_protected{repository=\"demo\"} 0").then_some(())
     });
-    team.organism.propose_and_approve(&["protect", "main", "refs/tags/v"]);
+    team.organism.propose_and_approve(&["protect", "refs/tags/v", "--free", "refs/tags/", "--future"]);
     team.wait_for_drift(&relay, "unknown", "other protected refs");
     team.forge.stored().is_archived = true;
     team.wait_for_drift(&relay, "unknown", "archived");

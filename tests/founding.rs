@@ -202,11 +202,13 @@ impl Story {
         let machines = self.machines.keys().filter(|it| **it != VAULT);
         machines.for_each(|it| self.send(&bundle, it, "acme.bundle"));
         for (role, name, _) in HOSTS {
-            let repository = match role {
+            let options = match role {
                 "verifier" => format!(" --repository demo={BARE}"),
+                // The story creates the firewalls later, while the nodes run.
+                "sentinel" | "actuator" => " --no-firewall".to_owned(),
                 _ => String::new(),
             };
-            let install = format!("redlatch install acme.bundle{repository}");
+            let install = format!("redlatch install acme.bundle{options}");
             self.answers(name, &install, fingerprint);
         }
         for name in RUNNERS {
@@ -264,6 +266,7 @@ impl Story {
         let intent = page.evaluate(&next);
         let intent = intent.as_str().expect("a digest");
         page.open(&format!("{CONSOLE}/intents/{intent}"));
+        page.type_heard_code();
         page.wait_for_text("body", text);
         page.click("#approve");
         page.wait_for_text("#outcome", "approved: it has all the approvals");

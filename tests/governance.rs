@@ -251,7 +251,7 @@ fn claim_once_and_report_unknown(organism: &Organism, effector: &[(&str, &str)],
     };
     let won = answered(&["claim", intent]);
     won.assert_exit(0, &[]);
-    answered(&["claim", "--once", intent]).assert_exit(REFUSED, &["already_spent"]);
+    answered(&["claim", intent]).assert_exit(REFUSED, &["already_spent"]);
     answered(&["claim", intent]).assert_exit(REFUSED, &["already_spent"]);
     answered(&["claim", "--fenced", intent]).assert_exit(REFUSED, &["already_spent"]);
     // A copy that has lost must not end the winner's claim.

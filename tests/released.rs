@@ -60,10 +60,14 @@ fn leaves_of(backup: &Path) -> Vec<Vec<u8>> {
     tiles::bundles(0, size).flat_map(|it| folder.leaves(it).expect("readable")).collect()
 }
 
+/// The flags that are gone, because they have become the default. The changelog has the step.
+const DEFAULTS_NOW: [&str; 2] = ["--once", "--evidence-rule"];
+
 #[test]
 fn accepts_every_command_and_flag() {
     for line in released_text("c9f8cfd8/commands.txt").lines().filter(|line| !line.starts_with('#')) {
-        let mut words = line.split_whitespace().map(|word| word.replace('~', " "));
+        let words = line.split_whitespace().filter(|word| !DEFAULTS_NOW.contains(word));
+        let mut words = words.map(|word| word.replace('~', " "));
         let tool = words.next().expect("a program");
         // `--help` is last, so the arguments before it are checked and nothing is done.
         let answer = Answer::of(command(&binary(&tool)).args(words).arg("--help"));

@@ -9,12 +9,13 @@ use std::path::PathBuf;
 use redlatch_ballot::Terms;
 use redlatch_ballot::missing::Tolerance;
 use redlatch_base::log_config::Logs;
+use redlatch_base::setup::SetupFailure;
 use redlatch_base::transport::{self, Credentials, Tls};
 use redlatch_base::{file, setup};
 use redlatch_service::passphrase::Passphrase;
 use redlatch_service::store::is_new;
 use redlatch_types::policy::Policy;
-use redlatch_types::records::{GenesisV1, RosterV1};
+use redlatch_types::records::{GenesisV1, OrganismKind, RosterV1};
 use redlatch_types::{Envelope, SigningKey};
 use serde::{Deserialize, Serialize};
 
@@ -129,6 +130,10 @@ impl VerifierFiles {
         let organism = genesis_record.organism_id();
         let tolerance = tolerance(&genesis_record)?;
         check_addresses(config, &genesis_record.roster)?;
+        if config.sentinel.is_empty() && genesis_record.kind == OrganismKind::Production {
+            let what = "not set, so this verifier could report no fork of the journal: write the sentinel's host:port";
+            return Err(SetupFailure::setting("sentinel", what).into());
+        }
         let vote_key = setup::read_key("keys.vote", &config.keys.vote)?;
         let witness_key = setup::read_key("keys.witness", &config.keys.witness)?;
         let name = credentials.identity().name;

@@ -8,7 +8,7 @@ const CACHE_TEST: &str = "echo \"cache: [$(cat ~/seen)]\"; tr -d '\\n' <name >>~
 #[test]
 fn only_a_landed_head_of_a_protected_branch_fills_a_cache_or_is_a_base() {
     let (organism, clone) = checked_organism("heads", &[]);
-    organism.propose_and_approve(&["protect", "main", "release/"]);
+    organism.propose_and_approve(&["protect", "main", "release/", "--future"]);
     let runner = Runner::start_with(&organism, "runner", "runner", "[sandbox]\ncache = true\n");
     // Returns the landing's intent.
     let land = |name: &str, branch: &str, cached: &str| {

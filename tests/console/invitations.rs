@@ -68,8 +68,12 @@ fn a_person_and_an_agent_join_with_one_link_and_one_approval_each() {
     // The console's view of the passkeys can be a moment old, so a refused login is repeated.
     page.evaluate("void (showProblem = () => setTimeout(() => document.querySelector('#login').click(), 500))");
     page.click_and_leave("#login");
+    page.wait_for("the page has loaded", "document.querySelector('#heard') && document.readyState === 'complete'");
+    page.type_into("#heard-code", &code_of_sam[..8].to_uppercase());
+    assert!(!page.text("body").replace(' ', "").contains(&code_of_sam[..9].replace(' ', "")));
+    assert_eq!(page.evaluate("document.querySelector('#approve').disabled"), true);
+    page.type_into("#heard-code", &code_of_sam[8..9]);
     page.wait_for_text(".compare", &code_of_sam);
-    page.wait_for("the page has loaded", "document.readyState === 'complete'");
     page.click("#approve");
     join(&fixture, &sam, "sam", "600").assert_exit(0, &["agent/sam"]);
     let config = organism.path("sam/client.toml");
@@ -99,6 +103,34 @@ fn enrol_phone<'a>(fixture: &Fixture, browser: &'a Browser, invitation: &[&str])
     page.click("#enrol");
     page.wait_for_text("#outcome", "Your passkey works");
     (page, fixture.organism.waiting_intent())
+}
+
+/// Calls `test` with an organism in which dora is logged in on her phone, and with her attempt to approve a change. The
+/// attempt returns the problem that her page shows.
+pub(crate) fn with_phone_of_dora(test: impl FnOnce(&Organism, &dyn Fn() -> String)) {
+    let fixture = Fixture::start();
+    let organism = &fixture.organism;
+    let console = serve(&fixture);
+    let browser = Browser::start_with(&["--ignore-certificate-errors"]);
+    let (phone, admission) = enrol_phone(&fixture, &browser, &["dora"]);
+    organism.approve("deputy", &admission).assert_exit(0, &[]);
+    phone.wait_for_text("#outcome", "You are enrolled");
+    phone.open(&console.origin);
+    phone.evaluate("void (showProblem = () => setTimeout(() => document.querySelector('#login').click(), 500))");
+    phone.click_and_leave("#login");
+    phone.wait_for_text(".who", "dora");
+    test(organism, &|| {
+        open_intent(&phone, &console, &organism.propose(&["subject", "scopes", "agent", "organism", "demo"]));
+        phone.wait_for("the page has loaded", "document.readyState === 'complete'");
+        if phone.evaluate("!!document.querySelector('#login')") == true {
+            return phone.text("#login");
+        }
+        // The page may hide the button. The refusal must not depend on that.
+        phone.evaluate("void document.querySelector('#approve').click()");
+        phone.wait_for("an answer", "/approved/.test(outcome.textContent) || problem.textContent");
+        phone.text("#problem")
+    });
+    console.stop();
 }
 
 #[test]

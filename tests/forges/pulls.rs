@@ -60,6 +60,27 @@ impl Team {
     }
 }
 
+/// Calls `test` with an organism in which the author's account is mapped to `agent`, and with that account's attempt to
+/// land its pull request. The attempt returns the relay's reply.
+pub(crate) fn with_account_of_agent(test: impl FnOnce(&Organism, &dyn Fn() -> String)) {
+    let team = Team::new(false);
+    team.connect(" --yes").assert_exit(0, &[]);
+    team.organism.propose_and_approve(&["forge", "--account", &format!("{AUTHOR}=agent")]);
+    let _relay = team.relay("relay.log", "gate relay");
+    let head = team.git("rev-parse HEAD");
+    let main = team.organism.head();
+    test(&team.organism, &|| {
+        team.forge.stored().say(AUTHOR, &format!("/land {head}"));
+        let comments = || team.forge.stored().all("comments");
+        let order = comments().into_iter().rfind(|it| it["user"]["id"] == AUTHOR).expect("the order");
+        let mark = format!("reply to {} at", order["id"]);
+        eventually("the relay replies", STEP_TIMEOUT, || {
+            comments().iter().map(|it| it["body"].to_string()).find(|it| it.contains(&mark))
+        })
+    });
+    assert_eq!(team.organism.head(), main);
+}
+
 fn land_by_comment(is_gitlab: bool) {
     let team = Team::new(is_gitlab);
     team.organism.file("key.pub", "ssh-ed25519 AAAA relay\n");

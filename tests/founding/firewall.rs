@@ -90,7 +90,7 @@ impl Story {
 }
 
 fn create_firewall(host: &Machine) {
-    host.run(INSTALL).assert_exit(0, &["--allow"]);
+    host.run(INSTALL).assert_exit(2, &["has no firewall", "--allow"]);
     host.run(&format!("{INSTALL} --allow 10.77.0.0/33")).assert_exit(2, &["a range like"]);
     host.run(&format!("{INSTALL} --allow typo.example.com")).assert_exit(3, &["has no address"]);
     assert_eq!(host.done(&format!("{WITH_SBIN} nft list ruleset")), "");
@@ -106,7 +106,7 @@ fn create_firewall(host: &Machine) {
     host.done(&format!("cp -a {folder} {saved} && rm {folder}/names.json && echo hosts: files > /etc/nsswitch.conf"));
     host.done(&format!(r#"sed -i 's/^bundle = .*/bundle = "other"/' {folder}/callers.toml"#));
     let listen = "--listen $(hostname -I | cut -d' ' -f1)";
-    host.run(&format!("{INSTALL} {listen} --allow {PEOPLES_ADDRESS}")).assert_exit(3, &["has no address"]);
+    host.run(&format!("{INSTALL} {listen}")).assert_exit(3, &["has no address"]);
     host.done(&format!("rm -r {folder} && mv {saved} {folder} && echo hosts: files dns > /etc/nsswitch.conf"));
 }
 

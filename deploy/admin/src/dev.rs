@@ -259,8 +259,10 @@ impl DevArguments {
         changed_files.extend(crew::admit_new(folder, crew, operator).await?);
         processes.restart_runners(&changed_files, ready_within).await?;
         let Some(check) = check.filter(|it| it.ci.is_none()) else { return Ok(()) };
-        let branch = client.default_branch(&rules, Some(&check.repository));
-        crew::write_brief(folder, branch.trim_start_matches("refs/heads/"), &check.command)?;
+        match client.default_branch(&rules, Some(&check.repository)) {
+            Ok(branch) => crew::write_brief(folder, branch.trim_start_matches("refs/heads/"), &check.command)?,
+            Err(failure) => output::note(&format!("no sample brief was written: {}", failure.text)),
+        }
         trial::describe(folder, &check)
     }
 }

@@ -110,6 +110,8 @@ pub const CHECKS_MAX: usize = 256;
 pub const CHECKS_PER_REPOSITORY_MAX: usize = 12;
 /// Refs, runners or defining paths of one check.
 pub const CHECK_LISTED_MAX: usize = 64;
+/// Test paths of one check: the usual ones, and its own. Below level 12, a check has at most 64.
+pub const CHECK_TEST_PATHS_MAX: usize = 128;
 /// Hosts in each of these lists: those of a check's command, those of its setup, and the refused hosts in its result.
 pub const CHECK_HOSTS_MAX: usize = 16;
 /// Time limit of a check, in seconds.

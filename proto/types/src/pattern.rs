@@ -57,6 +57,12 @@ impl Pattern {
         Ok(Pattern { text: text.to_owned(), parts })
     }
 
+    /// Parses a pattern that also covers the folders that it matches. Returns it, and the pattern for their content.
+    pub fn with_content(text: &str) -> Result<[Pattern; 2], BadPattern> {
+        let content = if text.ends_with("**") { text.to_owned() } else { format!("{text}/**") };
+        Ok([Pattern::new(text)?, Pattern { text: text.to_owned(), ..Pattern::new(&content)? }])
+    }
+
     /// The original text.
     pub fn text(&self) -> &str {
         &self.text

@@ -213,14 +213,24 @@ impl Policy {
     }
 
     /// The policy for the same journal under another roster. It has witnesses only if this policy
-    /// has witnesses.
+    /// has witnesses. A threshold that is stricter than the default stays so, by as many signatures.
     pub fn with_roster(&self, roster: &RosterV1) -> Result<Policy, PolicyError> {
         self.for_roster(&self.origin, roster)
     }
 
     /// Like [`Policy::with_roster`], but for `origin`, which may name another history of the journal.
     pub fn for_roster(&self, origin: &Origin, roster: &RosterV1) -> Result<Policy, PolicyError> {
-        Policy::from_roster(origin, roster, self.witnesses.is_some())
+        Ok(Policy::from_roster(origin, roster, self.witnesses.is_some())?.as_strict_as(self))
+    }
+
+    /// Raises the default thresholds of this policy by as much as those of `earlier` exceed its defaults.
+    fn as_strict_as(mut self, earlier: &Policy) -> Policy {
+        let raise = |group: &mut Group, by: usize| group.threshold = group.members.len().min(group.threshold + by);
+        raise(&mut self.nodes, earlier.nodes.threshold.saturating_sub(earlier.nodes.members.len() / 2 + 1));
+        if let Some((group, earlier)) = self.witnesses.as_mut().zip(earlier.witnesses.as_ref()) {
+            raise(group, earlier.threshold.saturating_sub(WITNESS_THRESHOLD_MIN));
+        }
+        self
     }
 
     fn from_roster(origin: &Origin, roster: &RosterV1, has_witnesses: bool) -> Result<Policy, PolicyError> {

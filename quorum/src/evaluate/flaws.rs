@@ -7,8 +7,8 @@ use redlatch_link::spelling::pattern_flaw;
 use super::config::EvaluateConfig;
 
 impl EvaluateConfig {
-    /// Returns the flaws of all patterns. Each flaw is only a warning: the roster may pin the digest of these settings,
-    /// and then the operator cannot simply correct them.
+    /// Returns the flaws of all patterns, and the keys about runners that are missing. A pattern's flaw is only a
+    /// warning: the roster may pin the digest of these settings, and then the operator cannot simply correct it.
     pub fn flaws(&self) -> Vec<Flaw> {
         let mut lists = vec![
             ("git.allowed_paths".to_owned(), &self.git.allowed_paths),
@@ -26,16 +26,28 @@ impl EvaluateConfig {
             );
         }
         let flaws = lists.iter().flat_map(|(key, list)| {
-            let texts = list.iter().filter_map(|it| pattern_flaw(it).or_else(|| folder_flaw(it, list)));
+            let allows = key.ends_with("allowed_paths");
+            let flaw = move |it: &String| pattern_flaw(it).or_else(|| folder_flaw(it, list).filter(|_| allows));
+            let texts = list.iter().filter_map(flaw);
             texts.map(move |text| Flaw { text: format!("`evaluate.{key}`: {text}"), is_tolerated: true })
         });
-        flaws.collect()
+        let keys = [
+            ("admitted_runners", self.evidence.admitted_runners),
+            ("constitution_runners", self.evidence.constitution_runners),
+        ];
+        let unwritten = keys.into_iter().filter(|(_, value)| value.is_none()).map(|(key, _)| Flaw {
+            text: format!(
+                "`evaluate.evidence.{key}` is not set, so receipts of those runners do not count: write true, or false to keep that"
+            ),
+            is_tolerated: false,
+        });
+        flaws.chain(unwritten).collect()
     }
 }
 
 /// Returns a warning if `pattern` seems to name a folder, and `list` lacks the pattern for the files in that folder.
 ///
-/// Unlike a pattern of a check, a pattern of an evaluator does not match the files below the folder that it names. The
+/// Unlike a pattern that forbids, a pattern that allows does not match the files below the folder that it names. The
 /// last part of a pattern looks like a folder if it is `.github`, or has no capital letter, dot or wildcard.
 fn folder_flaw(pattern: &str, list: &[String]) -> Option<String> {
     let name = pattern.rsplit('/').next().unwrap_or(pattern);
@@ -52,14 +64,18 @@ mod tests {
     #[test]
     fn warns_of_patterns_that_match_nothing_or_no_folder() {
         let mut config = EvaluateConfig::default();
-        config.git.forbidden_paths = ["Makefile", ".env", "bin", "bin/**"].map(str::to_owned).to_vec();
+        assert_eq!(Vec::from_iter(config.flaws().iter().map(|it| it.is_tolerated)), [false, false]);
+        config.evidence.admitted_runners = Some(false);
+        config.evidence.constitution_runners = Some(true);
+        config.git.allowed_paths = ["Makefile", ".env", "bin", "bin/**"].map(str::to_owned).to_vec();
+        config.git.forbidden_paths = vec!["deploy".into()];
         assert_eq!(config.flaws(), []);
         config.impact.guarded_paths.push("src/{pay,bill}/**".into());
-        config.repositories.entry("web".into()).or_default().forbidden_paths = Some(vec!["deploy".into()]);
+        config.repositories.entry("web".into()).or_default().allowed_paths = Some(vec!["deploy".into()]);
         let [braces, folder] = &config.flaws()[..] else {
             panic!("two flaws are expected");
         };
         assert!(braces.is_tolerated && braces.text.ends_with(r#""src/pay/**" and "src/bill/**""#));
-        assert!(folder.text.starts_with("`evaluate.repositories.web.forbidden_paths`"));
+        assert!(folder.text.starts_with("`evaluate.repositories.web.allowed_paths`"));
     }
 }

@@ -204,6 +204,49 @@ fn the_revocation_of_a_grant_follows_the_grant_through_a_reset() {
 }
 
 #[test]
+fn a_lower_tier_fewer_scopes_and_a_new_key_return_until_they_are_in_force() {
+    let losses: [fn(&World) -> ActionPayload; 3] = [
+        |world| ActionPayload::GrantChange(Box::new(GrantPayload::Demote(world.grant("agent"), Tier::A1))),
+        |_| change_of_subject(SubjectPayload::Rescope(id("bob"), vec![id("organism")])),
+        |world| {
+            let public_key = new_subject("agent", 61).public_key;
+            let agent = world.governance().subjects[&id("agent")].clone();
+            change_of_subject(SubjectPayload::Rotate(ClientIdentityV1 { public_key, ..agent }))
+        },
+    ];
+    for loss in losses {
+        let mut world = World::new();
+        let voided = world.freeze_change(loss(&world));
+        world.make_change(enrol(new_subject("helper", 60)));
+        let returned = open_revocation(&world).expect("the change has returned");
+        assert_ne!(returned, voided);
+        activate(&mut world, returned);
+        assert_eq!(world.state.authority.revocations, []);
+        assert_replays(&world);
+    }
+}
+
+#[test]
+fn a_further_scope_does_not_return() {
+    let mut world = World::new();
+    let scopes = [world.governance().subjects[&id("agent")].scopes.clone(), vec![id("web")]].concat();
+    world.freeze_change(change_of_subject(SubjectPayload::Rescope(id("agent"), scopes)));
+    assert_eq!(world.state.authority.revocations, []);
+}
+
+#[test]
+fn a_check_has_more_test_paths_only_from_this_level_on() {
+    let with_many_paths = |world: &World| {
+        let test_paths = Vec::from_iter((0..=limits::CHECK_LISTED_MAX).map(|it| Text::lossy(&it.to_string())));
+        world.amendment(|it| it.checks[0].terms.test_paths = test_paths)
+    };
+    let mut world = World::with_check_at(STOP_LEVEL - 1);
+    assert_eq!(world.refused_change(with_many_paths(&world)), Refusal::KernelFloor);
+    world.raise_level(STOP_LEVEL);
+    world.make_change(with_many_paths(&world));
+}
+
+#[test]
 fn a_declined_or_withdrawn_revocation_stays_away() {
     let mut world = World::new();
     let intent = world.freeze_revocation("agent");

@@ -1,5 +1,7 @@
 //! Each kind of subject is stopped and then revoked, and tries every way in which it can act.
 
+use redlatch_client::recorded::CloneRecord;
+
 use super::*;
 
 /// A way in which a subject can permit or propose something.
@@ -19,21 +21,36 @@ enum Way {
     Approve,
     /// A landing of another agent, with a receipt that the subject has signed before.
     Receipt,
+    /// An approval on a phone, in the served console.
+    Console,
+    /// `/land` on a pull request, from an account that is mapped to the subject.
+    Comment,
 }
 
 /// The subject that is stopped and revoked, the client that acts for it, and that client's ways.
-const TABLE: [(&str, &str, &[Way]); 5] = [
+const TABLE: [(&str, &str, &[Way]); 7] = [
     ("claude", "claude", &[Way::Land, Way::Shell, Way::Worktree, Way::Mcp, Way::Rest, Way::Hook]),
     ("deputy", "deputy", &[Way::Propose, Way::Approve]),
     ("deputy", "deputy-laptop", &[Way::Propose, Way::Approve]),
     ("olga", "olga", &[Way::Propose]),
     ("runner", "runner", &[Way::Receipt]),
+    ("dora", "dora", &[Way::Console]),
+    ("agent", "agent", &[Way::Comment]),
 ];
 
 /// The ways that reach the journal through an ingress. A new ingress does not compile until it is listed here.
 fn ways_through(ingress: Ingress) -> &'static [Way] {
     match ingress {
-        Ingress::Cli => &[Way::Land, Way::Shell, Way::Worktree, Way::Propose, Way::Approve, Way::Receipt],
+        Ingress::Cli => &[
+            Way::Land,
+            Way::Shell,
+            Way::Worktree,
+            Way::Propose,
+            Way::Approve,
+            Way::Receipt,
+            Way::Console,
+            Way::Comment,
+        ],
         Ingress::Mcp => &[Way::Mcp],
         Ingress::Rest => &[Way::Rest],
         Ingress::Hook => &[Way::Hook],
@@ -98,15 +115,16 @@ impl Scene {
             Way::Hook => {
                 hook(&Checkout { subject: client.to_owned(), ..self.clone.clone() }, "hook claude --within 50", "ls")
             }
-            Way::Propose => tool("propose subject scopes agent organism"),
+            Way::Propose => tool("propose subject scopes agent organism demo"),
             Way::Approve => {
-                let proposed = self.organism.propose(&["subject", "scopes", "agent", "organism"]);
+                let proposed = self.organism.propose(&["subject", "scopes", "agent", "organism", "demo"]);
                 tool(&format!("approve --yes {proposed}"))
             }
             Way::Receipt => {
                 let [commit, receipt] = &self.attested;
                 self.organism.author("main").land_with(&[], commit, 600, &["--evidence", receipt])
             }
+            Way::Console | Way::Comment => panic!("{way:?} needs an organism of its own"),
         };
         assert_ne!(answer.code, Some(0), "{client}, {way:?}: {answer:#?}");
         answer.out + &answer.err
@@ -120,6 +138,32 @@ impl Scene {
             }
         }
     }
+}
+
+/// Stops and then revokes the subject that has this way, in an organism that offers it. `attempt` tries the way.
+fn assert_closed(organism: &Organism, way: Way, attempt: &dyn Fn() -> String) {
+    let (subject, ..) = TABLE.iter().find(|(.., ways)| ways.contains(&way)).expect("a row");
+    let assert_refused = |words: &[&str]| {
+        let told = attempt();
+        assert!(words.iter().any(|it| told.contains(it)), "{subject}, {way:?}: {told}");
+    };
+    let scope = format!("subject:{subject}");
+    organism.tool(&["red", "raise", "--scope", &scope, "--reason", "harm"]).assert_exit(0, &[]);
+    organism.wait_until_stops_end(subject);
+    assert_refused(&["stop"]);
+    organism.propose_and_approve(&["reset", "--cause", "repaired"]);
+    organism.propose_and_approve(&["subject", "revoke", subject]);
+    assert_refused(&["revoked", "unauthorized", "Log in"]);
+}
+
+#[test]
+fn a_stopped_or_revoked_person_approves_nothing_on_the_console() {
+    crate::console::invitations::with_phone_of_dora(|organism, attempt| assert_closed(organism, Way::Console, attempt));
+}
+
+#[test]
+fn a_stopped_or_revoked_agent_lands_nothing_by_a_comment() {
+    crate::forges::pulls::with_account_of_agent(|organism, attempt| assert_closed(organism, Way::Comment, attempt));
 }
 
 #[test]
@@ -170,6 +214,14 @@ fn a_stop_covers_what_its_name_means_or_else_everything() {
     author.land(&commit, 600).assert_exit(0, &[]);
     let clone = Checkout::of(&organism, "agent");
     let stop = |name: &str| clone.json("operator", &format!("red raise --scope {name} --reason harm"));
+
+    let home = Path::new(&organism.path("home")).to_owned();
+    std::fs::create_dir_all(home.join("redlatch")).expect("a folder");
+    std::fs::write(home.join("redlatch/client.toml"), "").expect("a file");
+    CloneRecord::around(&clone.folder).expect("a clone").write(&clone.organism).expect("recorded");
+    let mut unnamed = command(&binary("redlatch"));
+    unnamed.current_dir(&clone.folder).env("HOME", &home).args("red raise --scope everything --reason x".split(' '));
+    Answer::of(&mut unnamed).assert_exit(2, &["nothing was stopped", "redlatch/client.toml red raise"]);
 
     let of_commit = stop(&commit[..7]);
     let scope = of_commit["scope"].as_str().expect("a scope").to_owned();

@@ -74,7 +74,7 @@ async function rules() {
   await page.goto(start);
   await sees("main", "Nothing waits for you.");
   const { intent } = await tool(
-    "propose check test --path tox.ini --time-limit 600 --command",
+    "propose check test --path tox.ini --future --time-limit 600 --command",
     `${process.env.CHECK} --failfast`,
   );
   await follow(`[data-waiting="${intent}"] a`);
@@ -373,7 +373,7 @@ async function lists() {
 }
 
 async function blocks() {
-  await approve((await tool("block ratify manual --path manual --path guide --check", "lint=echo ok")).intent);
+  await approve((await tool("block ratify manual --path manual --path guide --future --check", "lint=echo ok")).intent);
   await page.goto(`${origin}/blocks`);
   await sees("#live", "demo: manual", "0 of 1");
   await page.reload();

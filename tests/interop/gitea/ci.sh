@@ -22,7 +22,7 @@ token_file = "$work/runner.token"
 authority = "$work/ca.pem"
 END
     start organism/logs/runner.log env -u REDLATCH_DIR redlatch-runner --config "$config"
-    expect 0 in_force decided check e2e --ci gitea --status ci/push --from "$(api team GET user | jq .id)" --path ci
+    expect 0 in_force decided check e2e --ci gitea --status ci/push --from "$(api team GET user | jq .id)" --path ci --future
 
     first="$(request by-ci)" second="$(request merged-by-ci)"
     ci_status agent "$(head_of by-ci)" success

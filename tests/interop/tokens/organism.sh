@@ -100,7 +100,7 @@ founds() {
     install=(redlatch install bundle --fingerprint "$(sed -n 's/^fingerprint *//p' answer | tail -n 1)")
     git init --quiet --bare --template= demo.git
     for name in "${services[@]}" olga anna ben robin ci git; do
-        options=(--folder "$name" --data "$work/$name/data")
+        options=(--folder "$name" --data "$work/$name/data" --no-firewall)
         [[ $name != v? ]] || options+=(--repository "demo=$work/demo.git")
         passes on "$name" "${install[@]}" "${options[@]}"
     done

@@ -69,7 +69,7 @@ pub(super) async fn decide(folder: &Path, client: &Client, intent: IntentDigest)
 pub(super) async fn apply(folder: &Path, operator: &Common, change: &Change) -> Result<(), Failure> {
     // Print no progress, because those messages mention options of `redlatch propose`.
     let client = operator.current_client("operator").await?.with_reporter(Reporter::default());
-    let proposed = client.propose(change, Terms::default()).await?;
+    let proposed = client.propose(change, Terms { is_for_future: true, ..Terms::default() }).await?;
     decide(folder, &client.for_call().await?, proposed.answer.intent).await
 }
 
@@ -101,8 +101,7 @@ pub(super) async fn change_rules(folder: &Path, project: &Project, operator: &Co
             Failure::new(ExitCode::Usage, format!("persons have removed the check {CHECK}"))
                 .hint("redlatch propose check defines it again")
         })?;
-        // `no_test_paths` keeps a check without test paths from getting the default paths.
-        let check = project.changed(Check { no_test_paths: true, ..Check::of(&old) });
+        let check = project.changed(Check::with_same_paths(&old));
         if check.clone().with_defaults().record().ok() != Some(old) {
             changes.push(("the check", Change::Check(check)));
         }
@@ -111,7 +110,8 @@ pub(super) async fn change_rules(folder: &Path, project: &Project, operator: &Co
         let old = rules.constitution.protections.iter().find(|it| it.repository.as_str() == protection.repository);
         protection.submodules = old.is_some_and(|it| it.allows_submodules);
         if protection.record().ok().as_ref() != old {
-            changes.push(("the protected refs", Change::Protect(protection)));
+            let listed = old.iter().flat_map(|it| &it.ref_prefixes).map(ToString::to_string);
+            changes.push(("the protected refs", Change::Protect { protection, free: listed.collect() }));
         }
     }
     for (what, change) in changes {

@@ -44,7 +44,7 @@ pub(super) struct Project {
     /// for the project's files.
     #[arg(long, value_name = "COMMAND")]
     setup: Option<String>,
-    /// A file or folder that defines the check; may be repeated. Persons decide a landing that changes one. Replaces the
+    /// A file or folder that defines the check; may be repeated. Persons decide a landing that changes one. Adds to the
     /// default: the scripts in the commands, and the settings of their programs.
     #[arg(long = "check-path", value_name = "PATTERN")]
     paths: Vec<String>,
@@ -155,7 +155,7 @@ impl Project {
             copy(repo, &gated, folder).inspect_err(|_| {
                 let _ = std::fs::remove_dir_all(folder).and_then(|()| std::fs::create_dir(folder));
             })?;
-            for warning in requested.warnings(&Git::of_directory(&gated)) {
+            for warning in requested.unmatched(&Git::of_directory(&gated)) {
                 output::note(&format!("warning: {warning}"));
             }
         }
@@ -187,6 +187,7 @@ impl Project {
         let commands_differ = check.command != old.command || check.setup != old.setup;
         if !self.paths.is_empty() || (has_usual_paths && commands_differ) {
             check.paths.clone_from(&self.paths);
+            check.keeps_paths = false;
         }
         check.with_options(options)
     }

@@ -48,11 +48,8 @@ pub struct Gather {
     /// Repository whose branches a git gate protects; may be repeated.
     #[arg(long = "repository", value_name = "NAME")]
     pub repositories: Vec<Name>,
-    /// Let agents act alone only after measured cases. This is the default.
-    #[arg(long)]
-    pub evidence_rule: bool,
     /// Let any file justify a promotion, so that persons alone judge an agent's record.
-    #[arg(long, conflicts_with = "evidence_rule")]
+    #[arg(long)]
     pub no_evidence_rule: bool,
     /// A runner service that measures; may be repeated. Default: the first 8 runners.
     #[arg(long = "runner", value_name = "NAME", conflicts_with = "no_evidence_rule")]
@@ -291,7 +288,6 @@ mod tests {
             out: folder.join("founding.toml"),
             name: "test".parse().expect("a name"),
             repositories: vec!["demo".parse().expect("a name")],
-            evidence_rule: false,
             no_evidence_rule: true,
             runners: Vec::new(),
             force: false,

@@ -240,6 +240,8 @@ impl<'a> Installation<'a> {
             folder: &self.folder,
             data: &self.data,
             allow: &self.arguments.allow,
+            is_needed: !self.arguments.no_firewall
+                && matches!(self.party.role, PartyRole::Sentinel | PartyRole::Actuator),
         };
         let firewall = request.install().map(|it| {
             files.written.extend(it.answer);

@@ -59,6 +59,17 @@ pub(super) async fn save(settings: &ServerSettings, reporter: &Reporter) -> Resu
     Ok(())
 }
 
+/// Refuses to seal the keys in this folder while the archive has them, because a new server could not open them.
+pub(crate) fn check_not_archived(folder: &Path) -> Result<(), Failure> {
+    let archive = Path::new(BACKUP).join(ARCHIVE);
+    if archive.exists() && folder.canonicalize().map_err(FileError::io("read", folder))?.starts_with(PARTIES) {
+        let text = "the backup of this server has these keys, and a new server could not open them if they were sealed";
+        return Err(Failure::new(ExitCode::Usage, text)
+            .hint(format!("move to separate servers first, and then delete {}", archive.display())));
+    }
+    Ok(())
+}
+
 /// Runs the backup command on `folder`. If the command succeeds, puts the backup's signed head into the folder
 /// `copied`, as the record of the last successful copy.
 pub(super) fn copy(command: &str, folder: &Path, copied: &Path) -> Result<(), Failure> {

@@ -132,6 +132,8 @@ impl Party {
             repository: Vec::from_iter((fetches || self.role == PartyRole::Operator).then_some(repository)),
             token_file: fetches.then(|| own_file(TOKEN)),
             authority: Some(own_file(FORGE_AUTHORITY)).filter(|it| fetches && it.exists()),
+            // The parties share this server, and sentinel and actuator are called only on it.
+            no_firewall: true,
             ..Install::default()
         }
     }

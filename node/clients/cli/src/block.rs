@@ -52,7 +52,7 @@ pub(crate) struct Ratify {
     /// A runner whose gate receipts count; may be repeated. Default: all runners of the repository.
     #[arg(long = "runner", value_name = "NAME")]
     runners: Vec<String>,
-    /// A file or folder that defines the checks; may be repeated. Default: as for `propose check`.
+    /// A file or folder that defines the checks; may be repeated. Adds to the default of `propose check`.
     #[arg(long, value_name = "PATTERN")]
     defined_by: Vec<String>,
     /// A host that the checks may reach; may be repeated. The default port is 443.
@@ -63,6 +63,9 @@ pub(crate) struct Ratify {
     /// With `high`, a landing that touches the block is a case of high risk. Nothing else changes. Default: as before.
     #[arg(long)]
     risk: Option<RiskClass>,
+    /// Accept a path that matches nothing yet.
+    #[arg(long)]
+    future: bool,
 }
 
 fn named_command(text: &str) -> Result<(Name, String), String> {
@@ -82,7 +85,9 @@ pub(crate) async fn run(command: BlockCommand, common: &Common) -> Done {
                 None => {
                     let client = common.client("operator")?.for_call().await?;
                     let repository = it.block.repository.as_ref().map(Name::as_str);
-                    client.default_branch(&client.in_force().await?, repository)
+                    client
+                        .default_branch(&client.in_force().await?, repository)
+                        .map_err(|it| it.hint("name it with --branch"))?
                 }
             };
             let checks = it.checks.iter().map(|(name, command)| Check {
@@ -105,7 +110,7 @@ pub(crate) async fn run(command: BlockCommand, common: &Common) -> Done {
                 paths: it.paths,
                 risk: it.risk,
             };
-            (it.block.proposal, Change::RatifyBlock(block))
+            (Proposal { is_for_future: it.future, ..it.block.proposal }, Change::RatifyBlock(block))
         }
     };
     proposal.submit(&change, common).await

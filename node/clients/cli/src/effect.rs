@@ -61,15 +61,12 @@ pub(crate) enum EffectCommand {
     #[cfg(feature = "host")]
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Claim a committed effect. Carry it out only after exit code 0, and then at once.
+    /// Claim a committed effect, at most once among all processes. Carry it out only after exit code 0, and then at once.
     Claim {
         /// Digest of the intent, or its first digits.
         intent: ShortId,
-        /// Succeed at most once, among all processes. This is the default.
-        #[arg(long)]
-        once: bool,
         /// The changed system refuses a fencing token that it has seen, so a repeated claim may succeed again.
-        #[arg(long, conflicts_with = "once")]
+        #[arg(long)]
         fenced: bool,
     },
     /// Report how a claimed effect or its rollback ended.

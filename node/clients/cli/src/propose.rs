@@ -35,6 +35,9 @@ pub(crate) struct Propose {
     /// Event id of an earlier attempt: get its outcome instead of proposing again.
     #[arg(long, global = true, value_name = "HEX")]
     event_id: Option<EventId>,
+    /// Accept a rule for a path, a ref or a realm that matches nothing yet.
+    #[arg(long, global = true)]
+    future: bool,
 }
 
 #[derive(Subcommand)]
@@ -61,9 +64,12 @@ enum Kind {
     Check(Box<NamedCheck>),
     /// Decide which refs of a repository are protected. All others can be pushed, rewritten and deleted freely.
     Protect {
-        /// Beginnings of names, such as main, release/ or refs/tags/v. Default: all branches and tags.
+        /// Beginnings of names to add to the list, such as main, release/ or refs/tags/v. Default: all branches and tags.
         #[arg(value_name = "PREFIX")]
         refs: Vec<String>,
+        /// Take this prefix off the list; may be repeated.
+        #[arg(long, value_name = "PREFIX")]
+        free: Vec<String>,
         /// The repository. Not needed if the organism has only one.
         #[arg(long, value_name = "NAME")]
         repository: Option<Name>,
@@ -315,13 +321,19 @@ struct Swap {
 }
 
 pub(crate) async fn run(arguments: Propose, common: &Common) -> Done {
-    let Propose { ttl, event_id, .. } = arguments;
+    let Propose { ttl, event_id, future, .. } = arguments;
     let is_tried = matches!(&arguments.change, Kind::Check(it) if it.is_tried);
-    let proposal = Proposal { ttl, event_id };
+    let proposal = Proposal { ttl, event_id, is_for_future: future };
     let change = arguments.change(common).await?;
     if matches!(
         change,
-        Change::RevokeSubject(_) | Change::RevokeKey(_) | Change::RotateKey(..) | Change::RevokeGrant(_)
+        Change::RevokeSubject(_)
+            | Change::RotateSubject(_)
+            | Change::ScopeSubject(..)
+            | Change::RevokeKey(_)
+            | Change::RotateKey(..)
+            | Change::RevokeGrant(_)
+            | Change::DemoteGrant(..)
     ) {
         common.check_not_guessed()?;
     }
@@ -355,11 +367,10 @@ impl Propose {
             Kind::Key(KeyChange::Rotate { key, file }) => Change::RotateKey(key_id(&key, common).await?, file),
             Kind::Key(KeyChange::Revoke { key }) => Change::RevokeKey(key_id(&key, common).await?),
             Kind::Check(it) => Change::Check(it.check(common).await?),
-            Kind::Protect { refs, repository, submodules } => Change::Protect(propose::Protection {
-                repository: repository.map(|it| it.to_string()).unwrap_or_default(),
-                refs,
-                submodules,
-            }),
+            Kind::Protect { refs, free, repository, submodules } => {
+                let repository = repository.map(|it| it.to_string()).unwrap_or_default();
+                Change::Protect { protection: propose::Protection { repository, refs, submodules }, free }
+            }
             Kind::Forge { accounts, others, approvals, repository } => {
                 let repository = repository.map(|it| it.to_string()).unwrap_or_default();
                 Change::Forge(propose::ForgeRules { repository, accounts, others, approvals })

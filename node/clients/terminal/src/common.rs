@@ -5,6 +5,7 @@
 //! the development organism whose folder `redlatch dev` has noted in the current git clone. A second clone has no
 //! such note, and finds the organism by the URL of its git remote `origin`.
 
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process;
 use std::sync::Once;
@@ -66,6 +67,14 @@ pub struct Common {
     pub attached: Vec<String>,
 }
 
+/// The client configurations that this account can read, in the folders that `install` and `join` write.
+fn production_configs() -> Vec<PathBuf> {
+    let own = environment::variable("HOME").map(|it| Path::new(&it).join("redlatch"));
+    let joined = own.iter().flat_map(std::fs::read_dir).flatten().flatten().map(|it| it.path());
+    let folders = own.clone().into_iter().chain(joined).chain(["/etc/redlatch".into()]);
+    folders.map(|it| it.join("client.toml")).filter(|it| std::fs::File::open(it).is_ok()).collect()
+}
+
 impl Common {
     /// The default options, for the development organism in this folder.
     pub fn of_folder(folder: &Path) -> Common {
@@ -99,19 +108,27 @@ impl Common {
         }
     }
 
-    /// Refuses an organism that was only found by the clone's `origin`. Stops and revocations call this, because the
-    /// person may mean production, and would believe that it is safe now.
+    /// Refuses an organism that was only found by the clone's `origin`, and a recorded one if the account also has a
+    /// production configuration. Stops and revocations call this, because the person may mean production, and would
+    /// believe that it is safe now.
     ///
     /// # Errors
-    /// [`Failure`] with the same command for each of the two organisms.
+    /// [`Failure`] with the same command for each organism.
     pub fn check_not_guessed(&self) -> Result<(), Failure> {
-        let Some(folder) = self.dir.as_ref().filter(|_| self.is_found_by_origin) else { return Ok(()) };
-        let folder = escape::shell_word(&folder.to_string_lossy());
-        let words = Vec::from_iter(std::env::args_os().skip(1).map(|it| escape::shell_word(&it.to_string_lossy())));
-        let words = words.join(" ");
-        Err(Failure::usage("nothing was stopped or revoked, because this clone names no organism").hint(format!(
-            "for production, run redlatch --config FILE {words}\n\
-             for the development organism of this repository, run redlatch --dir {folder} {words}"
+        let Some(Ok(folder)) = &self.recorded else { return Ok(()) };
+        let mut files = production_configs();
+        if files.is_empty() && !self.is_found_by_origin {
+            return Ok(());
+        }
+        files.resize(files.len().max(1), "FILE".into());
+        let word = |text: &OsStr| escape::shell_word(&text.to_string_lossy());
+        let words = Vec::from_iter(std::env::args_os().skip(1).map(|it| word(&it))).join(" ");
+        let of_production =
+            files.iter().map(|it| format!("for production, run redlatch --config {} {words}\n", word(it.as_os_str())));
+        Err(Failure::usage("nothing was stopped or revoked, because you may mean another organism").hint(format!(
+            "{}for the development organism of this repository, run redlatch --dir {} {words}",
+            String::from_iter(of_production),
+            word(folder.as_os_str())
         )))
     }
 

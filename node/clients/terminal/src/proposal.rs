@@ -19,12 +19,15 @@ pub struct Proposal {
     /// Event id of an earlier attempt: get its outcome instead of proposing again.
     #[arg(long, value_name = "HEX")]
     pub event_id: Option<EventId>,
+    /// Whether a rule may name what does not exist yet.
+    #[arg(skip)]
+    pub is_for_future: bool,
 }
 
 impl Proposal {
     /// The terms that these options set.
     pub fn terms(&self) -> Terms {
-        Terms { ttl: self.ttl, event_id: self.event_id }
+        Terms { ttl: self.ttl, event_id: self.event_id, is_for_future: self.is_for_future }
     }
 
     /// Proposes a change, and prints who decides on it.

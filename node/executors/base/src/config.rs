@@ -153,6 +153,7 @@ impl LoadedGate {
         }
         let policy = setup::read_policy(&config.policy)?;
         check_policy(policy.origin(), organism, genesis.origin().stage)?;
+        check_hold_line(&config.hold_line, genesis.origin().stage)?;
         let key = keys::load_key(&config.signing_key)?;
         let repository =
             Name::new(&config.repository).map_err(|error| gate_config_error(&format!("repository: {error}")))?;
@@ -217,6 +218,14 @@ pub fn client(path: &Path) -> Result<Client, redlatch_client::Failure> {
         ..ClientConfig::default()
     };
     Client::open(config)
+}
+
+/// Demands the hold line outside development. Without it, a push could pass that the actuator already blocks.
+fn check_hold_line(address: &str, stage: Stage) -> Result<(), Failure> {
+    if address.is_empty() && stage != Stage::Development {
+        return Err(gate_config_error("`hold_line` is not set").hint("write the actuator's host, with the port 7701"));
+    }
+    Ok(())
 }
 
 /// Checks that the trust policy is for the journal of this organism.
@@ -362,6 +371,13 @@ mod tests {
         assert!(stage.contains("for a development organism"), "{stage}");
         let organism = fault(other, Stage::Development);
         assert!(organism.contains("another organism"), "{organism}");
+    }
+
+    #[test]
+    fn only_a_development_gate_may_lack_the_hold_line() {
+        let stages = [Stage::Development, Stage::OneServer, Stage::Production];
+        assert_eq!(stages.map(|it| check_hold_line("", it).is_ok()), [true, false, false]);
+        assert!(check_hold_line("actuator:7701", Stage::Production).is_ok());
     }
 
     #[test]

@@ -30,7 +30,7 @@ pub struct GateConfig {
     pub freshness_ms: u64,
     /// Timeout for all other answers of the nodes, in milliseconds.
     pub deadline_ms: u64,
-    /// `host:port` of the actuator's hold line. If empty, the gate asks only the nodes.
+    /// `host:port` of the actuator's hold line. Only a development gate may lack it, and then asks only the nodes.
     pub hold_line: String,
     /// Maximum age of the actuator's answer when the ref moves, in milliseconds.
     pub hold_line_freshness_ms: u64,

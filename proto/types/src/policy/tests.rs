@@ -34,6 +34,19 @@ fn a_policy_reads_back_from_its_text() {
 }
 
 #[test]
+fn stricter_thresholds_outlive_a_change_of_the_roster() {
+    let thresholds = |it: Policy| (it.nodes.threshold, it.witnesses.unwrap().threshold);
+    let of_nodes = |nodes| Organism::new(Stage::Production, nodes, 4).policy();
+    let mut strict = of_nodes(3);
+    assert_eq!(thresholds(of_nodes(5).as_strict_as(&strict)), (3, 3));
+    strict.nodes.threshold = 3;
+    strict.witnesses.as_mut().unwrap().threshold = 4;
+    let grown = of_nodes(4).as_strict_as(&strict);
+    assert_eq!(thresholds(of_nodes(3).as_strict_as(&grown)), (3, 4));
+    assert_eq!(thresholds(grown), (4, 4));
+}
+
+#[test]
 fn prints_logs_witnesses_groups_and_quorum_in_order() {
     let text = Organism::production().policy().to_string();
     let words: Vec<&str> = text.lines().filter_map(|line| line.split(' ').next()).collect();

@@ -21,7 +21,7 @@ use super::usage::TrafficV1;
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::ids::{EventId, Name, SubjectId};
-use crate::limits::{CHECK_HOSTS_MAX, CHECK_LISTED_MAX, CHECK_SECONDS_MAX, CHECK_TRIES_MAX};
+use crate::limits::{CHECK_HOSTS_MAX, CHECK_LISTED_MAX, CHECK_SECONDS_MAX, CHECK_TEST_PATHS_MAX, CHECK_TRIES_MAX};
 use crate::pattern::Pattern;
 use crate::stored::hosts;
 
@@ -127,7 +127,10 @@ pub enum BadCheck {
     #[error("it needs 1 to {CHECK_LISTED_MAX} runners")]
     Runners,
     /// `defining_paths`, or a list of paths in `terms`.
-    #[error("it can have {CHECK_LISTED_MAX} paths, each relative and without empty, `.` or `..` parts")]
+    #[error(
+        "it can have {CHECK_LISTED_MAX} paths and {CHECK_TEST_PATHS_MAX} test paths, each relative and without empty, \
+         `.` or `..` parts"
+    )]
     Paths,
     /// The name or the id in `ci_optional`.
     #[error("its CI needs a name of up to 200 bytes and an id above 0, or a workflow's file name such as test.yml")]
@@ -178,7 +181,7 @@ impl CheckV1 {
         let is_bounded = |len: usize| (1..=CHECK_LISTED_MAX).contains(&len);
         let is_branch = |it: &Text| it.as_str().starts_with("refs/heads/");
         let is_pattern = |it: &Text| Pattern::new(it.as_str()).is_ok();
-        let are_paths = |it: &Vec<Text>| it.len() <= CHECK_LISTED_MAX && it.iter().all(is_pattern);
+        let are_paths = |it: &[Text], max| it.len() <= max && it.iter().all(is_pattern);
         let is_blank = |it: &Text| it.as_str().trim().is_empty();
         let terms = &self.terms;
         if !is_bounded(self.ref_prefixes.len()) || !self.ref_prefixes.iter().all(is_branch) {
@@ -191,7 +194,10 @@ impl CheckV1 {
             Err(BadCheck::TimeLimit)
         } else if !is_bounded(self.runners.len()) {
             Err(BadCheck::Runners)
-        } else if ![&self.defining_paths, &terms.dependency_paths, &terms.test_paths].into_iter().all(are_paths) {
+        } else if !are_paths(&self.defining_paths, CHECK_LISTED_MAX)
+            || !are_paths(&terms.dependency_paths, CHECK_LISTED_MAX)
+            || !are_paths(&terms.test_paths, CHECK_TEST_PATHS_MAX)
+        {
             Err(BadCheck::Paths)
         } else if !self.has_valid_options() {
             Err(BadCheck::Options)

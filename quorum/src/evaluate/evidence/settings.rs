@@ -17,22 +17,31 @@ use crate::evaluate::keys;
 pub struct EvidenceConfig {
     /// Public keys of the runners whose gate receipts count, in hex.
     pub runner_keys: Vec<String>,
-    /// Whether receipts also count from the runners that persons have admitted for the repository.
-    pub admitted_runners: bool,
+    /// Whether receipts also count from the runners that persons have admitted for the repository. `config check`
+    /// demands this key. Default: false.
+    #[serde(serialize_with = "unset_as_false")]
+    pub admitted_runners: Option<bool>,
     /// Whether receipts also count from the runners that the constitution names for the checks of a landing.
-    pub constitution_runners: bool,
+    /// `config check` demands this key. Default: false.
+    #[serde(serialize_with = "unset_as_false")]
+    pub constitution_runners: Option<bool>,
     /// Minimum number of passed receipts. May be 0 only if attestations are required.
     pub receipts_min: usize,
     /// The kinds of in-toto attestations that a landing needs. It needs one attestation of each kind.
     pub attestations: Vec<AttestationConfig>,
 }
 
+/// The roster pins the digest of the printed settings. So writing `false` for a missing key must not change them.
+fn unset_as_false<S: serde::Serializer>(value: &Option<bool>, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_bool(*value == Some(true))
+}
+
 impl Default for EvidenceConfig {
     fn default() -> EvidenceConfig {
         EvidenceConfig {
             runner_keys: Vec::new(),
-            admitted_runners: false,
-            constitution_runners: false,
+            admitted_runners: None,
+            constitution_runners: None,
             receipts_min: 1,
             attestations: Vec::new(),
         }
@@ -68,7 +77,9 @@ impl EvidenceConfig {
     ) -> Result<EvidenceEvaluator, SetupFailure> {
         let key = "evaluate.evidence.runner_keys";
         let runners = keys::parse(key, &self.runner_keys)?;
-        if runners.is_empty() && !self.admitted_runners && !self.constitution_runners && self.receipts_min > 0 {
+        let admitted_runners = self.admitted_runners == Some(true);
+        let constitution_runners = self.constitution_runners == Some(true);
+        if runners.is_empty() && !admitted_runners && !constitution_runners && self.receipts_min > 0 {
             let what = "not set: list the runners whose receipts count";
             return Err(SetupFailure::setting(key, what));
         }
@@ -83,8 +94,8 @@ impl EvidenceConfig {
             self.receipts_min,
             requirements(&self.attestations)?,
         );
-        evaluator.receipts.admitted_runners = self.admitted_runners;
-        evaluator.receipts.constitution_runners = self.constitution_runners;
+        evaluator.receipts.admitted_runners = admitted_runners;
+        evaluator.receipts.constitution_runners = constitution_runners;
         Ok(evaluator)
     }
 }

@@ -65,17 +65,17 @@ impl Limits {
 }
 
 impl Rules {
-    /// Each changed path must match one of `allowed` and none of `forbidden`. An empty `allowed` allows no path.
+    /// Each changed path must match one of `allowed` and neither match nor lie below one of `forbidden`. An
+    /// empty `allowed` allows no path.
     pub fn new(
         allowed: &[String],
         forbidden: &[String],
         symlinks: Symlinks,
         limits: Limits,
     ) -> Result<Rules, BadPattern> {
-        let parse = |texts: &[String]| -> Result<Vec<Pattern>, BadPattern> {
-            texts.iter().map(|it| Pattern::new(it)).collect()
-        };
-        Ok(Rules { allowed: parse(allowed)?, forbidden: parse(forbidden)?, symlinks, limits })
+        let allowed = allowed.iter().map(|it| Pattern::new(it)).collect::<Result<_, _>>()?;
+        let forbidden: Vec<_> = forbidden.iter().map(|it| Pattern::with_content(it)).collect::<Result<_, _>>()?;
+        Ok(Rules { allowed, forbidden: forbidden.into_flattened(), symlinks, limits })
     }
 
     /// Checks a change, and reports all violations.
@@ -242,6 +242,13 @@ mod tests {
                 && !is_only_too_large("a.key", 101, false)
                 && !is_only_too_large("a", 101, true)
         );
+    }
+
+    #[test]
+    fn a_forbidden_name_covers_its_folder() {
+        let rules = Rules::new(&["**".into()], &["deploy".into()], Symlinks::Reject, limits()).expect("patterns");
+        let against = ["deploy/a/b", "deployment/a"].map(|it| rules.check_path(it, PathState::File(1), None).concat());
+        assert_eq!(against, ["path deploy/a/b is forbidden by deploy", ""]);
     }
 
     #[test]

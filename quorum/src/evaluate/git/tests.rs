@@ -628,7 +628,7 @@ async fn recomputes_whether_a_landing_changes_the_definition_of_its_check() {
         case.checks = vec![(check.clone(), BTreeSet::from([key(7).public_key()]))];
         let config = EvidenceConfig {
             runner_keys: vec![key(8).public_key().to_string()],
-            constitution_runners: true,
+            constitution_runners: Some(true),
             ..EvidenceConfig::default()
         };
         let evaluator = config.evaluator(&world.quarantine(), scope().organism_id).expect("valid");

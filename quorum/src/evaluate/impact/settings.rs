@@ -102,10 +102,10 @@ impl ImpactConfig {
             let what = format!("must be at most {FILES_MAX}: the brain lists no more");
             return Err(SetupFailure::setting("evaluate.impact.dependants_max", what));
         }
-        let guarded = self.guarded_paths.iter().map(|it| Pattern::new(it));
+        let guarded = self.guarded_paths.iter().map(|it| Pattern::with_content(it));
         let guarded = guarded
-            .collect::<Result<_, _>>()
+            .collect::<Result<Vec<_>, _>>()
             .map_err(|error| SetupFailure::setting("evaluate.impact.guarded_paths", error.to_string()))?;
-        Ok(Rules { guarded, hops: self.hops, dependants_max: self.dependants_max as usize })
+        Ok(Rules { guarded: guarded.into_flattened(), hops: self.hops, dependants_max: self.dependants_max as usize })
     }
 }

@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::limits::{
-    APPROVAL_LEVEL, CHECKS_MAX, CHECKS_PER_REPOSITORY_MAX, FAILURE_DOMAINS_MIN, POLICY_CLAUSES_MAX, SCOPES_MAX,
-    TEAM_LEVEL,
+    APPROVAL_LEVEL, CHECK_LISTED_MAX, CHECKS_MAX, CHECKS_PER_REPOSITORY_MAX, FAILURE_DOMAINS_MIN, POLICY_CLAUSES_MAX,
+    SCOPES_MAX, STOP_LEVEL, TEAM_LEVEL,
 };
 use redlatch_types::records::{
     AttestationClass, BadBlock, BlockPayload, CANONICALIZATION_VERSION, CheckV1, ConstitutionV1, ForgeRulesV1, Mode,
@@ -141,7 +141,13 @@ pub(super) fn amendment_holds(governance: &Governance, next: &ConstitutionV1) ->
 /// Whether the feature level allows what the checks of `next` use. Options and long host names need `TEAM_LEVEL`,
 /// because earlier builds consider both invalid.
 fn options_hold(governance: &Governance, next: &ConstitutionV1) -> bool {
-    governance.feature_level >= TEAM_LEVEL || !next.all_checks().any(CheckV1::is_of_team_level)
+    (governance.feature_level >= TEAM_LEVEL || !next.all_checks().any(CheckV1::is_of_team_level))
+        && test_paths_hold(next, governance.feature_level)
+}
+
+/// Whether the builds of this level accept as many test paths as the checks have.
+pub(super) fn test_paths_hold(constitution: &ConstitutionV1, feature_level: u64) -> bool {
+    feature_level >= STOP_LEVEL || constitution.all_checks().all(|it| it.terms.test_paths.len() <= CHECK_LISTED_MAX)
 }
 
 /// The constitution after a change of a block, if it keeps the floors.

@@ -210,7 +210,7 @@ impl Team {
 
     async fn let_persons_decide(&self) -> Result<(), Failure> {
         let change = Change::Mode { mode: Mode::HumanGated, evidence: Vec::new(), rollback_plan: None };
-        let terms = Terms { ttl: STEP_TIMEOUT.as_secs(), event_id: None };
+        let terms = Terms { ttl: STEP_TIMEOUT.as_secs(), ..Terms::default() };
         self.approve(self.operator.propose(&change, terms).await?.answer.intent).await
     }
 }

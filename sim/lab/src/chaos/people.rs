@@ -33,7 +33,7 @@ use super::system::{self, failed};
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(90);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const APPROVAL_TIMEOUT: Duration = Duration::from_secs(10);
-const TERMS: Terms = Terms { ttl: 60, event_id: None };
+const TERMS: Terms = Terms { ttl: 60, event_id: None, is_for_future: false };
 
 pub(super) struct People {
     pub(super) operator: Client,

@@ -15,10 +15,8 @@ use crate::firewall::{self, Callers, Wanted};
 use crate::found::enrolment::PartyRole;
 use crate::found::system::is_empty;
 
-const NO_FIREWALL: &str = "to create a firewall, repeat this command with --allow ADDRESS for each machine of people, \
-    git gates, runners and effectors";
-const OTHER_BUNDLE: &str = "warning: the firewall has the addresses of an earlier bundle, and may block a RED: repeat \
-    this command with --allow";
+const NAME_CALLERS: &str = "repeat this command with --allow ADDRESS for each machine of people, git gates, runners \
+    and effectors, or with --no-firewall if your network keeps agents away";
 const NO_UNITS: &str = "no unit serves this firewall: run redlatch firewall at each boot, and then every few seconds";
 
 /// The firewall that one run of `install` asks for.
@@ -31,20 +29,29 @@ pub(super) struct FirewallRequest<'a> {
     pub(super) data: &'a Path,
     /// The values of `--allow`.
     pub(super) allow: &'a [String],
+    /// Whether the party must have a firewall.
+    pub(super) is_needed: bool,
 }
 
 impl FirewallRequest<'_> {
     /// Loads the firewall's rules, and starts the systemd units that keep them up to date. Returns the files and units
-    /// that have changed. Without `--allow` nothing changes, and the result only advises about a missing or outdated
-    /// firewall.
+    /// that have changed. Without `--allow`, an existing firewall keeps its addresses, and follows a new bundle or act.
     pub(super) fn install(&self) -> Result<Advised<Vec<String>>, Failure> {
-        if self.allow.is_empty() {
-            let needs_firewall = matches!(self.role, PartyRole::Sentinel | PartyRole::Actuator);
-            let stored = Callers::read(self.folder);
-            let is_missing = needs_firewall && matches!(stored, Ok(None));
-            let is_stale = matches!(&stored, Ok(Some(it)) if it.bundle != self.public.fingerprint());
-            return Ok(Advised::new(Vec::new()).and_if(is_missing, NO_FIREWALL).and_if(is_stale, OTHER_BUNDLE));
+        if !self.allow.is_empty() {
+            return self.load();
         }
+        match Callers::read(self.folder)? {
+            None if self.is_needed => {
+                Err(Failure::new(ExitCode::Usage, format!("the {} has no firewall", self.role)).hint(NAME_CALLERS))
+            }
+            Some(stored) if stored.bundle != self.public.fingerprint() => {
+                FirewallRequest { allow: &Vec::from_iter(stored.allow), ..*self }.load()
+            }
+            _ => Ok(Advised::new(Vec::new())),
+        }
+    }
+
+    fn load(&self) -> Result<Advised<Vec<String>>, Failure> {
         let _lock = firewall::lock(self.folder)?;
         let stored = Callers::read(self.folder)?;
         let is_first = stored.is_none();

@@ -99,6 +99,9 @@ pub struct Install {
     /// name; may be repeated. Name all machines of people, git gates, runners and effectors.
     #[arg(long, value_name = "ADDRESS", value_parser = allowed_address)]
     pub allow: Vec<String>,
+    /// Give a sentinel or an actuator no firewall, because your network keeps agents away from it.
+    #[arg(long, conflicts_with = "allow")]
+    pub no_firewall: bool,
 }
 
 /// Parses a value of `--allow`.

@@ -86,6 +86,7 @@ impl Host {
             folder: self.folder.path().to_owned(),
             data: Some(self.path("data")),
             fingerprint: Some(self.bundle.fingerprint()),
+            no_firewall: true,
             ..Install::default()
         }
     }

@@ -32,7 +32,7 @@ pub(super) struct NamedCheck {
     /// A runner whose gate receipts count; may be repeated. Default: all runners of the repository.
     #[arg(long = "runner", value_name = "NAME")]
     runners: Vec<String>,
-    /// A file or folder that defines the check; may be repeated. Persons decide a landing that changes one. Replaces
+    /// A file or folder that defines the check; may be repeated. Persons decide a landing that changes one. Adds to
     /// the default: the scripts in command and setup, and the usual settings of their programs in every folder.
     #[arg(long = "path", value_name = "PATTERN")]
     paths: Vec<String>,
@@ -108,7 +108,7 @@ impl CiOptions {
 // command that includes these options.
 #[derive(Args)]
 pub(crate) struct TestOptions {
-    /// A file or folder of the tests; may be repeated. Persons decide a landing that weakens them. Default: the usual
+    /// A file or folder of the tests; may be repeated. Persons decide a landing that weakens them. Adds to the usual
     /// names of tests.
     #[arg(long = "test-path", value_name = "PATTERN")]
     pub(crate) test_paths: Vec<String>,
@@ -157,8 +157,7 @@ async fn check_in_force(typed: &Check, common: &Common) -> Result<Check, Failure
     let mut checks = rules.constitution.checks.iter();
     let found = checks.find(|it| it.repository.as_str() == repository && it.name.as_str() == typed.name);
     let missing = || usage(format!("{repository} has no check named {}", typed.name)).hint("define it with --command");
-    // `no_test_paths` only turns off the default test paths, so the check keeps exactly the test paths that it has.
-    Ok(Check { no_test_paths: true, ..Check::of(found.ok_or_else(missing)?) })
+    Ok(Check::with_same_paths(found.ok_or_else(missing)?))
 }
 
 impl From<NamedCheck> for Check {

@@ -150,8 +150,8 @@ pub struct Claimed {
     pub history: Decimal,
     /// The commit marker: a number that grows with each COMMIT.
     pub marker: Decimal,
-    /// A key that stays the same if the claim is repeated, so that the resource can recognize a repetition. With
-    /// `--once`, the key is random.
+    /// A key that stays the same if the claim is repeated, so that the resource can recognize a repetition. Without
+    /// `--fenced`, the key is random.
     pub effect_key: String,
     /// Realm and path of the resource, with a blank between them.
     pub resource: String,

@@ -79,7 +79,7 @@ pub(crate) fn add_listed(
     Ok((free > 0).then(|| {
         format!(
             "the checkout lacks {free} of the tags, because anyone can push them; \
-             if the command needs them, protect their prefix too, as in redlatch propose protect main refs/tags/v"
+             if the command needs them, protect their prefix too, as in redlatch propose protect refs/tags/"
         )
     }))
 }

@@ -1,7 +1,5 @@
-//! Warns of likely typing mistakes in a proposed rule: file patterns and ref prefixes that match nothing in the
-//! repository today.
-//!
-//! Such a rule may be meant for a future file or branch, so it is not refused.
+//! Finds likely typing mistakes in a proposed rule: file patterns and ref prefixes that match nothing in the repository
+//! today.
 
 use std::path::Path;
 use std::time::Duration;
@@ -30,6 +28,8 @@ pub(crate) struct Definition {
     pub(crate) patterns: Vec<String>,
     /// Whether the patterns match in any letter case.
     pub(crate) ignores_case: bool,
+    /// Whether the rule restricts what it matches. Otherwise it permits that.
+    pub(crate) is_guard: bool,
 }
 
 impl Definition {
@@ -44,52 +44,50 @@ impl Definition {
         })
     }
 
-    /// Returns a warning for each prefix and pattern that matches nothing in the repository at `address`. The refs are
-    /// listed at `address`, but the files are read from the objects of the local repository `git`.
-    pub(crate) fn warnings(&self, git: &Git, address: &str) -> Vec<String> {
+    /// Returns a sentence for each prefix and pattern that matches nothing in the repository at `address`. The refs are
+    /// listed at `address`, but the files are read from the objects of the local repository `git`. `None` if git cannot
+    /// list refs or files.
+    pub(crate) fn unmatched(&self, git: &Git, address: &str) -> Option<Vec<String>> {
         let mut prefixes = Vec::from_iter(self.prefixes.iter().map(|it| full_ref(it)));
         // Skip a prefix that covers all branches or all tags, because it cannot be misspelt.
         prefixes.retain(|it| !BRANCHES.starts_with(it) && it != TAGS);
         if prefixes.is_empty() && self.patterns.is_empty() {
-            return Vec::new();
+            return Some(Vec::new());
         }
-        let mut warnings = Vec::new();
-        let is_compared = self.compare(&prefixes, git, address, &mut warnings);
-        if !is_compared {
-            warnings
-                .push(format!("cannot tell what it matches today: that needs a current clone of {}", self.repository));
-        }
-        Vec::from_iter(warnings.iter().map(|it| format!("{}: {it}", self.name)))
+        let unmatched = self.compare(&prefixes, git, address)?;
+        Some(Vec::from_iter(unmatched.iter().map(|it| format!("{}: {it}", self.name))))
     }
 
-    /// Adds a warning for each prefix and pattern without a match. Returns `false` if git cannot list refs or files.
-    fn compare(&self, prefixes: &[String], git: &Git, address: &str, warnings: &mut Vec<String>) -> bool {
-        let arguments = ["ls-remote", "--symref", "--end-of-options", address];
-        let Ok(listed) = git.for_remote().line(&arguments) else { return false };
+    fn compare(&self, prefixes: &[String], git: &Git, address: &str) -> Option<Vec<String>> {
+        let listed = git.for_remote().line(&["ls-remote", "--symref", "--end-of-options", address]).ok()?;
         let refs = listed_refs(listed.as_bytes());
+        let mut unmatched = Vec::new();
+        // In a repository without a branch, every name is for the future.
+        if refs.keys().all(|it| !it.starts_with(BRANCHES)) {
+            return Some(unmatched);
+        }
         let first_match = |prefix: &str| refs.keys().map(String::as_str).find(|it| it.starts_with(prefix));
         for prefix in prefixes.iter().filter(|it| first_match(it).is_none()) {
             let tags = prefix.replacen(BRANCHES, TAGS, 1);
             let advice = first_match(&tags).map(|_| format!("; {tags:?} would match a tag"));
-            warnings.push(format!("no ref begins with {prefix:?} today{}", advice.unwrap_or_default()));
+            unmatched.push(format!("no ref begins with {prefix:?} today{}", advice.unwrap_or_default()));
         }
         if self.patterns.is_empty() {
-            return true;
+            return Some(unmatched);
         }
         // Test the patterns on one ref: the default branch if a prefix covers it, or else the first ref that a prefix
         // matches, or else the default branch anyway.
         let default = listed.lines().find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD"));
         let is_covered = |name: &&str| prefixes.iter().any(|it| name.starts_with(it));
         let covered_ref = default.filter(is_covered).or_else(|| prefixes.iter().find_map(|it| first_match(it)));
-        let Some(branch) = covered_ref.or(default) else { return true };
-        let Some(head) = refs.get(branch).map(hex::encode) else { return false };
-        let Ok(files) = git.run(&["ls-tree", "-r", "-z", "--name-only", "--full-tree", &head]) else { return false };
-        let files = String::from_utf8_lossy(&files);
-        warnings.extend(self.unmatched_patterns(&files, branch));
-        true
+        let Some(branch) = covered_ref.or(default) else { return Some(unmatched) };
+        let head = hex::encode(refs.get(branch)?);
+        let files = git.run(&["ls-tree", "-r", "-z", "--name-only", "--full-tree", &head]).ok()?;
+        unmatched.extend(self.unmatched_patterns(&String::from_utf8_lossy(&files), branch));
+        Some(unmatched)
     }
 
-    /// Returns a warning for each pattern that matches no file of `branch`. `files` lists the paths, each followed by a
+    /// Returns a sentence for each pattern that matches no file of `branch`. `files` lists the paths, each followed by a
     /// zero byte.
     fn unmatched_patterns(&self, files: &str, branch: &str) -> Vec<String> {
         let fold_case = |text: &str| {
@@ -103,38 +101,50 @@ impl Definition {
             patterns.any(|it| files.split_terminator('\0').any(|file| it.matches(file)))
         };
         let patterns = self.patterns.iter().map(|it| plain_pattern(it));
-        let warn = |pattern: &str| {
+        let describe = |pattern: &str| {
             let anywhere = format!("**/{pattern}");
             let advice = matches(&anywhere).then(|| format!("; {anywhere:?} would match in every folder"));
             format!("{pattern:?} matches no file on {branch} today{}", advice.unwrap_or_default())
         };
-        patterns.filter(|it| !matches(it)).map(warn).collect()
+        patterns.filter(|it| !matches(it)).map(describe).collect()
     }
 }
 
 impl Client {
-    /// Warns the user of each repository, prefix and pattern in `definitions` that matches nothing today. Skips a
-    /// repository whose address this client does not know.
-    pub(crate) fn warn_of_unmatched(&self, rules: &InForce, definitions: impl IntoIterator<Item = Definition>) {
-        for mut definition in definitions {
-            let Ok(name) = rules.named_repository(&definition.repository) else {
-                let name = definition.name;
-                let repository = definition.repository;
-                self.reporter().notice(format!("warning: {name}: no git gate has a repository {repository:?} today"));
-                continue;
-            };
-            let added = rules.repositories.iter().find(|it| it.name.as_str() == name);
-            let Some(address) = self.config().address_of(&name).or(added.map(|it| it.url.as_str())) else {
-                continue;
-            };
-            definition.repository = name;
-            // Read the files from the repository itself if it is local, and otherwise from the caller's clone.
-            let (folder, address) = if Path::new(address).is_dir() { (address, ".") } else { (".", address) };
-            let git = Git::in_folder(Path::new(folder)).within(LOOKUP_TIMEOUT);
-            for text in definition.warnings(&git, address) {
-                self.reporter().notice(format!("warning: {text}"));
+    /// Returns a sentence for each repository, prefix and pattern of a guard that matches nothing today. Tells the user
+    /// of the same in the other `definitions`.
+    pub(crate) fn unmatched_guards(
+        &self,
+        rules: &InForce,
+        definitions: impl IntoIterator<Item = Definition>,
+    ) -> Vec<String> {
+        let mut of_guards = Vec::new();
+        for definition in definitions {
+            match self.unmatched(rules, &definition) {
+                Some(unmatched) if definition.is_guard => of_guards.extend(unmatched),
+                Some(unmatched) => unmatched.iter().for_each(|it| self.reporter().notice(format!("note: {it}"))),
+                None => self.reporter().notice(format!(
+                    "warning: {}: cannot tell what it matches today: that needs a current clone",
+                    definition.name
+                )),
             }
         }
+        of_guards
+    }
+
+    /// Like [`Definition::unmatched`]. Finds nothing in a repository whose address this client does not know.
+    fn unmatched(&self, rules: &InForce, definition: &Definition) -> Option<Vec<String>> {
+        let Definition { name, repository, .. } = definition;
+        let Ok(repository) = rules.named_repository(repository) else {
+            return Some(vec![format!("{name}: no git gate has a repository {repository:?} today")]);
+        };
+        let added = rules.repositories.iter().find(|it| it.name.as_str() == repository);
+        let Some(address) = self.config().address_of(&repository).or(added.map(|it| it.url.as_str())) else {
+            return Some(Vec::new());
+        };
+        // Read the files from the repository itself if it is local, and otherwise from the caller's clone.
+        let (folder, address) = if Path::new(address).is_dir() { (address, ".") } else { (".", address) };
+        definition.unmatched(&Git::in_folder(Path::new(folder)).within(LOOKUP_TIMEOUT), address)
     }
 }
 
@@ -163,16 +173,16 @@ pub(crate) mod tests {
             name: "x".to_owned(),
             prefixes: ["main", "v", "refs/tags/"].map(str::to_owned).to_vec(),
             patterns: ["./src/", "*.sql", "src/pay"].map(str::to_owned).to_vec(),
-            ignores_case: false,
+            ..Definition::default()
         };
         let expected = [
             r#"x: no ref begins with "refs/heads/v" today; "refs/tags/v" would match a tag"#,
             r#"x: "*.sql" matches no file on refs/heads/main today; "**/*.sql" would match in every folder"#,
             r#"x: "src/pay" matches no file on refs/heads/main today"#,
         ];
-        assert_eq!(definition.warnings(&git, "."), expected);
+        assert_eq!(definition.unmatched(&git, ".").expect("readable"), expected);
         definition.ignores_case = true;
-        assert_eq!(definition.warnings(&git, "."), expected[..2]);
-        assert!(definition.warnings(&git, "./none")[0].contains("cannot tell"));
+        assert_eq!(definition.unmatched(&git, ".").expect("readable"), expected[..2]);
+        assert_eq!(definition.unmatched(&git, "./none"), None);
     }
 }

@@ -27,7 +27,7 @@ mod refs;
 mod safe_defaults;
 mod served_paths;
 mod test_paths;
-mod warnings;
+mod unmatched;
 
 pub mod parse;
 pub mod subject;
@@ -85,11 +85,13 @@ pub struct Terms {
     pub ttl: u64,
     /// Event id of an earlier attempt: get its outcome instead of proposing again.
     pub event_id: Option<EventId>,
+    /// Whether a rule may name a path, a ref or a realm that does not exist yet.
+    pub is_for_future: bool,
 }
 
 impl Default for Terms {
     fn default() -> Terms {
-        Terms { ttl: 86_400, event_id: None }
+        Terms { ttl: 86_400, event_id: None, is_for_future: false }
     }
 }
 
@@ -142,7 +144,11 @@ impl Client {
             }
             let now = client.signed_status().await?.record().state_time;
             let (proposed, executor) = payload(client, change, in_force, now).await?;
-            warnings::report(client, change, &proposed, in_force);
+            let unmatched = unmatched::guards(client, change, &proposed, in_force);
+            if !unmatched.is_empty() && !terms.is_for_future {
+                let text = format!("a new rule would guard nothing: {}", unmatched.join("; "));
+                return Err(Failure::usage(text).hint("correct the name, or add --future if it comes later"));
+            }
             Ok((proposed, executor))
         };
         let answer = freeze(client, change.content(), action, evidence, terms).await;
@@ -327,7 +333,7 @@ async fn payload(client: &Client, change: &Change, in_force: &InForce, now: u64)
         Change::ArchiveBlock(of, name) => block::archival(of.as_ref(), name, in_force)?,
         Change::Forge(it) => amend(it.amended(in_force, now)?),
         Change::Owners(it) => amend(it.amended(in_force, now, reporter)?),
-        Change::Protect(it) => amend(it.amended(in_force, now, reporter)?),
+        Change::Protect { protection, free } => amend(protection.amended(free, in_force, now, reporter)?),
         Change::SafeDefaults => amend(safe_defaults::amended(in_force, now, reporter)?),
         Change::Serve(it) => amend(it.amended(in_force, now)?),
         Change::Reset { cause, grounds } => ActionPayload::ResetFrozen(reset(cause, grounds, in_force, reporter)?),

@@ -48,7 +48,7 @@ async fn rejects_a_hidden_block_and_a_wrong_resolution_hash() {
         });
         case.checks = checks.clone().map(|it| (it, BTreeSet::from([key(7).public_key()]))).into();
         case.blocks = vec![block];
-        let config = EvidenceConfig { constitution_runners: true, ..EvidenceConfig::default() };
+        let config = EvidenceConfig { constitution_runners: Some(true), ..EvidenceConfig::default() };
         let evaluator = config.evaluator(&world.quarantine(), super::scope().organism_id).expect("valid");
         evaluator.evaluate(&case).await.expect("looked").against.join("; ")
     };

@@ -44,7 +44,7 @@ async fn rejects_what_a_runner_hides_about_the_old_tests() {
             intent.set_notes(notes, redlatch_types::limits::LATEST_LEVEL);
         });
         case.checks = vec![(check, BTreeSet::from([key(7).public_key()]))];
-        let config = EvidenceConfig { constitution_runners: true, ..EvidenceConfig::default() };
+        let config = EvidenceConfig { constitution_runners: Some(true), ..EvidenceConfig::default() };
         let evaluator = config.evaluator(&world.quarantine(), scope().organism_id).expect("valid");
         evaluator.evaluate(&case).await.expect("looked").against.join("; ")
     };

@@ -63,7 +63,7 @@ impl Measuring {
     /// runner reads a leaf.
     async fn set_evidence_rule(&self) -> Result<(), Failure> {
         let change = Change::Evidence(Default::default());
-        let terms = Terms { ttl: STEP_TIMEOUT.as_secs(), event_id: None };
+        let terms = Terms { ttl: STEP_TIMEOUT.as_secs(), ..Terms::default() };
         let client = |name| self.common.client(name).map(|it| it.with_reporter(Default::default()));
         let intent = client("operator")?.propose(&change, terms).await?.answer.intent;
         let request = Approve { intent, wait: STEP_TIMEOUT, event_id: None };

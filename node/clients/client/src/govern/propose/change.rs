@@ -73,7 +73,12 @@ pub enum Change {
     /// Archive the block with this repository and this name. The repository may be `None` if the organism has only one.
     ArchiveBlock(Option<Name>, Name),
     /// Decide which refs of a repository are protected.
-    Protect(Protection),
+    Protect {
+        /// The prefixes to add, and the setting for submodules.
+        protection: Protection,
+        /// The listed prefixes that lose their protection, unless `protection` names them too.
+        free: Vec<String>,
+    },
     /// Change the rules for the pull requests of a repository.
     Forge(super::ForgeRules),
     /// Replace the paths of a repository that the brain serves.
@@ -160,7 +165,7 @@ impl Change {
         matches!(
             self,
             Change::Check(_)
-                | Change::Protect(_)
+                | Change::Protect { .. }
                 | Change::Owners(_)
                 | Change::Forge(_)
                 | Change::Serve(_)
@@ -203,7 +208,7 @@ impl Change {
             }
             Change::Forge(it) => it.content(),
             Change::Owners(it) => it.content(),
-            Change::Protect(it) => it.content(),
+            Change::Protect { protection, free } => protection.content(free),
             Change::Serve(it) => it.content(),
             Change::SafeDefaults => Content::of("propose safe-defaults"),
             Change::Adopt(it) => {

@@ -70,9 +70,13 @@ pub struct Check {
     /// Patterns of the files and folders of the tests.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub test_paths: Vec<String>,
-    /// Whether an empty `test_paths` stays empty in a proposal. Otherwise it is filled with the default test paths.
+    /// Whether a proposal adds no default test paths to `test_paths`.
     #[serde(skip)]
     pub no_test_paths: bool,
+    /// Whether a proposal adds the default defining paths only to an empty `paths`. Persons may have shortened the list
+    /// of a check that is in force.
+    #[serde(skip)]
+    pub keeps_paths: bool,
     /// Whether a landing may change or remove old tests without persons, if it still passes them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub old_tests_may_change: bool,
@@ -114,6 +118,7 @@ impl Check {
             dependency_paths: texts(&terms.dependency_paths),
             test_paths: texts(&terms.test_paths),
             no_test_paths: false,
+            keeps_paths: false,
             old_tests_may_change: terms.old_tests_may_change,
             lfs: terms.needs_lfs,
             ci: terms.ci_optional.as_deref().map(Ci::of),
@@ -201,12 +206,15 @@ impl Check {
         patterns
     }
 
-    /// Fills each empty list of paths with its defaults.
-    ///
-    /// A check that the forge's CI runs always gets its default defining paths, in addition to the typed paths.
+    /// The check in force, for a proposal that changes none of its paths.
+    pub fn with_same_paths(check: &CheckV1) -> Check {
+        Check { no_test_paths: true, keeps_paths: true, ..Check::of(check) }
+    }
+
+    /// Adds the default defining paths and test paths to the typed ones, and fills an empty list of dependency paths.
     #[must_use]
     pub fn with_defaults(mut self) -> Check {
-        if self.patterns().is_empty() || self.ci.is_some() {
+        if self.patterns().is_empty() || !self.keeps_paths {
             let missing = Vec::from_iter(self.usual_paths().into_iter().filter(|it| !self.paths.contains(it)));
             // Insert after the patterns, because the options end the list.
             let end = self.patterns().len();
@@ -215,8 +223,9 @@ impl Check {
         if self.dependency_paths.is_empty() {
             self.dependency_paths = super::dependency_paths::of_setup(&self.setup);
         }
-        if self.test_paths.is_empty() && !self.no_test_paths {
-            self.test_paths = usual_test_paths();
+        if !self.no_test_paths {
+            let missing = Vec::from_iter(usual_test_paths().into_iter().filter(|it| !self.test_paths.contains(it)));
+            self.test_paths.extend(missing);
         }
         self
     }
@@ -226,29 +235,12 @@ impl Check {
         self.ci.as_ref().map_or_else(|| defining_paths::of_commands(&self.command, &self.setup), Ci::paths)
     }
 
-    /// Returns warnings about what the user has typed. They name the default defining paths that the typed paths leave
-    /// out, and the typed patterns and prefixes that match nothing in the repository `git` today.
-    ///
-    /// Call this before the defaults are filled in. The caller puts `warning: ` before each line.
-    pub fn warnings(&self, git: &Git) -> Vec<String> {
-        let unmatched = self.definition().warnings(git, ".");
-        self.dropped_defaults().into_iter().chain(unmatched).collect()
+    /// Returns a sentence for each typed pattern and prefix that matches nothing in the repository `git` today.
+    pub fn unmatched(&self, git: &Git) -> Vec<String> {
+        self.definition().unmatched(git, ".").unwrap_or_default()
     }
 
-    /// Returns a warning if the typed defining paths replace the defaults, and do not cover all of them.
-    pub(super) fn dropped_defaults(&self) -> Option<String> {
-        let typed = self.patterns();
-        let dropped = defining_paths::dropped(self.usual_paths(), &typed);
-        (self.ci.is_none() && !typed.is_empty() && !dropped.is_empty()).then(|| {
-            format!(
-                "check {}: the named paths replace the defaults, so name these too if persons should decide their changes: {}",
-                self.name,
-                dropped.join(", ")
-            )
-        })
-    }
-
-    /// Returns the typed prefixes and patterns, so that the caller can warn of those that match nothing.
+    /// Returns the typed prefixes and patterns, so that the caller can find those that match nothing.
     ///
     /// Default patterns are left out, because most of them match nothing in any one project.
     pub(super) fn definition(&self) -> Definition {
@@ -262,6 +254,7 @@ impl Check {
             prefixes: self.refs.clone(),
             patterns: patterns.filter(|it| !defaults.contains(it)).cloned().collect(),
             ignores_case: true,
+            is_guard: true,
         }
     }
 
@@ -353,7 +346,7 @@ pub(super) fn check_usable(next: &ConstitutionV1, in_force: &InForce) -> Result<
         let siblings = || next.all_checks().filter(|it| it.repository == *repository);
         if check.terms.ci_optional.is_some() && next.protection_of(repository).covers(ci::BRANCHES) {
             return Err(format!(
-                "check {name}: runners must push to {}: free it with redlatch propose protect",
+                "check {name}: runners must push to {}: free it with redlatch propose protect main",
                 ci::BRANCHES
             ));
         }
@@ -401,17 +394,21 @@ mod tests {
     }
 
     #[test]
-    fn warns_of_dropped_defaults_and_of_typed_paths_that_match_nothing() {
+    fn typed_paths_add_to_the_defaults_and_a_check_in_force_keeps_its_own() {
+        let typed = Check { paths: vec!["ci".to_owned()], ..check() };
+        let paths = typed.clone().with_defaults().paths;
+        assert_eq!(paths, [vec!["ci".to_owned()], typed.usual_paths()].concat());
+        let in_force = typed.record().expect("valid");
+        let again = Check::with_same_paths(&in_force).with_defaults();
+        assert_eq!([again.paths, again.test_paths], [typed.paths, Vec::new()]);
+    }
+
+    #[test]
+    fn names_the_typed_paths_that_match_nothing() {
         let folder = tempfile::tempdir().expect("a folder");
-        let (git, mut check) = (crate::client::unmatched::tests::repository(folder.path()), check());
-        assert_eq!(check.warnings(&git), [""; 0]);
-        check.paths = ["src", "**/*.mk", "cj"].map(str::to_owned).to_vec();
-        let [dropped, unmatched] = &check.warnings(&git)[..] else {
-            panic!("two warnings are expected");
-        };
-        let defaults = ": **/.venv, **/GNUmakefile, **/Makefile, **/node_modules, install";
-        assert!(dropped.ends_with(defaults), "{dropped}");
-        assert!(unmatched.contains("\"cj\" matches no file"), "{unmatched}");
+        let git = crate::client::unmatched::tests::repository(folder.path());
+        let check = Check { paths: ["src", "**/*.mk", "cj"].map(str::to_owned).to_vec(), ..check() };
+        assert_eq!(check.unmatched(&git), ["check test: \"cj\" matches no file on refs/heads/main today"]);
     }
 
     #[test]
@@ -430,7 +427,7 @@ mod tests {
             next.map(|it| it.checks[0].terms.test_paths.len()).map_err(|it| it.text)
         };
         assert_eq!(proposed(LATEST_LEVEL, &[], false), Ok(usual_test_paths().len()));
-        assert_eq!(proposed(LATEST_LEVEL, &["t"], false), Ok(1));
+        assert_eq!(proposed(LATEST_LEVEL, &["a", "b", "c", "d"], false), Ok(usual_test_paths().len() + 4));
         assert_eq!(proposed(LATEST_LEVEL, &[], true), Ok(0));
         assert!(proposed(WORK_LEVEL - 1, &[], false).is_err_and(|it| it.contains("feature_level")));
     }

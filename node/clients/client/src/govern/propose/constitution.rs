@@ -154,9 +154,6 @@ pub(super) fn edited(
                 parse::written(scope)
             )));
         }
-        if !is_of_effector {
-            reporter.notice(format!("warning: reserved_resources: no effector has the realm {}", scope.repository));
-        }
     }
     super::check::check_usable(&next, in_force).map_err(invalid)?;
     // A new flaw is an error. A flaw that is already in force is only a warning, so that it blocks no other amendment.

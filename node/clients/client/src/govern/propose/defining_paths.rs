@@ -89,14 +89,6 @@ pub(super) fn of_commands(command: &str, setup: &str) -> Vec<String> {
     Vec::from_iter(settings)
 }
 
-/// Returns the default patterns that the typed patterns do not cover. A default such as `**/Makefile` is covered only
-/// if a typed pattern matches it both in subfolders and at the top of the repository.
-pub(super) fn dropped(mut defaults: Vec<String>, typed: &[String]) -> Vec<String> {
-    let is_covered = matcher(typed);
-    defaults.retain(|it| !is_covered(it) || !is_covered(it.trim_start_matches("**/")));
-    defaults
-}
-
 /// Returns a function that says whether a path matches any of these patterns.
 fn matcher<'a>(patterns: impl IntoIterator<Item = &'a String>) -> Box<dyn Fn(&str) -> bool> {
     let texts = patterns.into_iter().map(|it| Text::lossy(plain_pattern(it)));
@@ -250,12 +242,5 @@ mod tests {
         let paths = of_commands(&scripts.join(";"), &programs);
         assert!(paths.len() <= CHECK_LISTED_MAX, "{paths:?}");
         assert!(["39.sh", "ci/39"].into_iter().all(matcher(&paths)));
-    }
-
-    #[test]
-    fn a_default_is_dropped_unless_it_is_covered_in_every_folder() {
-        let typed = ["Makefile", "**/*.mk", "./ci/"].map(str::to_owned);
-        let dropped = dropped(usual_paths("make && ci/run"), &typed);
-        assert_eq!(dropped, ["**/GNUmakefile", "**/Makefile"]);
     }
 }

@@ -102,7 +102,11 @@ impl Ownership {
         for person in BTreeSet::from_iter(needing_every_owner.flat_map(|it| &it.owners.persons)) {
             reporter.notice(format!("warning: a rule needs {person}, who cannot approve their own requests"));
         }
-        self.warn_of_unmatched(&added, reporter);
+        // A CODEOWNERS file often has lines for files that are gone, and the forge accepts those too.
+        if let OwnersEdit::Import(path, _) = &self.edit {
+            let folder = path.parent().filter(|it| it.is_dir()).unwrap_or(Path::new("."));
+            unmatched_in(folder, &added).iter().for_each(|it| reporter.notice(format!("note: {it}")));
+        }
         let mut next = ConstitutionV1 {
             old_runtime_approval_digest: Digest::ZERO,
             effective_at: now,
@@ -161,25 +165,26 @@ impl Ownership {
         Ok(rules)
     }
 
-    /// Warns of each added pattern that matches no file in a local clone. That is the clone that contains the imported
-    /// CODEOWNERS file, or else the clone that contains the current folder.
-    fn warn_of_unmatched(&self, added: &[&OwnerRule], reporter: &Reporter) {
-        let folder = match &self.edit {
-            OwnersEdit::Import(path, _) => path.parent().filter(|it| it.is_dir()),
-            OwnersEdit::Set(Owned::Paths(_), _) => None,
-            // These edits add no pattern, so there is nothing to warn of.
-            OwnersEdit::Set(..) | OwnersEdit::Remove(_) => return,
-        };
-        let git = Git::in_folder(folder.unwrap_or(Path::new(".")));
-        let Ok(files) = git.run(&["ls-tree", "-r", "-z", "--name-only", "--full-tree", "HEAD"]) else { return };
-        let files = String::from_utf8_lossy(&files);
-        for &rule in added {
-            let only_this_rule = PathRules::new([rule.clone()]);
-            if files.split_terminator('\0').all(|it| only_this_rule.rule_of(it).is_none()) {
-                reporter.notice(format!("warning: {} matches no file of this clone today", rule.owned));
-            }
-        }
+    /// Returns a sentence if the typed pattern matches no file in the clone that contains the current folder.
+    pub(super) fn unmatched(&self, in_force: &InForce) -> Vec<String> {
+        let OwnersEdit::Set(owned @ Owned::Paths(_), _) = &self.edit else { return Vec::new() };
+        let rules = self.edited(in_force, &Reporter::default()).unwrap_or_default();
+        let current = in_force.constitution.owner_rules();
+        let is_new = |rule: &&OwnerRule| current.iter().all(|it| it.realm != rule.realm || it.owned != rule.owned);
+        unmatched_in(Path::new("."), &Vec::from_iter(rules.iter().filter(|it| it.owned == *owned).filter(is_new)))
     }
+}
+
+/// Returns a sentence for each rule that matches no file in the clone that contains `folder`. Empty outside a clone.
+fn unmatched_in(folder: &Path, rules: &[&OwnerRule]) -> Vec<String> {
+    let listed = Git::in_folder(folder).run(&["ls-tree", "-r", "-z", "--name-only", "--full-tree", "HEAD"]);
+    let Ok(files) = listed else { return Vec::new() };
+    let files = String::from_utf8_lossy(&files);
+    let matches_nothing = |rule: &&&OwnerRule| {
+        let only_this_rule = PathRules::new([OwnerRule::clone(rule)]);
+        files.split_terminator('\0').all(|it| only_this_rule.rule_of(it).is_none())
+    };
+    rules.iter().filter(matches_nothing).map(|it| format!("{} matches no file of this clone today", it.owned)).collect()
 }
 
 /// The addresses of the repository: the one that persons have approved, and `origin` of the clone that has the file.

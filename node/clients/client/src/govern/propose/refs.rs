@@ -71,20 +71,55 @@ impl Protection {
         self
     }
 
-    pub(super) fn content(&self) -> Content {
+    pub(super) fn content(&self, free: &[String]) -> Content {
         Content::of("propose protect")
             .text("repository", &self.repository)
             .texts("refs", &self.refs)
             .text("submodules", self.submodules)
+            .unless("free", free.join(" "), "")
     }
 
-    /// The next constitution, with this protection in place of the repository's present one.
-    pub(super) fn amended(&self, in_force: &InForce, now: u64, reporter: &Reporter) -> Result<ConstitutionV1, Failure> {
+    /// The prefixes of `current` without those in `free`, and then these. With nothing to add or free, and no word about
+    /// submodules, the list is empty, which protects every ref.
+    fn added_to(&self, current: &Protection, free: &[String]) -> Result<Vec<String>, String> {
+        let free = Vec::from_iter(free.iter().map(|it| full_ref(it)));
+        if self.refs.is_empty() && free.is_empty() && !self.submodules {
+            return Ok(Vec::new());
+        }
+        if let Some(unlisted) = free.iter().find(|it| !current.refs.contains(it)) {
+            return Err(match &current.refs[..] {
+                [] => "all refs are protected, so name those that stay protected, without --free".to_owned(),
+                listed => format!("{unlisted} is not in the list, which has {}", listed.join(", ")),
+            });
+        }
+        let mut refs = Vec::from_iter(current.refs.iter().filter(|it| !free.contains(it)).cloned());
+        for typed in &self.refs {
+            if !refs.contains(&full_ref(typed)) {
+                refs.push(typed.clone());
+            }
+        }
+        let refs = Protection { refs, ..Protection::default() }.with_tags().refs;
+        if refs == current.refs && self.refs.is_empty() && !free.is_empty() {
+            return Err("some tags must stay protected, so name their prefix, such as refs/tags/v".to_owned());
+        }
+        Ok(refs)
+    }
+
+    /// The next constitution, in which the repository protects these refs too, and not those of `free`.
+    pub(super) fn amended(
+        &self,
+        free: &[String],
+        in_force: &InForce,
+        now: u64,
+        reporter: &Reporter,
+    ) -> Result<ConstitutionV1, Failure> {
         let repository = in_force.named_repository(&self.repository)?;
         if in_force.relayed.contains(&repository) {
             reporter.notice("the forge enforces this only after the approval and another redlatch gate connect");
         }
-        let record = Protection { repository, ..self.clone() }.with_tags().record().map_err(Failure::usage)?;
+        let current = in_force.constitution.protections.iter().find(|it| it.repository.as_str() == repository);
+        let refs = self.added_to(&current.map(Protection::of).unwrap_or_default(), free).map_err(Failure::usage)?;
+        let record = Protection { repository, refs, submodules: self.submodules }.record().map_err(Failure::usage)?;
         let mut next = ConstitutionV1 {
             old_runtime_approval_digest: Digest::ZERO,
             effective_at: now,
@@ -151,5 +186,30 @@ impl Adoption {
             }
         }
         Ok(LandPayload { resource, old: Bytes(old), new: Bytes(new) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_prefix_loses_its_protection_only_if_it_is_named() {
+        let words = |text: &str| Vec::from_iter(text.split_whitespace().map(str::to_owned));
+        let after = |current: &str, typed: &str, free: &str, submodules| {
+            let current = Protection { refs: words(current), ..Protection::default() };
+            let typed = Protection { refs: words(typed), submodules, ..Protection::default() };
+            typed.added_to(&current, &words(free)).map(|it| it.join(" "))
+        };
+        let listed = "refs/heads/main refs/tags/";
+        assert_eq!(after("", "main", "", false).unwrap(), "main refs/tags/");
+        assert_eq!(after(listed, "release/ main", "", false).unwrap(), format!("{listed} release/"));
+        assert_eq!(after(listed, "", "", true).unwrap(), listed);
+        assert_eq!(after(listed, "", "", false).unwrap(), "");
+        assert_eq!(after(listed, "trunk", "main", false).unwrap(), "refs/tags/ trunk");
+        assert_eq!(after(listed, "refs/tags/v", "refs/tags/", false).unwrap(), "refs/heads/main refs/tags/v");
+        for (current, free) in [(listed, "mian"), (listed, "refs/tags/"), ("", "main")] {
+            assert!(after(current, "", free, false).is_err(), "{free}");
+        }
     }
 }

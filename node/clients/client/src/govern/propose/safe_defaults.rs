@@ -19,7 +19,8 @@ pub(super) fn amended(in_force: &InForce, now: u64, reporter: &Reporter) -> Resu
     for check in next.checks.iter_mut().filter(|it| it.has_old_defaults()) {
         reporter.notice(format!("check {} in {} will protect its scripts and tests", check.name, check.repository));
         let options = CheckOptions::new(TestProtection::Report, None);
-        *check = Check::of(check).with_options(options).with_defaults().record().map_err(Failure::usage)?;
+        let safer = Check { keeps_paths: true, ..Check::of(check) }.with_options(options);
+        *check = safer.with_defaults().record().map_err(Failure::usage)?;
     }
     for protection in next.protections.iter_mut().filter(|it| !it.has_tags()) {
         let repository = &protection.repository;

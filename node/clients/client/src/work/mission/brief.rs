@@ -202,7 +202,10 @@ pub(super) fn read(path: &Path) -> Result<BriefFile, Failure> {
 impl BriefFile {
     /// Returns a copy in which each step that has `work` but no method lands on the default branch of its place.
     /// `default_branch` is called once for each place.
-    pub(super) fn with_branches(&self, default_branch: impl Fn(Option<&str>) -> String) -> BriefFile {
+    pub(super) fn with_branches(
+        &self,
+        default_branch: impl Fn(Option<&str>) -> Result<String, Failure>,
+    ) -> Result<BriefFile, Failure> {
         let mut file = self.clone();
         let mut branches = BTreeMap::new();
         for step in &mut file.steps {
@@ -210,10 +213,10 @@ impl BriefFile {
             if step.work.is_some() && methods.iter().all(|it| it.is_none()) {
                 let place = step.place.as_deref().map(str::trim);
                 let branch = branches.entry(place).or_insert_with(|| default_branch(place));
-                step.land = Some(branch.clone());
+                step.land = Some(branch.clone()?);
             }
         }
-        file
+        Ok(file)
     }
 
     /// Refuses a git branch in `land`, or a pattern in `paths`, that is spelled so that it can never match.

@@ -118,7 +118,7 @@ async fn propose(client: &Client, arguments: &New) -> Result<Answered<MissionCha
             check_parties(&brief, &rules, client.reporter())?;
             super::access::check_budget(&brief)?;
             warn_about_costs(&brief, client.reporter());
-            client.warn_of_unmatched(&rules, brief.steps.iter().filter_map(definition));
+            client.unmatched_guards(&rules, brief.steps.iter().filter_map(definition));
             draft(&attempt, &brief).await?
         }
     };
@@ -164,6 +164,7 @@ async fn completed(
     }
     let default_place = caller.places.first().map(Name::as_str);
     let file = file.with_branches(|place| client.default_branch(rules, place.or(default_place)));
+    let file = file.map_err(|it| it.hint("name it in each step with work, such as land = \"main\""))?;
     let mission = match (attempt.first.clone(), renew) {
         (Some(first), _) => accepted(first)?.0,
         (None, Some(mission)) => fetch_live_state(client, mission).await.map(|_| mission)?,
@@ -176,7 +177,7 @@ async fn completed(
     file.brief(&caller, Defaults::Proposed(&proposed.steps))
 }
 
-/// The path patterns of a step's work, in the form that `warn_of_unmatched` compares with the repository's files.
+/// The path patterns of a step's work, in the form that `unmatched_guards` compares with the repository's files.
 /// `None` if the step has no work, or may change every path.
 fn definition(step: &ContractV1) -> Option<Definition> {
     let paths = &step.terms.work_optional.as_ref()?.paths;
@@ -185,7 +186,7 @@ fn definition(step: &ContractV1) -> Option<Definition> {
         name: "paths".to_owned(),
         prefixes: vec![step.target.to_string()],
         patterns: paths.iter().map(ToString::to_string).collect(),
-        ignores_case: false,
+        ..Definition::default()
     })
 }
 

@@ -21,32 +21,31 @@ use crate::failure::Failure;
 use crate::git::Git;
 use crate::in_force::InForce;
 
-/// The branch that is assumed if a repository's default branch cannot be read.
-const ASSUMED_BRANCH: &str = "main";
+/// The first branch of a repository that has no default branch yet.
+const FIRST_BRANCH: &str = "main";
 /// How long a proposal waits for the name of the default branch.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Client {
-    /// The default branch of `repository`, or of the organism's only repository if none is named. If git cannot tell,
-    /// warns and returns `main`.
-    pub fn default_branch(&self, rules: &InForce, repository: Option<&str>) -> String {
-        let name = rules.named_repository(repository.unwrap_or_default());
-        let found = name.ok().and_then(|name| {
-            let added = rules.repositories.iter().find(|it| it.name.as_str() == name);
-            let configured = self.config().address_of(&name);
-            default_branch_at(configured.or(added.map(|it| it.url.as_str()))?)
-        });
-        found.unwrap_or_else(|| {
-            self.reporter().notice("warning: cannot read the repository's default branch, so this proposal uses main");
-            ASSUMED_BRANCH.to_owned()
-        })
+    /// The default branch of `repository`, or of the organism's only repository if none is named. If no address of the
+    /// repository is known, asks the remote of the current clone.
+    ///
+    /// # Errors
+    /// [`Failure`] if git cannot read the repository.
+    pub fn default_branch(&self, rules: &InForce, repository: Option<&str>) -> Result<String, Failure> {
+        let name = rules.named_repository(repository.unwrap_or_default())?;
+        let git = Git::in_folder(Path::new(".")).within(LOOKUP_TIMEOUT);
+        let added = rules.repositories.iter().find(|it| it.name.as_str() == name).map(|it| it.url.as_str());
+        let address = self.config().address_of(&name).or(added).map(str::to_owned).or_else(|| clone::remote_of(&git));
+        let found = address.ok_or_else(|| Failure::usage("this folder is no clone of it"));
+        found
+            .and_then(|it| default_branch_at(&git, &it))
+            .map_err(|it| Failure::new(it.code, format!("cannot read the default branch of {name}: {}", it.text)))
     }
 }
 
-fn default_branch_at(address: &str) -> Option<String> {
-    let git = Git::in_folder(Path::new(".")).within(LOOKUP_TIMEOUT);
-    let (name, _) = clone::branch(&git, address, |_| false).ok()?;
-    Some(name)
+fn default_branch_at(git: &Git, address: &str) -> Result<String, Failure> {
+    Ok(clone::default_branch(git, address)?.map_or(FIRST_BRANCH.to_owned(), |(name, _)| name))
 }
 
 /// Reads the object id to which the contract's ref points, as text.
@@ -133,14 +132,14 @@ mod tests {
     fn reads_the_default_branch_from_the_repository() {
         let folder = tempfile::tempdir().expect("a folder");
         let address = folder.path().display().to_string();
-        assert_eq!(default_branch_at(&address), None);
         let git = Git::in_folder(folder.path());
+        assert!(default_branch_at(&git, &address).is_err());
         for command in
             ["init -b trunk", "-c user.name=a -c user.email=a@example.org commit --no-gpg-sign --allow-empty -m first"]
         {
             git.run(&Vec::from_iter(command.split(' '))).expect(command);
         }
-        assert_eq!(default_branch_at(&address).as_deref(), Some("refs/heads/trunk"));
+        assert_eq!(default_branch_at(&git, &address).expect("readable"), "refs/heads/trunk");
     }
 
     #[test]

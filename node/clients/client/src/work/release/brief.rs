@@ -304,7 +304,8 @@ impl Brief {
         } else {
             (named, Vec::new())
         };
-        let branch = self.branch.clone().unwrap_or_else(|| client.default_branch(rules, Some(repository.as_str())));
+        let branch = self.branch.clone().map_or_else(|| client.default_branch(rules, Some(repository.as_str())), Ok);
+        let branch = branch.map_err(|it| it.hint("name it in the brief, such as branch = \"main\""))?;
         let enrolled = runners(&repository, &rules.subjects);
         let terms = self.applied_to(ReleaseTermsV1 {
             name: self.name()?,

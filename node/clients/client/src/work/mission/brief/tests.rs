@@ -42,7 +42,7 @@ pub(in crate::work::mission) fn brief_with(toml: &str, defaults: Defaults<'_>) -
     std::fs::write(&path, toml).expect("written");
     let subjects = [subject("agent", ActorKind::Agent), subject("runner", ActorKind::Runner)];
     let caller = Caller { subject: &subjects[0], subjects: &subjects, places: subjects[0].scopes.clone() };
-    read(&path)?.with_branches(|_| "main".to_owned()).brief(&caller, defaults)
+    read(&path)?.with_branches(|_| Ok("main".to_owned()))?.brief(&caller, defaults)
 }
 
 const SHORT: &str = "goal = 'a parser'\n[[steps]]\ncommand = 'make test'\n";
@@ -67,7 +67,7 @@ fn work_lands_on_the_default_branch_unless_it_names_one() {
             land: land.map(str::to_owned),
             ..StepFile::default()
         });
-        let file = file.with_branches(|_| "master".to_owned());
+        let file = file.with_branches(|_| Ok("master".to_owned())).expect("a branch");
         assert_eq!(file.steps[0].land.as_deref(), Some(expected));
     }
 }

@@ -1,9 +1,10 @@
-//! Warns a proposer of definitions that are valid, but probably do less than was meant.
+//! Finds the rules of a proposal that are valid, but match nothing, so that a typing error guards nothing.
 //!
 //! `Client::propose` calls this before it submits a proposal. A *definition* consists of the path patterns and ref
 //! prefixes that the user has typed for one rule, such as a check or a block.
 
-use redlatch_types::records::{ActionPayload, ConstitutionV1, GitRef, Text};
+use redlatch_types::Name;
+use redlatch_types::records::{ActionPayload, ConstitutionV1, Text};
 
 use super::change::Change;
 use super::check::Check;
@@ -11,22 +12,11 @@ use crate::client::Client;
 use crate::client::unmatched::Definition;
 use crate::in_force::InForce;
 
-/// Warns of default defining paths that a check leaves out, of refs that lose their protection, and of patterns and
-/// prefixes that match nothing in the repository today. `payload` is the action that was built from `change`.
-pub(super) fn report(client: &Client, change: &Change, payload: &ActionPayload, in_force: &InForce) {
-    let warn_and_define = |check: &Check| {
-        if let Some(text) = check.dropped_defaults() {
-            client.reporter().notice(format!("warning: {text}"));
-        }
-        check.definition()
-    };
-    if let ActionPayload::ConstitutionAmend(it) = payload {
-        for warning in freed(&in_force.constitution, &it.constitution) {
-            client.reporter().notice(warning);
-        }
-    }
+/// Returns a sentence for each new guard that matches nothing today. A permission that matches nothing does no harm, so
+/// the user is only told of it. `payload` is the action that was built from `change`.
+pub(super) fn guards(client: &Client, change: &Change, payload: &ActionPayload, in_force: &InForce) -> Vec<String> {
     let definitions = match (change, payload) {
-        (Change::Check(check), _) if !check.command.is_empty() => vec![warn_and_define(check)],
+        (Change::Owners(it), _) => return it.unmatched(in_force),
         (Change::RatifyBlock(block), _) => {
             let of_block = Definition {
                 repository: block.repository.as_ref().map(ToString::to_string).unwrap_or_default(),
@@ -34,11 +24,10 @@ pub(super) fn report(client: &Client, change: &Change, payload: &ActionPayload, 
                 prefixes: vec![block.branch.clone()],
                 patterns: block.paths.clone(),
                 ignores_case: true,
+                is_guard: true,
             };
-            let checks = block
-                .checks
-                .iter()
-                .map(|it| Definition { repository: of_block.repository.clone(), ..warn_and_define(it) });
+            let checks =
+                block.checks.iter().map(|it| Definition { repository: of_block.repository.clone(), ..it.definition() });
             checks.chain([of_block.clone()]).collect()
         }
         (Change::PromoteGrant(it), _) if it.replaces.is_none() => {
@@ -48,23 +37,15 @@ pub(super) fn report(client: &Client, change: &Change, payload: &ActionPayload, 
         (_, ActionPayload::ConstitutionAmend(it)) => added(&in_force.constitution, &it.constitution),
         _ => Vec::new(),
     };
-    client.warn_of_unmatched(in_force, definitions);
-}
-
-/// Returns a warning for each prefix that `current` lists as protected, and that `next` does not protect.
-fn freed(current: &ConstitutionV1, next: &ConstitutionV1) -> Vec<String> {
-    let listed = current.protections.iter().flat_map(|protection| {
-        protection
-            .ref_prefixes
-            .iter()
-            .map(|it| GitRef { repository: protection.repository.clone(), reference: it.clone() })
-    });
-    let warning = |GitRef { repository, reference }| {
-        format!(
-            "warning: {reference} of {repository} will NOT be protected any more: the new list replaces the old one"
-        )
-    };
-    listed.filter(|it| !next.protects(it)).map(warning).collect()
+    let mut unmatched = client.unmatched_guards(in_force, definitions);
+    if let ActionPayload::ConstitutionAmend(it) = payload {
+        let reserved = it.constitution.reserved_resources.iter();
+        let new = reserved.filter(|it| !in_force.constitution.reserved_resources.contains(it));
+        let is_known = |realm: &Name| in_force.subjects.iter().any(|it| it.scopes.contains(realm));
+        let unknown = new.map(|it| &it.repository).filter(|it| !is_known(it));
+        unmatched.extend(unknown.map(|it| format!("reserved_resources: no subject has the realm {it}")));
+    }
+    unmatched
 }
 
 /// The patterns and prefixes that `next` adds.
@@ -89,6 +70,7 @@ fn definitions(constitution: &ConstitutionV1) -> Vec<Definition> {
         repository: it.repository.to_string(),
         name: "protection".to_owned(),
         prefixes: texts(&it.ref_prefixes),
+        is_guard: true,
         ..Definition::default()
     });
     let served = constitution.served_paths.iter().map(|it| Definition {
@@ -97,31 +79,19 @@ fn definitions(constitution: &ConstitutionV1) -> Vec<Definition> {
         patterns: texts(&it.paths),
         ..Definition::default()
     });
-    let missions = constitution.mission_refs.iter().map(|it| ("mission_refs".to_owned(), it));
+    let missions = constitution.mission_refs.iter().filter_map(|it| Definition::of_scope("mission_refs", it));
+    let missions = missions.map(|it| Definition { is_guard: true, ..it });
     let clauses = constitution.policy_clauses().flat_map(|clause| {
         let scopes = clause.resource_environment_scope.iter();
-        scopes.map(|it| (format!("clause {}", clause.clause_id), it))
+        scopes.filter_map(|it| Definition::of_scope(&format!("clause {}", clause.clause_id), it))
     });
-    let scopes = missions.chain(clauses).filter_map(|(name, it)| Definition::of_scope(&name, it));
-    checks.chain(protections).chain(served).chain(scopes).collect()
+    checks.chain(protections).chain(served).chain(missions).chain(clauses).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Protection, ServedPaths};
+    use super::super::ServedPaths;
     use super::*;
-
-    #[test]
-    fn warns_of_a_prefix_that_loses_its_protection() {
-        let protecting = |refs: &str| {
-            let refs = refs.split(' ').map(str::to_owned).collect();
-            let protection = Protection { repository: "demo".to_owned(), refs, submodules: false };
-            let protections = vec![protection.record().expect("valid")];
-            ConstitutionV1 { protections, ..redlatch_kit::genesis_of_init().constitution }
-        };
-        let counts = ["refs/tags/v", "main refs/tags/v"].map(|it| freed(&protecting("main"), &protecting(it)).len());
-        assert_eq!(counts, [1, 0]);
-    }
 
     #[test]
     fn compares_only_what_an_amendment_adds() {
