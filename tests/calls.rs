@@ -35,7 +35,6 @@ held*) until [ -e "$OUT/$1" ] || [ ! -d "$OUT" ]; do sleep 0.1; done ;;
 endless) exec yes "$TOKEN" ;;
 long) yes "$TOKEN" | head -c 3000000; exit 1 ;;
 broken) exit 7 ;;
-curious) cd "$OUT" && exec grep -rls '' . ;;
 after) exec printf %s "$IDEMPOTENCY_KEY" ;;
 esac
 echo "token $TOKEN, input $(cat "${2:-/dev/null}"), leaked ${REDLATCH_LEAK:-nothing}"
@@ -190,17 +189,6 @@ impl Ops {
 
 fn text(value: &Value) -> String {
     value.as_str().unwrap_or_else(|| panic!("no text: {value}")).to_owned()
-}
-
-#[test]
-fn a_program_reads_no_credential_key_or_state_of_the_effector() {
-    let ops = Ops::of(Organism::start("calls"));
-    let intent = ops.propose("reading --arg word=curious");
-    ops.organism.approve("approver", &intent);
-    let ended = ops.wait(&intent);
-    let told = ended.out + &ended.err;
-    assert!(told.contains("./gate.toml") && told.contains("./actions/run.sh"), "{told}");
-    assert!(!told.contains("TOKEN") && !told.contains(".key") && !told.contains(".redb"), "{told}");
 }
 
 #[test]

@@ -88,7 +88,8 @@ fn persons_choose_the_protected_refs_and_all_others_are_free() {
     let mut project = Project::new();
     project.git("commit -q --allow-empty -m topic").assert_exit(0, &[]);
     project.git("push origin HEAD:refs/heads/topic").assert_exit(1, &["refused"]);
-    project.run("--as operator propose protect mian").assert_exit(2, &["would guard nothing", "--future"]);
+    project.run("--as operator propose protect mian").assert_exit(2, &["would free the default branch"]);
+    project.run("--as operator propose protect main relase/").assert_exit(2, &["would guard nothing", "--future"]);
     project.protect(&["main", "refs/tags/v", "--future"]);
     for line in ["HEAD:refs/heads/topic HEAD:refs/tags/mine", "+HEAD~:topic", ":topic :refs/tags/mine"] {
         project.git(&format!("push origin {line}")).assert_exit(0, &[]);

@@ -14,7 +14,7 @@
 #
 # Use the container image for `redlatch enrol` and `redlatch install`, with the folder n1 mounted as /etc/redlatch.
 #   enrol      with --address n1.NAMESPACE.svc, and with the zone as its --domain
-#   install    with --listen 0.0.0.0
+#   install    with --listen 0.0.0.0 --no-firewall
 # Then pass on what they wrote:
 #
 #   kubectl create configmap n1 --from-file=n1 --from-file=n1/tls/tls.pem --from-file=n1/tls/ca.pem

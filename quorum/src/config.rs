@@ -41,7 +41,7 @@ pub struct VerifierConfig {
     pub peers: BTreeMap<String, String>,
     /// `host:port` of the sentinel. The verifier tells the sentinel if the nodes sign two histories of the journal. It
     /// also sends the last state of the sentinel's outbox that it remembers, so that an outbox that was rolled back
-    /// behind that state is detected.
+    /// behind that state is detected. Only a development verifier may lack it.
     pub sentinel: String,
     /// The signing keys.
     pub keys: KeyFiles,

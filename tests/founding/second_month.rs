@@ -256,7 +256,9 @@ impl Story {
         let seen = self.enrol_newcomer("build", &enrol, &host.settings().join("effector/deployer.enrol"));
         let fingerprint =
             self.admit(page, ("deployer", "build"), "--realm ops=build.example.com:7810 --for robin", &seen);
-        let definition = r#"[actions.greet]\nresource = "calls/greet"\ncommand = ["echo", "<hello>"]\n"#;
+        // The program says hello only if it cannot read the credential of another action.
+        let command = format!(r#"["sh", "-c", "cat {EFFECTOR}/credentials/token 2>&- || echo $0", "<hello>"]"#);
+        let definition = format!(r#"[actions.greet]\nresource = "calls/greet"\ncommand = {command}\n"#);
         host.done(&format!("printf '{definition}' >actions.toml && echo secret >token"));
         self.answers(
             "build",

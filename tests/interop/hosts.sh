@@ -150,7 +150,7 @@ person_reads() {
     grep -q "$1" ../run.log
 }
 person_reads "setup may reach.*$registry" propose check unused --ref unused --command ls --setup ls --setup-host "$registry" \
-    --host "$mirror"
+    --future --host "$mirror"
 # The text wraps the long name.
 tr -d '\n >' <../run.log >../joined.log
 has joined "commandmayreach:$mirror"

@@ -27,8 +27,7 @@ mod units;
 use redlatch_client::Failure;
 use zeroize::Zeroizing;
 
-pub use backup::back_up;
-pub(crate) use backup::check_not_archived;
+pub use backup::{back_up, check_not_archived};
 pub use founding::{FoundServer, found};
 pub use remove::{RemoveServer, remove};
 pub use restore::{RestoreServer, restore};

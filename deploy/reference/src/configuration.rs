@@ -65,13 +65,14 @@ const FILES: [(&str, &str, &str, &str); 16] = [
     ("Founding plan", "Plan", "deploy/admin", "`redlatch found plan` writes this file, and the root signs it."),
 ];
 /// The serde attributes that this module handles. Any other attribute is an error, because it could change the format.
-const UNDERSTOOD: [&str; 9] = [
+const UNDERSTOOD: [&str; 10] = [
     "alias",
     "default",
     "deny_unknown_fields",
     "deserialize_with",
     "rename",
     "rename_all",
+    "serialize_with",
     "skip",
     "skip_serializing_if",
     "transparent",

@@ -51,9 +51,10 @@ fn earlier_decline(
             state.declined.of_landing(land, contents)
         }
     };
-    // `Unlisted` and `Forgotten` only say that a match cannot be ruled out, so a failed rollback takes precedence.
+    // These only say that a match cannot be ruled out, so a failed rollback takes precedence.
+    let doubts = [DeclineRelation::Unlisted, DeclineRelation::Forgotten, DeclineRelation::Unread];
     match of_step().or_else(of_work) {
-        Some(it) if !matches!(it.relation, DeclineRelation::Unlisted | DeclineRelation::Forgotten) => Some(it),
+        Some(it) if !doubts.contains(&it.relation) => Some(it),
         no_certain_match => failed_rollback(state, land, contents).or(no_certain_match),
     }
 }
@@ -148,10 +149,10 @@ pub(crate) fn remember(state: &mut Authority, digest: IntentDigest, person: &Sub
 }
 
 /// Remembers refused work. No copy can be compared with work whose lines are unknown, so from [`STOP_LEVEL`] on persons
-/// then decide the repository's landings, as after lines that the state has forgotten. A tag changes no lines.
+/// then decide the repository's landings, until one has landed. A tag changes no lines.
 fn insert(state: &mut Authority, target: &GitRef, refused: DeclinedLanding) {
     if refused.lines.is_none() && !target.is_tag() && state.feature_level() >= STOP_LEVEL {
-        state.declined.forgotten.insert(refused.repository.clone());
+        state.declined.unread.insert(refused.repository.clone());
     }
     state.declined.insert(refused);
 }
@@ -220,13 +221,15 @@ pub(crate) fn rollback_answered(state: &mut Authority, order: &RollbackOrderV1, 
     Some(())
 }
 
-/// Called when a landing has taken effect. If persons have approved it with a warning that the state has forgotten
-/// changed lines, or with a warning about a failed rollback, later landings no longer get that warning.
+/// Called when a landing has taken effect. If persons have approved it with a warning about forgotten or unknown
+/// lines, or with a warning about a failed rollback, later landings no longer get that warning.
 pub(crate) fn landed(state: &mut Authority, digest: &IntentDigest) -> Option<()> {
     let intent = &state.intents.get(digest)?.intent;
     let warning = intent.declined_optional.as_ref()?;
     if warning.relation == DeclineRelation::Forgotten {
         state.declined.forgotten.remove(&intent.payload.land()?.resource.repository);
+    } else if warning.relation == DeclineRelation::Unread {
+        state.declined.unread.remove(&intent.payload.land()?.resource.repository);
     }
     state.not_undone.retain(|(_, it)| Some(*it) != warning.closed_rollback());
     Some(())

@@ -42,6 +42,7 @@ pub fn evolve(state: &mut Authority, event: &Event) {
     intent_index::refresh(state);
     evidence_rules::follow(state, event);
     review::follow(state, event);
+    revocations::follow_subject(state, event);
     dispatch(state, event);
     revocations::follow(state, event);
 }
@@ -142,7 +143,10 @@ fn frozen(
 
 fn withdrawn(state: &mut Authority, digest: &IntentDigest, origin: &Origination) {
     store_first_outcome(state, origin, Accepted::Withdrawn(*digest));
-    end_intent(state, digest);
+    // A waiting revocation can be withdrawn after its activation has lapsed. Its COMMIT still ends as each one does.
+    if state.intents.get(digest).is_some_and(|it| intent_index::is_open(state, &it.stage)) {
+        end_intent(state, digest);
+    }
 }
 
 fn challenge_issued(state: &mut Authority, id: ChallengeId, challenge: &OwnerChallengeV1, origin: &Origination) {

@@ -59,7 +59,7 @@ impl Authority {
 /// a key ends the old one.
 fn takes_power_away(governance: &Governance, payload: &ActionPayload) -> bool {
     if let ActionPayload::SubjectChange(change) = payload {
-        loser(governance, change).is_some()
+        takes_from_subject(governance, change)
     } else if let ActionPayload::KeyChange(change) = payload
         && let KeyPayload::Revoke(id) | KeyPayload::Rotate(id, _) = &**change
     {
@@ -79,16 +79,21 @@ fn takes_power_away(governance: &Governance, payload: &ActionPayload) -> bool {
     }
 }
 
-/// The enrolled subject that this change would revoke, or that would lose its key or a scope.
-fn loser<'a>(governance: &'a Governance, change: &SubjectPayload) -> Option<&'a ClientIdentityV1> {
-    if let SubjectPayload::Revoke(subject) = change {
-        return governance.enrolled(subject);
+fn takes_from_subject(governance: &Governance, change: &SubjectPayload) -> bool {
+    let loses_scope = |current: &ClientIdentityV1, next: &[Name]| current.scopes.iter().any(|it| !next.contains(it));
+    match change {
+        SubjectPayload::Revoke(subject) => governance.enrolled(subject).is_some(),
+        SubjectPayload::Rescope(subject, scopes) => {
+            governance.enrolled(subject).is_some_and(|it| loses_scope(it, scopes))
+        }
+        SubjectPayload::Rotate(next) => governance
+            .enrolled(&next.subject_id)
+            .is_some_and(|it| it.public_key != next.public_key || loses_scope(it, &next.scopes)),
+        SubjectPayload::Enrol(_)
+        | SubjectPayload::Admit(_)
+        | SubjectPayload::AddRepository(_)
+        | SubjectPayload::Readmit(..) => false,
     }
-    let next = change.record(|id| governance.enrolled(id))?;
-    let current = governance.enrolled(&next.subject_id)?;
-    let keeps_all = current.public_key == next.public_key && current.scopes.iter().all(|it| next.scopes.contains(it));
-    let is_new_enrolment = !matches!(change, SubjectPayload::Rotate(_) | SubjectPayload::Rescope(..));
-    (!keeps_all && !is_new_enrolment).then_some(current)
 }
 
 /// Whether these declines end a revocation. A thief with the lost passkey can decline, and can stop all other persons.
@@ -98,8 +103,10 @@ pub(crate) fn is_declined(
     intent: &SovereignActionIntentV1,
     decliners: &BTreeSet<&SubjectId>,
 ) -> bool {
-    let revoked_person = if let ActionPayload::SubjectChange(change) = &intent.payload {
-        loser(governance, change).map(ClientIdentityV1::principal)
+    let revoked_person = if let ActionPayload::SubjectChange(change) = &intent.payload
+        && let SubjectPayload::Revoke(subject) = &**change
+    {
+        governance.subjects.get(subject).map(ClientIdentityV1::principal)
     } else if let ActionPayload::KeyChange(change) = &intent.payload
         && let KeyPayload::Revoke(key) = &**change
     {
@@ -117,6 +124,29 @@ pub(crate) fn check_room(state: &Authority, intent: &SovereignActionIntentV1) ->
     let others = of_proposer.filter(|it| it.payload != intent.payload).count();
     let has_room = others < INTENTS_OPEN_PER_SUBJECT_MAX || !takes_power_away(governance(state)?, &intent.payload);
     ensure(has_room, Refusal::LimitExceeded)
+}
+
+/// Keeps a waiting change of a subject from undoing the change in this event: it gives back neither a scope that the
+/// subject loses now, nor a key that is superseded. Must run before the event is applied.
+pub(crate) fn follow_subject(state: &mut Authority, event: &Event) {
+    let (Event::SubjectChanged(next), Some(governance)) = (event, &state.governance) else { return };
+    let Some(current) = governance.subjects.get(&next.subject_id) else { return };
+    let is_kept = |scope: &Name| next.scopes.contains(scope) || !current.scopes.contains(scope);
+    for revocation in &mut state.revocations {
+        let ActionPayload::SubjectChange(change) = &mut revocation.payload else { continue };
+        if let SubjectPayload::Rotate(it) = &**change
+            && it.subject_id == next.subject_id
+            && current.public_key != next.public_key
+        {
+            **change = SubjectPayload::Rescope(it.subject_id.clone(), it.scopes.clone());
+        }
+        if let SubjectPayload::Rescope(subject_id, scopes)
+        | SubjectPayload::Rotate(ClientIdentityV1 { subject_id, scopes, .. }) = &mut **change
+            && *subject_id == next.subject_id
+        {
+            scopes.retain(is_kept);
+        }
+    }
 }
 
 /// Updates the waiting revocations after an event has been applied.

@@ -227,6 +227,30 @@ fn a_lower_tier_fewer_scopes_and_a_new_key_return_until_they_are_in_force() {
 }
 
 #[test]
+fn a_returning_change_gives_back_no_lost_scope_and_no_superseded_key() {
+    let mut world = World::new();
+    let rescope = |scopes: &[&str]| {
+        change_of_subject(SubjectPayload::Rescope(id("agent"), scopes.iter().map(|it| id(it)).collect()))
+    };
+    world.make_change(rescope(&["a", "b", "c"]));
+    world.freeze_change(rescope(&["a", "b"]));
+    world.make_change(rescope(&["a", "c"]));
+    let returned = open_revocation(&world).expect("the change has returned");
+    assert_eq!(world.intent(returned).payload, rescope(&["a"]));
+    activate(&mut world, returned);
+
+    let agent = world.governance().subjects[&id("agent")].clone();
+    let rotation = |key| {
+        let public_key = new_subject("agent", key).public_key;
+        change_of_subject(SubjectPayload::Rotate(ClientIdentityV1 { public_key, ..agent.clone() }))
+    };
+    world.freeze_change(rotation(61));
+    world.make_change(rotation(62));
+    assert_eq!(world.state.authority.revocations, []);
+    assert_replays(&world);
+}
+
+#[test]
 fn a_further_scope_does_not_return() {
     let mut world = World::new();
     let scopes = [world.governance().subjects[&id("agent")].scopes.clone(), vec![id("web")]].concat();

@@ -51,7 +51,7 @@ founds() {
     installing=(install bundle --fingerprint "$(sed -n 's/^fingerprint *//p' answer | tail -n 1)")
     fetching=(--repository "demo=$url" --authority ca.pem --token-file)
     for name in "${seats[@]}" gate runner; do give "$name" bundle ca.pem; done
-    for name in n{1..3} sentinel actuator; do passes seat "$name" "${installing[@]}" --listen 0.0.0.0; done
+    for name in n{1..3} sentinel actuator; do passes seat "$name" "${installing[@]}" --listen 0.0.0.0 --no-firewall; done
     for name in v{1..4}; do
         give "$name" reader.token
         passes seat "$name" "${installing[@]}" --listen 0.0.0.0 "${fetching[@]}" reader.token

@@ -117,6 +117,7 @@ upgrades() {
 }
 
 reboots_while_stopped() {
+    expect 2 'backup of this server has these keys' on ci redlatch key seal --pcrs 7 --folder /etc/redlatch/sentinel@sentinel
     phone cleo stop "$site" 'a drill'
     await true ask '.outbox.open == [] and (.latches[0].acknowledged_at | type) == "string"' red show
     power_off o && power_on o

@@ -187,8 +187,8 @@ impl Project {
         let commands_differ = check.command != old.command || check.setup != old.setup;
         if !self.paths.is_empty() || (has_usual_paths && commands_differ) {
             check.paths.clone_from(&self.paths);
-            check.keeps_paths = false;
         }
+        check.keeps_paths &= self.paths.is_empty() && !commands_differ;
         check.with_options(options)
     }
 

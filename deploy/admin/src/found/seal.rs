@@ -90,7 +90,6 @@ impl Place {
 /// [`Failure`] without a change, if the TPM cannot seal and open every key.
 pub fn seal(request: &Seal) -> Result<Vec<PathBuf>, Failure> {
     let Secrets { files, drop_in } = request.place.secrets()?;
-    crate::server::check_not_archived(&request.place.folder)?;
     if files.iter().any(|(_, plain)| matches!(load_key(plain), Err(KeyError::InToken(_)))) {
         return Err(Failure::new(ExitCode::Usage, "a key in a token cannot be sealed")
             .hint("seal its PIN with systemd-creds, and pass it with LoadCredentialEncrypted=token.pin"));

@@ -60,7 +60,10 @@ pub(super) async fn save(settings: &ServerSettings, reporter: &Reporter) -> Resu
 }
 
 /// Refuses to seal the keys in this folder while the archive has them, because a new server could not open them.
-pub(crate) fn check_not_archived(folder: &Path) -> Result<(), Failure> {
+///
+/// # Errors
+/// [`Failure`] with the way out.
+pub fn check_not_archived(folder: &Path) -> Result<(), Failure> {
     let archive = Path::new(BACKUP).join(ARCHIVE);
     if archive.exists() && folder.canonicalize().map_err(FileError::io("read", folder))?.starts_with(PARTIES) {
         let text = "the backup of this server has these keys, and a new server could not open them if they were sealed";

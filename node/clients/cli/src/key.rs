@@ -67,7 +67,10 @@ pub(crate) async fn run(command: KeyCommand, common: &Common) -> Done {
     match command {
         KeyCommand::New { out, token } => new(&out, token.as_ref(), common.output),
         KeyCommand::Reset(request) => common.print(&reset::reset(&request)?, reset_text),
-        KeyCommand::Seal(request) => Ok(report_written(&seal::seal(&request)?)),
+        KeyCommand::Seal(request) => {
+            redlatch_admin::server::check_not_archived(&request.place.folder)?;
+            Ok(report_written(&seal::seal(&request)?))
+        }
         KeyCommand::Unseal(place) => Ok(report_written(&seal::unseal(&place)?)),
         KeyCommand::Status => status(common).await,
         KeyCommand::Dkg { proposal } => proposal.submit(&Change::NewQuorumKey, common).await,

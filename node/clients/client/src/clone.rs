@@ -76,6 +76,13 @@ pub(crate) fn remote_of(git: &Git) -> Option<String> {
     followed.or_else(|| (url(git, "origin") != "origin").then(|| "origin".to_owned()))
 }
 
+/// Whether a clone is taken for one of this repository: its remote says so, or the organism has no other repository.
+pub(crate) fn is_clone_of(git: &Git, repository: &str, in_force: &InForce) -> bool {
+    let names = Vec::from_iter(in_force.gated_repositories().into_iter().cloned());
+    let of_remote = || repository_at(&url(git, &remote_of(git)?), &in_force.repositories, &names);
+    names.len() == 1 || of_remote().is_some_and(|it| it.as_str() == repository)
+}
+
 /// The path or URL that git uses for an address.
 pub(crate) fn url(git: &Git, address: &str) -> String {
     let expanded = git.for_remote().line(&["ls-remote", "--get-url", "--end-of-options", address]);

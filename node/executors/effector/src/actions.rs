@@ -34,10 +34,10 @@ pub(crate) struct EffectorConfig {
     /// A file with definitions, or a folder with such files.
     actions: PathBuf,
     /// A folder with one private file for each credential.
-    credentials: PathBuf,
-    /// The effector's own keys and state.
+    pub(crate) credentials: PathBuf,
+    /// What no program may read or change. It gets its own credentials as variables.
     #[serde(skip)]
-    pub(crate) private_paths: Vec<PathBuf>,
+    pub(crate) hidden_paths: Vec<PathBuf>,
 }
 
 impl Default for EffectorConfig {
@@ -46,7 +46,7 @@ impl Default for EffectorConfig {
             listen: (Ipv4Addr::LOCALHOST, 7810).into(),
             actions: PathBuf::new(),
             credentials: PathBuf::new(),
-            private_paths: Vec::new(),
+            hidden_paths: Vec::new(),
         }
     }
 }
@@ -152,11 +152,6 @@ impl EffectorConfig {
             .filter(|path| path.extension().is_some_and(|it| it.eq_ignore_ascii_case("toml")))
             .map(|it| resolved(&it))
             .collect()
-    }
-
-    /// What no program may read. It gets its own credentials as variables.
-    pub(crate) fn hidden_paths(&self) -> Vec<PathBuf> {
-        self.private_paths.iter().chain([&self.credentials]).cloned().collect()
     }
 
     /// Reads the credentials of an action.

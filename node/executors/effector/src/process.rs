@@ -14,7 +14,6 @@ use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe::Receiver;
 use tokio::process::{Child, Command};
 
-use crate::hidden::Readable;
 use crate::output::Output;
 
 /// How long a program may take to end after SIGINT.
@@ -44,9 +43,9 @@ pub(crate) enum Streams {
 impl Process {
     pub(crate) fn start(
         mut command: Command,
-        readable: &Readable,
         streams: Streams,
         output: Output,
+        spawn: impl FnOnce(&mut Command) -> io::Result<Child>,
     ) -> io::Result<Process> {
         let (reader, writer) = io::pipe()?;
         let mut reader = Receiver::from_owned_fd(OwnedFd::from(reader))?;
@@ -54,7 +53,7 @@ impl Process {
             Streams::Output => command.stdin(Stdio::null()).stdout(writer.try_clone()?),
             Streams::Protocol => command.stdin(Stdio::piped()).stdout(Stdio::piped()),
         };
-        let child = readable.spawn(command.stderr(writer).process_group(0))?;
+        let child = spawn(command.stderr(writer).process_group(0))?;
         let output = Arc::new(Mutex::new(output));
         let shared = Arc::clone(&output);
         let reader = world::spawn(async move {

@@ -26,7 +26,7 @@ use tokio::process::Command;
 use crate::actions::{Action, EffectorConfig, Secrets, to_text};
 use crate::definition::{Definition, OnRed};
 use crate::folder::Folder;
-use crate::hidden::Readable;
+use crate::hidden;
 use crate::output::Output;
 use crate::process::{Process, Streams};
 use crate::tool::Server;
@@ -93,7 +93,7 @@ impl Workplace {
         }
         Ok(Workplace {
             secrets: config.secrets(&action.definition)?,
-            hidden_paths: config.hidden_paths(),
+            hidden_paths: config.hidden_paths.clone(),
             definition: action.definition,
             words,
             home,
@@ -112,7 +112,7 @@ impl Workplace {
         command.envs(environment::variable("PATH").map(|it| ("PATH", it)));
         command.env("HOME", &self.home).env("TMPDIR", &self.home).env("LANG", "C.UTF-8");
         command.envs(&self.definition.environment).envs(self.secrets.iter().map(|(name, it)| (name, it.as_str())));
-        Process::start(command, &Readable::without(&self.hidden_paths, self.folder.path()), streams, self.output())
+        Process::start(command, streams, self.output(), |it| hidden::spawn(it, &self.hidden_paths, self.folder.path()))
             .map_err(|error| format!("cannot start {}: {error}", words.first().map_or("", String::as_str)))
     }
 

@@ -14,7 +14,7 @@ use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::transport::{self, Credentials, Limits};
 use redlatch_base::world::{self, Monotonic};
-use redlatch_base::{Role, private_memory};
+use redlatch_base::{Role, private_memory, setup};
 use redlatch_executor::config::LoadedGate;
 use redlatch_executor::service::{RETRY_PAUSE, Shell, report_build};
 use redlatch_gate::effector::{candidates, carry_out, open_calls, release_builds};
@@ -24,6 +24,7 @@ use redlatch_service::diagnostics::{CertificateStatus, Gauge, GaugeName};
 use redlatch_service::store::RedbStore;
 use redlatch_terminal::output::note;
 use redlatch_types::IntentDigest;
+use redlatch_types::records::OrganismKind;
 
 use crate::actions::{EffectorConfig, FILE, to_text};
 use crate::folder::Folder;
@@ -50,7 +51,10 @@ fn read_config(gate_config: &Path) -> Result<EffectorConfig, Failure> {
     }
     let mut config: EffectorConfig = config::load(&Sources::none().file(file))?;
     let gate = redlatch_executor::config::read(gate_config)?;
-    config.private_paths = vec![gate.signing_key, gate.tls.key, gate.state];
+    // In a development organism, agents can read all these files anyway.
+    if setup::read_genesis(&gate.genesis)?.record().kind != OrganismKind::Development {
+        config.hidden_paths = vec![gate.signing_key, gate.tls.key, gate.state, config.credentials.clone()];
+    }
     Ok(config)
 }
 

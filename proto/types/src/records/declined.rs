@@ -152,6 +152,8 @@ words! {
         10 Forgotten "forgotten",
         /// Its branch still has a landing that a stop has ordered to be undone.
         11 NotUndone "not_undone",
+        /// The lines of some refused work are unknown, so the journal cannot compare. From level 12 on.
+        12 Unread "unread",
     }
 }
 
@@ -183,6 +185,8 @@ const UNLISTED: &str = "this repository has refused work, and this landing canno
                         too large, or does not list its commits and lines";
 const FORGOTTEN: &str = "the memory of refused work is full. If you approve, the oldest refusals in this repository are \
                          recognised only by their commits, and no longer by their lines";
+const UNREAD: &str = "this landing may be a copy of refused work whose lines are unknown. If you approve, that work is \
+                      recognised only by its commits";
 const NOT_UNDONE: &str = "but the branch still has that work. This landing closes the order: approve it only if it \
                           reverts that work, or if you want to keep that work";
 
@@ -219,6 +223,7 @@ impl fmt::Display for EarlierDeclineV1 {
             }
             (DeclineRelation::Unlisted, _) => return f.write_str(UNLISTED),
             (DeclineRelation::Forgotten, _) => return f.write_str(FORGOTTEN),
+            (DeclineRelation::Unread, _) => return f.write_str(UNREAD),
         };
         match &self.decliner_optional {
             Some(it) => write!(f, "{} has declined {what} (intent {})", it.person, it.intent_digest)?,

@@ -40,11 +40,15 @@ pub struct Declined {
     /// The repositories of all declined landings.
     #[n(2)]
     pub(crate) repositories: BTreeSet<Name>,
-    /// The repositories with refusals whose lines are lost or unknown. A repository stays here until persons accept
-    /// that, by approving a landing in it. Not encoded if empty.
+    /// The repositories whose oldest refusals have lost their lines. A repository stays here until persons accept that
+    /// loss, by approving a landing in it. Not encoded if empty.
     #[n(3)]
     #[cbor(skip_if = "BTreeSet::is_empty")]
     pub(crate) forgotten: BTreeSet<Name>,
+    /// The same for repositories with a refusal whose lines were never known.
+    #[n(4)]
+    #[cbor(skip_if = "BTreeSet::is_empty")]
+    pub(crate) unread: BTreeSet<Name>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
@@ -208,6 +212,7 @@ impl Declined {
             Some(it) => Some(it),
             None if self.forgotten.contains(repository) => without_decliner(DeclineRelation::Forgotten),
             None if lacks_lines => without_decliner(DeclineRelation::Unlisted),
+            None if lines.is_some() && self.unread.contains(repository) => without_decliner(DeclineRelation::Unread),
             None => None,
         }
     }

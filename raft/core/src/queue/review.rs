@@ -98,11 +98,13 @@ pub(crate) fn warns_of_more(
 ) -> bool {
     let decliner =
         |it: &SovereignActionIntentV1| it.declined_optional.as_ref().map(|decline| decline.decliner_optional.clone());
-    // These two warnings end for all later landings once persons approve one landing that carries them. So the review
+    // These warnings end for all later landings once persons approve one landing that carries them. So the review
     // must have shown the same warning.
     let one_time_warning = |it: &SovereignActionIntentV1| {
         let relation = it.declined_optional.as_ref().map(|decline| decline.relation);
-        relation.filter(|relation| matches!(relation, DeclineRelation::Forgotten | DeclineRelation::NotUndone))
+        relation.filter(|relation| {
+            matches!(relation, DeclineRelation::Forgotten | DeclineRelation::Unread | DeclineRelation::NotUndone)
+        })
     };
     decliner(intent).is_some_and(|it| Some(it) != decliner(review))
         || one_time_warning(intent).is_some_and(|it| Some(it) != one_time_warning(review))

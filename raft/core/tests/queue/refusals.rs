@@ -42,7 +42,10 @@ fn persons_decide_a_copy_of_work_that_was_removed_before_its_lines_were_read() {
     let mut world = World::with_queue();
     let request = world.ask("agent", 2);
     world.end_request("alice", request, RequestEnd::Removed).unwrap();
-    assert_eq!(relation(&mut world, 3), Some(DeclineRelation::Forgotten));
+    assert_eq!(relation(&mut world, 3), Some(DeclineRelation::Unread));
+    let other = world.ask("worker", 4);
+    assert_eq!(world.carry_to(other, "landed").matches("persons").count(), 1);
+    assert_eq!(relation(&mut world, 8), None);
     assert_replays(&world);
 }
 

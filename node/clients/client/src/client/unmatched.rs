@@ -24,6 +24,8 @@ pub(crate) struct Definition {
     pub(crate) name: String,
     /// Prefixes of ref names, either short (`main`) or full (`refs/heads/main`).
     pub(crate) prefixes: Vec<String>,
+    /// Those of `prefixes` that are in force already, and need not match.
+    pub(crate) old_prefixes: Vec<String>,
     /// Patterns of files and folders.
     pub(crate) patterns: Vec<String>,
     /// Whether the patterns match in any letter case.
@@ -51,7 +53,7 @@ impl Definition {
         let mut prefixes = Vec::from_iter(self.prefixes.iter().map(|it| full_ref(it)));
         // Skip a prefix that covers all branches or all tags, because it cannot be misspelt.
         prefixes.retain(|it| !BRANCHES.starts_with(it) && it != TAGS);
-        if prefixes.is_empty() && self.patterns.is_empty() {
+        if prefixes.iter().all(|it| self.old_prefixes.contains(it)) && self.patterns.is_empty() {
             return Some(Vec::new());
         }
         let unmatched = self.compare(&prefixes, git, address)?;
@@ -67,7 +69,7 @@ impl Definition {
             return Some(unmatched);
         }
         let first_match = |prefix: &str| refs.keys().map(String::as_str).find(|it| it.starts_with(prefix));
-        for prefix in prefixes.iter().filter(|it| first_match(it).is_none()) {
+        for prefix in prefixes.iter().filter(|it| first_match(it).is_none() && !self.old_prefixes.contains(it)) {
             let tags = prefix.replacen(BRANCHES, TAGS, 1);
             let advice = first_match(&tags).map(|_| format!("; {tags:?} would match a tag"));
             unmatched.push(format!("no ref begins with {prefix:?} today{}", advice.unwrap_or_default()));

@@ -333,7 +333,7 @@ async fn payload(client: &Client, change: &Change, in_force: &InForce, now: u64)
         Change::ArchiveBlock(of, name) => block::archival(of.as_ref(), name, in_force)?,
         Change::Forge(it) => amend(it.amended(in_force, now)?),
         Change::Owners(it) => amend(it.amended(in_force, now, reporter)?),
-        Change::Protect { protection, free } => amend(protection.amended(free, in_force, now, reporter)?),
+        Change::Protect { protection, free } => amend(protection.amended(free, in_force, now, client)?),
         Change::SafeDefaults => amend(safe_defaults::amended(in_force, now, reporter)?),
         Change::Serve(it) => amend(it.amended(in_force, now)?),
         Change::Reset { cause, grounds } => ActionPayload::ResetFrozen(reset(cause, grounds, in_force, reporter)?),

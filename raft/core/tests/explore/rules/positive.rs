@@ -65,7 +65,10 @@ impl AcceptedStep<'_> {
                     Some(_) => true,
                     None => false,
                 };
-                broken.unless(can_be_withdrawn, Rule::Ended);
+                let mut waiting = self.before.revocations.iter().filter(|it| it.intent == *digest);
+                let ends_only_a_revocation = waiting.any(|it| !self.before.has_open_intent(it))
+                    && self.after.intents.get(digest).map(|it| &it.stage) == stage;
+                broken.unless(can_be_withdrawn || ends_only_a_revocation, Rule::Ended);
             }
             Event::GroundsReset(grounds) => self.check_reset(grounds, broken),
             _ => {}

@@ -7,7 +7,7 @@
 
 use redlatch_types::Digest;
 use redlatch_types::endpoint::{self, as_typed};
-use redlatch_types::limits::CHECKS_PER_REPOSITORY_MAX;
+use redlatch_types::limits::{CHECK_LISTED_MAX, CHECKS_PER_REPOSITORY_MAX, STOP_LEVEL};
 
 use redlatch_types::records::{ActorKind, CheckOptions, CheckTermsV1, CheckV1, ConstitutionV1, TestProtection, Text};
 use serde::{Deserialize, Serialize};
@@ -255,6 +255,7 @@ impl Check {
             patterns: patterns.filter(|it| !defaults.contains(it)).cloned().collect(),
             ignores_case: true,
             is_guard: true,
+            old_prefixes: Vec::new(),
         }
     }
 
@@ -346,8 +347,13 @@ pub(super) fn check_usable(next: &ConstitutionV1, in_force: &InForce) -> Result<
         let siblings = || next.all_checks().filter(|it| it.repository == *repository);
         if check.terms.ci_optional.is_some() && next.protection_of(repository).covers(ci::BRANCHES) {
             return Err(format!(
-                "check {name}: runners must push to {}: free it with redlatch propose protect main",
+                "check {name}: runners must push to {}: protect fewer refs, as with redlatch propose protect main",
                 ci::BRANCHES
+            ));
+        }
+        if check.terms.test_paths.len() > CHECK_LISTED_MAX && in_force.feature_level < STOP_LEVEL {
+            return Err(format!(
+                "check {name}: so many test paths need feature level {STOP_LEVEL}: run redlatch raise-level"
             ));
         }
         let enrolled = runners(in_force, repository.as_str());

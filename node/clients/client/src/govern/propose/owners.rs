@@ -16,6 +16,7 @@ use redlatch_types::{Digest, Name, SubjectId};
 
 use super::parse;
 use crate::client::request::Content;
+use crate::clone::is_clone_of;
 use crate::failure::Failure;
 use crate::git::Git;
 use crate::in_force::InForce;
@@ -171,7 +172,9 @@ impl Ownership {
         let rules = self.edited(in_force, &Reporter::default()).unwrap_or_default();
         let current = in_force.constitution.owner_rules();
         let is_new = |rule: &&OwnerRule| current.iter().all(|it| it.realm != rule.realm || it.owned != rule.owned);
-        unmatched_in(Path::new("."), &Vec::from_iter(rules.iter().filter(|it| it.owned == *owned).filter(is_new)))
+        let is_here = |rule: &&OwnerRule| is_clone_of(&Git::in_folder(Path::new(".")), rule.realm.as_str(), in_force);
+        let typed = rules.iter().filter(|it| it.owned == *owned).filter(is_new).filter(is_here);
+        unmatched_in(Path::new("."), &Vec::from_iter(typed))
     }
 }
 

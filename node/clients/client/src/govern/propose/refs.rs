@@ -18,7 +18,6 @@ use crate::clone::{self, Remote};
 use crate::failure::Failure;
 use crate::git::{Git, ObjectId, full_ref};
 use crate::in_force::InForce;
-use crate::progress::Reporter;
 use crate::work::land::rebase::fetch;
 use crate::{escape, push};
 
@@ -86,11 +85,11 @@ impl Protection {
         if self.refs.is_empty() && free.is_empty() && !self.submodules {
             return Ok(Vec::new());
         }
-        if let Some(unlisted) = free.iter().find(|it| !current.refs.contains(it)) {
-            return Err(match &current.refs[..] {
-                [] => "all refs are protected, so name those that stay protected, without --free".to_owned(),
-                listed => format!("{unlisted} is not in the list, which has {}", listed.join(", ")),
-            });
+        if current.refs.is_empty() && self.refs.is_empty() && !free.is_empty() {
+            return Err("all refs are protected, so name those that stay protected".to_owned());
+        }
+        if let Some(unlisted) = free.iter().find(|it| !current.refs.is_empty() && !current.refs.contains(it)) {
+            return Err(format!("{unlisted} is not in the list, which has {}", current.refs.join(", ")));
         }
         let mut refs = Vec::from_iter(current.refs.iter().filter(|it| !free.contains(it)).cloned());
         for typed in &self.refs {
@@ -99,7 +98,7 @@ impl Protection {
             }
         }
         let refs = Protection { refs, ..Protection::default() }.with_tags().refs;
-        if refs == current.refs && self.refs.is_empty() && !free.is_empty() {
+        if (refs == current.refs || refs.is_empty()) && self.refs.is_empty() && !free.is_empty() {
             return Err("some tags must stay protected, so name their prefix, such as refs/tags/v".to_owned());
         }
         Ok(refs)
@@ -111,15 +110,20 @@ impl Protection {
         free: &[String],
         in_force: &InForce,
         now: u64,
-        reporter: &Reporter,
+        client: &Client,
     ) -> Result<ConstitutionV1, Failure> {
         let repository = in_force.named_repository(&self.repository)?;
         if in_force.relayed.contains(&repository) {
-            reporter.notice("the forge enforces this only after the approval and another redlatch gate connect");
+            client
+                .reporter()
+                .notice("the forge enforces this only after the approval and another redlatch gate connect");
         }
         let current = in_force.constitution.protections.iter().find(|it| it.repository.as_str() == repository);
         let refs = self.added_to(&current.map(Protection::of).unwrap_or_default(), free).map_err(Failure::usage)?;
         let record = Protection { repository, refs, submodules: self.submodules }.record().map_err(Failure::usage)?;
+        if in_force.constitution.protection_of(&record.repository).ref_prefixes.is_empty() {
+            check_default_branch(client, in_force, &record, free)?;
+        }
         let mut next = ConstitutionV1 {
             old_runtime_approval_digest: Digest::ZERO,
             effective_at: now,
@@ -129,6 +133,24 @@ impl Protection {
         next.protections.push(record);
         next.protections.sort_by(|a, b| a.repository.cmp(&b.repository));
         Ok(next)
+    }
+}
+
+/// Refuses the first list of a repository if it leaves out the default branch, and `free` does not name that branch.
+fn check_default_branch(client: &Client, rules: &InForce, list: &ProtectionV1, free: &[String]) -> Result<(), Failure> {
+    if list.ref_prefixes.is_empty() {
+        return Ok(());
+    }
+    match client.default_branch(rules, Some(list.repository.as_str())).map(|it| full_ref(&it)) {
+        Ok(branch) if !list.covers(&branch) && free.iter().all(|it| full_ref(it) != branch) => {
+            Err(Failure::usage(format!("this list would free the default branch, {branch}"))
+                .hint("name that branch too, or free it with --free"))
+        }
+        Ok(_) => Ok(()),
+        Err(unread) => {
+            client.reporter().notice(format!("warning: every other branch becomes free; {}", unread.text));
+            Ok(())
+        }
     }
 }
 

@@ -25,6 +25,7 @@ pub(super) fn guards(client: &Client, change: &Change, payload: &ActionPayload, 
                 patterns: block.paths.clone(),
                 ignores_case: true,
                 is_guard: true,
+                old_prefixes: Vec::new(),
             };
             let checks =
                 block.checks.iter().map(|it| Definition { repository: of_block.repository.clone(), ..it.definition() });
@@ -53,9 +54,13 @@ fn added(current: &ConstitutionV1, next: &ConstitutionV1) -> Vec<Definition> {
     let current_definitions = definitions(current);
     let mut all = definitions(next);
     all.retain(|it| !current_definitions.contains(it));
+    // A check's definition lacks its default paths, and those of an earlier command may still be listed.
+    let of_checks = current.checks.iter().flat_map(|it| it.defining_paths.iter().chain(&it.terms.dependency_paths));
+    let of_checks = Vec::from_iter(of_checks.map(Text::to_string));
     for new in &mut all {
+        new.patterns.retain(|it| !of_checks.contains(it));
         for old in current_definitions.iter().filter(|it| (&it.repository, &it.name) == (&new.repository, &new.name)) {
-            new.prefixes.retain(|it| !old.prefixes.contains(it));
+            new.old_prefixes.extend(old.prefixes.iter().cloned());
             new.patterns.retain(|it| !old.patterns.contains(it));
         }
     }

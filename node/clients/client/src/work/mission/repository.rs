@@ -36,7 +36,8 @@ impl Client {
         let name = rules.named_repository(repository.unwrap_or_default())?;
         let git = Git::in_folder(Path::new(".")).within(LOOKUP_TIMEOUT);
         let added = rules.repositories.iter().find(|it| it.name.as_str() == name).map(|it| it.url.as_str());
-        let address = self.config().address_of(&name).or(added).map(str::to_owned).or_else(|| clone::remote_of(&git));
+        let of_clone = || clone::remote_of(&git).filter(|_| clone::is_clone_of(&git, &name, rules));
+        let address = self.config().address_of(&name).or(added).map(str::to_owned).or_else(of_clone);
         let found = address.ok_or_else(|| Failure::usage("this folder is no clone of it"));
         found
             .and_then(|it| default_branch_at(&git, &it))
