@@ -204,13 +204,13 @@ impl Story {
         for (role, name, _) in HOSTS {
             let options = match role {
                 "verifier" => format!(" --repository demo={BARE}"),
-                // The story creates the firewalls later, while the nodes run.
-                "sentinel" | "actuator" => " --no-firewall".to_owned(),
+                "sentinel" | "actuator" => " --allow 192.0.2.0/28".to_owned(),
                 _ => String::new(),
             };
             let install = format!("redlatch install acme.bundle{options}");
             self.answers(name, &install, fingerprint);
         }
+        self.remove_firewalls();
         for name in RUNNERS {
             let install = format!("redlatch install acme.bundle --repository demo=ssh://git.example.com{BARE}");
             self.answers(name, &install, fingerprint);

@@ -17,7 +17,7 @@ fn wait_for_list(clone: &Checkout, expected: &str) {
 pub(super) fn a_block_adds_its_checks_and_shows_their_receipts(clone: &Checkout) {
     change(
         clone,
-        "ratify pay --path pay.* --check rules=sh<pay.rules --risk high",
+        "ratify pay --path pay.* --check rules=sh<pay.rules --risk high --future",
         "0 of 1 required gate receipts are fresh",
     );
     assert_eq!(clone.json("agent", "block list")["blocks"][0]["risk"], "high");

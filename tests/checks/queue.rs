@@ -418,10 +418,10 @@ fn a_setup_that_fails_on_the_base_too_is_an_outage() {
 }
 
 #[test]
-fn persons_decide_a_copy_of_removed_work_or_are_warned_at_the_removal() {
+fn persons_decide_a_copy_of_removed_work() {
     let (organism, clone) = checked_organism("queue-removal", &[]);
     let service = organism.watch();
-    let remove = |id: &str| text(&clone.json("approver", &format!("queue remove {id} --reason duplicate"))["summary"]);
+    let remove = |id: &str| clone.json("approver", &format!("queue remove {id} --reason duplicate"));
     a_huge_change_is_refused_before_its_check(&clone);
     let removed = detach(&clone, "--rebase", "unwanted", "an unwanted line\n");
     until(&clone, &removed, "checks");
@@ -432,7 +432,7 @@ fn persons_decide_a_copy_of_removed_work_or_are_warned_at_the_removal() {
     clone.json("approver", &format!("queue front {postponed}"));
     assert_eq!(first(), postponed);
 
-    assert!(!remove(&removed).contains("WARNING"));
+    remove(&removed);
     clone.json("approver", &format!("queue remove {postponed} --may-ask-again"));
     let _runner = Runner::start(&organism, "runner", "runner");
     until(&clone, &text(&clone.json("agent", "land --detach --rebase")["request"]), "landed");
@@ -444,7 +444,11 @@ fn persons_decide_a_copy_of_removed_work_or_are_warned_at_the_removal() {
     service.stop();
     let unlisted = text(&clone.json("agent", "land --detach --squash")["request"]);
     try_to_approve(&clone, &review).assert_exit(0, &["the refused work was removed by approver: duplicate"]);
-    assert!(remove(&unlisted).contains("a copy of it can land without persons"));
+    remove(&unlisted);
+    let _service = organism.watch();
+    let other = detach(&clone, "--rebase", "other", "another line\n");
+    let review = text(&until(&clone, &other, "persons")["intent"]);
+    try_to_approve(&clone, &review).assert_exit(0, &["refused work whose lines are unknown"]);
 }
 
 /// Requests 1,025 files of 1 MiB, which git stores as one blob. No runner runs, so a check would never end.

@@ -9,6 +9,7 @@ use super::*;
 
 /// Each build leaves a line in `builds`. The artifact needs several messages, and is the same each time.
 const BRIEF: &str = r#"
+branch = "main"
 name = "app"
 build = "echo >>SIGNALS/builds && mkdir dist && seq 400000 >dist/app-$REDLATCH_VERSION && echo SPDXVersion >sbom"
 artifacts = ["dist/*"]
@@ -30,6 +31,7 @@ printf '{"verdict": "APPROVE", "summary": "fine", "threats": ["%s"]}' "$answer" 
 "#;
 /// Two runners build it. The test chooses what the artifact contains, and the SBOM differs each time.
 const BUILT_BRIEF: &str = r#"
+branch = "main"
 name = "app"
 build = "mkdir dist && sh SIGNALS/content >dist/app-$REDLATCH_VERSION && date +SPDX%s%N >sbom"
 builders = 2

@@ -125,10 +125,16 @@ pub(crate) fn with_phone_of_dora(test: impl FnOnce(&Organism, &dyn Fn() -> Strin
         if phone.evaluate("!!document.querySelector('#login')") == true {
             return phone.text("#login");
         }
-        // The page may hide the button. The refusal must not depend on that.
-        phone.evaluate("void document.querySelector('#approve').click()");
-        phone.wait_for("an answer", "/approved/.test(outcome.textContent) || problem.textContent");
-        phone.text("#problem")
+        // The page may offer no button. The refusal must not depend on that, so this does what the button does.
+        phone.evaluate(
+            "void (async () => {
+                const click = { answer: 'approve', reason: '', summary: document.querySelector('#decision').dataset.summary };
+                const assertion = await get(await postJson(`${location.pathname}/question`, click));
+                await postJson(`${location.pathname}/answer`, { ...click, assertion });
+            })().then(() => 'approved', (error) => error.message).then((it) => (window.told = it))",
+        );
+        phone.wait_for("an answer", "window.told");
+        phone.evaluate("window.told").to_string()
     });
     console.stop();
 }

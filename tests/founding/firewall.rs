@@ -14,6 +14,13 @@ pub(super) const TIMER: &str = "sh -c 'while sleep 3; do redlatch firewall; done
 const WITH_SBIN: &str = "env PATH=\"$PATH:/usr/sbin\"";
 
 impl Story {
+    /// Leaves both hosts as an earlier release could have. The story creates their firewalls again while the nodes run.
+    pub(super) fn remove_firewalls(&self) {
+        for name in ["actuator", "sentinel"] {
+            self.machines[name].done(&format!("rm -r /etc/redlatch/firewall && {WITH_SBIN} nft flush ruleset"));
+        }
+    }
+
     /// Creates both firewalls, and restarts both processes. The rules stay loaded until the test ends.
     pub(super) fn load_firewalls(&mut self) {
         self.start_resolver();

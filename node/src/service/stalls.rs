@@ -187,9 +187,10 @@ pub(super) fn faults<E: Engine>(context: &NodeContext<E>) -> Vec<v1::Fault> {
     })
 }
 
-/// The waiting revocations that persons cannot approve now, because they have no open intent.
+/// The waiting revocations that persons cannot approve now, because of a stop, or because they have no open intent.
 fn held_revocations(authority: &Authority) -> impl Iterator<Item = v1::Fault> {
-    authority.revocations.iter().filter(|it| !authority.has_open_intent(it)).map(|revocation| {
+    let is_stopped = !authority.grounds.is_empty();
+    authority.revocations.iter().filter(move |it| is_stopped || !authority.has_open_intent(it)).map(|revocation| {
         let intent = revocation.intent;
         let what = format!("the revocation that {} has proposed as intent {intent}", revocation.proposer);
         let (text, next) = match authority.next_intent_of(revocation) {

@@ -1,6 +1,6 @@
 //! Each kind of subject is stopped and then revoked, and tries every way in which it can act.
 
-use redlatch_client::recorded::CloneRecord;
+use redlatch_client::recorded::{CloneRecord, KnownOrganisms};
 
 use super::*;
 
@@ -13,6 +13,8 @@ enum Way {
     Shell,
     /// The same in a worktree that the agent has added.
     Worktree,
+    /// The same in a new clone, which finds the organism by its `origin`.
+    NewClone,
     Mcp,
     Rest,
     /// Any tool call of the agent's host.
@@ -29,7 +31,7 @@ enum Way {
 
 /// The subject that is stopped and revoked, the client that acts for it, and that client's ways.
 const TABLE: [(&str, &str, &[Way]); 7] = [
-    ("claude", "claude", &[Way::Land, Way::Shell, Way::Worktree, Way::Mcp, Way::Rest, Way::Hook]),
+    ("claude", "claude", &[Way::Land, Way::Shell, Way::Worktree, Way::NewClone, Way::Mcp, Way::Rest, Way::Hook]),
     ("deputy", "deputy", &[Way::Propose, Way::Approve]),
     ("deputy", "deputy-laptop", &[Way::Propose, Way::Approve]),
     ("olga", "olga", &[Way::Propose]),
@@ -45,6 +47,7 @@ fn ways_through(ingress: Ingress) -> &'static [Way] {
             Way::Land,
             Way::Shell,
             Way::Worktree,
+            Way::NewClone,
             Way::Propose,
             Way::Approve,
             Way::Receipt,
@@ -103,6 +106,12 @@ impl Scene {
             Way::Land => tool("land --ref topic --new-branch"),
             Way::Shell => self.plain_land(&self.clone.folder),
             Way::Worktree => self.plain_land(&self.clone.folder.with_file_name("linked")),
+            Way::NewClone => Answer::of(
+                command(&binary("redlatch"))
+                    .current_dir(self.clone.folder.with_file_name("copy"))
+                    .env("XDG_STATE_HOME", self.organism.path("state"))
+                    .args(["-o", "json", "land", "--ref", "topic", "--new-branch"]),
+            ),
             Way::Mcp => {
                 // Its input is closed, so a server that starts ends with success.
                 let start = tool("mcp");
@@ -178,6 +187,9 @@ fn a_stopped_or_revoked_subject_acts_in_no_way() {
     let clone = Checkout::new(organism.path("claude").into(), organism.organism_folder());
     clone.git(&format!("remote add origin {}", organism.bare().display()));
     clone.git("worktree add -q ../linked");
+    clone.git("clone -q . ../copy");
+    let known = KnownOrganisms::below(Path::new(&organism.path("state")));
+    known.add(&clone.organism, &organism.path("claude"), &clone.folder.join(".git")).expect("listed");
     Answer::of(&mut clone.command("claude", "attach claude")).assert_exit(0, &[]);
     for newcomer in ["deputy-laptop --new person", "olga --new operator"] {
         clone.json("operator", &format!("admit {newcomer}"));
@@ -192,6 +204,11 @@ fn a_stopped_or_revoked_subject_acts_in_no_way() {
         scene.assert_refused(subject, &["frozen", "stopped", "a stop has named its runner"]);
     }
     scene.clone.json("deputy-laptop", "red raise --scope subject:claude --reason again");
+    let waiting = scene.organism.propose(&["subject", "revoke", "olga"]);
+    eventually("status shows the revocation", STEP_TIMEOUT, || {
+        scene.organism.tool(&["status"]).out.contains("returns after the reset").then_some(())
+    });
+    scene.clone.json("operator", &format!("intent withdraw --intent {waiting}"));
     scene.organism.reopen(&[], "repaired");
     scene.assert_refused("runner", &["a stop has named its runner"]);
 

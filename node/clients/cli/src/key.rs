@@ -68,6 +68,7 @@ pub(crate) async fn run(command: KeyCommand, common: &Common) -> Done {
         KeyCommand::New { out, token } => new(&out, token.as_ref(), common.output),
         KeyCommand::Reset(request) => common.print(&reset::reset(&request)?, reset_text),
         KeyCommand::Seal(request) => {
+            #[cfg(feature = "host")]
             redlatch_admin::server::check_not_archived(&request.place.folder)?;
             Ok(report_written(&seal::seal(&request)?))
         }

@@ -76,6 +76,15 @@ pub(crate) fn remote_of(git: &Git) -> Option<String> {
     followed.or_else(|| (url(git, "origin") != "origin").then(|| "origin".to_owned()))
 }
 
+/// Where to look something up in a repository: the configured address, the one that persons have approved, or else the
+/// remote of the clone that contains the current folder.
+pub(crate) fn address_to_read(client: &Client, in_force: &InForce, repository: &str) -> Option<String> {
+    let added = in_force.repositories.iter().find(|it| it.name.as_str() == repository).map(|it| it.url.as_str());
+    let git = Git::in_folder(std::path::Path::new("."));
+    let of_clone = || Some(url(&git, &remote_of(&git)?)).filter(|_| is_clone_of(&git, repository, in_force));
+    client.config().address_of(repository).or(added).map(str::to_owned).or_else(of_clone)
+}
+
 /// Whether a clone is taken for one of this repository: its remote says so, or the organism has no other repository.
 pub(crate) fn is_clone_of(git: &Git, repository: &str, in_force: &InForce) -> bool {
     let names = Vec::from_iter(in_force.gated_repositories().into_iter().cloned());

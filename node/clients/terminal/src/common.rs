@@ -138,7 +138,7 @@ impl Common {
             (Some(named), _) => Ok(named),
             (None, [only]) if default == "agent" => Ok(only),
             (None, [_, _, ..]) if default == "agent" => {
-                Err(Failure::usage("several agents are attached in this clone, so redlatch cannot tell who asks")
+                Err(Failure::usage("several agents may work in this clone, so redlatch cannot tell who asks")
                     .hint("an agent uses redlatch's tools, or adds --as with its own name; a person adds --as agent"))
             }
             (None, _) => Ok(default),

@@ -206,13 +206,13 @@ impl Declined {
         });
         let without_decliner = |relation| Some(EarlierDeclineV1 { relation, decliner_optional: None });
         // A new ref has no old commit, so it has no changed lines.
-        let lacks_lines = lines.is_none() && !land.old.0.is_empty();
+        let moves_ref = !land.old.0.is_empty();
         match latest.filter(|_| !Bug::DeclinedWorkLands.planted()).or_else(|| self.of_landing(land, contents)) {
             Some(it) if it.relation == DeclineRelation::Unknown => without_decliner(DeclineRelation::Unlisted),
             Some(it) => Some(it),
             None if self.forgotten.contains(repository) => without_decliner(DeclineRelation::Forgotten),
-            None if lacks_lines => without_decliner(DeclineRelation::Unlisted),
-            None if lines.is_some() && self.unread.contains(repository) => without_decliner(DeclineRelation::Unread),
+            None if moves_ref && lines.is_none() => without_decliner(DeclineRelation::Unlisted),
+            None if moves_ref && self.unread.contains(repository) => without_decliner(DeclineRelation::Unread),
             None => None,
         }
     }

@@ -9,6 +9,7 @@ use redlatch_types::pattern::Pattern;
 use redlatch_types::records::{ResourceScope, TAGS};
 
 use crate::client::Client;
+use crate::clone;
 use crate::git::{Git, full_ref, listed_refs};
 use crate::in_force::InForce;
 
@@ -140,12 +141,11 @@ impl Client {
         let Ok(repository) = rules.named_repository(repository) else {
             return Some(vec![format!("{name}: no git gate has a repository {repository:?} today")]);
         };
-        let added = rules.repositories.iter().find(|it| it.name.as_str() == repository);
-        let Some(address) = self.config().address_of(&repository).or(added.map(|it| it.url.as_str())) else {
+        let Some(address) = &clone::address_to_read(self, rules, &repository) else {
             return Some(Vec::new());
         };
         // Read the files from the repository itself if it is local, and otherwise from the caller's clone.
-        let (folder, address) = if Path::new(address).is_dir() { (address, ".") } else { (".", address) };
+        let (folder, address) = if Path::new(address).is_dir() { (&address[..], ".") } else { (".", &address[..]) };
         definition.unmatched(&Git::in_folder(Path::new(folder)).within(LOOKUP_TIMEOUT), address)
     }
 }

@@ -37,7 +37,12 @@ impl KnownOrganisms {
     pub fn of_account() -> Option<KnownOrganisms> {
         let folder_in = |name| environment::variable(name).map(PathBuf::from).filter(|it| it.is_absolute());
         let states = folder_in("XDG_STATE_HOME").or_else(|| Some(folder_in("HOME")?.join(".local/state")))?;
-        Some(KnownOrganisms(states.join("redlatch/organisms")))
+        Some(KnownOrganisms::below(&states))
+    }
+
+    /// The list of an account that has this folder as its `XDG_STATE_HOME`.
+    pub fn below(states: &Path) -> KnownOrganisms {
+        KnownOrganisms(states.join("redlatch/organisms"))
     }
 
     /// Adds an organism to the list, and removes the entries of organisms that are gone. `repo` is the path or URL of

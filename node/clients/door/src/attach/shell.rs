@@ -9,7 +9,7 @@ use redlatch_terminal::Common;
 
 use crate::host::Host;
 
-/// The agents of a development organism that `redlatch attach` has connected in this clone, or in one of its worktrees.
+/// The attached agents of a development organism whose shells may run in this clone.
 pub fn attached_in_clone(common: &Common) -> Vec<String> {
     let is_unnamed = common.config.is_none() && common.subject.is_none();
     let mut agents = common.dir.as_deref().filter(|_| is_unnamed).map(attached_agents).unwrap_or_default();
@@ -25,7 +25,10 @@ pub fn attached_in_clone(common: &Common) -> Vec<String> {
         let worktrees = git.line(&["worktree", "list", "--porcelain"]).unwrap_or_default();
         settings = settings_in(worktrees.lines().find_map(|it| it.strip_prefix("worktree ")).unwrap_or_default());
     }
-    agents.retain(|it| names(&settings, it));
+    // A stopped agent can make a new clone. One that only `origin` connects to the organism may be that of any agent.
+    if !common.is_found_by_origin || agents.iter().any(|it| names(&settings, it)) {
+        agents.retain(|it| names(&settings, it));
+    }
     agents
 }
 

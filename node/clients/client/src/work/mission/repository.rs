@@ -35,9 +35,7 @@ impl Client {
     pub fn default_branch(&self, rules: &InForce, repository: Option<&str>) -> Result<String, Failure> {
         let name = rules.named_repository(repository.unwrap_or_default())?;
         let git = Git::in_folder(Path::new(".")).within(LOOKUP_TIMEOUT);
-        let added = rules.repositories.iter().find(|it| it.name.as_str() == name).map(|it| it.url.as_str());
-        let of_clone = || clone::remote_of(&git).filter(|_| clone::is_clone_of(&git, &name, rules));
-        let address = self.config().address_of(&name).or(added).map(str::to_owned).or_else(of_clone);
+        let address = clone::address_to_read(self, rules, &name);
         let found = address.ok_or_else(|| Failure::usage("this folder is no clone of it"));
         found
             .and_then(|it| default_branch_at(&git, &it))
