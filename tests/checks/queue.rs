@@ -448,7 +448,7 @@ fn persons_decide_a_copy_of_removed_work() {
     let _service = organism.watch();
     let other = detach(&clone, "--rebase", "other", "another line\n");
     let review = text(&until(&clone, &other, "persons")["intent"]);
-    try_to_approve(&clone, &review).assert_exit(0, &["refused work whose lines are unknown"]);
+    try_to_approve(&clone, &review).assert_exit(0, &["may be a copy of refused work"]);
 }
 
 /// Requests 1,025 files of 1 MiB, which git stores as one blob. No runner runs, so a check would never end.

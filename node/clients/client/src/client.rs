@@ -8,7 +8,6 @@ mod leaves;
 pub mod request;
 mod signer;
 mod subjects;
-pub(crate) mod unmatched;
 
 use std::path::Path;
 use std::pin::pin;

@@ -84,6 +84,7 @@ pub mod secret;
 pub mod snapshot;
 pub mod tail;
 mod trial_result;
+mod unmatched;
 
 pub use client::{Client, request};
 pub use config::ClientConfig;

@@ -15,11 +15,11 @@ use serde::{Deserialize, Serialize};
 use super::test_paths::usual_test_paths;
 use super::{Ci, defining_paths, parse};
 use crate::client::request::Content;
-use crate::client::unmatched::Definition;
 use crate::failure::Failure;
 use crate::git::Git;
 use crate::in_force::InForce;
 use crate::services::attest::{check_passable, ci};
+use crate::unmatched::Definition;
 
 /// The default time limit of a check, in seconds.
 pub const CHECK_SECONDS: u64 = 1_800;
@@ -412,7 +412,7 @@ mod tests {
     #[test]
     fn names_the_typed_paths_that_match_nothing() {
         let folder = tempfile::tempdir().expect("a folder");
-        let git = crate::client::unmatched::tests::repository(folder.path());
+        let git = crate::unmatched::tests::repository(folder.path());
         let check = Check { paths: ["src", "**/*.mk", "cj"].map(str::to_owned).to_vec(), ..check() };
         assert_eq!(check.unmatched(&git), ["check test: \"cj\" matches no file on refs/heads/main today"]);
     }

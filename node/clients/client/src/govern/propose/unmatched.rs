@@ -9,8 +9,8 @@ use redlatch_types::records::{ActionPayload, ConstitutionV1, Text};
 use super::change::Change;
 use super::check::Check;
 use crate::client::Client;
-use crate::client::unmatched::Definition;
 use crate::in_force::InForce;
+use crate::unmatched::Definition;
 
 /// Returns a sentence for each new guard that matches nothing today. A permission that matches nothing does no harm, so
 /// the user is only told of it. `payload` is the action that was built from `change`.

@@ -26,11 +26,11 @@ use super::{Attempt, accepted, changed, limits};
 use crate::answer::MissionChanged;
 use crate::client::Client;
 use crate::client::request::Content;
-use crate::client::unmatched::Definition;
 use crate::failure::Failure;
 use crate::follow_up::{Answered, FollowUp};
 use crate::in_force::InForce;
 use crate::progress::Reporter;
+use crate::unmatched::Definition;
 
 /// The proposal of a mission.
 #[derive(Clone, Debug)]
