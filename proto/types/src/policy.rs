@@ -220,11 +220,11 @@ impl Policy {
 
     /// Like [`Policy::with_roster`], but for `origin`, which may name another history of the journal.
     pub fn for_roster(&self, origin: &Origin, roster: &RosterV1) -> Result<Policy, PolicyError> {
-        Ok(Policy::from_roster(origin, roster, self.witnesses.is_some())?.as_strict_as(self))
+        Ok(Policy::from_roster(origin, roster, self.witnesses.is_some())?.with_margins_of(self))
     }
 
     /// Raises the default thresholds of this policy by as much as those of `earlier` exceed its defaults.
-    fn as_strict_as(mut self, earlier: &Policy) -> Policy {
+    fn with_margins_of(mut self, earlier: &Policy) -> Policy {
         let raise = |group: &mut Group, by: usize| group.threshold = group.members.len().min(group.threshold + by);
         raise(&mut self.nodes, earlier.nodes.threshold.saturating_sub(earlier.nodes.members.len() / 2 + 1));
         if let Some((group, earlier)) = self.witnesses.as_mut().zip(earlier.witnesses.as_ref()) {

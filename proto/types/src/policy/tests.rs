@@ -38,11 +38,11 @@ fn stricter_thresholds_outlive_a_change_of_the_roster() {
     let thresholds = |it: Policy| (it.nodes.threshold, it.witnesses.unwrap().threshold);
     let of_nodes = |nodes| Organism::new(Stage::Production, nodes, 4).policy();
     let mut strict = of_nodes(3);
-    assert_eq!(thresholds(of_nodes(5).as_strict_as(&strict)), (3, 3));
+    assert_eq!(thresholds(of_nodes(5).with_margins_of(&strict)), (3, 3));
     strict.nodes.threshold = 3;
     strict.witnesses.as_mut().unwrap().threshold = 4;
-    let grown = of_nodes(4).as_strict_as(&strict);
-    assert_eq!(thresholds(of_nodes(3).as_strict_as(&grown)), (3, 4));
+    let grown = of_nodes(4).with_margins_of(&strict);
+    assert_eq!(thresholds(of_nodes(3).with_margins_of(&grown)), (3, 4));
     assert_eq!(thresholds(grown), (4, 4));
 }
 
