@@ -109,3 +109,16 @@ impl ImpactConfig {
         Ok(Rules { guarded: guarded.into_flattened(), hops: self.hops, dependants_max: self.dependants_max as usize })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_guarded_name_covers_its_folder() {
+        let config = ImpactConfig { guarded_paths: vec!["pay".to_owned()], ..ImpactConfig::default() };
+        let guarded = config.rules().expect("valid").guarded;
+        let covered = ["pay", "pay/a/b.py", "payroll/a.py"].map(|path| guarded.iter().any(|it| it.matches(path)));
+        assert_eq!(covered, [true, true, false]);
+    }
+}
