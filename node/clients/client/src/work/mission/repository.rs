@@ -27,8 +27,8 @@ const FIRST_BRANCH: &str = "main";
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Client {
-    /// The default branch of `repository`, or of the organism's only repository if none is named. If no address of the
-    /// repository is known, asks the remote of the current clone.
+    /// The default branch of `repository`, or of the organism's only repository. Without a known address, this asks the
+    /// remote of the current clone.
     ///
     /// # Errors
     /// [`Failure`] if git cannot read the repository.
