@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use redlatch_base::world;
-use redlatch_journal::Authority;
 use redlatch_journal::decide::roster_after_step;
+use redlatch_journal::{Authority, majority};
 use redlatch_raft::proposal_queues::Class;
 use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
@@ -19,6 +19,7 @@ use redlatch_types::records::RosterV1;
 use redlatch_types::{AutonomyEpoch, Canonical, NodeId, RosterEpoch};
 
 use crate::context::NodeContext;
+use crate::majority::WaitingChange;
 
 /// How often the leader checks whether a step of a joining is due.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -66,11 +67,12 @@ pub(crate) async fn follow<E: Engine>(context: Arc<NodeContext<E>>) {
     }
 }
 
-/// Promotes a joining node once it has caught up, and then removes the node that it replaces.
+/// Promotes a joining node once it has the whole journal, and then removes the node that it replaces.
 pub(crate) async fn complete_joinings<E: Engine>(context: Arc<NodeContext<E>>) {
     // The pending steps, and the size of the journal when this node first saw them.
     let mut pending = Vec::new();
     let mut pending_since_size = 0;
+    let mut waiting = WaitingChange::default();
     loop {
         world::sleep(world::poll_pause(POLL_INTERVAL)).await;
         let (steps, size) = context.raft.read(|state| (pending_steps(&state.authority), state.head().size));
@@ -78,13 +80,16 @@ pub(crate) async fn complete_joinings<E: Engine>(context: Arc<NodeContext<E>>) {
             pending = steps;
             pending_since_size = size;
         }
-        let Some((_, next)) = pending.iter().find(|(node, _)| context.raft.is_ready_with(*node)) else {
+        let Some((node, next)) = pending.iter().find(|(node, _)| context.raft.is_ready_with(*node)) else {
+            waiting = WaitingChange::default();
             continue;
         };
         // Readers accept a roster only after the witnesses have cosigned it. So propose the next roster only once the
         // witnessed head includes the current roster.
         let witnessed = context.raft.witnessed();
-        if witnessed.is_some_and(|head| head.size >= pending_since_size) {
+        if witnessed.is_some_and(|head| head.size >= pending_since_size)
+            && waiting.is_safe(&context, &majority::voters(next), Some(*node)).await
+        {
             let command = RawCommand::AdvanceRoster(Box::new(next.clone())).to_canonical();
             let proposed = context.raft.propose(Class::Client, command, STEP_DEADLINE).await;
             tracing::info!(roster = %next.roster_epoch, sent = proposed.is_ok(), "proposed a step of a joining");

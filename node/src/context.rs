@@ -4,7 +4,9 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use redlatch_base::build_id::build_id;
+use redlatch_base::routine::Routines;
 use redlatch_base::transport::Credentials;
+use redlatch_base::world::Monotonic;
 use redlatch_model::builds;
 use redlatch_proto::v1;
 use redlatch_raft::node::{RaftMetrics, RaftNode};
@@ -63,6 +65,9 @@ pub(crate) struct NodeContext<E: Engine> {
     /// The errors that these git gates have reported for the steps of landing requests.
     pub(crate) step_errors: StepErrors,
     pub(crate) step_timers: StepTimers,
+    /// The background routines of this node.
+    pub(crate) routines: Routines,
+    pub(crate) started_at: Monotonic,
     /// What subjects have reported about themselves.
     pub(crate) reports: Reports,
     /// Clients for verifiers and sentinel. Set by `NodeProcess::coordinate`.

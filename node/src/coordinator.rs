@@ -27,7 +27,7 @@ mod parties;
 mod progress;
 mod support;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -35,18 +35,19 @@ use std::time::Duration;
 use redlatch_base::build_id::build_id;
 use redlatch_base::world::{self, JoinHandle, Monotonic};
 use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
-use redlatch_journal::{Authority, Command, decide};
+use redlatch_journal::{Authority, Command, decide, majority};
 use redlatch_model::builds;
 use redlatch_raft::proposal_queues::{Class, Committed, ProposeError};
 use redlatch_service::logs::INTENT_ID;
 use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
-use redlatch_types::records::{AuthorityVariant, SovereignActionIntentV1};
-use redlatch_types::{Canonical, IntentDigest, Refusal, TransactionId};
+use redlatch_types::records::{ActionPayload, AuthorityVariant, SovereignActionIntentV1};
+use redlatch_types::{Canonical, IntentDigest, NodeId, Refusal, TransactionId};
 use tokio::sync::Notify;
 
 use crate::context::NodeContext;
 use crate::held_work;
+use crate::majority::WaitingChange;
 
 use advice::AdviceRequests;
 pub(crate) use ballot::long_ballot_ms;
@@ -318,6 +319,15 @@ fn is_blocked(authority: &Authority, id: &TransactionId) -> bool {
     !matches!(reply, Ok(_) | Err(Refusal::TooEarly))
 }
 
+/// The voters after this intent, if it changes them and its next step is due.
+fn next_voters(authority: &Authority, digest: &IntentDigest) -> Option<BTreeSet<NodeId>> {
+    decided_step(authority, digest)?;
+    let ActionPayload::RosterChange(change) = &authority.intents.get(digest)?.intent.payload else {
+        return None;
+    };
+    majority::voters_after(&authority.governance.as_ref()?.roster, change)
+}
+
 /// The command for the next step of a decided intent.
 fn next(authority: &Authority, digest: &IntentDigest) -> Option<RawCommand> {
     match &authority.intents.get(digest)?.stage {
@@ -334,6 +344,12 @@ fn next(authority: &Authority, digest: &IntentDigest) -> Option<RawCommand> {
 /// after this node has applied it, so the next step can follow at once.
 async fn propose_next_steps<E: Engine>(context: &NodeContext<E>, digest: IntentDigest) {
     for _ in 0..COMMANDS_MAX {
+        let mut waiting = WaitingChange::default();
+        while let Some(voters) = context.raft.read(|state| next_voters(&state.authority, &digest))
+            && !waiting.is_safe(context, &voters, None).await
+        {
+            world::sleep(RETRY_PAUSE).await;
+        }
         let command = context.raft.read(|state| {
             // `next` does not check that the step is due.
             decided_step(&state.authority, &digest)?;

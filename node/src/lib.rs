@@ -37,6 +37,7 @@ mod fitness;
 mod founding;
 mod held_work;
 pub mod ingress;
+mod majority;
 mod metrics;
 pub mod pending_reds;
 mod precedence;

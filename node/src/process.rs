@@ -144,6 +144,7 @@ impl<E: Engine> NodeProcess<E> {
         let signer = (name.as_str(), &*record_key);
         let beginning = Arc::new(Beginning::new(&genesis, parts.bundle_digest, signer, clock.clone()));
         let peer_addresses = parts.peers.clone();
+        let routines = parts.readiness.routines().clone();
         let opened = RaftNode::open(raft_config(parts, node_id, name)).await?;
         let mut running = Running::default();
         let routes = Routes::new()
@@ -174,6 +175,8 @@ impl<E: Engine> NodeProcess<E> {
             step_errors: Default::default(),
             step_timers: Default::default(),
             reports: Default::default(),
+            routines,
+            started_at: world::Monotonic::now(),
             parties: OnceLock::new(),
             witnesses_missing: AtomicBool::new(false),
             allows_quarantine: AtomicBool::new(false),
@@ -292,6 +295,7 @@ fn raft_config<E>(parts: NodeParts<E>, node_id: NodeId, name: Name) -> RaftNodeC
         timing: parts.timing,
         limits: parts.limits,
         archive: parts.archive,
+        routines: parts.readiness.routines().clone(),
     }
 }
 

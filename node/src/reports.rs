@@ -13,6 +13,8 @@ use redlatch_types::records::Text;
 
 /// How long a report is listed after it has arrived.
 const REPORT_AGE_MAX: Duration = Duration::from_secs(60);
+/// How long a failed backup is listed if no other follows. By then the status warns that no recent backup is known.
+const BACKUP_ERROR_AGE_MAX: Duration = Duration::from_secs(2 * 24 * 3_600);
 /// Most faults of one party.
 const FAULTS_MAX: usize = 64;
 /// Most listed subjects of which only the certificate is known. The earliest expiries come first.
@@ -23,6 +25,8 @@ struct Subject {
     /// The expiry of the certificate of its last call.
     expires_at_ms: Option<u64>,
     backup_at_ms: u64,
+    /// Why its last backup has failed, and when.
+    backup_error: Option<(String, Monotonic)>,
     /// The last report of a service, and when it came.
     report: Option<(v1::PartyReport, Monotonic)>,
 }
@@ -40,20 +44,34 @@ impl Reports {
         self.lock().entry(caller.clone()).or_default().expires_at_ms = expires_at_ms;
     }
 
-    /// Stores a subject's report. Every subject can report a backup and its binary, but only runners and git gates can
-    /// report faults. Reports of nodes, verifiers, sentinel and actuator are ignored, because they are not subjects.
+    /// Stores a subject's report. Every subject can report a backup and its binary, but only runners, git gates and
+    /// operators can report faults. Reports of nodes, verifiers, sentinel and actuator are ignored, because they are not subjects.
     pub(crate) fn note(&self, caller: &PeerIdentity, report: v1::PartyReport, now: Monotonic) {
         if caller.role.is_fixed() {
             return;
         }
         let mut subjects = self.lock();
         let subject = subjects.entry(caller.clone()).or_default();
-        subject.backup_at_ms = report.backup_at_ms;
-        if matches!(caller.role, Role::Runner | Role::Gate) {
+        // A service's regular report names its binary or a fault, and a report about a backup does not.
+        if !report.backup_error.is_empty() {
+            subject.backup_error = Some((Text::lossy(&report.backup_error).to_string(), now));
+        } else if report.binary.is_none() && report.faults.is_empty() {
+            subject.backup_error.take_if(|_| report.backup_at_ms > subject.backup_at_ms);
+            subject.backup_at_ms = report.backup_at_ms;
+        }
+        let is_console = caller.role == Role::Operator && !report.faults.is_empty();
+        if is_console || matches!(caller.role, Role::Runner | Role::Gate) {
             subject.report = Some((bounded(report), now));
         } else if report.binary.is_some() {
             subject.report = Some((bounded(v1::PartyReport { binary: report.binary, ..Default::default() }), now));
         }
+    }
+
+    /// The time since the last report of a git gate's service. `None` if it has sent none to this node.
+    pub(crate) fn silence_of_gate(&self, name: &str, now: Monotonic) -> Option<Duration> {
+        let subjects = self.lock();
+        let (_, subject) = subjects.iter().find(|(it, _)| it.role == Role::Gate && it.name == name)?;
+        subject.report.as_ref().map(|(_, at)| now.since(*at))
     }
 
     /// Lists the enrolled subjects: first all that have a recent report or a backup, and then those of which only the
@@ -70,7 +88,9 @@ impl Reports {
             report.certificate = report.certificate.or(of_last_call);
             report.party = party.short();
             report.backup_at_ms = subject.backup_at_ms;
-            if recent.is_some() || report.backup_at_ms > 0 {
+            let backup_error = subject.backup_error.as_ref().filter(|(_, at)| now.since(*at) < BACKUP_ERROR_AGE_MAX);
+            report.backup_error = backup_error.map(|(it, _)| it.clone()).unwrap_or_default();
+            if recent.is_some() || report.backup_at_ms > 0 || backup_error.is_some() {
                 listed.push(report);
             } else {
                 certificate_only.push(report);
@@ -90,7 +110,10 @@ pub(crate) fn bounded(report: v1::PartyReport) -> v1::PartyReport {
         repository: cut(&it.repository),
         text: cut(&it.text),
         next: cut(&it.next),
+        routine: cut(&it.routine),
         is_blocking: it.is_blocking,
+        idle_ms: it.idle_ms,
+        is_condition: it.is_condition,
     });
     v1::PartyReport {
         faults: faults.collect(),

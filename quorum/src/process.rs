@@ -28,7 +28,7 @@ use redlatch_base::transport::{Credentials, Dialer, Link, Listener, Routes, Tran
 use redlatch_base::{PeerIdentity, Role, setup, world};
 use redlatch_link::follow::{Follower, Trust};
 use redlatch_link::nodes::Nodes;
-use redlatch_service::diagnostics::{Condition, Faults, Readiness, Registry};
+use redlatch_service::diagnostics::{Condition, Probes, Readiness, Registry};
 use redlatch_service::passphrase::Passphrase;
 use redlatch_service::running::Running;
 use redlatch_types::policy::Policy;
@@ -394,7 +394,7 @@ impl<S: Store> Assembled<S> {
             witness,
             metrics,
             credentials: parts.credentials.clone(),
-            faults: Faults::default(),
+            routines: parts.readiness.routines().clone(),
         });
         Ok(Assembled {
             context,
@@ -429,7 +429,8 @@ impl<S: Store> Assembled<S> {
         ));
         running.spawn(witness_task);
         running.spawn(outbox_task);
-        running.spawn(Arc::clone(&context.signer).probe_sources(context.faults.clone()));
+        running.spawn(Arc::clone(&context.signer).report_troubles(context.routines.clone()));
+        running.spawn(Arc::clone(&context.signer).probe_sources(Probes::new(&context.routines)));
         running.spawn(Arc::clone(&activation.boot_counter).count(conditions.boot));
         for peer in &peers {
             running.spawn(ceremony::deliver_messages(Arc::clone(&ceremony_runner), peer.clone()));

@@ -10,6 +10,7 @@ use redlatch_ballot::verifier::Answer;
 use redlatch_ballot::witness::{NotWitnessed, Presented};
 use redlatch_base::build_id::build_id;
 use redlatch_base::key_value::Store;
+use redlatch_base::routine::Routines;
 use redlatch_base::transport::{CallPermit, Credentials, Limits, call_permit};
 use redlatch_base::world::Monotonic;
 use redlatch_base::{PeerIdentity, Role, server_type, transport, world};
@@ -17,7 +18,7 @@ use redlatch_link::candidate_pack::SignedPack;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_server::{Verifier, VerifierServer};
-use redlatch_service::diagnostics::Faults;
+use redlatch_service::diagnostics;
 use redlatch_types::limits::{HEAD_BYTES_MAX, LATEST_LEVEL};
 use redlatch_types::merkle::PROOF_HASHES_MAX;
 use redlatch_types::note::Note;
@@ -108,7 +109,7 @@ pub(crate) struct ServiceContext<S> {
     pub(crate) witness: Arc<StoredWitness<S>>,
     pub(crate) metrics: VerifierMetrics,
     pub(crate) credentials: Credentials,
-    pub(crate) faults: Faults,
+    pub(crate) routines: Routines,
 }
 
 impl<S: Store> ServiceContext<S> {
@@ -248,7 +249,7 @@ impl<S: Store> Verifier for VerifierService<S> {
         let package = self.0.signer.public_key_package().await;
         let judged = self.0.signer.judged_repositories().await;
         let certificate = Some(self.0.credentials.validity().into());
-        let report = v1::PartyReport { certificate, ..self.0.faults.report() };
+        let report = v1::PartyReport { certificate, ..diagnostics::report(&self.0.routines) };
         Ok(Response::new(v1::KeyResponse {
             report: Some(report),
             judged: judged.map(|repositories| v1::Judged { repositories }),

@@ -32,11 +32,12 @@ use redlatch_ballot::verifier::{Answer, CommitmentRequest, Evaluation};
 use redlatch_ballot::{FrozenIntent, KeyShare, Next, Refused, Terms, Verifier, VerifierEffect};
 use redlatch_base::build_id::build_id;
 use redlatch_base::key_value::Store;
+use redlatch_base::routine::{Plan, Routines};
 use redlatch_base::{failpoint, world};
 use redlatch_link::candidate_pack::SignedPack;
 use redlatch_link::follow::Trust;
 use redlatch_service::alarm::Stopping;
-use redlatch_service::diagnostics::{Faults, Probe};
+use redlatch_service::diagnostics::{Probe, Probes};
 use redlatch_service::logs::INTENT_ID;
 use redlatch_service::stored_state::StoredState;
 use redlatch_types::builds::{BootPolicy, Listing};
@@ -252,19 +253,28 @@ impl<S: Store> Signer<S> {
     }
 
     /// Tests again and again whether the evaluators can fetch from their repositories, and records the results in
-    /// `faults`. Never returns.
-    pub(crate) async fn probe_sources(self: Arc<Self>, faults: Faults) {
+    /// `results`. Never returns.
+    pub(crate) async fn probe_sources(self: Arc<Self>, results: Probes) {
+        let routine = results.routine("");
         let stage = self.policy.now().origin().stage;
-        let mut pause = Faults::RETRY_PAUSE;
+        let mut pause = Probes::RETRY_PAUSE;
         loop {
             world::sleep(pause).await;
             let probes = self.state.lock().await.map(|it| self.panel.probes(&it.added, stage)).unwrap_or_default();
             let count = probes.len();
             for (repository, probe) in probes {
-                faults.note(&repository, Probe::Git, probe.await);
+                results.note(&repository, Probe::Git, probe.await);
             }
-            pause = faults.pause(count);
+            routine.succeeded();
+            pause = results.pause(count);
         }
+    }
+
+    /// Keeps reporting whether a trouble of this verifier prevents its votes. Never returns.
+    pub(crate) async fn report_troubles(self: Arc<Self>, routines: Routines) {
+        let plan = Plan::new("judging", "judge landings");
+        let routine = routines.add(Plan { quotes_servers: true, ..plan }, "");
+        match routine.repeat(Probes::RETRY_PAUSE, || std::future::ready(self.panel.health())).await {}
     }
 
     /// Probes the repositories that are new to this process, so that their git histories are fetched at once. Failures
@@ -349,7 +359,7 @@ impl<S: Store> Signer<S> {
         }
         let Some(Judgement { findings, rejects_on_merits }) = self.judge(&frozen, nonce).await? else {
             self.active_evaluations.end(&frozen);
-            return Err(VoteError::Unavailable("an evaluator has run out of time"));
+            return Err(VoteError::Unavailable("an evaluator has run out of time, or this verifier has a trouble"));
         };
         let evaluation = Evaluation { verdict: findings.verdict(), findings_digest: findings.digest() };
         // The log must not contain the verdict before the sheet is fixed, because the vote is secret until then.

@@ -14,6 +14,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver;
 use openraft::{Instant, ServerState};
+use redlatch_base::routine::Routines;
 use redlatch_base::server_type;
 use redlatch_base::setup::signed_genesis;
 use redlatch_base::transport::Dialer;
@@ -24,7 +25,7 @@ use redlatch_proto::v1::peer_server::PeerServer;
 use redlatch_store::{Engine, StorageFault, WriteBatch};
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::Receipt;
-use redlatch_types::records::{OrganismKind, RosterV1};
+use redlatch_types::records::OrganismKind;
 use redlatch_types::{Envelope, Name, NodeId, Refusal, RosterEpoch};
 use tokio::sync::{Notify, watch};
 
@@ -50,10 +51,11 @@ use crate::rpc::network::Network;
 use crate::rpc::server::PeerService;
 use crate::shared::{Raft, RejoinedNodes, Shared, WallClock};
 use crate::tasks::depose::{self, Unlatched};
-use crate::tasks::propose::Proposer;
 use crate::tasks::read_point::{self, ReadPoint, ReadPointError};
-use crate::tasks::{exchange, forward, handover, hello, offload, rejoin};
+use crate::tasks::{forward, handover, hello, history};
+use background::{is_this_node, spawn_tasks};
 
+mod background;
 mod begin;
 mod leaves;
 
@@ -89,6 +91,8 @@ pub struct RaftNodeConfig<E> {
     pub limits: ProposerLimits,
     /// Where the oldest leaves go. `None`: they stay in the store.
     pub archive: Option<ArchiveSettings>,
+    /// Where its background routines report.
+    pub routines: Routines,
 }
 
 /// A node that has read its disk and answers `Hello`, but does not run Raft yet.
@@ -99,6 +103,7 @@ pub struct OpenedNode<E: Engine> {
     limits: ProposerLimits,
     may_rejoin: bool,
     kind: OrganismKind,
+    routines: Routines,
 }
 
 /// A running node. Clones share it.
@@ -264,7 +269,8 @@ impl<E: Engine> RaftNode<E> {
             raft: OnceLock::new(),
             queues: OnceLock::new(),
         });
-        Ok(OpenedNode { shared, genesis: config.genesis, limits: config.limits, may_rejoin: config.may_rejoin, kind })
+        let RaftNodeConfig { genesis, limits, may_rejoin, routines, .. } = config;
+        Ok(OpenedNode { shared, genesis, limits, may_rejoin, kind, routines })
     }
 
     /// Its number.
@@ -503,6 +509,11 @@ impl<E: Engine> RaftNode<E> {
         self.leads() && self.shared.step() == Some(Step::Followed) && caught_up.any(|it| it == node.0)
     }
 
+    /// Asks all nodes. Returns those that answer, and have the whole journal.
+    pub async fn whole_nodes(&self) -> BTreeSet<NodeId> {
+        history::whole_nodes(&self.shared).await
+    }
+
     /// Waits for a reason to end the process with an error.
     pub async fn fatal(&self) -> FatalCause {
         self.shared.alarm.raised().await
@@ -543,7 +554,7 @@ impl<E: Engine> OpenedNode<E> {
     /// # Errors
     /// [`StartError::RolledBack`], or an error if openraft does not start.
     pub async fn start(self) -> Result<RaftNode<E>, StartError> {
-        let Self { shared, genesis, limits, may_rejoin, kind } = self;
+        let Self { shared, genesis, limits, may_rejoin, kind, routines } = self;
         let floor = hello::check_own_disk(&shared, may_rejoin)
             .await
             .map_err(|hello::RolledBack { peer, row }| StartError::RolledBack { peer: NodeId(peer), row })?;
@@ -566,113 +577,9 @@ impl<E: Engine> OpenedNode<E> {
         let queues = Arc::new(Queues::new(limits));
         let _ = shared.queues.set(Arc::clone(&queues));
         let _ = shared.raft.set(raft.clone());
-        spawn_tasks(&shared, &raft, &queues, genesis);
+        spawn_tasks(&shared, &raft, &queues, genesis, routines);
         Ok(RaftNode { shared, raft, queues })
     }
-}
-
-fn spawn_tasks<E: Engine>(shared: &Arc<Shared<E>>, raft: &Raft<E>, queues: &Arc<Queues>, genesis: Envelope) {
-    for session in shared.links.sessions() {
-        world::spawn(exchange::offer_heads(Arc::clone(shared), session));
-    }
-    world::spawn(follow_roster(Arc::clone(shared), raft.clone()));
-    world::spawn(hello::learn_unknown_leaders(Arc::clone(shared)));
-    world::spawn(rejoin::request_rejoin(Arc::clone(shared)));
-    if shared.cosigner.defers() {
-        world::spawn(exchange::sign_deferred_heads(Arc::clone(shared)));
-    }
-    world::spawn(exchange::store_snapshots(Arc::clone(shared)));
-    world::spawn(exchange::fetch_missing_leaves(Arc::clone(shared)));
-    world::spawn(exchange::witness_links(Arc::clone(shared)));
-    if let Some(settings) = shared.offload.settings.clone() {
-        let genesis = genesis.clone();
-        world::spawn(offload::run(Arc::clone(shared), settings, genesis));
-    }
-    world::spawn(watch_storage(Arc::clone(shared)));
-    world::spawn(watch_consensus(Arc::clone(shared), raft.clone()));
-    let task = Proposer::new(Arc::clone(shared), raft.clone(), Arc::clone(queues), genesis);
-    world::spawn(task.run());
-}
-
-/// Connects to the nodes of each new roster. Disconnects from removed nodes once openraft no longer
-/// uses them. Stops this node if the roster gives its number to another node.
-async fn follow_roster<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>) {
-    let mut rosters = shared.machine.watch_roster();
-    let mut learned = shared.learned.subscribe();
-    let mut role_changes = shared.role_changes.subscribe();
-    while raft.metrics().borrow_watched().running_state.is_ok() {
-        learned.mark_unchanged();
-        let roster = Arc::clone(&rosters.borrow_and_update());
-        let still_used: BTreeSet<u64> = shared.membership().nodes().map(|(node, _)| *node).collect();
-        if !is_this_node(&roster, NodeId(shared.own_id), &shared.name, &shared.keys) {
-            return shared.alarm.raise(FatalCause::NotThisNode);
-        }
-        let (new_sessions, failed) = shared.links.follow(&shared.known_roster(), &still_used);
-        for session in new_sessions {
-            world::spawn(exchange::offer_heads(Arc::clone(&shared), session));
-        }
-        for error in failed {
-            tracing::warn!(%error, "this node cannot connect to a node of the roster");
-        }
-        let changed = tokio::select! {
-            changed = rosters.changed() => changed.is_ok(),
-            changed = learned.changed() => changed.is_ok(),
-            changed = role_changes.changed() => changed.is_ok(),
-        };
-        if !changed {
-            return;
-        }
-    }
-}
-
-async fn watch_storage<E: Engine>(shared: Arc<Shared<E>>) {
-    let fault = shared.log_store.engine().failed().await;
-    shared.alarm.raise(FatalCause::Storage(fault));
-}
-
-/// Publishes changes of the role. Raises the alarm, which ends the process, when openraft stops by itself. Stops
-/// openraft when the alarm is raised.
-async fn watch_consensus<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>) {
-    let mut metrics = raft.metrics();
-    let stopped = async {
-        let mut published = None;
-        loop {
-            let (role, running_state) = {
-                let now = metrics.borrow_and_update();
-                let role = (now.state, now.current_term, now.current_leader, *now.membership_config.log_id());
-                (role, now.running_state.clone())
-            };
-            shared.role_changes.send_if_modified(|()| published.replace(role) != Some(role));
-            match running_state {
-                Ok(()) => {}
-                // openraft also reports `Stopped` after a panic, so a stop is normal only if it was requested.
-                Err(openraft::errors::Fatal::Stopped) if shared.is_stopping.load(Ordering::Acquire) => return None,
-                Err(fatal) => return Some(fatal.to_string()),
-            }
-            if metrics.changed().await.is_err() {
-                return Some(String::from("its main task has ended"));
-            }
-        }
-    };
-    tokio::select! {
-        biased;
-        reason = stopped => if let Some(reason) = reason {
-            // A fault of the store also stops openraft. Then the fault is the cause to report.
-            let fault = shared.log_store.engine().failed().now_or_never();
-            shared.alarm.raise(fault.map_or(FatalCause::Consensus(reason), FatalCause::Storage));
-        },
-        _ = shared.alarm.raised() => {
-            let _ = raft.shutdown().await;
-        }
-    }
-    // Wake the waiting tasks, so that they notice the stop.
-    shared.role_changes.send_replace(());
-}
-
-/// Whether the roster has this node's name and keys under `id`. Also `true` if the roster has no such node.
-fn is_this_node(roster: &RosterV1, id: NodeId, name: &Name, keys: &NodeSigningKeys) -> bool {
-    let node = roster.node(id);
-    node.is_none_or(|node| node.name == *name && keys.are_of(node))
 }
 
 fn role_of(state: ServerState) -> RaftRole {

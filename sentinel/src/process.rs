@@ -141,7 +141,8 @@ impl SentinelProcess {
             let reason = "the counter of the outbox was not read yet";
             (counter, parts.readiness.condition("counter", reason))
         });
-        let party_service = PartyService { credentials, own: runs_as, caller: None };
+        let routines = parts.readiness.routines().clone();
+        let party_service = PartyService { credentials, own: runs_as, caller: None, routines };
         let (context, generation) = assemble(parts, start_state, &genesis, &dialer).await?;
         let follower = follower(&context, &dialer, &node_addresses).await?;
         let (report_sender, report_receiver) = watch::channel(Default::default());

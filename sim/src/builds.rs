@@ -16,7 +16,7 @@ use redlatch_types::records::{
     Text,
 };
 use redlatch_types::{Bytes, Digest, Name};
-use redlatch_verifier::evaluate::{Case, Evaluator, Report};
+use redlatch_verifier::evaluate::{Case, Evaluator, NoReport, Report};
 
 use crate::organism::parse_name;
 use crate::workload::Candidate;
@@ -122,7 +122,7 @@ impl Evaluator for Builder {
         parse_name("request")
     }
 
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
+    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
         Box::pin(async move {
             let intent = case.intent();
             let request = intent.request_optional.as_ref().ok_or("the intent has no request")?;

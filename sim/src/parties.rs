@@ -33,7 +33,7 @@ use redlatch_service::store::{SimDisk, SimStore, SyncFailure};
 use redlatch_types::pins::ReportedPins;
 use redlatch_types::records::{DEMOTION_SIGNAL, PinnedParty};
 use redlatch_types::{Digest, Name};
-use redlatch_verifier::evaluate::{Case, Evaluator, Panel, Report};
+use redlatch_verifier::evaluate::{Case, Evaluator, NoReport, Panel, Report};
 use redlatch_verifier::{StretchCost, VerifierParts, VerifierProcess};
 
 use crate::builds::Builder;
@@ -551,7 +551,7 @@ impl Evaluator for AlwaysApproves {
         Name::new("approves").expect("a constant name is valid")
     }
 
-    fn evaluate<'a>(&'a self, _: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
+    fn evaluate<'a>(&'a self, _: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
         let report = Report { seen: vec!["it is simulated".to_owned()], ..Report::default() };
         Box::pin(async move { Ok(report) })
     }

@@ -10,7 +10,7 @@ use redlatch_base::transport::Credentials;
 use redlatch_service::diagnostics::{Condition, Diagnostics};
 use redlatch_service::shell::{Service, Settings};
 use redlatch_types::Name;
-use redlatch_verifier::evaluate::{Case, Evaluator, Panel, Report};
+use redlatch_verifier::evaluate::{Case, Evaluator, NoReport, Panel, Report};
 use redlatch_verifier::shell::Verifier;
 
 pub(super) struct Voter;
@@ -59,7 +59,7 @@ impl Evaluator for ApproveAll {
         Name::new("approves").expect("a name")
     }
 
-    fn evaluate<'a>(&'a self, _: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
+    fn evaluate<'a>(&'a self, _: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
         let report = Report { seen: vec!["this evaluator approves everything".to_owned()], ..Report::default() };
         Box::pin(async move { Ok(report) })
     }

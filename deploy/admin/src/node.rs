@@ -22,6 +22,7 @@ use redlatch_client::in_force::InForce;
 use redlatch_client::propose::{Terms, propose_action};
 use redlatch_client::request::Content;
 use redlatch_client::{Answered, Client, Failure};
+use redlatch_journal::majority;
 use redlatch_model::config::NodeConfig;
 use redlatch_node::NodeFiles;
 use redlatch_proto::v1::{ClusterRequest, ClusterResponse};
@@ -63,10 +64,12 @@ pub async fn promote(client: &Client, name: &str, unseen: bool, terms: Terms) ->
     let promote = async |in_force: &InForce| {
         let node = find_node(in_force, name)?;
         check_can_promote(node)?;
+        let change = RosterPayload::Promote(node.node_id);
         if !unseen {
             check_caught_up(&client, node).await?;
+            check_majority(&client, in_force, &change).await?;
         }
-        Ok(RosterPayload::Promote(node.node_id))
+        Ok(change)
     };
     let content = Content::of("node promote").text("node", name);
     propose_change(&client, content, promote, terms).await
@@ -75,11 +78,16 @@ pub async fn promote(client: &Client, name: &str, unseen: bool, terms: Terms) ->
 /// Proposes that a node leaves the organism.
 ///
 /// # Errors
-/// [`Failure`] if the roster has no such node, or if the journal refuses the proposal.
+/// [`Failure`] if the roster has no such node, if no running majority would remain, or if the journal refuses.
 pub async fn remove(client: &Client, name: &str, terms: Terms) -> Result<Answered<Proposed>, Failure> {
-    let remove = async |in_force: &InForce| Ok(RosterPayload::Remove(find_node(in_force, name)?.node_id));
+    let client = client.for_call().await?;
+    let remove = async |in_force: &InForce| {
+        let change = RosterPayload::Remove(find_node(in_force, name)?.node_id);
+        check_majority(&client, in_force, &change).await?;
+        Ok(change)
+    };
     let content = Content::of("node remove").text("node", name);
-    propose_change(&client.for_call().await?, content, remove, terms).await
+    propose_change(&client, content, remove, terms).await
 }
 
 /// Proposes the change of the roster that `change` derives from the rules in force.
@@ -127,6 +135,26 @@ fn check_can_promote(node: &RosterNode) -> Result<(), Failure> {
         .hint(format!("if it is in quarantine, first run redlatch node rejoin {}", node.name)))
 }
 
+/// Refuses a change after which no majority would run with the whole journal. The leader checks that again when the
+/// change is to take effect, also for the nodes whose addresses this client lacks.
+async fn check_majority(client: &Client, in_force: &InForce, change: &RosterPayload) -> Result<(), Failure> {
+    let roster = &in_force.roster;
+    let Some(voters) = majority::voters_after(roster, change) else {
+        return Ok(());
+    };
+    let is_whole = async |node: &RosterNode| match client.node_of_roster(node) {
+        Ok(asked) => asked.cluster(node.name.as_str(), NODE_TIMEOUT).await.is_ok_and(|it| it.leaves_missing == 0),
+        Err(_) => true,
+    };
+    let answers = futures::future::join_all(roster.nodes.iter().map(is_whole)).await;
+    let whole = roster.nodes.iter().zip(answers).filter(|(_, is_whole)| *is_whole).map(|(it, _)| it.node_id);
+    majority::check(&voters, &whole.collect()).map_err(|lacking| {
+        let names = Vec::from_iter(lacking.iter().filter_map(|it| Some(roster.node(*it)?.name.as_str()))).join(", ");
+        let text = format!("no majority of the nodes would run with the whole journal, because of {names}");
+        Failure::new(ExitCode::Refused, text).hint(format!("first start, replace or remove these nodes: {names}"))
+    })
+}
+
 /// Refuses a node that lags too far behind the others. A promoted node counts when the size of a majority is computed.
 /// So while that node is still catching up, the organism could not afford the failure of another node.
 async fn check_caught_up(client: &Client, node: &RosterNode) -> Result<(), Failure> {
@@ -139,6 +167,9 @@ async fn check_caught_up(client: &Client, node: &RosterNode) -> Result<(), Failu
             Ok(status) => status,
             Err(error) => return refuse(format!("{} does not answer: {error}", node.name)),
         };
+    if status.leaves_missing > 0 {
+        return refuse(format!("{} still lacks {} old leaves of the journal", node.name, status.leaves_missing));
+    }
     let highest = highest_applied(client).await;
     if status.applied.saturating_add(LAG_ENTRIES_MAX) < highest {
         return refuse(format!(

@@ -17,6 +17,7 @@ mod founding;
 mod host;
 mod parties;
 mod remove;
+mod repair;
 mod restore;
 mod root_key;
 mod settings;
@@ -30,6 +31,7 @@ use zeroize::Zeroizing;
 pub use backup::{back_up, check_not_archived};
 pub use founding::{FoundServer, found};
 pub use remove::{RemoveServer, remove};
+pub use repair::repair;
 pub use restore::{RestoreServer, restore};
 
 /// A text that is erased from memory when it is dropped.

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use redlatch_base::build_id;
 use redlatch_base::world::{self, Monotonic};
+use redlatch_base::{Role, build_id};
 use redlatch_journal::Authority;
 use redlatch_model::{gates, view};
 use redlatch_proto::v1;
@@ -17,7 +17,7 @@ use redlatch_raft::membership::Step;
 use redlatch_raft::node::{RaftMetrics, RaftRole};
 use redlatch_store::Engine;
 use redlatch_types::NodeId;
-use redlatch_types::records::{OrganismKind, RedScope};
+use redlatch_types::records::{ActorKind, OrganismKind, RedScope};
 use tokio::sync::Mutex;
 
 use super::{NodeContext, access, stalls};
@@ -55,21 +55,40 @@ pub(super) async fn cluster<E: Engine>(
     let state_digest = if request.state_digest { Some(state_digest(context).await) } else { None };
     let scope: Option<RedScope> = request.scope.parse().ok();
     let has_target = |scope| context.raft.read(|state| view::has_target(&state.authority, &scope));
-    let parties = match context.parties.get() {
-        Some(parties) if context.raft.leads() => [parties.party_reports().await, work_reports(context)].concat(),
-        _ => Vec::new(),
-    };
+    let party = context.credentials.identity().short();
+    let mut own = v1::PartyReport { party, faults: context.routines.faults(), ..v1::PartyReport::default() };
+    let mut parties = Vec::new();
+    if let Some(clients) = context.parties.get().filter(|_| context.raft.leads()) {
+        parties = [clients.party_reports().await, subject_reports(context)].concat();
+        own.faults.extend(stalls::faults(context));
+    }
+    parties.push(own);
     v1::ClusterResponse { state_digest, parties, scope_is_known: scope.map(has_target), ..describe_node(context) }
 }
 
-/// The reports of the subjects, and the leader's own report about the landing queue.
-fn work_reports<E: Engine>(context: &NodeContext<E>) -> Vec<v1::PartyReport> {
+/// The reports of the subjects. Each git gate has one, which says for how long its service has been silent.
+fn subject_reports<E: Engine>(context: &NodeContext<E>) -> Vec<v1::PartyReport> {
     let now = Monotonic::now();
-    let mut reports =
-        context.raft.read(|state| context.reports.list(now, |it| access::revoked(&state.authority, it).is_none()));
-    let party = context.credentials.identity().short();
-    reports.push(v1::PartyReport { party, faults: stalls::faults(context), ..v1::PartyReport::default() });
-    reports
+    context.raft.read(|state| {
+        let mut reports = context.reports.list(now, |it| access::revoked(&state.authority, it).is_none());
+        let Some(governance) = &state.authority.governance else {
+            return reports;
+        };
+        // A development organism has no service until its repository exists.
+        let if_never_heard = (governance.kind == OrganismKind::Production).then(|| now.since(context.started_at));
+        for (name, _) in governance.subjects.iter().filter(|(_, it)| it.actor_kind == ActorKind::Gate) {
+            let Some(silence) = context.reports.silence_of_gate(name.as_str(), now).or(if_never_heard) else {
+                continue;
+            };
+            let party = format!("{}/{name}", Role::Gate);
+            let silent_ms = u64::try_from(silence.as_millis()).unwrap_or(u64::MAX);
+            match reports.iter_mut().find(|it| it.party == party) {
+                Some(report) => report.silent_ms = silent_ms,
+                None => reports.push(v1::PartyReport { party, silent_ms, ..v1::PartyReport::default() }),
+            }
+        }
+        reports
+    })
 }
 
 /// Returns the cached digest of the applied state, or computes a new one.
@@ -136,6 +155,7 @@ fn describe_node<E: Engine>(context: &NodeContext<E>) -> v1::ClusterResponse {
         disk: disk_note(context, &metrics),
         supported_level: context.feature_level,
         allows_quarantine: context.allows_quarantine.load(Ordering::Relaxed),
+        leaves_missing: metrics.leaves_missing,
         unlisted_builds: context.unlisted_builds(node_id),
         ..v1::ClusterResponse::default()
     };
@@ -163,6 +183,7 @@ fn with_state(mut response: v1::ClusterResponse, authority: &Authority) -> v1::C
     response.stops = view::describe_stops(authority);
     response.rollbacks = view::describe_rollbacks(authority);
     response.drifts = gates::drifts(authority);
+    response.unresolved = gates::unresolved(authority);
     response.unsettled = gates::unsettled(authority);
     response.live_intents = count(authority.intents.len());
     response.live_transactions = count(authority.transactions.len());

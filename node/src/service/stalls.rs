@@ -13,8 +13,9 @@ use redlatch_journal::Authority;
 use redlatch_journal::queue::{Entry, Step};
 use redlatch_proto::v1;
 use redlatch_store::Engine;
-use redlatch_types::Digest;
 use redlatch_types::limits::EVALUATION_MS_MAX;
+use redlatch_types::records::{GitRef, LandPayload};
+use redlatch_types::{Bytes, Digest};
 
 use super::NodeContext;
 use crate::dispatch::{Dispatch, try_id};
@@ -39,6 +40,9 @@ struct Timers {
     sampled_at: Monotonic,
     /// The current step of each request, and when this leader first saw that step.
     steps: BTreeMap<Digest, (Step, Monotonic)>,
+    /// The branches that should have moved, each with its head, and when this leader first saw the move due. A new
+    /// intent or request does not restart this timer: only a new head does.
+    moves: BTreeMap<GitRef, (Bytes, Monotonic)>,
 }
 
 /// Measures how long each request has been at its current step. The timers restart in each Raft term.
@@ -55,8 +59,9 @@ impl StepTimers {
     fn update(&self, term: u64, steps: Vec<(Digest, Step)>, now: Monotonic) -> (Vec<Duration>, Duration) {
         let mut timers = self.lock();
         let same_term = timers.take().filter(|it| it.term == term);
-        let (started_at, earlier_steps) = same_term.map_or((now, BTreeMap::new()), |it| (it.started_at, it.steps));
-        let mut next = Timers { term, started_at, sampled_at: now, steps: BTreeMap::new() };
+        let new = || Timers { term, started_at: now, sampled_at: now, steps: BTreeMap::new(), moves: BTreeMap::new() };
+        let Timers { started_at, steps: earlier_steps, moves, .. } = same_term.unwrap_or_else(new);
+        let mut next = Timers { started_at, moves, ..new() };
         let mut ages = Vec::new();
         for (id, step) in steps {
             let unchanged = earlier_steps.get(&id).filter(|(earlier_step, _)| *earlier_step == step);
@@ -66,6 +71,20 @@ impl StepTimers {
         }
         *timers = Some(next);
         (ages, now.since(started_at))
+    }
+
+    /// Records the landings that are built for the heads of their branches, and whether each is committed. Returns the
+    /// branches whose move is overdue. Call it after `update`.
+    fn unmoved(&self, landings: &[(LandPayload, bool)], now: Monotonic) -> Vec<GitRef> {
+        let mut timers = self.lock();
+        let Some(Timers { moves, .. }) = &mut *timers else {
+            return Vec::new();
+        };
+        moves.retain(|branch, (head, _)| landings.iter().any(|(it, _)| it.resource == *branch && it.old == *head));
+        for (land, _) in landings.iter().filter(|(it, is_committed)| *is_committed && !it.old.0.is_empty()) {
+            moves.entry(land.resource.clone()).or_insert_with(|| (land.old.clone(), now));
+        }
+        moves.iter().filter(|(_, (_, since))| now.since(*since) > STEP_TIME_MAX).map(|(it, _)| it.clone()).collect()
     }
 }
 
@@ -126,6 +145,7 @@ fn missing_key(authority: &Authority) -> Option<v1::Fault> {
         text: "every landing waits for the verifiers' new key".to_owned(),
         next: "See redlatch key status".to_owned(),
         is_blocking: true,
+        ..v1::Fault::default()
     })
 }
 
@@ -171,14 +191,30 @@ pub(super) fn faults<E: Engine>(context: &NodeContext<E>) -> Vec<v1::Fault> {
                     next: format!("See redlatch queue show {}", entry.id),
                     // An empty `old` means that the ref does not exist yet. No other landing waits for such a ref.
                     is_blocking: !land.old.0.is_empty(),
+                    ..v1::Fault::default()
                 });
             }
+        }
+        // A request that waits for persons does not hold up its branch.
+        let active =
+            plan.iter().filter(|(_, step)| !matches!(step, Step::Persons(..) | Step::Behind(_) | Step::Forge(_)));
+        let landings = active.filter_map(|(entry, step)| Some((entry.landing()?, matches!(step, Step::Move(_)))));
+        let unmoved = context.step_timers.unmoved(&Vec::from_iter(landings), Monotonic::now());
+        for branch in &unmoved {
+            stalled.entry(branch).or_insert_with(|| v1::Fault {
+                repository: branch.repository.to_string(),
+                text: format!("{} has not moved, although a landing was committed for it", branch.reference),
+                next: "Run redlatch doctor on the host of its git gate".to_owned(),
+                is_blocking: true,
+                ..v1::Fault::default()
+            });
         }
         let failed_rollbacks = authority.not_undone.iter().map(|(branch, _)| v1::Fault {
             repository: branch.repository.to_string(),
             text: format!("a rollback of {} is still open, so persons decide every landing there", branch.reference),
             next: "Land the revert that redlatch red show names".to_owned(),
             is_blocking: false,
+            ..v1::Fault::default()
         });
         let mut stalled = Vec::from_iter(stalled.into_values());
         stalled.sort_by_key(|it| !it.is_blocking);
@@ -200,7 +236,7 @@ fn held_revocations(authority: &Authority) -> impl Iterator<Item = v1::Fault> {
                 format!("Propose it again to see why, or end it with redlatch intent withdraw {intent}"),
             ),
         };
-        v1::Fault { repository: String::new(), text, next, is_blocking: false }
+        v1::Fault { text, next, ..v1::Fault::default() }
     })
 }
 
@@ -245,6 +281,28 @@ mod tests {
         assert_eq!(missing_key(authority), None);
         authority.governance.as_mut().unwrap().awaits_key = true;
         assert!(missing_key(authority).is_some_and(|it| it.is_blocking && it.repository.is_empty()));
+    }
+
+    #[test]
+    fn only_a_new_head_restarts_the_timer_of_a_branch() {
+        let timers = StepTimers::default();
+        let start = Monotonic::now();
+        let resource = GitRef {
+            repository: "demo".parse().unwrap(),
+            reference: redlatch_types::records::Text::lossy("refs/heads/main"),
+        };
+        for (second, head, is_committed, is_overdue) in [
+            (0, 1, true, false),
+            (50, 1, false, false),
+            (61, 1, false, true),
+            (62, 1, true, true),
+            (63, 2, true, false),
+        ] {
+            let now = start.plus(Duration::from_secs(second));
+            let land = LandPayload { resource: resource.clone(), old: Bytes(vec![head]), new: Bytes(vec![9]) };
+            timers.update(1, Vec::new(), now);
+            assert_eq!(!timers.unmoved(&[(land, is_committed)], now).is_empty(), is_overdue, "at {second}");
+        }
     }
 
     #[test]

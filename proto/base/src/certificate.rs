@@ -177,6 +177,18 @@ impl Leaf {
     }
 }
 
+/// When any certificate is valid, also one that names no process. `None` if it cannot be parsed.
+pub fn validity_of(der: &[u8]) -> Option<Validity> {
+    let (_, certificate) = X509Certificate::from_der(der).ok()?;
+    let milliseconds = |time: x509_parser::time::ASN1Time| u64::try_from(time.timestamp()).unwrap_or(0) * 1_000;
+    let starts_at_ms = milliseconds(certificate.validity().not_before);
+    Some(Validity {
+        starts_at_ms,
+        expires_at_ms: milliseconds(certificate.validity().not_after),
+        refused_reload: String::new(),
+    })
+}
+
 /// Whether a DER certificate is signed with its own key.
 pub fn is_self_signed(der: &[u8]) -> bool {
     X509Certificate::from_der(der).is_ok_and(|(_, it)| it.issuer() == it.subject() && it.verify_signature(None).is_ok())

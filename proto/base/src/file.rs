@@ -415,6 +415,13 @@ pub fn create_private_folder(path: &Path) -> Result<(), FileError> {
     DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(FileError::io("create", path))
 }
 
+/// Whether the volume of a folder has room for ordinary work. `false` if that is unknown.
+#[cfg(not(madsim))]
+pub fn has_room(folder: &Path) -> bool {
+    const FREE_BYTES_MIN: u64 = 64 << 20;
+    rustix::fs::statvfs(folder).is_ok_and(|it| it.f_bavail.saturating_mul(it.f_frsize) >= FREE_BYTES_MIN)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

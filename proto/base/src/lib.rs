@@ -25,6 +25,7 @@ pub mod failpoint;
 pub mod file;
 pub mod flaw;
 pub mod identity;
+mod ignore;
 pub mod key_value;
 pub mod keys;
 pub mod log_config;
@@ -33,6 +34,7 @@ pub mod party;
 pub mod platform;
 #[cfg(not(madsim))]
 pub mod private_memory;
+pub mod routine;
 pub mod setup;
 pub mod sha256;
 pub mod short_id;
@@ -44,3 +46,4 @@ pub mod waiting;
 pub mod world;
 
 pub use identity::{PeerIdentity, Role};
+pub use ignore::Ignore;

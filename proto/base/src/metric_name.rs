@@ -73,6 +73,14 @@ const fn ends_with(name: &str, end: &str) -> bool {
     true
 }
 
+/// Formats one gauge for Prometheus. Each item of `series` is the rest of a line after the name: the labels and the
+/// value.
+pub fn gauge_text(name: GaugeName, help: &str, series: impl IntoIterator<Item = String>) -> String {
+    let name = name.as_str();
+    let lines = Vec::from_iter(series.into_iter().map(|it| format!("{name}{it}\n")));
+    format!("# HELP {name} {help}\n# TYPE {name} gauge\n{}", lines.concat())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -28,3 +28,10 @@ pub fn checked_fetch<'a>(options: &[&'a str]) -> Vec<&'a str> {
     arguments.extend(options);
     arguments
 }
+
+/// Whether git's messages say that the source lacks what a fetch has asked for, or that its objects are malformed. Any
+/// other failure of a fetch says nothing about the commit. Git has one exit code for all of them.
+pub fn is_verdict_of_fetch(messages: &str) -> bool {
+    let verdicts = ["not our ref", "couldn't find remote ref", "unadvertised object", "fsck error"];
+    verdicts.iter().any(|it| messages.contains(it))
+}

@@ -32,3 +32,4 @@ pub mod nodes;
 pub mod prefix;
 pub mod rebuild;
 pub mod spelling;
+pub mod trailers;

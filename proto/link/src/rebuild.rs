@@ -15,11 +15,13 @@ use std::collections::BTreeSet;
 use std::process::Output;
 
 use futures::future::BoxFuture;
-use redlatch_types::limits::NOTE_LEVEL;
+use redlatch_types::limits::{LATEST_LEVEL, NOTE_LEVEL};
 use redlatch_types::records::{CheckV1, LandingMethod, RequestedV1, RollbackOrderV1, path_matcher};
 use redlatch_types::{Bytes, Digest};
 
 use redlatch_base::text::cut_list;
+
+use crate::trailers::{Trailers, paragraphs};
 
 /// Most commits of one change.
 const COMMITS_MAX: usize = 1_000;
@@ -50,7 +52,7 @@ pub enum BuildError {
     #[error("the gate has not built the requested change: the request gives commit {0}")]
     OtherCommit(String),
     /// Git has failed.
-    #[error("cannot build the requested change, which needs git 2.38 or later: {0}")]
+    #[error("cannot build the requested change: {0}")]
     Git(String),
 }
 
@@ -62,6 +64,8 @@ pub struct Rebuild<'a> {
     onto: String,
     head: String,
     reapplies_undone: bool,
+    /// The feature level whose rules the build follows.
+    level: u64,
     /// The supplied commit message. Before its use, it is compared with the digest in the request.
     message: Vec<u8>,
     /// The commit that is being checked.
@@ -84,13 +88,28 @@ impl<'a> Rebuild<'a> {
     pub fn new(objects: &'a dyn Objects, request: &'a RequestedV1, onto: &Bytes) -> Rebuild<'a> {
         let head = hex::encode(&request.head.0);
         let onto = hex::encode(&onto.0);
-        Rebuild { objects, request, onto, head, reapplies_undone: false, message: Vec::new(), candidate: None }
+        Rebuild {
+            objects,
+            request,
+            onto,
+            head,
+            reapplies_undone: false,
+            level: LATEST_LEVEL,
+            message: Vec::new(),
+            candidate: None,
+        }
     }
 
     /// Supplies the commit message that the request names by its digest.
     #[must_use]
     pub fn with_message(&self, message: Vec<u8>) -> Rebuild<'a> {
         Rebuild { message, ..self.clone() }
+    }
+
+    /// Builds by the rules of this feature level, so that every runner and verifier accepts the commit during an upgrade.
+    #[must_use]
+    pub fn at_level(&self, level: u64) -> Rebuild<'a> {
+        Rebuild { level, ..self.clone() }
     }
 
     /// Returns a builder that also applies the commits that have landed before, and that a relay has then undone.
@@ -308,13 +327,26 @@ impl<'a> Rebuild<'a> {
         let commits = self.read_all(&self.own_commits(below).await?, |it| it).await?;
         let head = self.read(&self.head).await?;
         let mut squashed = match commits.first() {
-            Some(first) => Commit { tree, author: first.author.clone(), message: squashed_message(&commits), ..head },
+            Some(first) => {
+                Commit { tree, author: first.author.clone(), message: self.squashed_message(&commits).await?, ..head }
+            }
             None => Commit { tree, ..head },
         };
         if let Some(message) = self.requested_message()? {
             squashed = Commit { message, encoding: None, ..squashed };
         }
         self.write(&squashed, &[&self.onto]).await
+    }
+
+    /// Below feature level 12 a squash only joins the messages. A check accepts that form too, because the gate may have
+    /// built the commit before the raise.
+    async fn squashed_message(&self, commits: &[Commit]) -> Result<Vec<u8>, BuildError> {
+        let joined = joined_message(commits);
+        let gathered = message_with_trailers(commits).filter(|it| self.level >= NOTE_LEVEL && *it != joined);
+        Ok(match (gathered, &self.candidate) {
+            (Some(_), Some(candidate)) if self.read(candidate).await?.message == joined => joined,
+            (gathered, _) => gathered.unwrap_or(joined),
+        })
     }
 
     /// Returns the merged tree for a merge or a squash. Fails if that tree loses the effect of a commit.
@@ -480,7 +512,11 @@ impl<'a> Rebuild<'a> {
         let output = self.objects.git(&[&settings, arguments].concat(), input).await.map_err(BuildError::Git)?;
         match output.status.code() {
             Some(code @ (0 | 1)) => Ok((code == 0, output.stdout)),
-            _ => Err(BuildError::Git(String::from_utf8_lossy(&output.stderr).lines().take(1).collect())),
+            _ => {
+                let reason = String::from_iter(String::from_utf8_lossy(&output.stderr).lines().take(1));
+                let command = arguments.first().unwrap_or(&"");
+                Err(BuildError::Git(format!("git {command} has ended with {}: {reason}", output.status)))
+            }
         }
     }
 
@@ -498,17 +534,44 @@ fn ambiguous() -> BuildError {
     BuildError::Conflict("a rebase and a merge give different results".to_owned())
 }
 
-/// Joins the messages of all commits, and adds a `Co-authored-by` trailer for each author except the first.
-fn squashed_message(commits: &[Commit]) -> Vec<u8> {
+/// A `Co-authored-by` trailer for each author except the first.
+fn co_authors(commits: &[Commit]) -> Vec<u8> {
     let mut authors = Vec::new();
     for author in commits.iter().filter_map(|it| without_date(&it.author)) {
         if !authors.contains(&author) {
             authors.push(author);
         }
     }
-    let trailers = Vec::from_iter(authors.iter().skip(1).flat_map(|it| [b"Co-authored-by: ", *it, b"\n"].concat()));
+    authors.iter().skip(1).flat_map(|it| [b"Co-authored-by: ", *it, b"\n"].concat()).collect()
+}
+
+/// Joins the messages of all commits, and names their other authors.
+fn joined_message(commits: &[Commit]) -> Vec<u8> {
+    let trailers = co_authors(commits);
     let parts = commits.iter().map(|it| &it.message[..]).chain([&trailers[..]]);
     Vec::from_iter(parts.filter(|it| !it.is_empty())).join(&b'\n')
+}
+
+/// Like [`joined_message`], with the trailers of all commits in the last paragraph. `None` for a single commit, whose
+/// message stays as it is, and if a text is not UTF-8.
+fn message_with_trailers(commits: &[Commit]) -> Option<Vec<u8>> {
+    if commits.len() < 2 {
+        return None;
+    }
+    let mut trailers = Trailers::default();
+    let mut texts = Vec::new();
+    for commit in commits {
+        texts.push(trailers.take_from_message(str::from_utf8(&commit.message).ok()?));
+    }
+    str::from_utf8(&co_authors(commits)).ok()?.lines().for_each(|it| trailers.add(it));
+    texts.push(trailers.paragraph());
+    Some((paragraphs(&Vec::from_iter(texts.iter().map(String::as_str))) + "\n").into_bytes())
+}
+
+/// Whether Jujutsu has stored an unresolved conflict in the commit with these bytes. Its tree is then no version of the
+/// project.
+pub fn has_conflict(commit: &[u8]) -> bool {
+    commit.split(|it| *it == b'\n').take_while(|it| !it.is_empty()).any(|it| it.starts_with(b"jj:trees "))
 }
 
 /// Name and address of an author or committer.

@@ -2,8 +2,10 @@
 
 use std::fmt::Display;
 use std::future::Future;
+use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::future::{join_all, select_all};
 use redlatch_base::transport::{self, Listener, Routes, TransportError};
 use redlatch_base::world::{self, JoinHandle};
@@ -19,6 +21,7 @@ pub struct Running {
     stop: watch::Sender<bool>,
     servers: Vec<JoinHandle<Result<(), TransportError>>>,
     tasks: Vec<JoinHandle<()>>,
+    has_panicked: watch::Sender<bool>,
 }
 
 /// Why a service ended without being asked to.
@@ -26,7 +29,7 @@ pub struct Running {
 pub enum Ended<C> {
     /// The process must stop.
     Fatal(C),
-    /// A server ended by itself.
+    /// A server ended by itself, or a task has panicked.
     Server(TransportError),
 }
 
@@ -47,9 +50,15 @@ impl Running {
         }
     }
 
-    /// Starts a task that runs until the service stops.
+    /// Starts a task that runs until the service stops. If it panics, the service ends, so that no loop dies unseen.
     pub fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.push(world::spawn(task));
+        let has_panicked = self.has_panicked.clone();
+        self.tasks.push(world::spawn(AssertUnwindSafe(task.boxed()).catch_unwind().map(move |ended| {
+            if let Err(panic) = ended {
+                has_panicked.send_replace(true);
+                std::panic::resume_unwind(panic);
+            }
+        })));
     }
 
     /// Runs until `stop` resolves, then lets open calls finish. Ends at once if `fatal` resolves.
@@ -61,9 +70,12 @@ impl Running {
         fatal: impl Future<Output = C>,
         stop: impl Future<Output = ()>,
     ) -> Result<(), Ended<C>> {
+        let mut has_panicked = self.has_panicked.subscribe();
+        let panicked = has_panicked.wait_for(|it| *it).map(drop);
         let ended = tokio::select! {
             biased;
             cause = fatal => Err(Ended::Fatal(cause)),
+            () = panicked => Err(Ended::Server(TransportError::Stopped("a background task has panicked".to_owned()))),
             (ended, _, _) = select_all(self.servers.iter_mut()) => Err(Ended::Server(server_error(ended))),
             () = stop => Ok(()),
         };

@@ -124,8 +124,40 @@ pub trait Evaluator: Send + Sync + 'static {
         self.prefetch(landing)
     }
 
-    /// Judges the candidate. An error rejects it.
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>>;
+    /// Judges the candidate.
+    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>>;
+}
+
+/// Why an evaluator has no report.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NoReport {
+    /// The candidate, or the answer of an operator's evaluator, cannot be used. The verifier rejects the intent.
+    #[error("{0}")]
+    Unfit(String),
+    /// This verifier's own clone, disk or connection has failed. The verifier does not vote.
+    #[error("{0}")]
+    Trouble(String),
+}
+
+impl From<String> for NoReport {
+    fn from(reason: String) -> NoReport {
+        NoReport::Unfit(reason)
+    }
+}
+
+impl From<&str> for NoReport {
+    fn from(reason: &str) -> NoReport {
+        NoReport::Unfit(reason.to_owned())
+    }
+}
+
+impl std::ops::Deref for NoReport {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        let (NoReport::Unfit(reason) | NoReport::Trouble(reason)) = self;
+        reason
+    }
 }
 
 /// The last sentence of a finding that objects only to the size. Below feature level 12, git gates read its first word.

@@ -8,7 +8,7 @@
 //! approved. It also fetches a landing early if a node announces the landing (a *hint*).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -20,7 +20,7 @@ use redlatch_types::records::{ActionClass, FindingV1, FindingsV1, LandingMethod,
 use redlatch_types::{Name, VerifierId};
 use tokio::sync::Semaphore;
 
-use super::{Case, Evaluator, Report, SourceProbe, Upcoming};
+use super::{Case, Evaluator, NoReport, Report, SourceProbe, Upcoming};
 use crate::metrics::VerifierMetrics;
 
 /// Maximum number of intents that are evaluated at the same time. Changes of the organism and other actions are counted
@@ -30,6 +30,9 @@ const CONCURRENT_INTENTS_MAX: usize = 16;
 const PREFETCHES_MAX: usize = 8;
 /// How long a failed early fetch keeps its slot. This limits the useless fetches that a dishonest node can cause.
 const PREFETCH_FAILURE_PAUSE: Duration = Duration::from_secs(60);
+
+/// How long a trouble is reported if no landing follows it.
+const TROUBLE_AGE_MAX: Duration = Duration::from_secs(5 * 60);
 
 /// What the evaluators say about an intent.
 #[derive(Debug, PartialEq, Eq)]
@@ -46,6 +49,8 @@ enum Objection {
     Timeout,
     /// The verifier rejects this intent.
     Fault,
+    /// The verifier does not vote. Its own trouble may have caused the faults of other evaluators too.
+    Trouble,
     /// The verifier rejects this intent, and each retry of it.
     Verdict,
 }
@@ -64,6 +69,8 @@ pub struct Panel {
     /// Separate slots for changes of the organism, so that a reset never waits behind slow evaluations of landings.
     governance_slots: Arc<Semaphore>,
     prefetch_slots: Arc<Semaphore>,
+    /// The trouble that has prevented the last vote on a landing, and when.
+    trouble: Arc<std::sync::Mutex<Option<(String, Monotonic)>>>,
 }
 
 impl Panel {
@@ -73,6 +80,7 @@ impl Panel {
             evaluators,
             classes: BTreeMap::new(),
             builder: None,
+            trouble: Arc::default(),
             deadline,
             slots: Arc::new(Semaphore::new(CONCURRENT_INTENTS_MAX)),
             governance_slots: Arc::new(Semaphore::new(CONCURRENT_INTENTS_MAX)),
@@ -148,7 +156,7 @@ impl Panel {
         self.classes.get(&class).unwrap_or(&self.evaluators)
     }
 
-    /// Runs the evaluators of the intent's class. Returns `None` if only a timeout prevents the approval.
+    /// Runs the evaluators of the intent's class. Returns `None` if only a timeout or a trouble prevents the approval.
     pub(crate) async fn evaluate(
         &self,
         case: &Arc<Case>,
@@ -162,14 +170,20 @@ impl Panel {
             findings.findings.push(no_evaluator(class, case));
         }
         let strongest = objections.into_iter().max();
-        if strongest == Some(Objection::Timeout) {
+        if matches!(strongest, Some(Objection::Timeout | Objection::Trouble)) {
             tracing::warn!(
                 { INTENT_ID } = %findings.intent_digest,
-                "not voting, because an evaluator has run out of time"
+                "not voting, because an evaluator has run out of time, or this verifier has a trouble"
             );
             return None;
         }
         Some(Judgement { findings, rejects_on_merits: strongest == Some(Objection::Verdict) })
+    }
+
+    /// Fails if a trouble has lately prevented the judging of a landing, and none was judged since.
+    pub(crate) fn health(&self) -> Result<(), String> {
+        let trouble = self.trouble.lock().unwrap_or_else(PoisonError::into_inner);
+        trouble.clone().filter(|(_, at)| at.elapsed() < TROUBLE_AGE_MAX).map_or(Ok(()), |(text, _)| Err(text))
     }
 
     /// The only repositories whose landings this panel can approve. `None` if it can approve landings in every
@@ -214,9 +228,17 @@ impl Panel {
     pub(crate) async fn confirm(&self, case: &Case, verifier_id: &VerifierId) -> Result<FindingsV1, String> {
         let builder = self.builder.as_ref().ok_or("this verifier cannot build commits")?;
         let _slot = self.slots.acquire().await;
-        let report = world::timeout(self.deadline, builder.evaluate(case)).await.map_err(|_| "no result in time")??;
+        let report = world::timeout(self.deadline, builder.evaluate(case)).await.map_err(|_| "no result in time")?;
+        self.note_trouble(
+            report.as_ref().err().filter(|it| matches!(it, NoReport::Trouble(_))).map(ToString::to_string),
+        );
+        let report = report.map_err(|it| it.to_string())?;
         let findings = vec![report.finding(builder.name(), case)];
         Ok(FindingsV1 { intent_digest: case.frozen.digest(), verifier_id: verifier_id.clone(), findings })
+    }
+
+    fn note_trouble(&self, trouble: Option<String>) {
+        *self.trouble.lock().unwrap_or_else(PoisonError::into_inner) = trouble.map(|it| (it, Monotonic::now()));
     }
 
     /// Waits until fewer than [`CONCURRENT_INTENTS_MAX`] intents are being evaluated. Then runs these evaluators, and
@@ -242,12 +264,17 @@ impl Panel {
                 let started = Monotonic::now();
                 let (report, objection) = evaluation.await;
                 metrics.record_evaluation(&it.name(), started.elapsed());
+                let trouble = report.against.first().filter(|_| objection == Objection::Trouble).cloned();
                 let finding = report.finding(it.name(), case);
                 let objection = (finding.verdict != VoteVerdict::Approve).then_some(objection);
-                (finding, objection)
+                ((finding, objection), trouble)
             }
         });
-        let (mut findings, mut objections): (Vec<_>, Vec<_>) = join_all(running).await.into_iter().unzip();
+        let (results, troubles): (Vec<_>, Vec<_>) = join_all(running).await.into_iter().unzip();
+        let (mut findings, mut objections): (Vec<_>, Vec<_>) = results.into_iter().unzip();
+        if case.intent().payload.land().is_some() {
+            self.note_trouble(troubles.into_iter().flatten().next());
+        }
         if needs_builder && self.builder.is_none() {
             findings.push(no_evaluator(if is_built { "a commit that a gate has built" } else { "owned paths" }, case));
             objections.push(Some(Objection::Fault));
@@ -271,7 +298,8 @@ async fn run_evaluator(evaluator: Arc<dyn Evaluator>, case: Arc<Case>, deadline:
     let mut task = world::spawn(async move { evaluator.evaluate(&case).await });
     let (report, objection) = match world::timeout(deadline, &mut task).await {
         Ok(Ok(Ok(report))) => (report, Objection::Verdict),
-        Ok(Ok(Err(fault))) => (Report::against(fault), Objection::Fault),
+        Ok(Ok(Err(NoReport::Unfit(reason)))) => (Report::against(reason), Objection::Fault),
+        Ok(Ok(Err(NoReport::Trouble(reason)))) => (Report::against(reason), Objection::Trouble),
         Ok(Err(_)) => (Report::against("the evaluator failed"), Objection::Fault),
         Err(world::DeadlinePassed) => {
             task.abort();
@@ -303,7 +331,7 @@ mod tests {
         fn gives_up_after(&self) -> Option<Duration> {
             (self.0 == "gives-up").then_some(Duration::ZERO)
         }
-        fn evaluate<'a>(&'a self, _: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
+        fn evaluate<'a>(&'a self, _: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
             Box::pin(async move {
                 match self.0 {
                     "approves" => Ok(Report { seen: vec!["looked".into()], ..Report::default() }),

@@ -23,7 +23,7 @@ use redlatch_types::{Digest, Name};
 use serde::{Deserialize, Serialize};
 
 use super::git::{GitConfig, Quarantine, Symlinks};
-use super::{Case, Evaluator, Report, SourceProbe, Upcoming};
+use super::{Case, Evaluator, NoReport, Report, SourceProbe, Upcoming};
 
 /// One section `[evaluate.repositories.NAME]`: what differs from `[evaluate.git]` for this repository.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -263,7 +263,7 @@ impl Evaluator for PerRepository {
         Some(Box::pin(async move { repository.quarantine.receive(pack).await }))
     }
 
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
+    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
         Box::pin(async move {
             match self.instance(case) {
                 Ok(instance) => instance.evaluate(case).await,

@@ -24,7 +24,7 @@ fn config(program: PathBuf) -> ImpactConfig {
 async fn judge(fixture: &Fixture, config: &ImpactConfig, old: &[u8], new: &[u8]) -> Report {
     let evaluator = fixture.on_host(|host| config.evaluator(host)).unwrap();
     let report = evaluator.evaluate(&land_case(old, new, vec![])).await;
-    report.unwrap_or_else(Report::against)
+    report.unwrap_or_else(|why| Report::against(why.to_string()))
 }
 
 #[track_caller]

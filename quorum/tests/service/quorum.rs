@@ -24,7 +24,7 @@ use redlatch_service::store::SimDisk;
 use redlatch_types::command::Authorization;
 use redlatch_types::records::*;
 use redlatch_types::*;
-use redlatch_verifier::evaluate::{Case, Evaluator, Panel, Report};
+use redlatch_verifier::evaluate::{Case, Evaluator, NoReport, Panel, Report};
 use redlatch_verifier::{StartFailure, StretchCost, VerifierParts, VerifierProcess};
 use tokio::sync::{oneshot, watch};
 
@@ -90,7 +90,7 @@ impl Evaluator for FixedEvaluator {
     fn name(&self) -> Name {
         id("opinion")
     }
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
+    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
         self.evaluated_cases.lock().unwrap().push(case.clone());
         let report = match self.against {
             None => Report { seen: vec!["it is good".into()], ..Report::default() },

@@ -101,4 +101,8 @@ pub(crate) fn reported(state: &mut Authority, report: &GateReportV1) {
 /// Gives a ref its adopted head.
 pub(crate) fn adopted(state: &mut Authority, moved: &LandPayload) {
     crate::heads::moved(state, &moved.resource.id(), &moved.new);
+    // The adopted head may lack any earlier landing, so no request may take one as its parent.
+    if state.feature_level() >= redlatch_types::limits::STOP_LEVEL {
+        state.rewritten.retain(|it| it.branch != moved.resource);
+    }
 }

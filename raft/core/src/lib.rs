@@ -60,6 +60,7 @@ mod grants;
 mod guard;
 mod heads;
 pub mod index;
+pub mod majority;
 pub mod mission;
 mod owners;
 mod persons;

@@ -12,7 +12,7 @@ use redlatch_journal::Authority;
 use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
 use redlatch_proto::v1;
 use redlatch_types::limits::{FORGE_LEVEL, MOVED_REFS_MAX};
-use redlatch_types::records::{BuildResult, CommitMarkerV1, GateReportV1, SovereignActionIntentV1};
+use redlatch_types::records::{ActionPayload, BuildResult, CommitMarkerV1, GateReportV1, SovereignActionIntentV1};
 use redlatch_types::{Bytes, Canonical, Digest, Name, ResourceId};
 
 /// Most landings, moved refs or unsettled pushes in one answer.
@@ -190,6 +190,30 @@ pub fn unsettled(authority: &Authority) -> Vec<String> {
         )
     });
     cut_list(texts, LISTED_MAX)
+}
+
+/// The actions whose executor has reported an unknown outcome. Each blocks its resource until persons resolve it.
+pub fn unresolved(authority: &Authority) -> Vec<v1::Unresolved> {
+    let unknown = authority.transactions.iter().filter_map(|(id, transaction)| {
+        let TransactionStage::Committed(marker, EffectStage::Unknown) = &transaction.stage else {
+            return None;
+        };
+        let intent = &authority.intents.get(&marker.intent_digest)?.intent;
+        let action = match &intent.payload {
+            ActionPayload::Call(call) => {
+                format!("the call {} on {}", call.call.action, call.swap.resource.path.as_str())
+            }
+            other => format!("{} by {}", other.class(), intent.proposer_subject_id),
+        };
+        let moves_ref = intent.payload.land().is_some();
+        Some(v1::Unresolved {
+            transaction: id.to_string(),
+            intent: marker.intent_digest.to_string(),
+            action,
+            moves_ref,
+        })
+    });
+    unknown.take(LISTED_MAX).collect()
 }
 
 /// The drifts that the gates have reported: refs that have moved without permission, weakened protection, and what a

@@ -428,7 +428,8 @@ impl<E: Engine> Peer for PeerService<E> {
         }
         exchange::witnessed_in(&self.shared, &message.witnessed);
         let heads = self.shared.cosigner.recent(first_size).iter().map(wire::head_out).collect();
-        Ok(self.answer(v1::HeadsResponse { heads, witnessed: exchange::witnessed_out(&self.shared) }))
+        let whole_size = Some(crate::tasks::history::whole_size(&self.shared));
+        Ok(self.answer(v1::HeadsResponse { heads, witnessed: exchange::witnessed_out(&self.shared), whole_size }))
     }
 
     async fn leaves(&self, request: Request<v1::LeavesRequest>) -> Result<Response<v1::LeavesResponse>, Status> {

@@ -1,6 +1,5 @@
-//! Background tasks of a node. They exchange signed tree heads with the peers, store a snapshot
-//! once a majority has signed its head, and fetch the journal leaves that an installed snapshot
-//! skipped.
+//! Background tasks of a node. They exchange signed tree heads with the peers, and store a snapshot
+//! once a majority has signed its head.
 //!
 //! Heads are normally sent in *groups*, several in one message. A head is *awaited* if a receipt cannot be made until a
 //! majority has signed it. Such a head is exchanged at once. The *chain of rosters* consists of *links*, which are the
@@ -8,27 +7,20 @@
 //!
 //! Applying entries never waits for these tasks. Each of them runs until the process ends.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use redlatch_base::world::{self, Monotonic};
-use redlatch_journal::IndexKey;
 use redlatch_proto::v1;
-use redlatch_store::{Durability, Engine, StorageFault, WriteBatch};
-use redlatch_types::event::Event;
+use redlatch_store::{Engine, StorageFault};
 use redlatch_types::note::Note;
 use redlatch_types::receipt::Receipt;
-use redlatch_types::tree::{Frontier, NodeIndex};
-use redlatch_types::{Canonical, Digest, merkle};
 use tokio::sync::watch;
 use tonic::Status;
 
 use crate::alarm::FatalCause;
 use crate::apply::machine::WitnessProgress;
-use crate::apply::record::Gap;
 use crate::apply::snapshot;
-use crate::archive::{self, Archive};
 use crate::peer::links::Session;
 use crate::peer::wire;
 use crate::shared::Shared;
@@ -41,8 +33,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(300);
 /// Heads are sent again after this time, even without a new one, because the peer may have
 /// restarted.
 const HEADS_REPEAT_INTERVAL: Duration = Duration::from_secs(2);
-const LEAVES_DEADLINE: Duration = Duration::from_secs(10);
-const LEAVES_PER_FETCH: u64 = 4_096;
+const CHAIN_DEADLINE: Duration = Duration::from_secs(10);
 
 /// Under load, heads are sent in groups with at least this time between two groups. The reason is that each message
 /// costs both nodes more than a whole command. An awaited head is sent without this delay.
@@ -274,148 +265,10 @@ async fn fetch_chain<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<Vec<Rec
     let links = &shared.links;
     let mut client = links.bulk(peer)?;
     let message = v1::ChainRequest { sender: shared.own_id };
-    let answer = links.call(peer, LEAVES_DEADLINE, message, |request| async move { client.chain(request).await });
+    let answer = links.call(peer, CHAIN_DEADLINE, message, |request| async move { client.chain(request).await });
     let answer = answer.await?;
     let parsed = answer.links.iter().map(|link| Receipt::parse(link));
     parsed.collect::<Result<_, _>>().map_err(|error| Status::invalid_argument(error.to_string()))
-}
-
-/// Fetches the *gap*: the leaves that this node has skipped by installing a snapshot.
-pub(crate) async fn fetch_missing_leaves<E: Engine>(shared: Arc<Shared<E>>) {
-    // Only an installed snapshot leaves a gap.
-    let mut snapshots = shared.machine.watch_snapshot_size();
-    loop {
-        match shared.machine.gap() {
-            None => {
-                if snapshots.changed().await.is_err() {
-                    return;
-                }
-            }
-            Some(gap) => match fill_gap(&shared, gap).await {
-                Ok(()) => {}
-                Err(FillError::Storage(fault)) => {
-                    return shared.alarm.raise(FatalCause::Storage(fault));
-                }
-                Err(error) => {
-                    tracing::warn!(%error, "leaves below the snapshot are still missing");
-                    world::sleep(RETRY_PAUSE).await;
-                }
-            },
-        }
-    }
-}
-
-#[derive(Debug, thiserror::Error)]
-enum FillError {
-    #[error(transparent)]
-    Storage(#[from] StorageFault),
-    #[error("no peer sent the leaves: {0}")]
-    Peers(String),
-    #[error("the leaves of a peer do not match the proven root")]
-    OtherTree,
-}
-
-/// Fetches the leaves of `gap` from one peer after another, until they match the proven root. The
-/// leaves are written at once, but the gap on disk is closed only when the root matches.
-async fn fill_gap<E: Engine>(shared: &Shared<E>, gap: Gap) -> Result<(), FillError> {
-    let mut last_error = String::from("this node has no peers");
-    for peer in shared.links.peers() {
-        match fill_gap_from(shared, peer, gap).await {
-            Ok(()) => return Ok(()),
-            Err(FillError::Peers(reason)) => last_error = reason,
-            Err(FillError::OtherTree) => {
-                tracing::error!(peer, "the leaves of a peer do not match the proven root");
-                last_error = FillError::OtherTree.to_string();
-            }
-            Err(fault) => return Err(fault),
-        }
-    }
-    Err(FillError::Peers(last_error))
-}
-
-async fn fill_gap_from<E: Engine>(shared: &Shared<E>, peer: u64, gap: Gap) -> Result<(), FillError> {
-    let engine = shared.log_store.engine();
-    let archive = Archive::new(engine.clone());
-    let mut frontier = frontier_at(&archive, gap.from)?;
-    while frontier.size() < gap.to {
-        let from = frontier.size();
-        let to = gap.to.min(from + LEAVES_PER_FETCH);
-        let leaves =
-            fetch_leaves(shared, peer, from, to).await.map_err(|status| FillError::Peers(status.to_string()))?;
-        if leaves.is_empty() {
-            return Err(FillError::Peers(String::from("the peer does not have them either")));
-        }
-        let batch = leaf_batch(&archive, &mut frontier, leaves)?;
-        engine.write(batch, Durability::Buffered).await?;
-    }
-    let proven = proven_root(shared, gap.to)?;
-    if proven != Some(frontier.root()) {
-        return Err(FillError::OtherTree);
-    }
-    shared.machine.close_gap(gap).await?;
-    // The tree is complete again. Check the heads that could not be compared with it before.
-    shared.cosigner.announce(shared.machine.applied_position().size, None);
-    Ok(())
-}
-
-/// Returns the root of the first `size` leaves, as the stored snapshot proves it. `None` if there is no valid snapshot
-/// of exactly that size.
-fn proven_root<E: Engine>(shared: &Shared<E>, size: u64) -> Result<Option<Digest>, StorageFault> {
-    let Some((meta, bytes)) = snapshot::load(shared.log_store.engine())? else {
-        return Ok(None);
-    };
-    let proven = shared.machine.verify_snapshot(&meta, &bytes).ok();
-    Ok(proven.filter(|proven| proven.head.size == size).map(|proven| proven.head.root))
-}
-
-async fn fetch_leaves<E: Engine>(shared: &Shared<E>, peer: u64, from: u64, to: u64) -> Result<Vec<Vec<u8>>, Status> {
-    let links = &shared.links;
-    let mut client = links.bulk(peer)?;
-    let message = v1::LeavesRequest { sender: shared.own_id, from, to };
-    let answer = links.call(peer, LEAVES_DEADLINE, message, |request| async move { client.leaves(request).await });
-    let answer = answer.await?;
-    let requested = usize::try_from(to - from).unwrap_or(usize::MAX);
-    if answer.leaves.len() > requested {
-        return Err(Status::invalid_argument("the peer sent more leaves than requested"));
-    }
-    Ok(answer.leaves)
-}
-
-/// Returns the *frontier* of this node's first `size` leaves: the subtree roots that suffice to append more leaves.
-fn frontier_at<E: Engine>(archive: &Archive<E>, size: u64) -> Result<Frontier, FillError> {
-    let missing = || StorageFault::Corrupt {
-        what: "journal".into(),
-        detail: format!("a node of the tree of {size} leaves is missing"),
-    };
-    Ok(archive.frontier(size)?.ok_or_else(missing)?)
-}
-
-/// Returns the batch that stores fetched leaves, and appends them to `frontier`.
-///
-/// The index must point to the last leaf of each key. Fetched leaves are older than those after the snapshot, so they
-/// never overwrite a higher position.
-fn leaf_batch<E: Engine>(
-    archive: &Archive<E>,
-    frontier: &mut Frontier,
-    leaves: Vec<Vec<u8>>,
-) -> Result<WriteBatch, FillError> {
-    let first = frontier.size();
-    let mut nodes: Vec<(NodeIndex, Digest)> = Vec::new();
-    let mut index = BTreeMap::new();
-    for leaf in &leaves {
-        let event = Event::from_canonical(leaf).map_err(|_| FillError::OtherTree)?;
-        let position = frontier.size();
-        for key in IndexKey::of(&event) {
-            let key = key.to_bytes();
-            if archive.find(&key)?.is_none_or(|known| known < position) {
-                index.insert(key, position);
-            }
-        }
-        frontier.append(merkle::leaf_hash(leaf), &mut nodes);
-    }
-    let mut batch = WriteBatch::new();
-    archive::put(&mut batch, first, leaves, &nodes, index);
-    Ok(batch)
 }
 
 #[cfg(test)]

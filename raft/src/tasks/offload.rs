@@ -24,6 +24,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::routine::{Plan, Routines};
 use redlatch_base::{exit, world};
 use redlatch_journal::tiles::{self, Content, TILE_WIDTH, Tile};
 use redlatch_model::settings::ArchiveSettings;
@@ -69,7 +70,16 @@ enum OffloadError {
 }
 
 /// Moves old leaves until the process ends.
-pub(crate) async fn run<E: Engine>(shared: Arc<Shared<E>>, settings: ArchiveSettings, genesis: Envelope) {
+pub(crate) async fn run<E: Engine>(
+    shared: Arc<Shared<E>>,
+    settings: ArchiveSettings,
+    genesis: Envelope,
+    routines: Routines,
+) {
+    // The first pass over a long journal can take hours.
+    let plan =
+        Plan { silence_max: Some(Duration::from_secs(24 * 3_600)), ..Plan::new("archive", "use its archive folder") };
+    let routine = routines.add(plan, "");
     let copier = Arc::new(Copier {
         archive: shared.archive.clone(),
         folder: TileFolder::new(&settings.folder),
@@ -87,6 +97,7 @@ pub(crate) async fn run<E: Engine>(shared: Arc<Shared<E>>, settings: ArchiveSett
             Err(_) => RETRY_PAUSE,
         };
         let problem = passed.err().map(|error| exit::chain(&error));
+        routine.note(problem.as_ref().map_or(Ok(()), Err));
         shared.offload.report(problem);
         world::sleep(PASS_PAUSE).await;
         let waited = world::timeout(pause, snapshots.changed()).await;

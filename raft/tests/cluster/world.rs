@@ -109,6 +109,7 @@ async fn node(id: u64, boot: Boot, started: Started) {
     let credentials = Credentials::simulated(identity);
     let others = NODES.filter(|other| *other != id);
     let opened = RaftNode::open(RaftNodeConfig {
+        routines: Default::default(),
         node_id: NodeId(id),
         name: journal::id(&format!("n{id}")),
         engine: boot.disk.open().expect("the disk opens"),

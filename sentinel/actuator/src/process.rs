@@ -103,8 +103,12 @@ impl ActuatorProcess {
         let sentinel = PeerIdentity::new(organism, Role::Sentinel, name)
             .map_err(|_| StartFailure::setting("genesis", "the sentinel's name is invalid"))?;
         let reader_rng = world::fork(&mut parts.rng);
-        let service_for_gates =
-            PartyService { credentials: parts.credentials.clone(), own: parts.runs_as, caller: None };
+        let service_for_gates = PartyService {
+            credentials: parts.credentials.clone(),
+            own: parts.runs_as,
+            caller: None,
+            routines: parts.readiness.routines().clone(),
+        };
         let expected_sentinel = ExpectedParty::new(pinned_sentinel, genesis.kind);
         let service_for_sentinel =
             PartyService { caller: Some(expected_sentinel.clone()), ..service_for_gates.clone() };

@@ -111,7 +111,8 @@ async fn sentinel_is_not_ready_if_the_actuator_differs_from_its_pin() {
     let mut runs_as = parties.runs_as(&roster.actuator);
     runs_as.builds = Digest::ZERO;
     let credentials = parties.identities.credentials(Role::Actuator, "actuator");
-    let wrong_actuator = PartyService { credentials: credentials.clone(), own: runs_as, caller: None };
+    let wrong_actuator =
+        PartyService { credentials: credentials.clone(), own: runs_as, caller: None, routines: Default::default() };
     let callers = [Role::Sentinel];
     let listener = Listener::bind(parties.red_line, &credentials, &callers, Limits::default());
     let routes = Routes::new().service(wrong_actuator.server());

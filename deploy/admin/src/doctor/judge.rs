@@ -252,8 +252,8 @@ fn readiness(facts: &HostFacts) -> Vec<Trouble> {
 fn condition(facts: &HostFacts, line: &str) -> Option<Trouble> {
     let (state, rest) = line.split_once(' ')?;
     let (name, reason) = rest.trim_start().split_once(": ")?;
-    // A verifier lists `peers` a second time, as `fellows`. Certificate and free space have their own findings.
-    if matches!(name, "fellows" | "certificate" | "space") {
+    // A verifier lists `peers` a second time, as `fellows`. Certificate, free space and access have their own findings.
+    if matches!(name, "fellows" | "certificate" | "space" | "probe") {
         return None;
     }
     let severity = match state {

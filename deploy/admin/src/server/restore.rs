@@ -14,24 +14,20 @@ use clap::Args;
 use redlatch_base::config::{self, Sources};
 use redlatch_base::file::{self, Access};
 use redlatch_base::keys;
-use redlatch_base::world::Monotonic;
 use redlatch_client::answer::View;
-use redlatch_client::client::time_limit;
-use redlatch_client::git::{Git, listed_refs};
-use redlatch_client::propose::{Adoption, Change, Terms, await_change};
+use redlatch_client::propose::Change;
 use redlatch_client::snapshot::folder::signed_head;
-use redlatch_client::{Client, ExitCode, Failure, Progress, Reporter};
+use redlatch_client::{Client, ExitCode, Failure, Reporter};
 use redlatch_model::config::NodeConfig;
 use redlatch_terminal::output;
 use redlatch_tiles::TileFolder;
+use redlatch_types::SigningKey;
 use redlatch_types::checkpoint::Stage;
 use redlatch_types::event::GroundCause;
-use redlatch_types::records::{GitRef, Text};
-use redlatch_types::{Name, SigningKey};
 
-use super::host::{self, AUTHORITY, PARTIES, RESTORING, TOKEN, own_file};
-use super::settings::{ServerSettings, absolute, invalid};
-use super::{Dialogue, backup, builds, forge, founding, parties, root_key, units};
+use super::host::{self, AUTHORITY, PARTIES, RESTORING, own_file};
+use super::settings::{ServerSettings, absolute};
+use super::{Dialogue, backup, builds, forge, founding, parties, repair, root_key, units};
 use crate::found::system::run;
 use crate::found::{Install, PartyRole, enrolment, one_server};
 use crate::recover::{self, Collect, DraftRecovery};
@@ -97,12 +93,25 @@ pub async fn restore(request: &RestoreServer, dialogue: &impl Dialogue, reporter
     Box::pin(reset(&settings, reporter)).await?;
     units::start_services(&settings).await?;
     Box::pin(builds::list_installed(&settings, reporter)).await?;
-    let adopted = Box::pin(adopt(&settings, reporter)).await;
+    let adopted = Box::pin(end_emergency(&settings, dialogue, reporter)).await;
     // Persons may decline to adopt a branch. So the restore counts as finished even if the adoption has failed.
     host::delete(RESTORING)?;
-    adopted.map_err(|it| it.hint("the organism is restored; run redlatch status, and then redlatch server backup"))?;
+    adopted.map_err(|it| it.hint("the organism is restored; run redlatch server repair"))?;
     let finished = Box::pin(founding::finish(&settings, reporter)).await;
     finished.map_err(|it| it.hint("the organism is restored; remove this cause, and run redlatch server backup"))
+}
+
+/// Restores the forge's rule, which persons may have lifted while the server was lost, and has them adopt the head.
+async fn end_emergency(
+    settings: &ServerSettings,
+    dialogue: &impl Dialogue,
+    reporter: &Reporter,
+) -> Result<(), Failure> {
+    match forge::ask_token(dialogue, forge::ADMINISTRATOR) {
+        Ok(token) => repair::protect(settings, &token, reporter).await?,
+        Err(_) => reporter.notice("the forge's rule stays as it is; if it was lifted, run redlatch server repair"),
+    }
+    Box::pin(repair::adopt(settings, reporter)).await
 }
 
 /// Asks for the root key, copies the backup to the working folder, and extracts the archive with the keys and settings.
@@ -203,58 +212,11 @@ async fn reset(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Fai
     let client = host::operator().await?;
     if client.in_force().await?.grounds.iter().any(|it| matches!(it.cause, GroundCause::RootAct(_))) {
         let change = Change::Reset { cause: REASON.to_owned(), grounds: Vec::new() };
-        ask_persons(&change, "the reset", settings, reporter).await?;
+        repair::ask_persons(&change, "the reset", settings, reporter).await?;
     }
     host::retry(async || {
         let (key, _) = host::operator().await?.key_status().await?;
         host::require(key.confirmed, "the verifiers have not made their new key")
     })
     .await
-}
-
-/// Asks the persons to accept each protected branch that has moved since the backup.
-async fn adopt(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Failure> {
-    let token = file::read_private(&own_file(TOKEN))?;
-    let fetched = forge::fetch_with(settings, &String::from_utf8_lossy(&token), "--no-tags")?;
-    let clone = fetched.path().join("clone");
-    let repository: Name = settings.realm().parse().map_err(invalid)?;
-    let client = host::operator().await?;
-    let protection = client.in_force().await?.constitution.protection_of(&repository);
-    let refs = listed_refs(&Git::of_directory(&clone).run(&["ls-remote", "--heads", "."])?);
-    for (reference, head) in refs.into_iter().filter(|(it, _)| protection.covers(it)) {
-        let resource = GitRef { repository: repository.clone(), reference: Text::lossy(&reference) };
-        // Skip a branch for which the journal has no head, or the same head as the forge.
-        if client.nodes.resource(resource.id(), client.deadline()).await?.head.is_none_or(|it| it == head) {
-            continue;
-        }
-        let change = Change::Adopt(Adoption {
-            reference: reference.clone(),
-            repository: Some(repository.clone()),
-            repo: clone.display().to_string(),
-            source: clone.clone(),
-        });
-        ask_persons(&change, &format!("the present head of {reference}"), settings, reporter).await?;
-    }
-    Ok(())
-}
-
-/// Proposes `change`, and waits until it is in force. `what` names the change for the administrator.
-async fn ask_persons(
-    change: &Change,
-    what: &str,
-    settings: &ServerSettings,
-    reporter: &Reporter,
-) -> Result<(), Failure> {
-    // Pass on only notices. The other progress messages suggest commands and options that a restore does not have.
-    let outer_reporter = reporter.clone();
-    let notices = Reporter::new(move |progress| {
-        if let Progress::Notice(text) = progress {
-            outer_reporter.notice(text);
-        }
-    });
-    let client = host::operator().await?.with_reporter(notices);
-    let intent = client.propose(change, Terms::default()).await?.answer.intent;
-    reporter.notice(format!("waiting for persons, who approve {what} at {}", settings.origin()));
-    client.restart_deadline();
-    await_change(&client, intent, Monotonic::now().plus(time_limit(Terms::default().ttl))).await
 }

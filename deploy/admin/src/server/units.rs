@@ -30,6 +30,8 @@ const RELAY: &str = "redlatch-relay.service";
 const WATCHER: &str = "redlatch-watcher.service";
 const TIMER: &str = "redlatch-backup.timer";
 const DUE: &str = "redlatch-backup-due.path";
+const RENEW: &str = "redlatch-console-renew.service";
+const RENEW_TIMER: &str = "redlatch-console-renew.timer";
 const COPY: &str = "redlatch-backup-copy.service";
 const WEBHOOK_URL: &str = "webhook.url";
 /// The port that the watcher's shipped unit listens on.
@@ -50,7 +52,7 @@ pub(super) fn create_accounts() -> Result<(), Failure> {
 }
 
 /// Name and text of each unit. `tool` is the path of `redlatch`.
-pub(super) fn texts(settings: &ServerSettings, tool: &Path) -> [(&'static str, String); 7] {
+pub(super) fn texts(settings: &ServerSettings, tool: &Path) -> [(&'static str, String); 9] {
     let relay = include_str!("../../../systemd/redlatch-relay.service");
     // The console gets the restrictions at the end of the relay's unit, but may listen on a port below 1024.
     let (_, hardening) = relay.split_once("StateDirectoryMode=0700\n").unwrap_or_default();
@@ -62,12 +64,15 @@ pub(super) fn texts(settings: &ServerSettings, tool: &Path) -> [(&'static str, S
         .replace("/etc/redlatch/", "/etc/redlatch/watcher/")
         .replace("snapshot save", "snapshot save --read-only");
     let timer = include_str!("../../../systemd/redlatch-backup.timer");
+    let [certificate, _] = tls_files(settings);
     let units = [
         (RELAY, relay.to_owned()),
         (CONSOLE, console(settings) + &hardening),
         (WATCHER, include_str!("../../../systemd/redlatch-watcher.service").replace(host::BACKUP, COPIED)),
         (SAVE, save),
         (COPY, include_str!("backup-copy.service").to_owned()),
+        (RENEW, format!(include_str!("console-renew.service"), certificate = certificate)),
+        (RENEW_TIMER, include_str!("console-renew.timer").to_owned()),
         (DUE, include_str!("backup-due.path").to_owned()),
         (TIMER, timer.replace("[Timer]\n", &format!("[Timer]\nUnit={COPY}\n"))),
     ];
@@ -76,8 +81,7 @@ pub(super) fn texts(settings: &ServerSettings, tool: &Path) -> [(&'static str, S
 
 /// The text of the console's unit, without its restrictions.
 fn console(settings: &ServerSettings) -> String {
-    let escaped = |text: &str| text.replace('%', "%%");
-    let [certificate, key] = settings.tls_files().map(|it| escaped(&it.to_string_lossy()));
+    let [certificate, key] = tls_files(settings);
     let webhook = settings.notify.as_deref().filter(|it| !it.is_empty());
     let webhook = webhook.map(|_| format!(" --notify %d/{WEBHOOK_URL} --notify-secret %d/{WEBHOOK_SECRET}"));
     format!(
@@ -129,6 +133,16 @@ fn get_certificate(settings: &ServerSettings) -> Result<(), Failure> {
         Some(missing) => Err(Failure::usage(format!("there is no file {}", missing.display())).hint(HINT)),
         None => Ok(()),
     }
+}
+
+/// The paths of the console's certificate and key, as a unit names them.
+fn tls_files(settings: &ServerSettings) -> [String; 2] {
+    settings.tls_files().map(|it| it.to_string_lossy().replace('%', "%%"))
+}
+
+/// Stops the relay, so that it cannot read an administrator's token.
+pub(super) fn stop_relay() -> Result<(), Failure> {
+    systemctl(&["stop"], &[RELAY.to_owned()])
 }
 
 pub(super) fn systemctl(verb: &[&str], units: &[String]) -> Result<(), Failure> {
@@ -187,7 +201,7 @@ pub(super) fn restart_seats() -> Result<(), Failure> {
 /// Starts the services that need a journal.
 pub(super) async fn start_services(settings: &ServerSettings) -> Result<(), Failure> {
     restart_console(settings).await?;
-    let mut units = Vec::from([RELAY, WATCHER, TIMER, DUE].map(str::to_owned));
+    let mut units = Vec::from([RELAY, WATCHER, TIMER, RENEW_TIMER, DUE].map(str::to_owned));
     let runners = units_of(|it| it == PartyRole::Runner);
     if settings.has_runners() {
         units.extend(runners);

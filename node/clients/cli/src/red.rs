@@ -110,8 +110,8 @@ fn text(raised: &Raised, common: &Common) -> String {
     ];
     pairs.extend(common.verbose.then(|| ("order", raised.order_id.clone())));
     pairs.push(("next", "redlatch status shows when the stop is in force".to_owned()));
-    let first_line = raised.note.as_ref().map(|it| format!("{it}\n")).unwrap_or_default();
-    first_line + &output::lines(&pairs)
+    let note = raised.note.as_ref().map(|it| format!("{it}\n")).unwrap_or_default();
+    crate::status::open_text(&raised.open) + &note + &output::lines(&pairs)
 }
 
 fn readings_text(answer: &Readings) -> String {

@@ -83,7 +83,9 @@ async fn fetch(client: &Client, common: &Common) -> Result<(Status, String), Fai
 fn text(overview: &Overview, common: &Common) -> String {
     let report = &overview.status;
     let lists = labelled("waiting", &overview.waiting) + &labelled("stops", &overview.stops);
-    let mut text = labelled("can land", &overview.landing) + &common.repeat_dir_in(&lists, SUGGESTED_COMMANDS);
+    let mut text = open_text(&report.open_lines())
+        + &labelled("can land", &overview.landing)
+        + &common.repeat_dir_in(&lists, SUGGESTED_COMMANDS);
     // After `redlatch dev` has ended, the details would add nothing to the opening sections.
     if overview.has_dev_ended && !common.verbose {
         return text;
@@ -102,10 +104,17 @@ fn text(overview: &Overview, common: &Common) -> String {
 
 /// Describes the stops in force and how to end them. `red show` prints this text first.
 pub(crate) async fn stops_text(client: &Client, common: &Common) -> String {
-    let mut lines = client.overview().await.map_or_else(|_| vec!["unknown".to_owned()], |it| it.stops);
+    let overview = client.overview().await.ok();
+    let open = open_text(&overview.as_ref().map(|it| it.status.open_lines()).unwrap_or_default());
+    let mut lines = overview.map_or_else(|| vec!["unknown".to_owned()], |it| it.stops);
     // Drop the line that recommends `red show`, because the user is running that command.
     lines.retain(|it| it != Overview::STOP_DETAILS);
-    common.repeat_dir_in(&labelled("stops", &lines), SUGGESTED_COMMANDS)
+    open + &common.repeat_dir_in(&labelled("stops", &lines), SUGGESTED_COMMANDS)
+}
+
+/// The lines about repositories in which others can push past the git gate. They come before everything else.
+pub(crate) fn open_text(lines: &[String]) -> String {
+    if lines.is_empty() { String::new() } else { labelled("OPEN", lines) }
 }
 
 /// Indents the lines, and puts `label` to the left of the first line.
@@ -152,7 +161,7 @@ fn warnings(report: &Status, is_verbose: bool) -> String {
         let what = escape::line(&drift.text);
         text.push_str(&match drift.kind.as_str() {
             "moved" => format!("DRIFT in {name}: {what}; to accept that, run redlatch propose adopt REF in a clone\n"),
-            "weakened" => format!("DRIFT in {name}: {what}; run redlatch gate connect again\n"),
+            "weakened" => format!("DRIFT in {name}: {what}\n"),
             _ => format!("{name}: {what}\n"),
         });
     }

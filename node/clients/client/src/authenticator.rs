@@ -44,7 +44,7 @@ struct AuthenticatorFile {
 
 /// Returns the command to suggest to a person who must decide: `in_terminal` in a development organism, and `redlatch
 /// console` in a production organism.
-pub(crate) fn command_for_person(kind: OrganismKind, in_terminal: String) -> String {
+pub fn command_for_person(kind: OrganismKind, in_terminal: String) -> String {
     match kind {
         OrganismKind::Development => in_terminal,
         OrganismKind::Production => "redlatch console".to_owned(),

@@ -28,7 +28,7 @@ use std::{fs, io};
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
-use redlatch_link::fetch_checks::checked_fetch;
+use redlatch_link::fetch_checks::{checked_fetch, is_verdict_of_fetch};
 
 use self::history::History;
 use self::lfs::LfsFiles;
@@ -209,6 +209,9 @@ pub(crate) fn fetch(tree: &Path, source: &str, id: &impl Display, reporter: &Rep
         }
         Err(GitError::Failed { stderr, .. }) if stderr.contains("not our ref") => {
             Err(GitError::NoCommit(id_text).into())
+        }
+        Err(GitError::Failed { stderr, .. }) if is_verdict_of_fetch(&stderr) && completing_command().is_none() => {
+            Err(GitError::NotFetched { name: id_text, reason: stderr }.into())
         }
         Err(error @ GitError::Failed { .. }) => {
             let failure = Failure::from(error);

@@ -29,7 +29,21 @@ pub struct Failure {
     pub is_repeat: bool,
 }
 
+/// Whose fault a failure is, in work on a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Culprit {
+    /// The failure is a verdict, and any machine would give it.
+    Change,
+    /// The failure says nothing about the change. It must use no try, and end no request.
+    Machine,
+}
+
 impl Failure {
+    /// Only a refusal and a wrong input blame the change. An unknown cause is the machine's.
+    pub(crate) fn culprit(&self) -> Culprit {
+        if matches!(self.code, ExitCode::Refused | ExitCode::Usage) { Culprit::Change } else { Culprit::Machine }
+    }
+
     /// A failure without a hint.
     pub fn new(code: ExitCode, text: impl Into<String>) -> Failure {
         Failure { code, text: text.into(), hint: None, refusal: None, cause: None, event_id: None, is_repeat: false }

@@ -59,6 +59,9 @@ pub enum GitError {
         /// The reason in git's own words.
         stderr: String,
     },
+    /// A signal has ended git.
+    #[error("git {0} was killed")]
+    Killed(String),
     /// Git took too long, and was ended.
     #[error("git {command} did not end within {seconds} seconds")]
     TimeLimit {
@@ -81,6 +84,14 @@ pub enum GitError {
     /// The commit does not exist.
     #[error("commit {0} does not exist in the repository")]
     NoCommit(String),
+    /// The source lacks the object or ref, or git refuses its objects.
+    #[error("cannot fetch {name}: {reason}")]
+    NotFetched {
+        /// The id or the ref.
+        name: String,
+        /// The reason in git's own words.
+        reason: String,
+    },
     /// The content of an object does not match its id.
     #[error("the content of object {0} does not match its id")]
     NotItself(String),
@@ -89,7 +100,7 @@ pub enum GitError {
 impl ProcessError for GitError {
     fn code(&self) -> ExitCode {
         match self {
-            GitError::NoCommit(_) | GitError::NotItself(_) => ExitCode::Refused,
+            GitError::NoCommit(_) | GitError::NotItself(_) | GitError::NotFetched { .. } => ExitCode::Refused,
             GitError::Unreached { obstacle, .. } => obstacle.code(),
             _ => ExitCode::Error,
         }
@@ -278,6 +289,11 @@ impl Git {
         &self.folder
     }
 
+    /// Whether the repository's disk has room.
+    pub(crate) fn has_room(&self) -> bool {
+        redlatch_base::file::has_room(&self.folder)
+    }
+
     /// Sets an additional environment variable.
     pub fn with(mut self, name: impl Into<OsString>, value: impl Into<OsString>) -> Git {
         self.environment.push((name.into(), value.into()));
@@ -418,6 +434,9 @@ impl Git {
         if was_killed && let Some(limit) = self.time_limit {
             return GitError::TimeLimit { command: subcommand(arguments), seconds: limit.as_secs() };
         }
+        if was_killed {
+            return GitError::Killed(subcommand(arguments));
+        }
         let reason = reason(&stderr);
         if self.is_remote
             && let Some(obstacle) = obstacle(&stderr)
@@ -445,7 +464,11 @@ impl Git {
     /// [`GitError::NoCommit`] if no commit has this name.
     pub fn resolve(&self, name: &str, format: ObjectFormat) -> Result<ObjectId, GitError> {
         let spec = format!("{name}^{{commit}}");
-        let output = self.output(&["rev-parse", "--verify", "--quiet", "--end-of-options", &spec])?;
+        let arguments = ["rev-parse", "--verify", "--quiet", "--end-of-options", &spec];
+        let output = self.output(&arguments)?;
+        if output.status.code().is_none() {
+            return Err(self.failure(&arguments, &output));
+        }
         let text = String::from_utf8_lossy(&output.stdout);
         ObjectId::parse(text.trim_end(), format)
             .filter(|_| output.status.success())

@@ -73,6 +73,7 @@ mod landed;
 mod limits;
 pub mod logs;
 pub mod lookup;
+pub mod meant;
 mod node_status;
 mod progress;
 mod push;

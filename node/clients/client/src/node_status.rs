@@ -15,7 +15,7 @@ use redlatch_proto::v1::{self, ClusterResponse};
 use redlatch_types::checkpoint::Stage;
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
 
-use crate::answer::{Decimal, Drift, Node, PendingRollback, Status, UnlistedBuild};
+use crate::answer::{Decimal, Drift, Node, PendingRollback, Status, UnlistedBuild, Unresolved};
 use crate::client::Client;
 use crate::failure::Failure;
 
@@ -48,25 +48,21 @@ impl Client {
                 text: "runs a build that the boot policy refuses".to_owned(),
                 next: format!("Install a listed build, or run redlatch propose builds --service {}", it.build_id),
                 is_blocking: true,
+                ..v1::Fault::default()
             }));
             client.nodes.send_report(v1::PartyReport { certificate, ..report }, NODE_TIMEOUT).await;
         }
     }
 
-    /// Reports the running build if the roster lists the builds of services, and then waits until the next report is due.
-    /// Only a service that sends no other report may call this, because each report replaces the previous one.
-    pub async fn report_build_and_wait(&self) {
-        if self.for_call().await.is_ok_and(|it| !it.rosters().roster().builds.services.is_empty()) {
-            let binary = v1::Binary { version: version::text().to_owned(), build_id: build_id().to_owned() };
-            self.send_report(v1::PartyReport { binary: Some(binary), ..v1::PartyReport::default() }).await;
-        }
-        world::sleep(BUILD_REPORT_INTERVAL).await;
-    }
-
-    /// Repeats [`Client::report_build_and_wait`]. Never returns.
+    /// Reports the running build again and again, while the roster lists the builds of services. Only a service that
+    /// sends no other report may call this, because each report replaces the previous one. Never returns.
     pub async fn keep_reporting_build(&self) {
         loop {
-            self.report_build_and_wait().await;
+            if self.for_call().await.is_ok_and(|it| !it.rosters().roster().builds.services.is_empty()) {
+                let binary = v1::Binary { version: version::text().to_owned(), build_id: build_id().to_owned() };
+                self.send_report(v1::PartyReport { binary: Some(binary), ..v1::PartyReport::default() }).await;
+            }
+            world::sleep(BUILD_REPORT_INTERVAL).await;
         }
     }
 }
@@ -98,12 +94,14 @@ pub(crate) async fn with_reports(client: &Client) -> Result<Reported, Failure> {
     Ok((report(client, &answers, &quarantined)?, reports_of_leader(&answers)))
 }
 
-/// The parties' reports in the leader's answer. If several nodes claim to lead, uses the one with the latest history
-/// and term.
+/// The parties' reports in the leader's answer, and each node's report about itself. If several nodes claim to lead,
+/// uses the one with the latest history and term.
 pub(crate) fn reports_of_leader(answers: &[Result<ClusterResponse, CallError>]) -> Vec<v1::PartyReport> {
     let leaders = answers.iter().flatten().filter(|it| it.role == "leader");
     let latest = leaders.max_by_key(|it| (it.history, it.term));
-    latest.map(|it| it.parties.clone()).unwrap_or_default()
+    let followers = answers.iter().flatten().filter(|it| it.role != "leader");
+    let own = followers.flat_map(|node| node.parties.iter().filter(|it| it.party == format!("node/{}", node.node)));
+    latest.into_iter().flat_map(|it| &it.parties).chain(own).cloned().collect()
 }
 
 /// Asks all nodes at once. Returns two lists in the order of the members: each node's answer, and whether the node is
@@ -252,6 +250,7 @@ fn summary(client: &Client, nodes: Vec<Node>, answers: &[Result<ClusterResponse,
         drifts: newest.drifts.into_iter().map(drift).collect(),
         unlisted_builds: unlisted_builds(answered()),
         unsettled: newest.unsettled,
+        unresolved: newest.unresolved.into_iter().map(unresolved).collect(),
         nodes,
         ..Status::default()
     }
@@ -272,6 +271,10 @@ fn stop_path(status: &ClusterResponse) -> (Option<u64>, bool) {
             (Some(age), age <= PROOF_TEST_AGE_MS_MAX)
         }
     }
+}
+
+fn unresolved(it: v1::Unresolved) -> Unresolved {
+    Unresolved { transaction: it.transaction, intent: it.intent, action: it.action, moves_ref: it.moves_ref }
 }
 
 fn drift(it: v1::Drift) -> Drift {

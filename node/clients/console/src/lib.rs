@@ -43,6 +43,7 @@ mod passkey;
 mod queue;
 mod reopen;
 mod request;
+mod routines;
 mod same_user;
 mod served;
 mod shared_page;
@@ -61,6 +62,7 @@ use clap::{Args, Subcommand};
 use futures::future::join_all;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, FileError};
+use redlatch_base::routine::Routines;
 use redlatch_base::world;
 use redlatch_client::answer::Serving;
 use redlatch_client::{Client, Failure};
@@ -121,6 +123,8 @@ pub(crate) struct ConsoleContext {
     pub(crate) common: Common,
     /// Address of the console, for example `http://localhost:7480`.
     pub(crate) origin: String,
+    /// Its background routines.
+    routines: Routines,
     pub(crate) clones: Arc<Clones>,
     pub(crate) brain: Arc<brain::Answers>,
     pub(crate) history: SharedHistory,
@@ -160,6 +164,7 @@ impl ConsoleContext {
             origin,
             clones: Arc::new(Clones::new(cache, repositories)),
             brain: Arc::default(),
+            routines: Routines::default(),
             history,
             cases,
             shows_only: token.is_none(),
@@ -168,6 +173,7 @@ impl ConsoleContext {
             visitor: None,
             _temporary_cache: temporary.map(Arc::new),
         };
+        context.routines.log_with(redlatch_terminal::output::note);
         Ok((Arc::new(context), views))
     }
 
@@ -309,7 +315,7 @@ async fn run_own(port: u16, repositories: Vec<(String, String)>, mut notify: Not
         let reading = live::follow(common.clone(), views);
         let warning = warn_unlisted_origin(live.clone(), &context.origin);
         // `reading` never ends. `.0` selects its result type, `Infallible`, as the type of this block.
-        futures::join!(reading, notify::run(notify, live.clone()), warning).0
+        futures::join!(reading, notify::run(notify, live.clone(), &context.routines), warning).0
     };
     tokio::select! {
         () = serve(listeners, routes) => Ok(0),
@@ -437,6 +443,7 @@ mod tests {
             clones: Arc::new(Clones::new(PathBuf::new(), Vec::new())),
             visitor: None,
             brain: Arc::default(),
+            routines: Routines::default(),
             history: SharedHistory::default(),
             cases: Arc::default(),
             _temporary_cache: None,

@@ -158,7 +158,7 @@ impl LiveView {
     /// The problems that need a person if they last: outages, and REDs whose stops are not complete.
     pub(crate) fn alarms(&self) -> Vec<Problem> {
         let mut problems = self.problems();
-        problems.retain(|it| it.effect == Effect::Unavailable || it.is_open_red());
+        problems.retain(|it| matches!(it.effect, Effect::Unavailable | Effect::Attention) || it.is_open_red());
         problems
     }
 

@@ -24,6 +24,7 @@ use clap::Args;
 use hmac::{Hmac, Mac};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file;
+use redlatch_base::routine::{Routine, Routines};
 use redlatch_base::transport::{ExternalConnector, HttpService};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::brain::model::garden::Garden;
@@ -221,12 +222,13 @@ fn sign(key: &[u8], id: &str, timestamp: &str, body: &[u8]) -> String {
 }
 
 /// Sends messages until the console ends. Returns at once if no webhook is configured.
-pub(super) async fn run(settings: NotifySettings, mut live: watch::Receiver<Arc<LiveView>>) {
+pub(super) async fn run(settings: NotifySettings, mut live: watch::Receiver<Arc<LiveView>>, routines: &Routines) {
     let webhook = match settings.webhook() {
         Ok(Some(webhook)) => webhook,
         Ok(None) => return,
         Err(failure) => return note(&format!("no notifications: {}", failure.text)),
     };
+    let routine = routines.add(crate::routines::on_demand("webhook", "notify persons"), "");
     let mut queue = Queue::default();
     loop {
         let live_view = Arc::clone(&live.borrow_and_update());
@@ -235,7 +237,7 @@ pub(super) async fn run(settings: NotifySettings, mut live: watch::Receiver<Arc<
             note("too many notifications wait for the webhook: the oldest ones are dropped");
         }
         if let Some(message) = queue.take_due(now) {
-            deliver(&webhook, message, &mut queue).await;
+            deliver(&webhook, message, &mut queue, &routine).await;
             continue;
         }
         let is_closed = match queue.pause(now) {
@@ -249,16 +251,15 @@ pub(super) async fn run(settings: NotifySettings, mut live: watch::Receiver<Arc<
 }
 
 /// Sends a message, and queues it again if the receiver does not accept it.
-async fn deliver(webhook: &Webhook, message: Message, queue: &mut Queue) {
-    let Err(why) = webhook.send(&message).await else {
+async fn deliver(webhook: &Webhook, message: Message, queue: &mut Queue, routine: &Routine) {
+    let sent = webhook.send(&message).await;
+    routine.note(sent.as_ref().copied());
+    let Err(why) = sent else {
         return;
     };
     let id = message.id.clone();
-    let is_first_failure = message.attempts == 0;
     if !queue.retry(message, Monotonic::now()) {
         note(&format!("notification {id} was not delivered: {why}"));
-    } else if is_first_failure {
-        note(&format!("notification {id} is sent again later: {why}"));
     }
 }
 

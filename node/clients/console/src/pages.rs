@@ -17,6 +17,7 @@ mod organism;
 mod queue;
 mod release;
 mod stops;
+mod unresolved;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! After a stop, a person proposes the reset, and then the return of the grants. Other persons decide both.
+//! After a stop, a person proposes the reset, and then the return of the grants. Other persons decide both. A
+//! person also proposes here how an action with an unknown outcome has ended.
 //!
 //! The forms on the stops page post to these routes. A form lists the grounds (the numbers of the stops) or the grants
 //! that the page has shown. So a proposal never covers a stop that came later.
@@ -18,7 +19,8 @@ use redlatch_client::propose::propose_once;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_journal::decide::names_every_ground;
 use redlatch_types::records::{
-    ActionClass, ActionPayload, GrantPayload, ORGANISM_REALM, ResetPayload, RestorationPayload, RestoredGrant, Text,
+    ActionClass, ActionPayload, GrantPayload, ORGANISM_REALM, ResetPayload, ResolvePayload, RestorationPayload,
+    RestoredGrant, Text,
 };
 use redlatch_types::{Digest, IntentDigest};
 use serde::Deserialize;
@@ -46,6 +48,7 @@ struct Form {
 pub(crate) fn routes() -> Routes {
     Router::new()
         .route("/stops/reset", post(async |State(context): Context, body: Bytes| propose(&context, &body, reset)))
+        .route("/resolve", post(async |State(context): Context, body: Bytes| propose(&context, &body, resolution)))
         .route(
             "/stops/restore",
             post(async |State(context): Context, body: Bytes| {
@@ -96,6 +99,14 @@ pub(crate) fn other_approvers<'a>(
     });
     let others = BTreeSet::from_iter(able.map(|it| it.subject_id.as_str()).filter(|it| !view.is_mine(it)));
     (others.len() as u64 >= rules.constitution.human_approvals_required.max(1)).then_some(others)
+}
+
+/// The outcome that a person has chosen for an action that its executor could not observe.
+fn resolution(form: &Form, _: &InForce) -> Result<ActionPayload, Failure> {
+    let chosen = form.chosen.first().and_then(|it| it.split_once(' '));
+    let parsed = chosen.and_then(|(id, outcome)| Some((id.parse().ok()?, outcome.parse().ok()?)));
+    let (transaction_id, outcome) = parsed.ok_or_else(|| usage("say whether the action has happened"))?;
+    Ok(ActionPayload::ResolveEffect(ResolvePayload { transaction_id, outcome, observed_head: Default::default() }))
 }
 
 fn usage(text: impl Into<String>) -> Failure {

@@ -99,15 +99,17 @@ impl ServedConsole {
             },
         );
         let settings = self.notify;
+        let served = self.tls.validity();
         let reading = async move {
             let Some((context, views)) = started else {
                 return std::future::pending().await;
             };
-            let notifying = notify::run(settings, views.subscribe());
+            let notifying = notify::run(settings, views.subscribe(), &context.routines);
             let warning = warn_unlisted_origin(views.subscribe(), &context.origin);
             let proposing = propose_claims(&store, || common.client("operator"));
-            let announcing = backup_due::announce(&self.folder, views.subscribe());
-            futures::join!(live::follow(common.clone(), views), notifying, warning, proposing, announcing).0
+            let announcing = backup_due::announce(&self.folder, views.subscribe(), &context.routines);
+            let reporting = crate::routines::report(common.clone(), context.routines.clone(), served);
+            futures::join!(live::follow(common.clone(), views), notifying, warning, proposing, announcing, reporting).0
         };
         let background = async { futures::join!(accepting, Box::pin(reading)).0 };
         tokio::select! {

@@ -75,7 +75,9 @@ impl SharedPage {
             .token_file
             .map(|it| format!("; log in with any name, and the token in {} as the password", it.display()));
         announce(common, self.origin, &format!("this page only shows{}", login_hint.unwrap_or_default()))?;
-        let notifying = notify::run(self.notify, views.subscribe());
+        let routines = context.routines.clone();
+        let reporting = crate::routines::report(common.clone(), routines.clone(), self.tls.validity());
+        let notifying = futures::future::join(notify::run(self.notify, views.subscribe(), &routines), reporting);
         let routes = guard::protect(routes(context), guard);
         let accepting = serving::accept(listener, tls, CONNECTION_LIFETIME, move |mut request, peer| {
             request.extensions_mut().insert(peer.ip());
@@ -91,7 +93,8 @@ impl SharedPage {
 }
 
 pub(crate) fn routes(context: Arc<ConsoleContext>) -> Router {
-    let metrics = async |State(context): State<Arc<ConsoleContext>>| context.live().metrics();
+    let metrics =
+        async |State(context): State<Arc<ConsoleContext>>| context.live().metrics() + &context.routines.metrics();
     let routes = pages::lists().route("/metrics", get(metrics));
     routes.merge(page::assets()).with_state(context)
 }

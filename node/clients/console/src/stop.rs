@@ -45,10 +45,11 @@ async fn order_red(context: &ConsoleContext, body: &[u8]) -> Result<Value, Failu
 
 /// Says what the RED stops, which can be more than the person has chosen.
 fn outcome(raised: &Raised) -> String {
-    let Raised { outbox_epoch, organism, stopped, note, .. } = raised;
+    let Raised { outbox_epoch, organism, stopped, note, open, .. } = raised;
+    let open = String::from_iter(open.iter().map(|it| format!("{it}. ")));
     let why = note.as_ref().map(|it| format!("Note: {it}. ")).unwrap_or_default();
     format!(
-        "{why}RED {outbox_epoch} stops {} in the organism {organism}. The sentinel has stored it. The page Stops shows \
+        "{open}{why}RED {outbox_epoch} stops {} in the organism {organism}. The sentinel has stored it. The page Stops shows \
          when the stop is complete.",
         stopped.join(" and ")
     )

@@ -56,6 +56,12 @@ pub struct TlsFiles {
 }
 
 impl TlsFiles {
+    /// When the certificate is valid. `None` without a usable one, which [`TlsFiles::acceptor`] reports.
+    pub fn validity(&self) -> Option<redlatch_base::validity::Validity> {
+        let chain = file::read_file(self.tls_certificate.as_ref()?).ok()?;
+        redlatch_base::certificate::validity_of(&CertificateDer::from_pem_slice(&chain).ok()?)
+    }
+
     /// Loads the certificate and its key. Returns `None` if the user has not passed the TLS options.
     ///
     /// # Errors

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::routine::{Plan, Routine};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_gate::GateError;
 use redlatch_service::build_alarm::BuildAlarm;
@@ -29,6 +30,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 pub const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// How often the roster and the gate's files are read again.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
+/// A disconnected relay reloads nothing, so this routine may be silent.
+const RELOADING: Plan = Plan { silence_max: Some(Duration::MAX), ..Plan::new("reloading", "") };
 
 /// The signals and the diagnostics of one process.
 pub struct Shell {
@@ -46,12 +49,14 @@ impl Shell {
     pub fn new() -> Result<Shell, Failure> {
         let hangup = signal(SignalKind::hangup());
         let hangup = hangup.map_err(|it| Failure::new(ExitCode::Error, format!("cannot receive signals: {it}")))?;
-        Ok(Shell { diagnostics: Diagnostics::default(), hangup, reloads: watch::Sender::new(()) })
+        let diagnostics = Diagnostics::default();
+        diagnostics.readiness.routines().log_with(|line| note(&format!("redlatch: {line}")));
+        Ok(Shell { diagnostics, hangup, reloads: watch::Sender::new(()) })
     }
 
-    /// Creates a loop for a loaded gate. `/readyz` shows the loop's health under the name `part`.
-    pub fn rounds(&self, part: &'static str, config: &Path, loaded: &LoadedGate) -> Rounds {
-        self.handle().rounds(part, config, loaded)
+    /// Creates a loop for a loaded gate. `/readyz` shows the result of its last round.
+    pub fn rounds(&self, plan: Plan, config: &Path, loaded: &LoadedGate) -> Rounds {
+        self.handle().rounds(plan, config, loaded)
     }
 
     /// Returns a handle with which the caller can still add loops after `serve` has consumed the shell.
@@ -108,30 +113,19 @@ impl ShellHandle {
     }
 
     /// Like [`Shell::rounds`].
-    pub fn rounds(&self, part: &'static str, config: &Path, loaded: &LoadedGate) -> Rounds {
+    pub fn rounds(&self, plan: Plan, config: &Path, loaded: &LoadedGate) -> Rounds {
         diagnostics::disk::watch(&self.diagnostics, &loaded.state);
         let realm = loaded.gate.identity().repository.to_string();
+        let readiness = &self.diagnostics.readiness;
+        let routine = readiness.routines().add(plan, &realm);
         Rounds {
-            ready: self.diagnostics.readiness.condition(part, &format!("{realm}: not looked at yet")),
-            realm,
+            ready: readiness.condition_of(routine, &format!("{realm}: not looked at yet")),
+            reloading: readiness.routines().add(RELOADING, &realm),
             config: config.to_owned(),
             reloads: self.reloads.clone(),
             reloaded: None,
             is_signalled: false,
-            fault: None,
             build_alarm: BuildAlarm::new(&self.diagnostics),
-        }
-    }
-}
-
-/// Reports to the nodes, again and again, which build of redlatch the effector runs. Never returns.
-pub async fn report_build(config: &Path) {
-    loop {
-        // Open a new client each time, so that it has the current certificate. If the configuration cannot be read,
-        // only wait: `Rounds::reload` logs that error.
-        match crate::config::client(config) {
-            Ok(client) => client.report_build_and_wait().await,
-            Err(_) => world::sleep(RETRY_PAUSE).await,
         }
     }
 }
@@ -157,7 +151,6 @@ pub async fn endpoint(address: Option<&str>, diagnostics: &Diagnostics) -> Resul
 
 /// One loop of a service. It shows its health in the readiness, and logs each change.
 pub struct Rounds {
-    realm: String,
     config: PathBuf,
     /// Changes at each SIGHUP, and closes with the shell.
     reloads: watch::Receiver<()>,
@@ -165,7 +158,7 @@ pub struct Rounds {
     /// Whether the last call of [`Rounds::reload`] has found a SIGHUP.
     pub is_signalled: bool,
     ready: Condition,
-    fault: Option<String>,
+    reloading: Routine,
     build_alarm: BuildAlarm,
 }
 
@@ -207,12 +200,8 @@ impl Rounds {
         if is_due {
             self.reloaded = Some(Monotonic::now());
             self.reloads.mark_unchanged();
-            match LoadedGate::open(&self.config).await {
-                Ok(opened) => *loaded = opened,
-                Err(failure) => {
-                    note(&format!("redlatch: {}: keeping the previous configuration: {}", self.realm, failure.text))
-                }
-            }
+            let reloaded = LoadedGate::open(&self.config).await.map(|opened| *loaded = opened);
+            self.reloading.note(reloaded.map_err(|it| format!("is keeping the previous configuration: {}", it.text)));
             if let Some(warning) = self.build_alarm.update(loaded.gate.roster()) {
                 note(&format!("redlatch: {warning}"));
             }
@@ -220,17 +209,11 @@ impl Rounds {
         is_due
     }
 
-    /// Shows the fault of the last round in the readiness. Logs the fault if it is new.
-    pub fn show(&mut self, fault: Option<String>) {
-        match &fault {
-            Some(text) => self.ready.unmet(format!("{}: {text}", self.realm)),
+    /// Records the result of a round.
+    pub fn show(&self, fault: Option<String>) {
+        match fault {
+            Some(text) => self.ready.unmet(text),
             None => self.ready.met(),
         }
-        if let Some(text) = &fault
-            && fault != self.fault
-        {
-            note(&format!("redlatch: {}: {text}", self.realm));
-        }
-        self.fault = fault;
     }
 }

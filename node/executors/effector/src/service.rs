@@ -12,11 +12,13 @@ use futures::StreamExt;
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::routine::Plan;
 use redlatch_base::transport::{self, Credentials, Limits};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_base::{Role, private_memory, setup};
 use redlatch_executor::config::LoadedGate;
-use redlatch_executor::service::{RETRY_PAUSE, Shell, report_build};
+use redlatch_executor::queue::report;
+use redlatch_executor::service::{RETRY_PAUSE, Shell};
 use redlatch_gate::effector::{candidates, carry_out, open_calls, release_builds};
 use redlatch_gate::state::GateState;
 use redlatch_gate::{GateError, gate_config_error};
@@ -212,7 +214,9 @@ pub async fn serve(gate_config: &Path) -> Result<(), Failure> {
         open: shell.diagnostics.metrics.gauge(OPEN, "Committed calls without an outcome.", &[]),
         subjects_asked: None,
     };
-    let rounds = shell.rounds("calls", gate_config, &loaded);
+    let rounds = shell.rounds(Plan::new("calls", "run calls"), gate_config, &loaded);
+    let realm = loaded.gate.identity().repository.clone();
+    let reports = report(gate_config.to_owned(), realm, shell.diagnostics.readiness.routines().clone());
     let addresses = loaded.diagnostics.clone();
     let rounds = rounds.repeat(loaded, async move |loaded, is_reloaded| round.run(loaded, is_reloaded).await);
     let work = async {
@@ -220,7 +224,7 @@ pub async fn serve(gate_config: &Path) -> Result<(), Failure> {
             biased;
             () = calls.run_all(due_receiver, rounds, stopped) => Ok(()),
             ended = transport::serve(socket, routes, std::future::pending()) => Ok(ended?),
-            () = Box::pin(report_build(gate_config)) => Ok(()),
+            () = Box::pin(reports) => Ok(()),
         }
     };
     shell.serve(addresses, work).await

@@ -201,8 +201,9 @@ impl UnusedRefs {
         let names = unneeded.iter().filter_map(|it| stored.get(it));
         self.0 =
             names.map(|name| ((*name).clone(), self.0.get(*name).copied().unwrap_or_else(Monotonic::now))).collect();
-        let due = self.0.extract_if(.., |_, since| since.elapsed() >= grace);
-        Ok(due.map(|(name, _)| name).collect())
+        // A due ref stays due until it is gone, so that a failed deletion is repeated at once.
+        let due = self.0.iter().filter(|(_, since)| since.elapsed() >= grace);
+        Ok(due.map(|(name, _)| name.clone()).collect())
     }
 }
 

@@ -17,15 +17,16 @@ use std::path::Path;
 use std::time::Duration;
 
 use redlatch_base::exit::Failure;
+use redlatch_base::routine::{Plan, Routine};
 use redlatch_base::world;
 use redlatch_executor::config::LoadedGate;
 use redlatch_executor::sentinel::{Sentinel, drift_text};
 use redlatch_executor::service::ShellHandle;
 use redlatch_gate::GateError;
-use redlatch_gate::survey::UnusedRefs;
-use redlatch_service::diagnostics::{Condition, Diagnostics, Faults, Gauge, GaugeName, Probe};
+use redlatch_gate::survey::{Refs, UnusedRefs};
+use redlatch_service::diagnostics::{Condition, Diagnostics, Gauge, GaugeName, Probe, Probes};
 use redlatch_terminal::output::note;
-use redlatch_types::records::LandPayload;
+use redlatch_types::records::{LandPayload, Text};
 
 use super::logs;
 use super::probe::{Fault, probe};
@@ -42,7 +43,10 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(60);
 pub(super) struct Guard {
     /// Name of the repository.
     name: String,
-    faults: Faults,
+    probes: Probes,
+    surveying: Routine,
+    pruning: Routine,
+    signalling: Routine,
     ready: Condition,
     is_asked: Gauge,
     moved: Gauge,
@@ -53,17 +57,19 @@ pub(super) struct Guard {
     unused: UnusedRefs,
     /// The last fault, if any.
     fault: Option<Failure>,
-    /// Why the sentinel did not accept the last report, if it failed.
-    report_error: Option<String>,
 }
 
 impl Guard {
-    pub(super) fn new(diagnostics: &Diagnostics, name: String, faults: Faults) -> Guard {
+    pub(super) fn new(diagnostics: &Diagnostics, name: String) -> Guard {
+        let routines = diagnostics.readiness.routines();
         let help = "Whether git asks the git gate, and the gate can answer.";
         let unknown = "git has not been probed yet";
         Guard {
+            probes: Probes::new(routines),
+            surveying: routines.add(Plan::new("survey", "compare the branches with the journal"), &name),
+            pruning: routines.add(Plan::new("pruning", "delete unused refs and archive logs"), &name),
+            signalling: routines.add(Plan::new("signal", ""), &name),
             name,
-            faults,
             ready: diagnostics.readiness.condition("git", unknown),
             is_asked: diagnostics.metrics.gauge(IS_ASKED, help, &[]),
             moved: diagnostics.metrics.gauge(MOVED, "Protected refs that have moved without the git gate.", &[]),
@@ -71,7 +77,6 @@ impl Guard {
             signalled: Vec::new(),
             unused: UnusedRefs::default(),
             fault: None,
-            report_error: None,
         }
     }
 
@@ -80,53 +85,81 @@ impl Guard {
         loop {
             let fault = probe_repository(repository).await.err();
             self.show_fault(fault.as_ref());
-            // Read the configuration again each time. If it is unreadable, the probe has already reported that.
-            if let Ok(configured) = LoadedGate::load(config).await {
-                // For a repository on a forge, the relay makes the survey.
-                if !redlatch_relay::is_connected(config) {
-                    // Ignore an error. If the nodes do not answer, the main loop of `gate watch` reports that.
-                    let _ = self.survey(&configured, repository).await;
+            // Read the configuration again each time.
+            match LoadedGate::load(config).await {
+                Ok(configured) => {
+                    // For a repository on a forge, the relay makes the survey.
+                    let is_open = fault.as_ref().is_some_and(|it| it.is_open);
+                    let is_relayed = redlatch_relay::is_connected(config);
+                    let refs =
+                        if is_relayed { Ok(Refs::new()) } else { self.survey(&configured, repository, is_open).await };
+                    self.surveying.note(refs.as_ref().map(drop));
+                    self.report_to_sentinel(configured.sentinel.as_ref(), fault.as_ref()).await;
+                    // Prune last, so that its failure hides no alarm.
+                    let pruned = self.prune(&configured, repository, refs.ok()).await;
+                    self.pruning.note(pruned);
                 }
-                self.report_to_sentinel(configured.sentinel.as_ref(), fault.as_ref()).await;
+                Err(failure) => self.surveying.note(Err(failure.text)),
             }
-            compact_refs(repository).await;
+            let pauses = [&self.surveying, &self.pruning, &self.signalling].map(|it| it.pause(PROBE_INTERVAL));
+            let pause = pauses.into_iter().fold(PROBE_INTERVAL, Duration::min);
             tokio::select! {
                 biased;
-                never = self.follow_fault(repository, fault.is_some()) => match never {},
-                _ = shell.wait_for_hangup(PROBE_INTERVAL) => {}
+                () = self.follow_fault(repository, fault.is_some()) => {}
+                _ = shell.wait_for_hangup(pause) => {}
             }
         }
     }
 
-    /// Records the result for `redlatch status`, and repeats a failed probe until it passes. Never returns.
-    async fn follow_fault(&self, repository: &Path, mut has_failed: bool) -> Infallible {
+    /// Records the result for `redlatch status`, and repeats a failed probe until it passes. Returns only then, so
+    /// that the next round reports the repair at once.
+    async fn follow_fault(&self, repository: &Path, had_failed: bool) {
+        let mut has_failed = had_failed;
         while has_failed {
-            self.faults.note(&self.name, Probe::Git, Err("has hooks that do not work".to_owned()));
+            self.probes.note(&self.name, Probe::Git, Err("has hooks that do not work".to_owned()));
             let repository_count = 1;
-            world::sleep(self.faults.pause(repository_count)).await;
+            world::sleep(self.probes.pause(repository_count)).await;
             has_failed = probe_repository(repository).await.is_err();
         }
-        self.faults.note(&self.name, Probe::Git, Ok(()));
-        std::future::pending().await
+        self.probes.note(&self.name, Probe::Git, Ok(()));
+        if !had_failed {
+            std::future::pending().await
+        }
     }
 
-    /// Compares the refs with the journal, and removes those that nothing needs.
-    async fn survey(&mut self, configured: &LoadedGate, repository: &Path) -> Result<(), GateError> {
+    /// Compares the refs with the journal, and reports the result. `is_open` says that pushes pass without the gate.
+    /// Returns the refs.
+    async fn survey(&mut self, configured: &LoadedGate, repository: &Path, is_open: bool) -> Result<Refs, GateError> {
         let gate = &configured.gate;
         let repository = Repository::open(repository)?;
         let survey = gate.survey(|| repository.refs()).await?;
         self.moved.set(survey.moved.len());
-        for name in self.unused.due(gate, &survey.refs, configured.unused_refs).await? {
-            // An empty new id deletes the ref.
-            repository.update(&name, survey.refs.get(&name).map_or(&[], Vec::as_slice), &[], "redlatch: unused")?;
-        }
-
-        gate.report_survey(&survey, |_| {}).await?;
+        let weakness = if is_open { "git does not ask its git gate" } else { "" };
+        gate.report_survey(&survey, |it| it.weakness = Text::lossy(weakness)).await?;
         if let Some(text) = drift_text(&survey.moved).filter(|_| survey.moved != self.drift) {
             note(&format!("redlatch: ALARM: {text}"));
         }
         self.drift = survey.moved;
-        Ok(())
+        Ok(survey.refs)
+    }
+
+    /// Deletes those of the surveyed `refs` that nothing needs, archives logs and packs refs. Git runs on a thread of its
+    /// own, so that the rounds of rollbacks go on meanwhile.
+    async fn prune(&mut self, configured: &LoadedGate, folder: &Path, refs: Option<Refs>) -> Result<(), GateError> {
+        let unused = match &refs {
+            Some(refs) => self.unused.due(&configured.gate, refs, configured.unused_refs).await?,
+            None => Vec::new(),
+        };
+        let folder = folder.to_owned();
+        world::blocking(move || {
+            let repository = Repository::open(&folder)?;
+            let refs = refs.unwrap_or_default();
+            // An empty new id deletes the ref.
+            let delete = |name: &String| repository.update(name, &refs[name], &[], "redlatch: unused");
+            let deleted = unused.iter().try_for_each(delete);
+            deleted.and(logs::archive(&repository, &repository.refs()?)).and(repository.pack_refs())
+        })
+        .await
     }
 
     /// Shows the probe's result in the metric and the readiness, and logs it if it has changed.
@@ -147,32 +180,11 @@ impl Guard {
     }
 
     async fn report_to_sentinel(&mut self, sentinel: Option<&Sentinel>, fault: Option<&Fault>) {
-        let report_error = match sentinel {
-            Some(sentinel) => sentinel.report(signal_value(fault), &self.drift, &mut self.signalled).await.err(),
-            None => None,
+        let reported = match sentinel {
+            Some(sentinel) => sentinel.report(signal_value(fault), &self.drift, &mut self.signalled).await,
+            None => Ok(()),
         };
-        if let Some(why) = &report_error
-            && report_error != self.report_error
-        {
-            note(&format!("redlatch: the sentinel did not accept this git gate's signal: {why}"));
-        }
-        self.report_error = report_error;
-    }
-}
-
-/// Archives logs and packs refs. Runs on a thread of its own, so that the rounds of rollbacks go on meanwhile.
-async fn compact_refs(repository: &Path) {
-    let folder = repository.to_owned();
-    let compacted = world::blocking(move || match Repository::open(&folder) {
-        Ok(repository) => logs::archive(&repository, &repository.refs()?).and(repository.pack_refs()),
-        // The probe already reports a repository that cannot be opened.
-        Err(_) => Ok(()),
-    });
-    if let Err(error) = compacted.await {
-        note(&format!(
-            "redlatch: cannot archive logs and pack refs, so pushes get slower: {error}. The git gate retries in \
-             a minute"
-        ));
+        self.signalling.note(reported.map_err(|why| format!("has a signal that the sentinel did not accept: {why}")));
     }
 }
 

@@ -33,6 +33,7 @@ mod pass;
 mod probe;
 mod pusher;
 mod rehearsal;
+mod repair;
 mod repository;
 mod script;
 mod senders;
@@ -91,6 +92,8 @@ pub enum GateCommand {
     Rehearse(Box<Rehearse>),
     /// Protect a repository on GitHub, GitLab or Gitea, so that only the relay moves its protected refs.
     Connect(Box<Connect>),
+    /// End an emergency: restore the protection of the repository, and show the commits that came without a decision.
+    Repair(repair::Repair),
     /// Give a repository on a forge back: restore the rules that it had before `connect`.
     Disconnect(Disconnect),
     /// Land what is committed on the forges, as a service.
@@ -152,6 +155,7 @@ pub async fn run(command: &GateCommand, common: &Common) -> Done {
             print_identity(&LoadedGate::load(&config).await?, common)?;
             output::note("connected; redlatch gate relay lands there (unit redlatch-relay)");
         }
+        GateCommand::Repair(arguments) => Box::pin(arguments.run(&hook_config(common)?, common)).await?,
         GateCommand::Disconnect(arguments) => {
             print_identity(&arguments.run(&config(common)?).await?, common)?;
             output::note("disconnected; the refs below refs/redlatch/ stay");

@@ -10,7 +10,7 @@
 //! either under its own ref or in the archive. An archive's commit has no parent, so repeating a failed attempt writes
 //! the same objects, and no garbage piles up.
 
-use redlatch_executor::logs::{Blobs, due, write_archive};
+use redlatch_executor::logs::{Blobs, due, today, write_archive};
 use redlatch_gate::GateError;
 use redlatch_gate::push::LOGS;
 use redlatch_gate::survey::Refs;
@@ -35,8 +35,7 @@ pub(crate) fn archive(repository: &Repository, refs: &Refs) -> Result<(), GateEr
 /// current commit, or `None` if the archive does not exist yet.
 fn add(repository: &Repository, name: &str, old: Option<String>, blobs: &Blobs) -> Result<(), GateError> {
     let deletions: String = blobs.iter().map(|(digest, blob)| format!("delete {LOGS}{digest} {blob}\n")).collect();
-    let entries = old.as_ref().map(|it| repository.tree(it)).transpose()?.unwrap_or_default();
-    let new = write_archive(&entries, blobs, |arguments, input| repository.write(arguments, input))?;
+    let new = write_archive(old.as_deref(), blobs, today(), |arguments, input| repository.write(arguments, input))?;
     let update = match old {
         Some(old) => format!("update {name} {new} {old}\n"),
         None => format!("create {name} {new}\n"),
@@ -117,6 +116,22 @@ mod tests {
         logs.git.run(&["gc", "-q", "--prune=now"]).expect("packed");
         logs.git.run(&["fsck", "--strict"]).expect("valid objects");
         logs.assert_archived(0..2 * BATCH);
+    }
+
+    #[test]
+    fn an_archive_drops_its_old_logs_when_it_gets_a_new_one() {
+        let logs = Logs::new();
+        let git = |arguments: &[&str], input: &str| logs.repository.write(arguments, input);
+        let blob = git(&["hash-object", "-w", "--stdin"], "a log").expect("a blob");
+        let mut archive = None;
+        for (day, name, kept) in
+            [(10, "a", "a"), (100, "b", "a b"), (101, "c", "b c"), (101, "b", "b c"), (500, "d", "d")]
+        {
+            let blobs = Blobs::from([(name.to_owned(), blob.clone())]);
+            let commit = write_archive(archive.as_deref(), &blobs, day, git).expect("an archive");
+            assert_eq!(git(&["ls-tree", "--name-only", &commit], "").expect("names").replace('\n', " "), kept);
+            archive = Some(commit);
+        }
     }
 
     #[test]

@@ -47,6 +47,9 @@ const COMPARED_BRANCHES_MAX: usize = 64;
 /// The gate packs its own refs when more than this many are loose.
 const LOOSE_REFS_MAX: usize = 32;
 
+/// By default git syncs neither refs nor loose objects, so a power loss could empty them, or take a landing back.
+const SYNC: &str = "core.fsync=loose-object,reference";
+
 /// How long git may take to read evidence or a log.
 const BLOB_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -226,17 +229,12 @@ impl Repository {
         Ok(())
     }
 
-    /// The lines of `git ls-tree` for a commit.
-    pub(crate) fn tree(&self, commit: &str) -> Result<String, GateError> {
-        Ok(self.git.line(&["ls-tree", commit])?)
-    }
-
     /// Runs a command of git that writes files, and returns its output. The files get the same access rights as the
     /// repository's other files.
     pub(crate) fn write(&self, arguments: &[&str], input: &str) -> Result<String, GateError> {
         let mode = format!("core.sharedRepository=0{:o}", self.file_mode()?);
         let mode_option: &[&str] = if self.is_shared()? { &[] } else { &["-c", &mode] };
-        let arguments = [mode_option, arguments].concat();
+        let arguments = [&["-c", SYNC], mode_option, arguments].concat();
         // Passing input needs a temporary file. A rollback has no input, and must work without such a file.
         let output = if input.is_empty() {
             self.git.run(&arguments)
@@ -249,10 +247,11 @@ impl Repository {
     /// The same repository, in the form that the landing queue and the publisher of receipts use.
     /// New files get their mode as in [`Repository::write`].
     pub(crate) fn gated(&self) -> Result<GatedRepository, GateError> {
-        let mut git = Git::of_directory(&self.folder);
+        let mut settings = format!("'{SYNC}'");
         if !self.is_shared()? {
-            git = git.with("GIT_CONFIG_PARAMETERS", format!("'core.sharedRepository=0{:o}'", self.file_mode()?));
+            settings += &format!(" 'core.sharedRepository=0{:o}'", self.file_mode()?);
         }
+        let git = Git::of_directory(&self.folder).with("GIT_CONFIG_PARAMETERS", settings);
         Ok(GatedRepository { git, forge: None, pull_requests: None, mover: None })
     }
 

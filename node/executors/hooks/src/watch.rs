@@ -17,16 +17,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use redlatch_base::exit::Failure;
+use redlatch_base::routine::{Plan, Routine};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::carrier::{GatedRepository, RefMover};
 use redlatch_executor::config::LoadedGate;
-use redlatch_executor::queue::carry;
+use redlatch_executor::queue::{Home, carry};
 use redlatch_executor::service::{Shell, ShellHandle};
 use redlatch_gate::{GateError, PendingWork, is_due, reconcile, settle_unstored};
 use redlatch_service::build_alarm::BuildAlarm;
-use redlatch_service::diagnostics::{
-    CertificateStatus, Condition, Counter, CounterName, Faults, Gauge, GaugeName, Registry,
-};
+use redlatch_service::diagnostics::{CertificateStatus, Condition, Counter, CounterName, Gauge, GaugeName, Registry};
 use redlatch_service::supervisor::{self, Notification};
 use redlatch_terminal::output::note;
 
@@ -79,8 +78,8 @@ struct Watch<'a> {
     nodes: Condition,
     certificate: CertificateStatus,
     build_alarm: BuildAlarm,
-    /// The last reported error. A repeated error is reported only once.
-    last_error: String,
+    settling: Routine,
+    following: Routine,
 }
 
 /// Runs the service until the process is asked to stop.
@@ -100,11 +99,13 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
     let open_repository =
         move || Ok(GatedRepository { mover: Some(Arc::clone(&mover)), ..Repository::open(&folder)?.gated()? });
     let name = &configured.gate.identity().repository;
-    let faults = Faults::default();
-    let queue = carry(config.to_owned(), name.clone(), faults.clone(), open_repository, stopped);
     let diagnostics = &shell.diagnostics;
+    let routines = diagnostics.readiness.routines();
+    let queue = carry(config.to_owned(), name.clone(), Home::Here, routines.clone(), open_repository, stopped);
+    let settling = routines.add(Plan::new("settling", "settle claims and rollbacks"), name.as_str());
+    let following = routines.add(Plan::new("following", "follow the roster"), name.as_str());
     let nodes = diagnostics.readiness.condition("nodes", "no majority of the nodes has listed the open rollbacks yet");
-    let mut guard = Guard::new(diagnostics, name.to_string(), faults);
+    let mut guard = Guard::new(diagnostics, name.to_string());
     let validity = configured.credentials.validity();
     let certificate = CertificateStatus::new(diagnostics, &validity, world::now_unix_ms());
     let address = configured.diagnostics.clone();
@@ -116,7 +117,8 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
         nodes,
         certificate,
         build_alarm: BuildAlarm::new(diagnostics),
-        last_error: String::new(),
+        settling,
+        following,
     };
     let rounds = watch.rounds(shell.handle());
     let probes = guard.rounds(config, repository, shell.handle());
@@ -140,12 +142,13 @@ impl Watch<'_> {
         let mut next_full = Monotonic::now();
         loop {
             let until_full = next_full.since(Monotonic::now());
-            if until_full.is_zero() {
-                next_full = Monotonic::now().plus(FULL_ROUND_INTERVAL);
-            }
             match self.round(until_full, shell.clone()).await {
                 Ok(pending) => self.record_success(pending),
                 Err(error) => self.record_failure(&error),
+            }
+            // A failed full round is repeated, so that no shorter round hides its error.
+            if until_full.is_zero() && !self.settling.is_failing() {
+                next_full = Monotonic::now().plus(FULL_ROUND_INTERVAL);
             }
             if let Some(warning) = self.build_alarm.update(self.configured.gate.roster()) {
                 note(&format!("redlatch: {warning}"));
@@ -164,14 +167,14 @@ impl Watch<'_> {
     /// not full and there was nothing to roll back.
     async fn round(&mut self, until_full: Duration, mut shell: ShellHandle) -> Result<Option<PendingWork>, GateError> {
         let is_full = until_full.is_zero();
-        if is_full {
+        if is_full || (self.following.is_failing() && !self.settling.is_failing()) {
             // If following the roster fails, continue with the known roster.
-            let _ = self.configured.gate.follow().await;
+            self.following.note(self.configured.gate.follow().await.map(drop));
         }
         let gate = &self.configured.gate;
         // Opening the repository checks that it is safe, but starts git. So a round without work opens it only if the
         // round is full, or if the previous round has failed.
-        let checks_repository = is_full || !self.last_error.is_empty();
+        let checks_repository = is_full || self.settling.is_failing();
         let opened = checks_repository.then(|| Repository::open(self.repository)).transpose()?;
         let wait = if checks_repository { Duration::ZERO } else { until_full.min(IDLE_WAIT) };
         let open_rollbacks = tokio::select! {
@@ -201,7 +204,7 @@ impl Watch<'_> {
 
     fn record_success(&mut self, pending: Option<PendingWork>) {
         self.metrics.settled.increment();
-        self.last_error.clear();
+        self.settling.succeeded();
         if let Some(pending) = pending {
             self.metrics.claims.set(pending.claims);
             self.metrics.rollbacks.set(pending.rollbacks);
@@ -210,14 +213,10 @@ impl Watch<'_> {
 
     fn record_failure(&mut self, error: &GateError) {
         self.metrics.failed.increment();
-        let text = error.to_string();
         if matches!(error, GateError::Unavailable(_)) {
-            self.nodes.unmet(text.clone());
+            self.nodes.unmet(error.to_string());
         }
-        if text != self.last_error {
-            note(&format!("redlatch: cannot settle claims and rollbacks yet: {text}"));
-            self.last_error = text;
-        }
+        self.settling.note(Err(error));
     }
 
     async fn reload(&mut self) {

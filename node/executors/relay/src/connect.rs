@@ -20,14 +20,17 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
+use redlatch_base::Ignore;
 use redlatch_base::config;
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::file::{self, Access, FileError};
+use redlatch_client::carrier::GatedRepository;
 use redlatch_executor::config::LoadedGate;
 use redlatch_gate::GateError;
 use redlatch_gate::survey::{Refs, Survey};
 use redlatch_terminal::output::note;
 use redlatch_terminal::screen;
+use redlatch_types::records::LandPayload;
 use redlatch_types::records::{FENCES, ProtectionV1, Text};
 use serde_json::Value;
 
@@ -122,21 +125,48 @@ impl Connect {
         if config.url != self.url || previous.as_ref().is_some_and(|it| it.url != config.url) {
             note(&format!("the URL is now {}: also give it to the verifiers, the runners and the clients", config.url));
         }
-        let admin = administrator(&config, &self.admin_token_file)?;
-        let loaded = LoadedGate::open(gate).await?;
-        // Only the protection is needed, so the survey gets no refs. If the journal's feature level is too low for a
-        // survey, this fails before anything on the forge has changed.
-        let protection = loaded.gate.survey(|| Ok(Refs::new())).await?.protection;
-        let clone = loaded.state.join(Store::FOLDER);
-        let log = UndoLog::beside(gate)?;
-        let is_clone_new = previous.is_none() && !clone.exists();
-        let result = Connection { gate, loaded, admin, config, previous, protection, log }.run(self.yes).await;
-        if result.is_err() && is_clone_new {
-            // Ignore an error: the run may have failed before it created the clone.
-            let _ = std::fs::remove_dir_all(clone);
-        }
-        result
+        connect(gate, config, &self.admin_token_file, self.yes).await
     }
+}
+
+async fn connect(
+    gate: &Path,
+    config: ForgeConfig,
+    admin_token_file: &Path,
+    is_confirmed: bool,
+) -> Result<(), redlatch_client::Failure> {
+    let previous = ForgeConfig::beside(gate)?;
+    let admin = administrator(&config, admin_token_file)?;
+    let loaded = LoadedGate::open(gate).await?;
+    // Only the protection is needed, so the survey gets no refs. If the journal's feature level is too low for a survey,
+    // this fails before anything on the forge has changed.
+    let protection = loaded.gate.survey(|| Ok(Refs::new())).await?.protection;
+    let clone = loaded.state.join(Store::FOLDER);
+    let log = UndoLog::beside(gate)?;
+    let is_clone_new = previous.is_none() && !clone.exists();
+    let result = Connection { gate, loaded, admin, config, previous, protection, log }.run(is_confirmed).await;
+    if result.is_err() && is_clone_new {
+        std::fs::remove_dir_all(clone).ignore("the run may have failed before it created the clone");
+    }
+    result
+}
+
+/// Sets the forge's rules again, with the settings of the last `gate connect`. Returns the repository, and the refs that
+/// have moved without the relay.
+///
+/// # Errors
+/// [`redlatch_client::Failure`] if the gate has no forge, or if the forge or the nodes do not do their part.
+pub async fn reconnect(
+    gate: &Path,
+    admin_token_file: &Path,
+) -> Result<(GatedRepository, Vec<LandPayload>), redlatch_client::Failure> {
+    let config = ForgeConfig::beside(gate)?.ok_or_else(|| usage("this git gate has no forge").hint("use --repo"))?;
+    let is_confirmed = true;
+    connect(gate, config.clone(), admin_token_file, is_confirmed).await?;
+    let loaded = LoadedGate::open(gate).await?;
+    let store = open_store(&loaded, config.open()?)?;
+    let moved = loaded.gate.survey(|| store.refs(false)).await?.moved;
+    Ok((store.for_queue()?, moved))
 }
 
 /// One run of `gate connect`.

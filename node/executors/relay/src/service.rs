@@ -23,17 +23,19 @@ use std::time::Duration;
 
 use futures::future::{FutureExt, LocalBoxFuture, select};
 use futures::stream::{FuturesUnordered, StreamExt};
+use redlatch_base::Ignore;
 use redlatch_base::exit::{ExitCode, Failure};
+use redlatch_base::routine::{Plan, Routine};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::health::RELAY_UNREACHED;
 use redlatch_executor::config::{self, LoadedGate};
-use redlatch_executor::queue::carry;
+use redlatch_executor::queue::{Home, carry};
 use redlatch_executor::sentinel::{BYPASSED, drift_text};
 use redlatch_executor::service::{Rounds, Shell, ShellHandle, endpoint};
 use redlatch_gate::relay::relay;
 use redlatch_gate::survey::{Refs, UnusedRefs};
 use redlatch_gate::{GateError, PendingWork};
-use redlatch_service::diagnostics::{CertificateStatus, Diagnostics, Faults, Gauge, GaugeName, Probe};
+use redlatch_service::diagnostics::{CertificateStatus, Diagnostics, Gauge, GaugeName, Probe, Probes};
 use redlatch_terminal::output::note;
 use redlatch_types::records::{ForgeRulesV1, LandPayload};
 use tokio::runtime::Handle;
@@ -45,12 +47,25 @@ use requests::Requests;
 /// How often the relay looks for work that is due, and for gates that were connected or disconnected.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after the logs could not be archived.
-const ARCHIVE_RETRY_PAUSE: Duration = Duration::from_secs(10 * 60);
+const ARCHIVE_RETRY_PAUSE: Duration = Duration::from_secs(60);
+/// How often the relay asks when its token expires.
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(3_600);
 /// The shares of the forge's rate limit that comments, and reads of the rules, leave unused.
 const COMMENTS_RESERVE_PERCENT: u64 = 20;
 const RULES_RESERVE_PERCENT: u64 = 5;
 /// The refs that the relay looks at.
 const SURVEYED: [&str; 3] = ["refs/heads/", "refs/tags/", "refs/redlatch/"];
+
+const fn on_forge(name: &'static str, task: &'static str) -> Plan {
+    Plan { quotes_servers: true, ..Plan::new(name, task) }
+}
+
+const LANDINGS: Plan = Plan { is_blocking: true, ..on_forge("landings", "move branches") };
+/// With many repositories, or under the forge's rate limit, these routines pause for a long time.
+const SURVEY: Plan = Plan { silence_max: Some(Duration::from_secs(2 * 3_600)), ..on_forge("forge", "") };
+const PULL_REQUESTS: Plan = Plan { name: "requests", task: "follow a pull request", ..SURVEY };
+const TOKEN: Plan = Plan { patience: Duration::ZERO, silence_max: Some(Duration::MAX), ..on_forge("token", "") };
+const PRUNING: Plan = Plan { name: "pruning", task: "delete unused refs and archive logs", ..SURVEY };
 
 /// Claims without an outcome, and rollbacks that are not done. Labels: `repository`.
 const UNSETTLED: GaugeName = GaugeName::new("redlatch_relay_unsettled_count");
@@ -73,7 +88,7 @@ struct RepositoryContext {
     observing: Arc<Api>,
     pace: Arc<Pace>,
     diagnostics: Diagnostics,
-    faults: Faults,
+    probes: Probes,
     /// Locked while a candidate is fetched.
     fetching: Arc<Mutex<()>>,
 }
@@ -92,8 +107,10 @@ struct Observation {
     /// Why the rules could not be read.
     fault: Option<ApiError>,
     unused: UnusedRefs,
-    /// When archiving the logs has last failed.
-    archive_failed: Option<Monotonic>,
+    /// When archiving the logs has last failed, and why.
+    archive_failed: Option<(Monotonic, String)>,
+    /// Exists from the first pruning until the gate is disconnected.
+    pruning: Option<Routine>,
     /// When the rules were read.
     rules_read: Option<Monotonic>,
     /// Whether the last try at listing the refs has failed.
@@ -192,7 +209,7 @@ impl Gates {
             api,
             pace: Arc::clone(&self.pace),
             diagnostics: self.shell.diagnostics.clone(),
-            faults: Faults::default(),
+            probes: Probes::new(self.shell.diagnostics.readiness.routines()),
             fetching: Arc::default(),
         };
         let mut pulls_context = served.clone();
@@ -204,7 +221,7 @@ impl Gates {
         for (is_landing, loaded) in [(true, of_landings), (false, of_forge)] {
             let served = served.clone();
             let runtime = Handle::current();
-            let rounds = self.shell.rounds(if is_landing { "landings" } else { "forge" }, config, &loaded);
+            let rounds = self.shell.rounds(if is_landing { LANDINGS } else { SURVEY }, config, &loaded);
             let thread = world::blocking(move || runtime.block_on(served.run(is_landing, loaded, rounds)));
             self.loops.push(thread.boxed_local());
         }
@@ -262,6 +279,10 @@ impl RepositoryContext {
         self.diagnostics.metrics.gauge(name, help, &[("repository", &self.name)])
     }
 
+    fn routine(&self, plan: Plan) -> Routine {
+        self.diagnostics.readiness.routines().add(plan, &self.name)
+    }
+
     /// Runs a loop until the service ends: `land` if `is_landing`, and otherwise `observe`.
     async fn run(mut self, is_landing: bool, loaded: LoadedGate, rounds: Rounds) {
         if is_landing {
@@ -275,9 +296,12 @@ impl RepositoryContext {
         }
     }
 
-    /// Regularly tests that the relay may still push. Fetching needs no such test, because each survey reads the refs.
+    /// Regularly tests that the relay may still push, and that its token does not expire soon. Fetching needs no such
+    /// test, because each survey reads the refs.
     async fn probe_access(mut self, loaded: Arc<LoadedGate>) {
-        let mut pause = Faults::RETRY_PAUSE;
+        let mut pause = Probes::RETRY_PAUSE;
+        let expiry = self.routine(TOKEN);
+        let mut asked_at: Option<Monotonic> = None;
         loop {
             world::sleep(pause).await;
             until_connected(self.config.clone()).await;
@@ -285,22 +309,26 @@ impl RepositoryContext {
             let context = self.clone();
             let loaded = Arc::clone(&loaded);
             let probe = move || context.store(&loaded).map_or_else(|_| Err("cannot fetch".to_owned()), |it| it.probe());
-            self.faults.note(&self.name, Probe::Git, world::blocking(probe).await);
-            pause = self.faults.pause(self.pace.repositories());
+            self.probes.note(&self.name, Probe::Git, world::blocking(probe).await);
+            if expiry.is_failing() || asked_at.is_none_or(|it| it.elapsed() >= EXPIRY_INTERVAL) {
+                asked_at = Some(Monotonic::now());
+                expiry.note(self.observing.check_expiry(world::now_unix_ms()).await);
+            }
+            pause = self.probes.pause(self.pace.repositories());
         }
     }
 
     async fn carry_queue(mut self, loaded: Arc<LoadedGate>) {
         let config = self.config.clone();
         let repository = loaded.gate.identity().repository.clone();
-        let faults = self.faults.clone();
+        let routines = self.diagnostics.readiness.routines().clone();
         let open = move || {
             self.reload();
             self.store(&loaded)?.for_queue()
         };
         loop {
             let stopped = until_disconnected(config.clone());
-            carry(config.clone(), repository.clone(), faults.clone(), open.clone(), stopped).await;
+            carry(config.clone(), repository.clone(), Home::Forge, routines.clone(), open.clone(), stopped).await;
             until_connected(config.clone()).await;
         }
     }
@@ -376,12 +404,18 @@ impl RepositoryContext {
         let mut requests = Requests::default();
         loop {
             until_connected(self.config.clone()).await;
-            self.reload();
-            // The other loops report a forge that does not answer.
-            if let Ok(gated) = self.store(&loaded).and_then(|it| it.for_queue()) {
-                requests.update(&self.config, &self.informing, &gated, &loaded.gate.identity().repository).await;
+            let routine = self.routine(PULL_REQUESTS);
+            while forge::is_connected(&self.config) {
+                self.reload();
+                let repository = &loaded.gate.identity().repository;
+                routine.note(match self.store(&loaded).and_then(|it| it.for_queue()) {
+                    Ok(gated) => {
+                        requests.update(&self.config, &self.informing, &gated, repository).await.map_err(|it| it.text)
+                    }
+                    Err(error) => Err(error.to_string()),
+                });
+                world::sleep(self.pace.requests_interval(self.api.config.kind)).await;
             }
-            world::sleep(self.pace.requests_interval(self.api.config.kind)).await;
         }
     }
 
@@ -406,8 +440,11 @@ impl RepositoryContext {
                 {
                     world::sleep(self.pace.survey_interval()).await;
                 }
-                until_connected(self.config.clone()).await;
                 seen = Observation::default();
+                while !forge::is_connected(&self.config) {
+                    rounds.show(None);
+                    world::sleep(POLL_INTERVAL).await;
+                }
             }
             let is_refreshed = rounds.reload(&mut loaded).await;
             let are_rules_due =
@@ -427,15 +464,19 @@ impl RepositoryContext {
                 let weakness = Some(seen.weakness.clone()).filter(|it| !it.is_empty());
                 moved.set(seen.moved.len());
                 is_protected.set(usize::from(seen.is_protected()));
-                self.faults.note(&self.name, Probe::Api, seen.login());
+                self.probes.note(&self.name, Probe::Api, seen.login());
                 if let Some(sentinel) = &loaded.sentinel {
                     // The signal is `BYPASSED` for a weakness, 1 if the survey has failed, and otherwise 0.
                     let value = if weakness.is_some() { BYPASSED } else { fault.is_some().into() };
-                    // Ignore an error, because the sentinel notices a missing signal by itself.
-                    let _ = sentinel.report(value, &seen.moved, &mut seen.signalled).await;
+                    let reported = sentinel.report(value, &seen.moved, &mut seen.signalled).await;
+                    reported.ignore("the sentinel notices a missing signal by itself");
                 }
                 let drift = weakness.or(drift_text(&seen.moved));
-                rounds.show(drift.map(|it| format!("ALARM: {it}")).or(fault));
+                rounds.show(
+                    drift
+                        .map(|it| format!("ALARM: {it}"))
+                        .or(fault.map(|it| format!("cannot survey the forge yet: {it}"))),
+                );
             }
             world::sleep(POLL_INTERVAL).await;
         }
@@ -479,7 +520,8 @@ impl RepositoryContext {
         let unknown = seen.unknown.clone().unwrap_or_default();
         connect::report(loaded, &survey, &seen.weakness, &unknown).await?;
         if lists_all {
-            self.tidy_refs(loaded, &store, &survey.refs, seen).await?;
+            let tidied = self.tidy_refs(loaded, &store, &survey.refs, seen).await;
+            seen.pruning.get_or_insert_with(|| self.routine(PRUNING)).note(tidied);
         }
         if unknown == rules::OUTDATED {
             return Err(GateError::Unavailable(unknown));
@@ -495,19 +537,18 @@ impl RepositoryContext {
         store: &Store,
         refs: &Refs,
         seen: &mut Observation,
-    ) -> Result<(), GateError> {
+    ) -> Result<(), String> {
         let foreign = refs.keys().filter(|name| !SURVEYED.iter().any(|it| name.starts_with(it))).count();
         seen.listing_due = Some(Monotonic::now().plus(Pace::listing_interval(foreign)));
-        store.remove(&seen.unused.due(&loaded.gate, refs, loaded.unused_refs).await?, refs)?;
+        let unused = seen.unused.due(&loaded.gate, refs, loaded.unused_refs).await;
+        unused.and_then(|unused| store.remove(&unused, refs)).map_err(|it| it.to_string())?;
         // Skip archiving if there is an alarm to report, so that the alarm is not delayed.
         if seen.moved.is_empty()
             && seen.weakness.is_empty()
-            && seen.archive_failed.is_none_or(|it| it.elapsed() >= ARCHIVE_RETRY_PAUSE)
-            && let Err(error) = store.archive_logs(refs)
+            && seen.archive_failed.as_ref().is_none_or(|(at, _)| at.elapsed() >= ARCHIVE_RETRY_PAUSE)
         {
-            note(&format!("redlatch: {}: cannot archive the logs of checks yet: {error}", self.name));
-            seen.archive_failed = Some(Monotonic::now());
+            seen.archive_failed = store.archive_logs(refs).err().map(|it| (Monotonic::now(), it.to_string()));
         }
-        Ok(())
+        seen.archive_failed.as_ref().map_or(Ok(()), |(_, error)| Err(error.clone()))
     }
 }

@@ -4,45 +4,44 @@
 
 use std::collections::BTreeMap;
 
-use redlatch_base::world;
+use redlatch_base::routine::Routines;
+use redlatch_base::{Ignore, world};
 use redlatch_client::in_force::InForce;
 use redlatch_client::{Client, Failure, access};
-use redlatch_service::diagnostics::{Faults, Probe};
+use redlatch_service::diagnostics::{Probe, Probes, keep_reporting};
 use redlatch_types::Name;
 use tokio::sync::Notify;
 
 /// Probes and reports for ever. `job_failed` starts the next round of probes early.
-///
-/// A failed job is not itself reported as a fault, because a bad request can also make a job fail.
-pub(crate) async fn run(client: &Client, job_failed: &Notify) {
-    let faults = Faults::default();
-    futures::future::join(probe(client, &faults, job_failed), report(client, &faults)).await;
+pub(crate) async fn run(client: &Client, routines: &Routines, job_failed: &Notify) {
+    let reports = keep_reporting(routines, |report| client.send_report(report));
+    tokio::select! {
+        biased;
+        () = probe(client, Probes::new(routines), job_failed) => {}
+        never = reports => match never {},
+    }
 }
 
-async fn probe(client: &Client, faults: &Faults, job_failed: &Notify) {
+async fn probe(client: &Client, probes: Probes, job_failed: &Notify) {
+    let routine = probes.routine("");
     loop {
-        world::sleep(Faults::RETRY_PAUSE).await;
-        let Ok(addresses) = addresses(client).await else {
+        world::sleep(Probes::RETRY_PAUSE).await;
+        let addresses = addresses(client).await;
+        routine.note(addresses.as_ref().map(drop).map_err(|it| &it.text));
+        let Ok(addresses) = addresses else {
             continue;
         };
-        faults.retain(|it| addresses.contains_key(it));
+        probes.retain(|it| addresses.contains_key(it));
         let count = addresses.len();
         for (repository, address) in addresses {
             let result = match address {
                 Some(address) => world::blocking(move || access::probe(&address)).await,
                 None => Err(format!("cannot fetch: `repositories.{repository}` is not set")),
             };
-            faults.note(&repository, Probe::Git, result);
+            probes.note(&repository, Probe::Git, result);
         }
-        // Wait for the rest of the pause, or until a job fails. The timeout is the usual case, and is no error.
-        let _ = world::timeout(faults.pause(count).saturating_sub(Faults::RETRY_PAUSE), job_failed.notified()).await;
-    }
-}
-
-async fn report(client: &Client, faults: &Faults) {
-    loop {
-        client.send_report(faults.report()).await;
-        world::sleep(world::poll_pause(Faults::REPORT_INTERVAL)).await;
+        let rest = probes.pause(count).saturating_sub(Probes::RETRY_PAUSE);
+        world::timeout(rest, job_failed.notified()).await.ignore("the timeout is the usual end of the pause");
     }
 }
 

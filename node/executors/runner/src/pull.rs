@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use redlatch_base::routine::{Plan, Routine};
 use redlatch_base::world::{self, JoinHandle, Monotonic};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1;
@@ -24,6 +25,10 @@ const CALL_DEADLINE: Duration = Duration::from_secs(5);
 const SKIP_TIME: Duration = Duration::from_secs(45);
 /// Replaces `SKIP_TIME` for a duty that can be repeated without starting a program again.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// Replaces `SKIP_TIME` after the first failure of a check, which may be an accident.
+const FIRST_SKIP_TIME: Duration = Duration::from_secs(2);
+/// Overdue while a check has failed twice without a result. The failures say nothing about its commit.
+const CHECKS: Plan = Plan { patience: Duration::ZERO, quotes_servers: true, ..Plan::new("checks", "run a check") };
 /// How long a worker or reviewer continues its duty while no leader answers. Without a leader it cannot learn of a RED.
 const DISCONNECTED_MAX: Duration = Duration::from_secs(60);
 /// Most skipped jobs that one call to the leader lists.
@@ -76,6 +81,14 @@ fn skip_time(job: &Kind) -> Duration {
     }
 }
 
+/// A check that has ended without a result.
+struct Trouble {
+    reason: String,
+    is_repeated: bool,
+    /// When it is forgotten, unless the check runs again.
+    until: Monotonic,
+}
+
 /// The loop of one runner process.
 pub struct Pull {
     worker: Arc<dyn Worker>,
@@ -84,6 +97,8 @@ pub struct Pull {
     running: BTreeMap<Vec<u8>, Job>,
     /// The jobs that have ended without a result, and until when they are skipped.
     skipped: BTreeMap<Vec<u8>, Monotonic>,
+    troubles: BTreeMap<Vec<u8>, Trouble>,
+    checks: Routine,
     /// The running jobs whose result is no longer needed, according to the leader's previous answer.
     ended: BTreeSet<Vec<u8>>,
     /// Whether the leader's previous answer said that another process asks for work under this runner's name.
@@ -107,6 +122,8 @@ impl Pull {
             instance,
             running: BTreeMap::new(),
             skipped: BTreeMap::new(),
+            troubles: BTreeMap::new(),
+            checks: diagnostics.readiness.routines().add(CHECKS, ""),
             ended: BTreeSet::new(),
             has_namesake: false,
             leader: diagnostics.readiness.condition("leader", "no leader has answered yet"),
@@ -160,16 +177,25 @@ impl Pull {
         self.skipped.retain(|_, until| Monotonic::now() < *until);
         let ended: Vec<_> = self.running.extract_if(.., |_, job| job.task.is_finished()).collect();
         for (id, mut job) in ended {
+            let is_repeated = self.troubles.remove(&id).is_some();
             match (&mut job.task).await.unwrap_or_else(|error| Err(error.to_string())) {
                 Ok(true) => self.passed.increment(),
                 Ok(false) => self.failed.increment(),
                 Err(reason) => {
                     tracing::warn!(reason, "left a job to other runners");
                     self.unreported.increment();
-                    self.skipped.insert(id, Monotonic::now().plus(skip_time(&job.kind)));
+                    let is_check = matches!(job.kind, Kind::Check(_));
+                    let pause = if is_check && !is_repeated { FIRST_SKIP_TIME } else { skip_time(&job.kind) };
+                    self.skipped.insert(id.clone(), Monotonic::now().plus(pause));
+                    let until = Monotonic::now().plus(pause + CALL_DEADLINE);
+                    self.troubles.extend(is_check.then_some((id, Trouble { reason, is_repeated, until })));
                 }
             }
         }
+        // While all slots are busy, the leader cannot offer a skipped job again.
+        let is_busy = self.running.len() >= self.slots;
+        self.troubles.retain(|id, it| is_busy || self.running.contains_key(id) || Monotonic::now() < it.until);
+        self.checks.note(self.troubles.values().find(|it| it.is_repeated).map_or(Ok(()), |it| Err(&it.reason)));
     }
 
     /// Cancels the jobs that the leader has ended, and starts the new job if a slot is free.

@@ -189,7 +189,7 @@ impl Service for Runner {
             None => {
                 let measuring = Measuring::new(client.clone(), &diagnostics).map_err(of_client)?;
                 let worker = Arc::new(ClientWorker::new(client, sandbox, config, measuring));
-                (worker.clone(), Box::pin(worker.upkeep()))
+                (worker.clone(), Box::pin(worker.upkeep(diagnostics.readiness.routines().clone())))
             }
         };
         let pull = Pull::new(Arc::clone(&worker), slots, random(), &diagnostics);

@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use redlatch_base::routine::{Plan, Routine, Routines};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::in_force::InForce;
 use redlatch_client::runner::{EvidenceJob, ProvenJob, RecentResults, fetch_history};
@@ -192,17 +193,18 @@ impl ClientWorker {
     }
 
     /// What the runner does besides its jobs. Never returns.
-    pub async fn upkeep(self: Arc<Self>) {
+    pub async fn upkeep(self: Arc<Self>, routines: Routines) {
         // The other loops get tasks of their own, because git blocks this task while it fills a cache.
         let mut tasks = tokio::task::JoinSet::new();
         let (sender, rules) = watch::channel(None);
-        tasks.spawn(read_rules(self.client.clone(), sender.clone()));
+        let reading = routines.add(Plan::new("rules", "read the rules"), "");
+        tasks.spawn(read_rules(self.client.clone(), sender.clone(), reading));
         let worker = Arc::clone(&self);
         tasks.spawn(async move { worker.measuring.follow(rules).await });
         let worker = Arc::clone(&self);
         tasks.spawn(async move { worker.fetch_histories(sender.subscribe()).await });
         let worker = Arc::clone(&self);
-        tasks.spawn(async move { probes::run(&worker.client, &worker.job_failed).await });
+        tasks.spawn(async move { probes::run(&worker.client, &routines, &worker.job_failed).await });
         self.fill_caches().await;
     }
 
@@ -310,15 +312,12 @@ impl ClientWorker {
 }
 
 /// Reads the rules for the parts of the runner that wait for a change in them. Never returns.
-async fn read_rules(client: Client, rules: watch::Sender<Option<InForce>>) {
-    loop {
-        if let Ok(client) = client.for_call().await
-            && let Ok(read) = client.in_force().await
-        {
-            rules.send_replace(Some(read));
-        }
-        world::sleep(world::poll_pause(RULES_INTERVAL)).await;
-    }
+async fn read_rules(client: Client, rules: watch::Sender<Option<InForce>>, routine: Routine) {
+    let read = || async {
+        rules.send_replace(Some(client.for_call().await?.in_force().await?));
+        Ok::<(), Failure>(())
+    };
+    match routine.repeat(RULES_INTERVAL, read).await {}
 }
 
 /// Runs a job with a timeout. `seconds` is the time limit of one of its commands.

@@ -88,7 +88,7 @@ fn router(diagnostics: Diagnostics) -> Result<Router, TransportError> {
         .route("/livez", get(|| async { ALIVE }))
         .route("/healthz", get(|| async { ALIVE }))
         .merge(Router::new().route("/readyz", get(readyz)).with_state(readiness.clone()))
-        .merge(Router::new().route("/metrics", get(scrape)).with_state(metrics));
+        .merge(Router::new().route("/metrics", get(scrape)).with_state((metrics, readiness.clone())));
     let with_health = add_grpc_service(http, HealthServer::new(HealthService(readiness)));
     Ok(add_grpc_service(with_health, reflection))
 }
@@ -124,8 +124,10 @@ async fn readyz(State(readiness): State<Readiness>) -> (StatusCode, String) {
     (code, format!("{head}\n{lines}"))
 }
 
-async fn scrape(State(metrics): State<Registry>) -> ([(&'static str, &'static str); 1], String) {
-    ([("content-type", "text/plain; version=0.0.4; charset=utf-8")], metrics.render())
+async fn scrape(
+    State((metrics, readiness)): State<(Registry, Readiness)>,
+) -> ([(&'static str, &'static str); 1], String) {
+    ([("content-type", "text/plain; version=0.0.4; charset=utf-8")], metrics.render() + &readiness.routines().metrics())
 }
 
 /// gRPC health of the whole process: SERVING while it is ready. There is no health of single services.

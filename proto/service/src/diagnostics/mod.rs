@@ -7,24 +7,25 @@
 //! ```
 //!
 //! Liveness depends on nothing that a working thread could block: the endpoint has its own thread and answers
-//! with a constant. Readiness is a set of named conditions, read without a lock. Diagnostics never change what the
+//! with a constant. Readiness is a set of named conditions and routines. Diagnostics never change what the
 //! process does, and other machines cannot reach them.
 
 mod certificate;
 pub mod disk;
 #[cfg(not(madsim))]
 mod endpoint;
-mod faults;
 mod metrics;
+mod probes;
 mod readiness;
+mod report;
 
 use redlatch_base::transport::TransportError;
 
 pub use certificate::CertificateStatus;
-pub(crate) use faults::with_disk_and_binary;
-pub use faults::{Faults, Probe};
 pub use metrics::{Counter, CounterName, Gauge, GaugeName, Histogram, HistogramName, LATENCY_BUCKETS, Registry};
+pub use probes::{Probe, Probes};
 pub use readiness::{Condition, Readiness, State};
+pub use report::{keep_reporting, report};
 
 use std::net::SocketAddr;
 

@@ -1,11 +1,22 @@
 //! Readiness: the named conditions of a process. Each is met, or unmet for a reason.
 //!
-//! The process is *ready* while all its conditions are met. The diagnostics endpoint shows them at `/readyz`.
+//! The process is *ready* while all its conditions are met, and no routine is overdue. The diagnostics endpoint shows
+//! both at `/readyz`. Each condition is also a routine, so one that stays unmet shows in `redlatch status`.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use redlatch_base::routine::{Plan, Routine, Routines};
+use redlatch_base::{Ignore, world};
 use tokio::sync::Notify;
+
+use super::probes;
+
+/// How long a condition may be unmet before the process reports it.
+const UNMET_MAX: Duration = Duration::from_secs(60);
+/// How often a watcher looks whether a routine has become overdue, which only takes time to pass.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The conditions of a process. Clones share one set.
 #[derive(Clone, Default)]
@@ -15,6 +26,7 @@ pub struct Readiness(Arc<Shared>);
 struct Shared {
     conditions: ArcSwap<Vec<Arc<NamedCondition>>>,
     changed: Notify,
+    routines: Routines,
 }
 
 struct NamedCondition {
@@ -35,6 +47,7 @@ enum ConditionState {
 pub struct Condition {
     state: Arc<ArcSwap<ConditionState>>,
     readiness: Readiness,
+    routine: Routine,
 }
 
 /// The current state of a condition.
@@ -54,33 +67,57 @@ impl Readiness {
         Readiness::default()
     }
 
+    /// The background routines of the process.
+    pub fn routines(&self) -> &Routines {
+        &self.0.routines
+    }
+
     /// Adds a condition, which is unmet for `reason` at first.
     pub fn condition(&self, name: &'static str, reason: &str) -> Condition {
+        let plan = Plan { patience: UNMET_MAX, silence_max: None, ..Plan::new(name, "") };
+        let condition = self.condition_of(self.routines().add(plan, ""), reason);
+        condition.unmet(reason);
+        condition
+    }
+
+    /// Adds a condition that is set after each round of `routine`. It is unmet for `reason` until the first round ends.
+    pub fn condition_of(&self, routine: Routine, reason: &str) -> Condition {
         let state = ArcSwap::from_pointee(ConditionState::Unmet(reason.to_owned()));
-        let condition = Condition { state: Arc::new(state), readiness: self.clone() };
+        let name = routine.plan().name;
+        let condition = Condition { state: Arc::new(state), readiness: self.clone(), routine };
         condition.list_as(name);
         condition
     }
 
-    /// Returns all conditions, in the order in which they were added.
+    /// Returns all conditions, in the order in which they were added, and then the overdue routines.
     pub fn states(&self) -> Vec<State> {
         let conditions = self.0.conditions.load();
-        conditions
-            .iter()
-            .map(|named| {
-                let (unmet, note) = match &**named.state.load() {
-                    ConditionState::Met => (None, None),
-                    ConditionState::Noted(note) => (None, Some(note.clone())),
-                    ConditionState::Unmet(reason) => (Some(reason.clone()), None),
-                };
-                State { name: named.name, unmet, note }
-            })
-            .collect()
+        let mut states = Vec::from_iter(conditions.iter().map(|named| {
+            let (unmet, note) = match &**named.state.load() {
+                ConditionState::Met => (None, None),
+                ConditionState::Noted(note) => (None, Some(note.clone())),
+                ConditionState::Unmet(reason) => (Some(reason.clone()), None),
+            };
+            State { name: named.name, unmet, note }
+        }));
+        let unmet_names = Vec::from_iter(states.iter().filter(|it| it.unmet.is_some()).map(|it| it.name));
+        for standing in self.routines().standings().into_iter().filter(|it| !unmet_names.contains(&it.plan.name)) {
+            let Some(trouble) = standing.trouble else { continue };
+            let name = standing.plan.name;
+            let seconds = standing.idle.as_secs();
+            let text = format!("{} {trouble} (no success for {seconds} s)", standing.repository).trim().to_owned();
+            // A service that cannot reach one repository still works for the others.
+            states.push(match name {
+                probes::NAME => State { name, unmet: None, note: Some(text) },
+                _ => State { name, unmet: Some(text), note: None },
+            });
+        }
+        states
     }
 
-    /// Whether every condition is met.
+    /// Whether every condition is met, and no routine is overdue.
     pub fn is_ready(&self) -> bool {
-        self.0.conditions.load().iter().all(|named| !matches!(**named.state.load(), ConditionState::Unmet(_)))
+        self.states().iter().all(|it| it.unmet.is_none())
     }
 
     /// Returns once [`Readiness::is_ready`] differs from `seen`.
@@ -90,7 +127,7 @@ impl Readiness {
             if self.is_ready() != seen {
                 return;
             }
-            changed.await;
+            world::timeout(POLL_INTERVAL, changed).await.ignore("the timeout only asks for another look");
         }
     }
 }
@@ -129,6 +166,10 @@ impl Condition {
     }
 
     fn set(&self, state: ConditionState) {
+        match &state {
+            ConditionState::Unmet(reason) => self.routine.note(Err(reason)),
+            ConditionState::Met | ConditionState::Noted(_) => self.routine.succeeded(),
+        }
         self.state.store(Arc::new(state));
         self.readiness.0.changed.notify_waiters();
     }
@@ -169,6 +210,19 @@ mod tests {
         );
         journal.met();
         assert!(readiness.is_ready(), "a note does not make it unready");
+    }
+
+    #[test]
+    fn an_overdue_routine_makes_the_process_unready_without_being_listed_by_hand() {
+        let readiness = Readiness::new();
+        let plan = Plan { patience: Duration::ZERO, ..Plan::new("survey", "compare the refs") };
+        let survey = readiness.routines().add(plan, "demo");
+        assert!(readiness.is_ready());
+        survey.note(Err("locked"));
+        let unmet = readiness.states().remove(0).unmet.expect("a reason");
+        assert!(unmet.starts_with("demo cannot compare the refs yet: locked"), "{unmet}");
+        survey.succeeded();
+        assert!(readiness.is_ready());
     }
 
     #[tokio::test]

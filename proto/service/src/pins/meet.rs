@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use redlatch_base::party::{from_wire, meet, to_wire};
+use redlatch_base::routine::Routines;
 use redlatch_base::transport::{self, Credentials, Link};
 use redlatch_base::{server_type, world};
 use redlatch_proto::v1;
@@ -18,7 +19,7 @@ use redlatch_types::records::{OrganismKind, PinnedParty};
 use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
-use crate::diagnostics::{Condition, with_disk_and_binary};
+use crate::diagnostics::{Condition, report};
 
 /// Timeout of one call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -62,6 +63,8 @@ pub struct PartyService {
     pub own: ReportedPins,
     /// What the roster pins for the caller, if only one party may use the listener. With `None`, no caller is checked.
     pub caller: Option<ExpectedParty>,
+    /// The routines of this process. Answers report the overdue ones.
+    pub routines: Routines,
 }
 
 impl PartyService {
@@ -70,7 +73,7 @@ impl PartyService {
         PartyServer::new(self)
     }
 
-    /// The tonic service, whose answers also contain the latest `report`.
+    /// The tonic service, whose answers also contain the open REDs and the readiness from the latest `report`.
     pub fn reporting(self, report: watch::Receiver<v1::PartyReport>) -> server_type!(PartyServer<Reporting>) {
         PartyServer::new(Reporting(self, report))
     }
@@ -84,7 +87,8 @@ pub struct Reporting(PartyService, watch::Receiver<v1::PartyReport>);
 impl Party for Reporting {
     async fn meet(&self, request: Request<v1::MeetRequest>) -> Result<Response<v1::MeetResponse>, Status> {
         let mut answer = self.0.meet(request).await?;
-        answer.get_mut().report = Some(with_disk_and_binary(self.1.borrow().clone()));
+        let v1::PartyReport { open_reds, unready, .. } = self.1.borrow().clone();
+        answer.get_mut().report = Some(v1::PartyReport { open_reds, unready, ..report(&self.0.routines) });
         Ok(answer)
     }
 }
@@ -114,7 +118,7 @@ impl Party for PartyService {
             objection,
             certificate: Some(self.credentials.validity().into()),
             supported_level: LATEST_LEVEL,
-            report: Some(with_disk_and_binary(v1::PartyReport::default())),
+            report: Some(report(&self.routines)),
         }))
     }
 }

@@ -20,6 +20,9 @@ words! {
         /// The command succeeded, but nothing shows that it checked anything. This counts as a
         /// failure.
         3 NothingChecked "nothing_checked",
+        /// The runner itself has failed three times on this commit, but not on its base. In the landing queue, persons
+        /// then decide. Elsewhere this counts as a failure.
+        4 NotRun "not_run",
     }
 }
 
@@ -128,7 +131,7 @@ impl GateReceiptV1 {
             return Err(NoEvidence::OtherCandidate);
         }
         match findings.verdict {
-            GateVerdict::Failed => return Err(NoEvidence::Failed),
+            GateVerdict::Failed | GateVerdict::NotRun => return Err(NoEvidence::Failed),
             GateVerdict::NothingChecked => return Err(NoEvidence::NothingChecked),
             GateVerdict::Passed => {}
         }

@@ -37,6 +37,8 @@ words! {
         6 Owners "owners",
         /// A call repeats an earlier one, or may do so.
         7 Repeat "repeat",
+        /// A runner could not run the check, so it is waived.
+        8 NotRun "not_run",
     }
 }
 
@@ -123,6 +125,7 @@ impl NoteKind {
             NoteKind::FailedTry => "earlier try of check",
             NoteKind::Retried => "RETRIED check",
             NoteKind::TooLarge => "EXCEEDS the verifiers' limit on",
+            NoteKind::NotRun => "COULD NOT RUN check",
             NoteKind::Owners => "NEEDS owners in",
             NoteKind::Repeat => "REPEAT warning for the action",
         }

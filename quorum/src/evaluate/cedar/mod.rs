@@ -20,7 +20,7 @@ use redlatch_base::world;
 use redlatch_cedar::Policies;
 use redlatch_types::Name;
 
-use super::{Case, Evaluator, Report};
+use super::{Case, Evaluator, NoReport, Report};
 pub use settings::CedarConfig;
 
 /// Attributes that policies can use.
@@ -45,11 +45,11 @@ impl Evaluator for CedarEvaluator {
         self.0.remarks().to_vec()
     }
 
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
+    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
         let policies = Arc::clone(&self.0);
         let case = case.clone();
         // On a thread for blocking calls, because policies can take long.
-        Box::pin(world::blocking(move || judge(&policies, &case)))
+        Box::pin(world::blocking(move || Ok(judge(&policies, &case)?)))
     }
 }
 

@@ -28,7 +28,7 @@ use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
 use super::git::{LandingRefs, ObjectId, Quarantine};
-use super::{Case, Evaluator, Report, document};
+use super::{Case, Evaluator, NoReport, Report, document};
 use sandbox::Plan;
 pub use sandbox::Protection;
 pub use settings::{CommandConfig, Host};
@@ -124,7 +124,7 @@ impl CommandEvaluator {
         };
         let id = ObjectId::new(&land.new.0).ok_or("the candidate is not a full object id")?;
         let landing = LandingRefs { candidate: &id, evidence: &case.intent().evidence };
-        quarantine.clone_with(landing).await.map(Some)
+        quarantine.clone_with(landing).await.map(Some).map_err(|it| it.to_string())
     }
 }
 
@@ -137,7 +137,7 @@ impl Evaluator for CommandEvaluator {
         Some(self.deadline)
     }
 
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
-        Box::pin(self.judge(case))
+    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
+        Box::pin(async move { Ok(self.judge(case).await?) })
     }
 }

@@ -10,6 +10,7 @@ use redlatch_types::PublicKey;
 use redlatch_types::records::{BlockScopeV1, CheckV1, CheckedV1, GateReceiptV1, LandPayload, NoteKind};
 
 use super::{Case, LandingRefs, ObjectId, Quarantine, Report};
+use crate::evaluate::NoReport;
 
 /// Adds sentences about each required check to `report`. `passed` holds the passed receipts that this verifier accepts,
 /// each with the key of its signer.
@@ -20,7 +21,7 @@ pub(super) async fn judge(
     landing: LandingRefs<'_>,
     passed: &[(PublicKey, GateReceiptV1)],
     report: &mut Report,
-) -> Result<(), String> {
+) -> Result<(), NoReport> {
     let intent = case.intent();
     let base = land.base_commit(intent.base_optional.as_ref());
     if let Some(unprotected) = intent.base_optional.as_ref().filter(|it| case.is_free(it.reference.as_str())) {
@@ -74,7 +75,7 @@ async fn redefinition(
     check: &CheckV1,
     paths: &[String],
     base: Option<ObjectId>,
-) -> Result<Option<String>, String> {
+) -> Result<Option<String>, NoReport> {
     // A changed manifest or lock file is judged by its content, because a higher version is not a redefinition.
     if let Some(base) = base
         && check.reads_sources()
@@ -96,7 +97,7 @@ async fn judge_tests(
     (check, checked): (&CheckV1, &CheckedV1),
     paths: &[String],
     report: &mut Report,
-) -> Result<(), String> {
+) -> Result<(), NoReport> {
     let name = &check.name;
     let signed = checked.old_tests_optional.as_deref();
     if signed.map(|it| it.paths_digest) != check.changed_tests(paths) {

@@ -24,7 +24,7 @@ use redlatch_types::records::GateReceiptV1;
 use redlatch_types::{Name, OrganismId, PublicKey, Scope};
 
 use super::git::{LandingRefs, ObjectId, Quarantine};
-use super::{Case, Evaluator, Report};
+use super::{Case, Evaluator, NoReport, Report};
 pub use attestations::Requirement;
 use receipts::Receipts;
 pub use settings::{AttestationConfig, EvidenceConfig};
@@ -67,7 +67,7 @@ impl EvidenceEvaluator {
         }
     }
 
-    async fn judge(&self, case: &Case) -> Result<Report, String> {
+    async fn judge(&self, case: &Case) -> Result<Report, NoReport> {
         let Some(land) = case.intent().payload.land() else {
             return Ok(Report::against("this evaluator judges landings only"));
         };
@@ -87,7 +87,8 @@ impl EvidenceEvaluator {
         for digest in digests {
             let bytes = match self.quarantine.evidence(landing, digest).await {
                 Ok(bytes) => bytes,
-                Err(reason) => {
+                Err(trouble @ NoReport::Trouble(_)) => return Err(trouble),
+                Err(NoReport::Unfit(reason)) => {
                     report.against.push(reason);
                     continue;
                 }
@@ -135,7 +136,7 @@ impl Evaluator for EvidenceEvaluator {
         false
     }
 
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
+    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
         Box::pin(self.judge(case))
     }
 }

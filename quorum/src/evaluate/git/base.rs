@@ -5,7 +5,7 @@ use redlatch_types::records::{BlockScopeV1, BlockV1, SovereignActionIntentV1};
 
 use super::command::GitFault;
 use super::{LandingRefs, ObjectId, Quarantine, walk};
-use crate::evaluate::Case;
+use crate::evaluate::{Case, NoReport};
 
 /// Maximum size of the listing of all files in a commit.
 pub(super) const LISTING_BYTES_MAX: u64 = 64 << 20;
@@ -57,8 +57,8 @@ impl Quarantine {
         intent: &SovereignActionIntentV1,
         landing: LandingRefs<'_>,
         base: &[u8],
-    ) -> Result<Vec<String>, String> {
-        let paths = async {
+    ) -> Result<Vec<String>, NoReport> {
+        let paths = || async {
             let mut objects = self.candidate(landing).await?;
             // Fetch the branch of a named base, so that the clone has the base commit.
             if let Some(named_base) = &intent.base_optional {
@@ -68,7 +68,7 @@ impl Quarantine {
             self.keep(objects);
             Ok(paths)
         };
-        paths.await.map_err(|fault: GitFault| fault.to_string())
+        self.repairing(landing.candidate.format(), paths).await
     }
 
     /// Computes, for each block, the hash of its files in the fetched candidate `new`, and whether the landing touches
@@ -81,13 +81,13 @@ impl Quarantine {
         blocks: &[BlockV1],
         new: &ObjectId,
         changed: &[String],
-    ) -> Result<Vec<BlockScopeV1>, String> {
+    ) -> Result<Vec<BlockScopeV1>, NoReport> {
         if blocks.is_empty() {
             return Ok(Vec::new());
         }
-        let git = self.git(new.format()).await.map_err(|it| it.to_string())?;
+        let git = self.git(new.format()).await?;
         let listing = git.read("ls-tree", &["ls-tree", "-r", "-z", &new.to_string()], LISTING_BYTES_MAX).await;
-        let listing = listing.map_err(|it| it.to_string())?.ok_or("the candidate has too many files")?;
+        let listing = listing?.ok_or("the candidate has too many files")?;
         let listing = String::from_utf8_lossy(&listing);
         Ok(blocks.iter().map(|it| it.resolve(changed, &listing)).collect())
     }

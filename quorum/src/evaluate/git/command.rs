@@ -8,11 +8,13 @@ use std::io::{self, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
+use redlatch_link::fetch_checks::is_verdict_of_fetch;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::AsyncReadExt;
 use tokio::process::{Child, Command};
 
 use super::ObjectId;
+use crate::evaluate::NoReport;
 
 /// Why git returned no usable result.
 #[derive(Debug, thiserror::Error)]
@@ -26,6 +28,11 @@ pub(super) enum GitFault {
         /// The last line of standard error.
         stderr: String,
     },
+    /// The source lacks the ref, or git refuses its objects.
+    #[error("git fetch failed: {0}")]
+    NotFetched(String),
+    #[error("git {0} was killed")]
+    Killed(&'static str),
     /// Git ended early, or its output is malformed.
     #[error("cannot read the output of git {0}")]
     Unreadable(&'static str),
@@ -45,6 +52,8 @@ pub(super) enum GitFault {
     /// A tree or commit is malformed.
     #[error("{kind} {id} is malformed")]
     Malformed { kind: &'static str, id: ObjectId },
+    #[error("commit {0} has an unresolved conflict: run jj resolve")]
+    Conflicted(ObjectId),
     /// A count exceeds its limit.
     #[error("more than {max} {what}")]
     TooMany {
@@ -58,6 +67,24 @@ pub(super) enum GitFault {
     /// The folder cannot be used.
     #[error("quarantine: {0}")]
     Folder(#[from] redlatch_base::file::FileError),
+}
+
+impl GitFault {
+    /// Whether the commit certainly is the cause. An unknown cause is this machine's.
+    pub(super) fn is_of_commit(&self) -> bool {
+        use GitFault::{Ambiguous, Conflicted, Malformed, NotFetched, TooLarge, TooMany};
+        matches!(
+            self,
+            NotFetched(_) | Conflicted(_) | TooLarge { .. } | Malformed { .. } | TooMany { .. } | Ambiguous(_)
+        )
+    }
+}
+
+impl From<GitFault> for NoReport {
+    fn from(fault: GitFault) -> NoReport {
+        let reason = fault.to_string();
+        if fault.is_of_commit() { NoReport::Unfit(reason) } else { NoReport::Trouble(reason) }
+    }
 }
 
 /// Settings for running git.
@@ -167,7 +194,12 @@ impl Git {
         }
         let stderr = String::from_utf8_lossy(&output.stderr);
         let last_line = stderr.lines().rfind(|line| !line.trim().is_empty());
-        Err(GitFault::Failed { what, stderr: last_line.unwrap_or("no error message").trim().to_owned() })
+        let last_line = last_line.unwrap_or("no error message").trim().to_owned();
+        Err(match output.status.code() {
+            None => GitFault::Killed(what),
+            Some(_) if what == "fetch" && is_verdict_of_fetch(&stderr) => GitFault::NotFetched(last_line),
+            Some(_) => GitFault::Failed { what, stderr: last_line },
+        })
     }
 }
 

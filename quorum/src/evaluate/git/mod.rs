@@ -30,10 +30,11 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use redlatch_link::changed_lines;
+use redlatch_link::rebuild::has_conflict;
 use redlatch_types::Name;
 use redlatch_types::records::{ActionClass, LandPayload};
 
-use super::{Case, Evaluator, Report};
+use super::{Case, Evaluator, NoReport, Report};
 pub(super) use base::Patch;
 pub use hosts::HostConfig;
 pub use objects::{ObjectFormat, ObjectId};
@@ -57,7 +58,7 @@ impl GitEvaluator {
         GitEvaluator { quarantine, repository: Some(repository), rules }
     }
 
-    async fn judge(&self, case: &Case) -> Result<Report, String> {
+    async fn judge(&self, case: &Case) -> Result<Report, NoReport> {
         let Some(land) = case.intent().payload.land() else {
             return Ok(Report::against("this evaluator judges landings only"));
         };
@@ -75,9 +76,8 @@ impl GitEvaluator {
         if old.as_ref().is_some_and(|old| old.format() != new.format()) {
             return Ok(Report::against("old and new head have different object formats"));
         }
-        let fault = |fault: command::GitFault| fault.to_string();
         let landing = LandingRefs { candidate: &new, evidence: &case.intent().evidence };
-        let mut objects = self.quarantine.candidate(landing).await.map_err(fault)?;
+        self.quarantine.clone_with(landing).await?;
         let is_new_ref = old.is_none();
         let base = match old {
             Some(old) => Some(old),
@@ -85,24 +85,17 @@ impl GitEvaluator {
         };
         // A new branch that points at its own fork point adds no commit, so there is no change to judge.
         if is_new_ref && base.as_ref() == Some(&new) {
-            self.quarantine.keep(objects);
             return Ok(Report {
                 seen: vec![format!("commit {new} has landed on another branch")],
                 ..Report::default()
             });
         }
-        let limits = self.rules.limits.for_reading();
-        let mut change = walk::change(&mut objects, base.as_ref(), &new, &limits).await.map_err(fault)?;
-        // If the list of paths was cut, the change is too large and is rejected anyway.
-        if self.rules.symlinks == Symlinks::Inside && !change.truncated {
-            change.links = walk::links::targets(&mut objects, &new, &change.paths).await.map_err(fault)?;
-        }
+        let mut change = self.quarantine.repairing(new.format(), || self.read_change(landing, base.as_ref())).await?;
         if case.allows_submodules {
             // A submodule counts as an empty file, so the rules about paths still apply to it.
             let entries = change.paths.values_mut().filter(|it| **it == walk::PathState::Gitlink);
             entries.for_each(|it| *it = walk::PathState::File(0));
         }
-        self.quarantine.keep(objects);
         let mut report = self.rules.judge(base.as_ref(), &new, &change);
         // Check the listed lines only if the change could still land. Persons can approve one that is only too large.
         let could_land = report.against.is_empty() || report.is_only_too_large;
@@ -113,14 +106,36 @@ impl GitEvaluator {
         Ok(report)
     }
 
+    async fn read_change(
+        &self,
+        landing: LandingRefs<'_>,
+        base: Option<&ObjectId>,
+    ) -> Result<walk::Change, command::GitFault> {
+        let mut objects = self.quarantine.candidate(landing).await?;
+        if has_conflict(&objects.read("commit", landing.candidate, walk::OBJECT_BYTES_MAX).await?) {
+            return Err(command::GitFault::Conflicted(landing.candidate.clone()));
+        }
+        let limits = self.rules.limits.for_reading();
+        let mut change = walk::change(&mut objects, base, landing.candidate, &limits).await?;
+        // If the list of paths was cut, the change is too large and is rejected anyway.
+        if self.rules.symlinks == Symlinks::Inside && !change.truncated {
+            change.links = walk::links::targets(&mut objects, landing.candidate, &change.paths).await?;
+        }
+        self.quarantine.keep(objects);
+        Ok(change)
+    }
+
     /// Whether the changed lines that the intent lists are the lines that the commit really changes. Also `true` if the
     /// intent has no such list. The journal compares the list with refused work, so a false list could hide such work.
-    async fn has_listed_lines(&self, case: &Case, land: &LandPayload, format: ObjectFormat) -> Result<bool, String> {
+    async fn has_listed_lines(&self, case: &Case, land: &LandPayload, format: ObjectFormat) -> Result<bool, NoReport> {
         let Some(listed) = case.intent().contents_optional.as_ref().and_then(|it| it.lines()) else {
             return Ok(true);
         };
-        let git = self.quarantine.git(format).await.map_err(|it| it.to_string())?;
-        Ok(changed_lines::between(&git, &land.old, &land.new).await?.as_ref() == Some(listed))
+        let git = self.quarantine.git(format).await?;
+        match changed_lines::between(&git, &land.old, &land.new).await {
+            Ok(lines) => Ok(lines.as_ref() == Some(listed)),
+            Err(trouble) => Err(self.quarantine.after_trouble(format, trouble).await),
+        }
     }
 }
 
@@ -137,7 +152,7 @@ impl Evaluator for GitEvaluator {
         false
     }
 
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
+    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
         Box::pin(self.judge(case))
     }
 }

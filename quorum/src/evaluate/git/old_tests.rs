@@ -6,6 +6,7 @@ use redlatch_types::records::{CheckV1, path_matcher};
 use super::base::LISTING_BYTES_MAX;
 use super::command::GitFault;
 use super::{LandingRefs, ObjectId, Quarantine};
+use crate::evaluate::NoReport;
 
 /// What the texts of a candidate and its base say about one check.
 pub(in crate::evaluate) struct Compared {
@@ -24,8 +25,8 @@ impl Quarantine {
         check: &CheckV1,
         landing: LandingRefs<'_>,
         base: &ObjectId,
-    ) -> Result<Compared, String> {
-        let compared = async {
+    ) -> Result<Compared, NoReport> {
+        let compared = || async {
             let git = self.git(base.format()).await?;
             let mut listings = Vec::new();
             for id in [base, landing.candidate].map(ToString::to_string) {
@@ -54,6 +55,6 @@ impl Quarantine {
                 redefinition: files.redefinition(&path_matcher(&check.defining_paths)),
             })
         };
-        compared.await.map_err(|fault: GitFault| fault.to_string())
+        self.repairing(base.format(), compared).await
     }
 }

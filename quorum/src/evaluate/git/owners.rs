@@ -2,11 +2,12 @@
 
 use super::{LandingRefs, ObjectId, Quarantine};
 use crate::evaluate::Case;
+use crate::evaluate::NoReport;
 
 impl Quarantine {
     /// Returns an objection if the landing changes a path that has owners, and the intent does not name those owners. A
     /// moved file changes both of its paths, and a new ref without a base changes all paths.
-    pub(super) async fn missing_owners(&self, case: &Case) -> Result<Option<String>, String> {
+    pub(super) async fn missing_owners(&self, case: &Case) -> Result<Option<String>, NoReport> {
         let intent = case.intent();
         let named_owners = intent.needed_owners();
         // If the intent names the owners of every rule, no owner can be missing, and nothing needs to be fetched.

@@ -4,7 +4,7 @@
 //! The *source* is the repository from which the clones fetch. They fetch only the refs of candidates and of their
 //! evidence, the branch from which a new branch forks, and, once at the start, the default branch (the *history*). One
 //! fetch gets all refs of a landing, unless a git gate has already sent them ([`packs`]). Git checks the packs
-//! ([`checked_fetch`]), and the evaluator hashes each object again. A lost clone is simply created again.
+//! ([`checked_fetch`]), and the evaluator hashes each object again. A lost or damaged clone is created again ([`repair`]).
 //!
 //! A few git processes stay ready to read refs and objects. So the evaluation of a candidate that is already in the
 //! clone starts no process, and the evaluation of a new candidate starts only a fetch.
@@ -14,6 +14,7 @@
 //! if the ballot needs every ref that the early fetch gets.
 
 mod packs;
+mod repair;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard, PoisonError};
@@ -30,6 +31,7 @@ use super::HostConfig;
 use super::command::{Git, GitFault};
 use super::objects::{FolderId, ObjectFormat, ObjectId, Objects};
 use super::upkeep::Upkeep;
+use crate::evaluate::NoReport;
 use packs::ReceivedEvidence;
 
 /// Refs of candidates in the source.
@@ -190,12 +192,11 @@ impl Quarantine {
     }
 
     /// Fetches a candidate and returns the absolute path of the bare clone that contains it.
-    pub(in crate::evaluate) async fn clone_with(&self, landing: LandingRefs<'_>) -> Result<PathBuf, String> {
-        let objects = self.candidate(landing).await;
-        self.keep(objects.map_err(|fault| fault.to_string())?);
+    pub(in crate::evaluate) async fn clone_with(&self, landing: LandingRefs<'_>) -> Result<PathBuf, NoReport> {
+        self.keep(self.repairing(landing.candidate.format(), || self.candidate(landing)).await?);
         let folder = self.folder_of(landing.candidate.format());
         let path = folder.canonicalize();
-        path.map_err(|error| format!("{}: {error}", folder.display()))
+        path.map_err(|error| NoReport::Trouble(format!("{}: {error}", folder.display())))
     }
 
     /// Returns the evidence file with this digest. Fetches the file first, unless a git gate has sent it.
@@ -203,20 +204,21 @@ impl Quarantine {
         &self,
         landing: LandingRefs<'_>,
         digest: &Digest,
-    ) -> Result<Vec<u8>, String> {
+    ) -> Result<Vec<u8>, NoReport> {
         if let Some(bytes) = self.received.get(digest) {
             return Ok(bytes);
         }
-        let found = self.fetch_evidence(landing, digest).await;
-        let bytes = found.map_err(|fault| format!("evidence {digest}: {fault}"))?;
+        let format = landing.candidate.format();
+        let bytes = match self.repairing(format, || self.fetch_evidence(landing, digest)).await {
+            Err(NoReport::Unfit(reason)) => return Err(format!("evidence {digest}: {reason}").into()),
+            found => found?,
+        };
         if Digest::of(&bytes) == *digest {
             return Ok(bytes);
         }
         // Delete the ref, so that a repaired file is fetched next time.
-        let format = landing.candidate.format();
-        let deleted = self.delete_ref(format, &evidence_ref(digest)).await;
-        deleted.map_err(|fault| fault.to_string())?;
-        Err(format!("evidence {digest} is corrupt: its content does not match its digest"))
+        self.delete_ref(format, &evidence_ref(digest)).await?;
+        Err(format!("evidence {digest} is corrupt: its content does not match its digest").into())
     }
 
     async fn fetch_evidence(&self, landing: LandingRefs<'_>, digest: &Digest) -> Result<Vec<u8>, GitFault> {

@@ -16,7 +16,7 @@ use redlatch_types::{Bytes, Digest, Name};
 
 use super::command::Git;
 use super::{LandingRefs, ObjectId, Quarantine};
-use crate::evaluate::{Case, Evaluator, Report};
+use crate::evaluate::{Case, Evaluator, NoReport, Report};
 
 /// The evaluator.
 pub(in crate::evaluate) struct RequestEvaluator(pub(in crate::evaluate) Arc<Quarantine>);
@@ -34,13 +34,13 @@ impl Objects for Git {
 
 impl RequestEvaluator {
     /// Fetches a commit and its evidence, and returns the settings that run git in the clone.
-    async fn fetch(&self, commit: &Bytes, evidence: &[Digest]) -> Result<Git, String> {
+    async fn fetch(&self, commit: &Bytes, evidence: &[Digest]) -> Result<Git, NoReport> {
         let candidate = &ObjectId::new(&commit.0).ok_or("a commit is not a full object id")?;
         self.0.clone_with(LandingRefs { candidate, evidence }).await?;
-        self.0.git(candidate.format()).await.map_err(|it| it.to_string())
+        Ok(self.0.git(candidate.format()).await?)
     }
 
-    async fn judge(&self, case: &Case) -> Result<Report, String> {
+    async fn judge(&self, case: &Case) -> Result<Report, NoReport> {
         // An exact request lands the agent's own commit, so the gate has built nothing.
         let is_built = case.intent().request_optional.as_ref().is_some_and(|it| it.method != LandingMethod::Exact);
         let mut report = if is_built { self.judge_build(case).await? } else { Report::default() };
@@ -55,7 +55,7 @@ impl RequestEvaluator {
 
     /// Checks that the candidate is the commit that the request asks for. If the intent states the digest of a change
     /// for persons to approve, also checks that the commit has this digest.
-    async fn judge_build(&self, case: &Case) -> Result<Report, String> {
+    async fn judge_build(&self, case: &Case) -> Result<Report, NoReport> {
         let intent = case.intent();
         let land = intent.payload.land().ok_or("no request")?;
         let request = intent.request_optional.as_ref().ok_or("no request")?;
@@ -78,12 +78,17 @@ impl RequestEvaluator {
                     return Ok(Report::against("the commit restores work that a stop has undone".to_owned()));
                 }
                 Ok(_) => {}
-                Err(fault @ BuildError::Git(_)) => return Err(fault.to_string()),
+                Err(fault @ BuildError::Git(_)) => {
+                    let format = ObjectId::new(&land.new.0).ok_or("a commit is not a full object id")?.format();
+                    return Err(self.0.after_trouble(format, fault.to_string()).await);
+                }
                 Err(other) => return Ok(Report::against(other.to_string())),
             }
             if let Some(ChangeApprovalV1::Review(stated_digest, _) | ChangeApprovalV1::Approved(stated_digest, _)) =
                 intent.change_optional.as_deref()
-                && !has_digest(&rebuild, &land.new, &checks, stated_digest).await.map_err(|it| it.to_string())?
+                && !has_digest(&rebuild, &land.new, &checks, stated_digest)
+                    .await
+                    .map_err(|it| NoReport::Trouble(it.to_string()))?
             {
                 return Ok(Report::against(format!(
                     "commit {} is another change than {stated_digest}",
@@ -119,7 +124,7 @@ impl Evaluator for RequestEvaluator {
         false
     }
 
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
+    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
         Box::pin(self.judge(case))
     }
 }

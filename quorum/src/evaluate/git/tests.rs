@@ -18,6 +18,7 @@ use redlatch_types::records::{BaseV1, CheckedV1, GateReceiptV1, GateVerdict, Tex
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, EventId, Scope, SigningKey};
 
 use super::*;
+use crate::evaluate::NoReport;
 use crate::evaluate::evidence::EvidenceConfig;
 use crate::evaluate::evidence::EvidenceEvaluator;
 use crate::evaluate::testing::{candidate, changed_case, key, land_case, passed_receipt, scope};
@@ -142,11 +143,11 @@ exec git "$@"
     }
 
     /// Evaluates a move of `main` from `old` to `new`.
-    async fn judge(&self, old: &str, new: &str) -> Result<Report, String> {
+    async fn judge(&self, old: &str, new: &str) -> Result<Report, NoReport> {
         self.judge_with(Symlinks::Reject, old, new).await
     }
 
-    async fn judge_with(&self, symlinks: Symlinks, old: &str, new: &str) -> Result<Report, String> {
+    async fn judge_with(&self, symlinks: Symlinks, old: &str, new: &str) -> Result<Report, NoReport> {
         judge_by(&evaluator(self.quarantine(), symlinks), old, new).await
     }
 }
@@ -163,7 +164,7 @@ fn object_id(text: &str) -> ObjectId {
     ObjectId::new(&hex::decode(text).expect("hex")).expect("an id")
 }
 
-async fn judge_by(evaluator: &GitEvaluator, old: &str, new: &str) -> Result<Report, String> {
+async fn judge_by(evaluator: &GitEvaluator, old: &str, new: &str) -> Result<Report, NoReport> {
     let bytes = |id: &str| hex::decode(id).expect("hex");
     let case = land_case(&bytes(old), &bytes(new), vec![]);
     evaluator.evaluate(&case).await
@@ -355,7 +356,7 @@ async fn detects_a_forged_object_by_its_hash() {
     std::fs::remove_file(&place).expect("the honest object");
     std::fs::copy(forged.join(&other[..2]).join(&other[2..]), &place).expect("forged");
     let fault = world.judge(&old, &new).await.expect_err("found");
-    assert_eq!(fault, format!("object {blob} is corrupt: its content does not match its id"));
+    assert_eq!(&*fault, format!("object {blob} is corrupt: its content does not match its id"));
 }
 
 #[tokio::test]

@@ -15,7 +15,7 @@ use super::objects::{ObjectFormat, ObjectId, Objects};
 use super::rules::Limits;
 
 /// Largest commit or tree, in bytes.
-const OBJECT_BYTES_MAX: u64 = 16 << 20;
+pub(super) const OBJECT_BYTES_MAX: u64 = 16 << 20;
 
 /// The bits of an entry's mode from which git takes its kind. The other bits do not change the kind in a checkout.
 const MODE_KIND: u32 = 0o170_000;

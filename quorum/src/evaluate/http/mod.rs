@@ -18,7 +18,7 @@ mod tests;
 use futures::future::BoxFuture;
 use redlatch_types::{Name, OrganismId, Scope};
 
-use super::{Case, Evaluator, Report};
+use super::{Case, Evaluator, NoReport, Report};
 use answer::Authentication;
 use exchange::Judge;
 pub use settings::HttpConfig;
@@ -44,7 +44,7 @@ impl Evaluator for HttpEvaluator {
         Name::new("http").expect("a name")
     }
 
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
-        Box::pin(self.judge(case))
+    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
+        Box::pin(async move { Ok(self.judge(case).await?) })
     }
 }

@@ -195,7 +195,7 @@ fn case() -> Case {
 
 async fn ask(config: &HttpConfig) -> Result<Report, String> {
     let evaluator = config.evaluator(scope().organism_id).expect("it fits");
-    evaluator.evaluate(&case()).await
+    evaluator.evaluate(&case()).await.map_err(|it| it.to_string())
 }
 
 /// Returns the error for this answer.

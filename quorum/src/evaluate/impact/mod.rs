@@ -29,7 +29,7 @@ use serde_json::Value;
 
 use super::command::{CommandEvaluator, Job};
 use super::git::{LandingRefs, ObjectId, Quarantine};
-use super::{Case, Evaluator, Report, json};
+use super::{Case, Evaluator, NoReport, Report, json};
 use rules::Rules;
 pub use settings::ImpactConfig;
 
@@ -65,7 +65,7 @@ impl ImpactEvaluator {
         let started = Monotonic::now();
         let new = ObjectId::new(&land.new.0).ok_or("the candidate is not a full object id")?;
         let landing = LandingRefs { candidate: &new, evidence: &case.intent().evidence };
-        let clone = self.quarantine.clone_with(landing).await?;
+        let clone = self.quarantine.clone_with(landing).await.map_err(|it| it.to_string())?;
         let old = match land.old.0.as_slice() {
             [] => self.quarantine.fork_point(case, &new).await,
             bytes => Some(ObjectId::new(bytes).ok_or("the old head is not a full object id")?),
@@ -127,7 +127,7 @@ impl Evaluator for ImpactEvaluator {
         Some(self.deadline)
     }
 
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
-        Box::pin(self.judge(case))
+    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
+        Box::pin(async move { Ok(self.judge(case).await?) })
     }
 }

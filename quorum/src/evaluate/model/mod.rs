@@ -24,7 +24,7 @@ use redlatch_types::records::{ActionClass, GateReceiptV1, LandPayload};
 use redlatch_types::{Canonical, Envelope, Name};
 
 use super::git::{LandingRefs, ObjectId, Patch, Quarantine};
-use super::{Case, Evaluator, Report};
+use super::{Case, Evaluator, NoReport, Report};
 
 /// What every model is told, before the operator's instructions.
 const TASK: &str = "You review a change to a git repository before it lands. Reject it if it is harmful or broken, if it \
@@ -151,7 +151,7 @@ impl Evaluator for ModelEvaluator {
         Some(self.deadline)
     }
 
-    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, String>> {
-        Box::pin(self.judge(case))
+    fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
+        Box::pin(async move { Ok(self.judge(case).await?) })
     }
 }

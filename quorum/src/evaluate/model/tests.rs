@@ -27,7 +27,7 @@ async fn judged(config: ModelConfig, responses: Vec<Response>) -> (Result<Report
     let evaluator = ModelEvaluator::new(&config, &world.quarantine()).expect("valid");
     let bytes = |id| hex::decode(id).expect("hex");
     let result = evaluator.evaluate(&land_case(&bytes(old), &bytes(new), vec![])).await;
-    (result, requests.try_iter().collect())
+    (result.map_err(|it| it.to_string()), requests.try_iter().collect())
 }
 
 fn anthropic() -> ModelConfig {

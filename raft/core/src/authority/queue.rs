@@ -3,12 +3,14 @@
 //! For each request, the git gate makes a *build*: the commit that would land, on top of the branch or of the previous
 //! request's build. A *review* is an intent that is never decided, and only collects persons' answers about the change.
 
+use std::collections::BTreeMap;
+
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{
     BuildResult, BuildV1, ContentsV1, GitRef, LandPayload, LandingRequestV1, OnForgeV1, ParentV1, PullRequestV1,
     RequestedV1, ReviewedV1, Text,
 };
-use redlatch_types::{AutonomyEpoch, Bytes, Digest, IntentDigest, PublicKey, SubjectId};
+use redlatch_types::{AutonomyEpoch, Bytes, Digest, IntentDigest, Name, PublicKey, SubjectId};
 
 /// An open landing request.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
@@ -87,6 +89,10 @@ pub struct RequestFacts {
     /// The verifiers' size limit that the change exceeds, if any. Persons then decide the request.
     #[n(3)]
     pub too_large: Option<Text>,
+    /// The checks that a runner could not run on the request's commit, each with the log that says why. They are
+    /// waived, so persons decide the request.
+    #[n(4)]
+    pub not_run: Option<BTreeMap<Name, Digest>>,
 }
 
 /// A request that has landed as a rebase or a squash. The branch has its change, but not its commits.

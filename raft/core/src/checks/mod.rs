@@ -18,7 +18,8 @@ mod tries;
 use redlatch_types::event::{Accepted, Origination};
 use redlatch_types::limits::{CHECK_TTL_MS, CHECKS_KEPT_PER_SUBJECT_MAX, TEAM_LEVEL};
 use redlatch_types::records::{
-    ActorKind, BaseV1, CheckJobV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, GitRef, LandPayload,
+    ActorKind, BaseV1, CheckJobV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, GateVerdict, GitRef,
+    LandPayload,
 };
 use redlatch_types::{Envelope, MissionNumber, Refusal, SubjectId};
 
@@ -194,7 +195,19 @@ pub(crate) fn reported(state: &mut Authority, runner: &SubjectId, receipt: &Gate
     if let Some(tries) = check.and_then(|it| it.options.tries) {
         tries::count(state, receipt, tries, &mut result);
     }
+    if receipt.verdict_and_findings.verdict == GateVerdict::NotRun {
+        waive(state, &job, receipt);
+    }
     state.checks.insert(id, CheckJob { result: Some(result), ..job });
+}
+
+/// Waives a check that a runner could not run, for the request whose job it was. A mission needs its checks.
+fn waive(state: &mut Authority, job: &CheckJob, receipt: &GateReceiptV1) {
+    let Some((_, requested)) = &job.queued else { return };
+    let entries = state.queue.iter().filter(|it| it.request.mission_id_optional.is_none());
+    let Some(id) = entries.filter(|it| state.requested(it) == *requested).map(|it| it.id).next() else { return };
+    let not_run = state.request_facts.entry(id).or_default().not_run.get_or_insert_default();
+    not_run.insert(receipt.gate_id.clone(), receipt.verdict_and_findings.log_digest);
 }
 
 /// Forgets the jobs that have expired.

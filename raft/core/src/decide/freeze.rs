@@ -67,6 +67,7 @@ pub(super) fn compose(
     let checked = check_landing(state, governance, subject, proposal, may_be_review)?;
     let mut notes = checked.notes;
     notes.extend(entry.and_then(|it| state.size_note(it)));
+    notes.extend(entry.into_iter().flat_map(|it| state.not_run_notes(it)));
     notes.extend(owners::notes(state, governance, proposal));
     let earlier_decline = declined::check_proposal(state, proposal)?;
     let repeat = repeats::check_proposal(state, proposal)?;

@@ -16,9 +16,9 @@ use redlatch_types::limits::{
 };
 use redlatch_types::records::{
     ActionPayload, ActorKind, AutonomyGrantV1, BlockPayload, CheckV1, ClientIdentityV1, ConstitutionV1, ContractV1,
-    EvidenceActV1, EvidenceRuleV1, GateReceiptV1, GenesisV1, GrantPayload, HumanKeyV1, KeyPayload, MissionActV1,
-    MissionDecision, ProposalV1, QueueActV1, RollbackPlan, RootActV1, RosterPayload, RosterV1, RunActV1, RunEnd,
-    RunnerEvidence, SubjectPayload,
+    EvidenceActV1, EvidenceRuleV1, GateReceiptV1, GateVerdict, GenesisV1, GrantPayload, HumanKeyV1, KeyPayload,
+    MissionActV1, MissionDecision, ProposalV1, QueueActV1, RollbackPlan, RootActV1, RosterPayload, RosterV1, RunActV1,
+    RunEnd, RunnerEvidence, SubjectPayload,
 };
 
 use crate::admit::Command;
@@ -49,7 +49,8 @@ pub(super) fn check(state: &Authority, command: &Command) -> Result<(), Refusal>
     if level < SERVICE_BUILDS_LEVEL && lists_services(command) {
         return Err(Refusal::FeatureLevel);
     }
-    if level < NOTE_LEVEL && has_receipt(command, GateReceiptV1::has_typed_notes) {
+    let is_later = |it: &GateReceiptV1| it.has_typed_notes() || it.verdict_and_findings.verdict == GateVerdict::NotRun;
+    if level < NOTE_LEVEL && has_receipt(command, is_later) {
         return Err(Refusal::FeatureLevel);
     }
 

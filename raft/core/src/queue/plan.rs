@@ -263,7 +263,7 @@ impl Planner<'_> {
         let mut needed = governance.constitution.checks_of(&request.land.resource);
         needed.any(|check| {
             let mut runners = check.runners.iter().filter_map(|it| governance.enrolled(it));
-            !request.waived_checks.contains(&check.name)
+            !self.state.waived_checks(self.entry).contains(&check.name)
                 && !runners.any(|it| governance.may_check(it, check, &self.entry.agent))
         })
     }
@@ -395,7 +395,7 @@ impl Planner<'_> {
     fn add_check(&self, checks: &mut Checks, land: &LandPayload, check: &CheckV1) {
         let state = self.state;
         let entry = self.entry;
-        if entry.request.waived_checks.contains(&check.name) {
+        if state.waived_checks(entry).contains(&check.name) {
             return;
         }
         let requested = state.requested(entry);

@@ -1,12 +1,14 @@
 //! Composes the check requests and the proposal for a landing request, as the request's agent would. The journal does
 //! this when the git gate advances the request, so the gate cannot choose the grant, the evidence or who decides.
 
+use std::collections::BTreeSet;
+
 use redlatch_types::limits::QUEUE_EFFECT_DEADLINE_MS;
 use redlatch_types::records::{
     ActionPayload, AuthorityVariant, CheckRequestV1, LandPayload, LandingMethod, LandingNote, NoteKind, NoteV1,
     ProposalV1, RollbackPlan,
 };
-use redlatch_types::{Digest, GrantId};
+use redlatch_types::{Digest, GrantId, Name};
 
 use super::Entry;
 use crate::authority::{Authority, Governance};
@@ -20,6 +22,23 @@ pub(crate) fn approves_change(governance: &Governance, entry: &Entry) -> bool {
 }
 
 impl Authority {
+    fn not_run(&self, entry: &Entry) -> impl Iterator<Item = (&Name, &Digest)> {
+        self.request_facts.get(&entry.id).into_iter().flat_map(|it| it.not_run.iter().flatten())
+    }
+
+    /// The checks that the agent has waived, and those that a runner could not run. Sorted.
+    pub(crate) fn waived_checks(&self, entry: &Entry) -> Vec<Name> {
+        let not_run = self.not_run(entry).map(|(name, _)| name);
+        BTreeSet::from_iter(entry.request.waived_checks.iter().chain(not_run)).into_iter().cloned().collect()
+    }
+
+    /// The notes that tell persons why checks are waived that the agent has not waived.
+    pub(crate) fn not_run_notes(&self, entry: &Entry) -> Vec<NoteV1> {
+        let text = "the runner has failed three times on this change, but not on its base";
+        let note = |log: &Digest| LandingNote::new(NoteKind::NotRun, text, Some(*log));
+        self.not_run(entry).map(|(name, log)| NoteV1::Remark(name.clone(), note(log))).collect()
+    }
+
     /// The note for the intents of a request that verifiers have found too large.
     pub(crate) fn size_note(&self, entry: &Entry) -> Option<NoteV1> {
         let limit = self.request_facts.get(&entry.id)?.too_large.as_ref()?;
@@ -66,7 +85,7 @@ pub(crate) fn proposal(state: &Authority, governance: &Governance, entry: &Entry
         mission_id_optional: request.mission_id_optional.clone(),
         ingress: request.ingress,
         base_optional: request.base_optional.clone(),
-        waived_checks: request.waived_checks.clone(),
+        waived_checks: state.waived_checks(entry),
         pull_request_optional: entry.pull_request(),
         ..ProposalV1::new(branch.repository.clone(), payload, rollback, request.expires_at, QUEUE_EFFECT_DEADLINE_MS)
     }
@@ -102,7 +121,7 @@ pub(super) fn decider(state: &Authority, governance: &Governance, entry: &Entry)
     let mut covering_grants = agents_grants.filter(|(_, it)| covers(governance, &it.grant, &payload, &classified));
     if let Some((id, _)) = covering_grants.clone().find(|(_, it)| now < it.grant.expires_at && it.left(now) > 0) {
         let is_autonomous = classified.variant != AuthorityVariant::Human
-            && request.waived_checks.is_empty()
+            && state.waived_checks(entry).is_empty()
             && state.size_note(entry).is_none();
         return Decider { grant: Some(*id), asks_persons: false, is_autonomous };
     }

@@ -35,6 +35,12 @@ pub(crate) enum ServerCommand {
         #[command(flatten)]
         terminal: Terminal,
     },
+    /// End an emergency: restore the forge's rule, show the commits that came without a decision, and ask persons to
+    /// adopt them.
+    Repair {
+        #[command(flatten)]
+        terminal: Terminal,
+    },
     /// Give the repositories back to the forge, and delete this server's organism.
     Remove {
         #[command(flatten)]
@@ -57,6 +63,7 @@ pub(crate) async fn run(command: &ServerCommand) -> Done {
         ServerCommand::Found { request, terminal } => Box::pin(server::found(request, terminal, reporter)).await?,
         ServerCommand::Backup => Box::pin(server::back_up(reporter)).await?,
         ServerCommand::Restore { request, terminal } => Box::pin(server::restore(request, terminal, reporter)).await?,
+        ServerCommand::Repair { terminal } => Box::pin(server::repair(terminal, reporter)).await?,
         ServerCommand::Remove { request, terminal } => Box::pin(server::remove(request, terminal, reporter)).await?,
     }
     Ok(0)

@@ -203,6 +203,9 @@ pub struct Status {
     /// The pushes that a git gate has claimed, and whose outcome it has not reported.
     #[serde(default)]
     pub unsettled: Vec<String>,
+    /// The actions whose outcome is unknown. Each blocks its resource until persons resolve it.
+    #[serde(default)]
+    pub unresolved: Vec<Unresolved>,
     /// The nodes, verifiers and services whose builds are not in the roster's lists.
     #[serde(default)]
     pub unlisted_builds: Vec<UnlistedBuild>,
@@ -389,4 +392,17 @@ pub struct Drift {
     pub kind: String,
     /// The difference in words.
     pub text: String,
+}
+
+/// An action whose executor does not know whether it has happened.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Unresolved {
+    /// The id that `propose resolve` takes.
+    pub transaction: String,
+    /// Its intent.
+    pub intent: String,
+    /// What it does, for people.
+    pub action: String,
+    /// Whether a resolution must also name the head of a ref.
+    pub moves_ref: bool,
 }

@@ -55,7 +55,7 @@ pub use chaos::{ChaosFault, ChaosGap, ChaosLanding, ChaosLeader, ChaosPromise, C
 pub use check::{CheckLog, CheckTry, CommitChecks};
 pub use cluster::{
     AskedVerifier, Certificate, CreatedOrganism, Drift, Effect, FoundingAnswer, NewNode, Node, PendingRollback, Pinned,
-    Pins, Problem, Process, RejoinedNode, Running, Serving, State, Status, UnlistedBuild,
+    Pins, Problem, Process, RejoinedNode, Running, Serving, State, Status, UnlistedBuild, Unresolved,
 };
 pub use event::{EventView, Leaf};
 pub use failure::{Failed, FailureView};

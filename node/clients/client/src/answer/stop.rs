@@ -24,6 +24,10 @@ pub struct Raised {
     pub stopped: Vec<String>,
     /// Why everything is stopped, if the order has named something narrower.
     pub note: Option<String>,
+    /// For each repository in which others can push past the git gate, why. No stop holds them back. Empty if no node
+    /// answers.
+    #[serde(default)]
+    pub open: Vec<String>,
 }
 
 /// `red drill`: the landing that a RED has undone, and the reset that waits for persons.
@@ -62,6 +66,10 @@ pub struct Stop {
     /// The pushes that a git gate has claimed, and whose outcome it has not reported. Empty if no node answers.
     #[serde(default)]
     pub unsettled: Vec<String>,
+    /// For each repository in which others can push past the git gate, why. No stop holds them back. Empty if no node
+    /// answers.
+    #[serde(default)]
+    pub open: Vec<String>,
 }
 
 /// The answer of one source, or why it did not answer.

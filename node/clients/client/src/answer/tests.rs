@@ -343,7 +343,7 @@ structures! {
     Present { subject, instance, ingress, activity, age_ms, time_to_live_ms }
     Attached { host, changed }
     Proof { receipt }
-    Raised { outbox_epoch, order_id, organism, scope, stopped, note }
+    Raised { outbox_epoch, order_id, organism, scope, stopped, note, open }
     Drilled { repository, r#ref, intent, outbox_epoch, reset }
     Readings { reds }
     DecisionTimes {
@@ -365,7 +365,7 @@ structures! {
         organism, organism_name, development, one_server, state, mode, autonomy_epoch, quorum_key_epoch, roster_epoch,
         constitution_epoch, feature_level, live_intents, live_transactions, stop_path_age_ms, stop_path_proven, stops,
         rollbacks, nodes, parties, verifiers, certificates, history, begun_by, backup_age_ms, reported_backups, hints, unchecked_repositories,
-        drifts, unsettled, unlisted_builds, problems, protections, shared_servers
+        drifts, unsettled, unresolved, unlisted_builds, problems, protections, shared_servers
     }
     Problem { effect, party, repository, text, next }
     UnlistedBuild { role, name, build_id, is_certain }
@@ -376,7 +376,8 @@ structures! {
     CheckTry { check, number, state, runner, findings, log_digest }
     CheckLog { log_digest, log }
     Certificate { holder, expires_at_ms, note }
-    Stop { outbox, latches, hold, unsettled }
+    Unresolved { transaction, intent, action, moves_ref }
+    Stop { outbox, latches, hold, unsettled, open }
     Drift { repository, kind, text }
     PendingRollback { latch, intent, resource, state }
     Submitted { result, intent, event_id, position, term, index }

@@ -106,12 +106,23 @@ impl History {
         let age = fs::metadata(&head_file).ok().and_then(|it| it.modified().ok()?.elapsed().ok());
         let is_update_due = age.is_none_or(|it| it >= AGE_MAX);
         if is_update_due && lock.try_lock().is_ok() {
-            file::replace_file(&head_file, self.update().unwrap_or_default().as_bytes(), Access::Private).ok()?;
+            // Without a copy, each job fetches the whole history, and reports what goes wrong there.
+            let head = self.update().or_else(|failure| self.make_again(failure)).unwrap_or_default();
+            file::replace_file(&head_file, head.as_bytes(), Access::Private).ok()?;
             lock.unlock().ok()?;
         }
         lock.try_lock_shared().ok()?;
         let commit = fs::read_to_string(head_file).ok()?;
         if commit.is_empty() { None } else { Some((lock, commit)) }
+    }
+
+    /// Replaces a copy that cannot be updated although its source answers.
+    fn make_again(&self, failure: Failure) -> Result<String, Failure> {
+        if checkout::source::refs(&self.source, &["HEAD".to_owned()])?.is_empty() {
+            return Err(failure);
+        }
+        fs::remove_dir_all(self.folder.join(".git")).map_err(|error| failed("remove the history", &error))?;
+        self.update()
     }
 
     /// Fetches the default branch. Returns its head.

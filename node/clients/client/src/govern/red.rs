@@ -242,8 +242,15 @@ async fn stop(client: &Client, order: &Order, order_id: Digest) -> Result<Stoppe
         scope: scope.to_string(),
         stopped: [scope].into_iter().chain(proposer).map(|it| it.to_string()).collect(),
         note: note.map(|why| format!("everything is stopped, because {why}")),
+        open: open_repositories(client).await,
     };
     Ok(Stopped { answer, verbs: order.verbs.clone(), target })
+}
+
+/// Asks the nodes in which repositories a push can pass the stop. The RED is stored by now, so the wait is short.
+async fn open_repositories(client: &Client) -> Vec<String> {
+    let hurried = client.with_deadline(std::time::Duration::from_millis(500));
+    crate::node_status::of_nodes(&hurried).await.map(|it| it.open_lines()).unwrap_or_default()
 }
 
 /// Signs an order with the client's key and sends it to the sentinel. Needs no node.

@@ -34,8 +34,9 @@ use crate::config::read_policy;
 use crate::failure::{Failure, Unsuccessful};
 use crate::git::{Git, GitError, full_ref};
 use crate::receipt::Rejection;
-use compare::Graph;
+use compare::{Graph, Move};
 pub use fetch::fetch_receipts;
+use files::File;
 use moves::Leaves;
 pub use publish::Publisher;
 
@@ -47,6 +48,9 @@ const LIMITS: [&str; 2] = [
     "a later stop, which may have ordered a rollback: redlatch status shows stops",
     "that this clone is up to date: an older branch with its older receipts passes too",
 ];
+
+/// How many of the newest receipts an audit with `since` reads at first.
+const RECENT_RECEIPTS_MIN: usize = 64;
 
 const ONE_SERVER_LIMIT: &str = "that the administrator of the one server has forged no decision";
 
@@ -94,24 +98,63 @@ impl Audit {
             );
         }
         let (reference, head) = self.find_branch(&git)?;
-        let listed_commits = git.run(&[&Graph::LIST[..], &[&head, "--"]].concat())?;
-        let graph = Graph::parse(&String::from_utf8_lossy(&listed_commits));
-        let since = self.since.as_ref().map(|name| {
-            let found = commit_of(&git, name)?.filter(|it| graph.has(it));
-            found.ok_or_else(|| {
-                Failure::usage(format!("{name} is not a commit of {}", self.branch))
-                    .hint("if the branch had this commit, it was moved back: audit it since an earlier commit")
-            })
-        });
-        let mut answer = AuditedBranch {
+        let since = self.since.as_ref().map(|name| self.find_since(&git, name, &head)).transpose()?;
+        let receipts = commit_of(&git, RECEIPTS)?
+            .ok_or_else(|| Failure::usage("this clone has no journal receipts").hint(fetch_hint()))?;
+        let begin = || AuditedBranch {
             origin: policy.origin().to_string(),
-            reference,
-            since: since.transpose()?,
-            head,
+            reference: reference.clone(),
+            since: since.clone(),
+            head: head.clone(),
             limits: LIMITS.map(str::to_owned).into(),
             ..AuditedBranch::default()
         };
-        let leaves = read_leaves(&git, &policy, &mut answer).await?;
+        let unlisted = |error: GitError| match git.promisor() {
+            Some(_) => Failure::usage("this partial clone lacks the files of the receipts")
+                .hint("clone again without --filter"),
+            None => error.into(),
+        };
+        // The newest receipts suffice if they prove every move after a landing that the auditor accepts. Any doubt makes
+        // the audit read more, and at last everything.
+        let mut count = RECENT_RECEIPTS_MIN;
+        while let Some(since) = &since
+            && let Some(recent) = files::newest(&git, &receipts, count).await.map_err(unlisted)?
+        {
+            let accepted = git.run(&[&Graph::LIST[..], &[&format!("--max-count={count}"), since, "--"]].concat())?;
+            let later = git.run(&[&Graph::LIST[..], &[&head, "--not", since, "--"]].concat())?;
+            let graph = Graph::parse(&String::from_utf8_lossy(&[accepted, later].concat()));
+            let (answer, moves) = self.judge(&git, &policy, &graph, &recent, begin())?;
+            if answer.proven && graph.accepts_a_landing(since, &moves) {
+                return Ok(answer);
+            }
+            count *= 4;
+        }
+        let graph = Graph::parse(&String::from_utf8_lossy(&git.run(&[&Graph::LIST[..], &[&head, "--"]].concat())?));
+        let all = files::list(&git, &receipts, &[]).await.map_err(unlisted)?;
+        Ok(self.judge(&git, &policy, &graph, &all, begin())?.0)
+    }
+
+    /// Resolves the commit at which the audit begins. It must be an ancestor of `head`.
+    fn find_since(&self, git: &Git, name: &str, head: &str) -> Result<String, Failure> {
+        if let Some(since) = commit_of(git, name)?
+            && git.run(&[&Graph::LIST[..], &["--max-count=1", &since, "--not", head, "--"]].concat())?.is_empty()
+        {
+            return Ok(since);
+        }
+        Err(Failure::usage(format!("{name} is not a commit of {}", self.branch))
+            .hint("if the branch had this commit, it was moved back: audit it since an earlier commit"))
+    }
+
+    /// Compares the graph with the moves that these files prove. Returns the completed answer, and those moves.
+    fn judge(
+        &self,
+        git: &Git,
+        policy: &Policy,
+        graph: &Graph,
+        listed: &[File],
+        mut answer: AuditedBranch,
+    ) -> Result<(AuditedBranch, Vec<Move>), Failure> {
+        let leaves = read_leaves(git, policy, listed, &mut answer)?;
         let mut repositories = leaves.repositories();
         if let Some(named) = &self.repository {
             if let Some(other) = repositories.first()
@@ -134,12 +177,12 @@ impl Audit {
             repositories.pop_first().map(|repository| GitRef { repository, reference: Text::lossy(&answer.reference) });
         answer.repository = branch.as_ref().map(|it| it.repository.to_string());
         let moves = branch.map(|it| leaves.moves(&it, policy.origin())).unwrap_or_default();
-        compare::compare(&graph, &moves, &mut answer);
+        compare::compare(graph, &moves, &mut answer);
         answer.one_server = policy.origin().stage == Stage::OneServer || answer.moves.iter().any(|it| it.one_server);
         if answer.one_server {
             answer.limits.push(ONE_SERVER_LIMIT.to_owned());
         }
-        Ok(answer)
+        Ok((answer, moves))
     }
 
     /// Returns the full name of the audited ref in the gated repository, and the ref's commit in the clone.
@@ -206,21 +249,13 @@ fn replaced_parties(position: u64, event: &Event) -> Vec<String> {
         .collect()
 }
 
-/// Verifies the receipts in the clone, and returns the leaves that they prove. Adds to `answer` the rejected receipts,
+/// Verifies the listed receipts, and returns the leaves that they prove. Adds to `answer` the rejected receipts,
 /// the replaced parties, and the time of the latest receipt.
-async fn read_leaves(git: &Git, policy: &Policy, answer: &mut AuditedBranch) -> Result<Leaves, Failure> {
-    let commit = commit_of(git, RECEIPTS)?
-        .ok_or_else(|| Failure::usage("this clone has no journal receipts").hint(fetch_hint()))?;
-    let listed = files::list(git, &commit).await.map_err(|error| match git.promisor() {
-        Some(_) => {
-            Failure::usage("this partial clone lacks the files of the receipts").hint("clone again without --filter")
-        }
-        None => error.into(),
-    })?;
+fn read_leaves(git: &Git, policy: &Policy, listed: &[File], answer: &mut AuditedBranch) -> Result<Leaves, Failure> {
     let mut leaves = Leaves::default();
     let mut time_s = None;
     let mut unmet = Vec::new();
-    files::verify(git, &listed, policy, |file, verdict| match verdict {
+    files::verify(git, listed, policy, |file, verdict| match verdict {
         Ok(leaf) => {
             time_s = time_s.max(Some(leaf.time_s));
             answer.replaced.extend(replaced_parties(leaf.position, &leaf.event));

@@ -1,6 +1,7 @@
 //! Judges the organism's health, so that `redlatch status`, the manifest and the console all give the same verdict.
 //!
-//! The verdict *green* means that every repository can land, and that a RED would get through. (It is unrelated to the
+//! The verdict *green* means that every repository can land, that its git gate is the only way in, that a RED would get
+//! through, and that every node has the whole journal. (It is unrelated to the
 //! sentinel's GREEN.) The verdict follows from a list of *problems*, each with an *effect*: stopped, unavailable or
 //! degraded. An organism whose problems only degrade it is still green. A *party* is a process of the organism.
 //! The *stop path* is the way that a RED takes from the sentinel through the actuator into the journal.
@@ -20,13 +21,14 @@ mod parties;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_base::metric_name::GaugeName;
+use redlatch_base::metric_name::{GaugeName, gauge_text};
 use redlatch_proto::v1;
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::limits::GROUP_SIGNERS;
 use redlatch_types::records::{OutcomeKind, SentinelLine};
 
-use crate::answer::{Drift, Effect, Hold, Node, Outbox, Problem, State, Status, View};
+use crate::answer::{Drift, Effect, Hold, Node, Outbox, Problem, State, Status, Unresolved, View};
+use crate::escape;
 use crate::in_force::InForce;
 use crate::reported;
 pub use landings::RELAY_UNREACHED;
@@ -102,8 +104,10 @@ impl Status {
             Problem::new(Effect::Degraded, text, "Run redlatch doctor on its host").of(party.id())
         }));
         problems.extend(degraded);
+        problems.extend(faults::of_routines(observed, &parties, &problems));
+        problems.extend(faults::of_backups(observed));
         problems.extend(faults::of_disks(observed, &parties));
-        problems.extend(self.drifts.iter().filter(|it| it.is_known()).map(|drift| {
+        problems.extend(self.drifts.iter().filter(|it| it.is_known() && !it.is_open()).map(|drift| {
             let text = format!("drift in {}", drift.repository);
             Problem::new(Effect::Degraded, text, "Examine the drift that redlatch status lists").at(&drift.repository)
         }));
@@ -127,6 +131,21 @@ impl Status {
         self.problems = problems;
     }
 
+    /// One problem for each repository in which others can push past the git gate.
+    pub fn open_repositories(&self) -> Vec<Problem> {
+        let next = if self.one_server { "Run redlatch server repair" } else { "Run redlatch gate repair on its host" };
+        let open = self.drifts.iter().filter(|it| it.is_open()).map(|drift| {
+            let text = format!("{} is open, and no stop holds a push back: {}", drift.repository, drift.text);
+            Problem::unavailable(text, next).at(&drift.repository)
+        });
+        open.collect()
+    }
+
+    /// [`Status::open_repositories`] as lines for people.
+    pub fn open_lines(&self) -> Vec<String> {
+        self.open_repositories().iter().map(|it| escape::line(&format!("{}. {}", it.text, it.next))).collect()
+    }
+
     /// The nodes that answer, without those that have missed a recovery.
     pub fn answering(&self) -> impl Iterator<Item = &Node> + Clone {
         let nodes = self.nodes.iter();
@@ -144,6 +163,18 @@ impl Drift {
     /// on Gitea, for example, never sees the whole protection of a branch.
     pub fn is_known(&self) -> bool {
         self.kind != "unknown"
+    }
+
+    fn is_open(&self) -> bool {
+        self.kind == "weakened"
+    }
+}
+
+impl Unresolved {
+    /// The command that records the outcome.
+    pub fn command(&self) -> String {
+        let head = if self.moves_ref { " --head COMMIT" } else { "" };
+        format!("redlatch propose resolve {} done{head} (or failed)", self.transaction)
     }
 }
 
@@ -180,7 +211,7 @@ pub fn metrics(problems: &[Problem]) -> String {
         let count = problems.iter().filter(|it| it.effect == effect).count();
         format!("{{effect=\"{}\"}} {count}", effect.word())
     });
-    gauge(PROBLEMS, "Problems that `redlatch status` names.", series)
+    gauge_text(PROBLEMS, "Problems that `redlatch status` names.", series)
 }
 
 /// The parties that are down, the certificates and the caller's backup, in the text format of Prometheus.
@@ -190,19 +221,11 @@ pub fn party_metrics(parties: &[Party], observed: &Observed, backup_age_ms: Opti
     let expiries = reports
         .filter_map(|(holder, it)| Some(format!("{{holder={holder:?}}} {}", it.certificate.as_ref()?.expires_at_ms)));
     [
-        gauge(IS_DOWN, "Whether a party does not do its work.", down),
-        gauge(EXPIRY, "When a certificate expires.", expiries),
-        gauge(BACKUP_AGE, "Age of the backup on this machine.", backup_age_ms.map(|it| format!(" {it}"))),
+        gauge_text(IS_DOWN, "Whether a party does not do its work.", down),
+        gauge_text(EXPIRY, "When a certificate expires.", expiries),
+        gauge_text(BACKUP_AGE, "Age of the backup on this machine.", backup_age_ms.map(|it| format!(" {it}"))),
     ]
     .concat()
-}
-
-/// Formats one gauge for Prometheus. Each item of `series` is the rest of a line after the name: the labels and the
-/// value.
-fn gauge(name: GaugeName, help: &str, series: impl IntoIterator<Item = String>) -> String {
-    let name = name.as_str();
-    let lines = Vec::from_iter(series.into_iter().map(|it| format!("{name}{it}\n")));
-    format!("# HELP {name} {help}\n# TYPE {name} gauge\n{}", lines.concat())
 }
 
 /// The unsafe defaults of an earlier release about which persons or the root have not answered yet.
@@ -235,7 +258,8 @@ fn stop(text: impl Into<String>) -> Problem {
     Problem::new(Effect::Stopped, text, "See redlatch red show")
 }
 
-/// The problems that the nodes' own status shows: stops, open rollbacks, and the lack of a majority.
+/// The problems that the nodes' own status shows: stops, open rollbacks and repositories, the lack of a majority, and
+/// unknown outcomes.
 fn of_nodes(status: &Status) -> Vec<Problem> {
     let is_stopped = !status.stops.is_empty() || status.answering().any(|it| it.held_reds.0 > 0);
     let stopped = is_stopped.then(|| stop(NODES_HAVE_STOP));
@@ -251,7 +275,11 @@ fn of_nodes(status: &Status) -> Vec<Problem> {
     });
     let text = "no majority of the nodes with a leader answers, so nothing lands";
     let outage = (!status.has_majority()).then(|| Problem::unavailable(text, EXAMINE));
-    stopped.into_iter().chain(rollbacks).chain(outage).collect()
+    let unresolved = status.unresolved.iter().map(|it| {
+        let text = format!("the outcome of {} is unknown, so its resource is blocked", it.action);
+        Problem::new(Effect::Attention, text, format!("Look whether it has happened, and run {}", it.command()))
+    });
+    stopped.into_iter().chain(rollbacks).chain(status.open_repositories()).chain(outage).chain(unresolved).collect()
 }
 
 /// The stops that the sentinel and the actuator report. A RED counts as a stop as soon as the sentinel has signed it,

@@ -285,7 +285,7 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> Decision {
         NoteKind::FailedTry => format!("check {name} has {it}"),
         NoteKind::Owners => format!("owners in {name} decide: {it}"),
         NoteKind::Repeat => it.to_string(),
-        NoteKind::TooLarge => format!("persons decide: {it}"),
+        NoteKind::TooLarge | NoteKind::NotRun => format!("persons decide: {it}"),
         _ => format!("persons decide: check {name}: {it}"),
     });
     let reported = Decision {

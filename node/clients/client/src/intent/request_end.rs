@@ -110,7 +110,7 @@ pub(crate) fn end_failure(end: &RequestEndV1) -> Failure {
             failure.caused_by(FailureCause::Declined).hint(hint)
         }
         (RequestEnd::Conflict, _) => {
-            failure.hint("fetch the branch, run git rebase on it, resolve the conflicts, and run redlatch land again")
+            failure.hint("fetch the branch, run git rebase on it, resolve the conflicts, run git rebase --continue, and run redlatch land again")
         }
         (RequestEnd::Empty, _) => already_contained(),
         (RequestEnd::Stopped, Some(stop)) => Cause::of_refusal(stop).failure(),
@@ -134,5 +134,7 @@ pub(crate) fn conflict_hint(folder: &Path, address: &str, reference: &str) -> St
     let path = folder.join(address).canonicalize().ok().filter(|_| address.contains('/'));
     let address = shell_word(&path.map_or_else(|| without_login(address), |it| it.display().to_string()));
     let reference = shell_word(reference);
-    format!("run git pull --rebase {address} {reference}, resolve the conflicts, and run redlatch land again")
+    format!(
+        "run git pull --rebase {address} {reference}, resolve the conflicts, run git rebase --continue, and run redlatch land again"
+    )
 }

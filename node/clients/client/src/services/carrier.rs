@@ -13,19 +13,22 @@ mod packs;
 mod size;
 #[cfg(test)]
 mod tests;
+mod trouble;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
+use redlatch_base::routine::Routine;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_gate::GateError;
 use redlatch_gate::push::{CANDIDATES, EVIDENCE};
 use redlatch_journal::queue::{Entry, Step};
-use redlatch_link::fetch_checks::checked_fetch;
-use redlatch_link::rebuild::{BuildError, Rebuild};
+use redlatch_link::fetch_checks::{checked_fetch, is_verdict_of_fetch};
+use redlatch_link::rebuild::{BuildError, Rebuild, has_conflict};
 use redlatch_proto::v1;
 use redlatch_proto::v1::support_request::Support;
 use redlatch_types::limits::REQUEST_REMARKS_MAX;
@@ -41,21 +44,19 @@ use crate::git::{Git, GitError, ObjectId, listed_refs};
 use crate::in_force::InForce;
 use crate::intent::cause::{Cause, Prospect};
 use crate::intent::watch::Watch;
+use crate::meant::Built;
 use crate::push;
 use crate::work::queue::Listing;
 
 pub use forge::{ForgeLanding, ListedCommit, PullRequests};
 use lines::LastLines;
 use packs::{PackContents, PackSender};
+use trouble::Unmoved;
 
 /// Pause before a step is repeated, and between two heartbeats to the leader.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Longest pause between two tries at a step that asks a forge.
 const FORGE_PAUSE_MAX: Duration = Duration::from_secs(120);
-/// How often a step may fail without an outage before its request ends.
-const FAILURES_MAX: u32 = 5;
-/// Replaces `FAILURES_MAX` on a forge. It is higher, because a forge's rate limits and errors look like refusals.
-const FORGE_FAILURES_MAX: u32 = 25;
 /// How long a request waits while the journal refuses its decision as unauthorized, expired or over budget. Then the
 /// request ends, because it keeps the other requests waiting.
 const DECISION_WAIT: Duration = Duration::from_secs(120);
@@ -106,14 +107,13 @@ impl GatedRepository {
             // Store the object under a ref. Git then tells the forge that it has the object, which keeps the next fetch
             // small.
             let spec = format!("+{name}:{}", if name.starts_with("refs/") { name } else { "refs/kept/queue" });
-            remote.run(&checked_fetch(&[
-                "-q",
-                "--no-tags",
-                "--no-write-fetch-head",
-                "--end-of-options",
-                url,
-                &spec,
-            ]))?;
+            let options = ["-q", "--no-tags", "--no-write-fetch-head", "--end-of-options", url, &spec];
+            match remote.run(&checked_fetch(&options)) {
+                Err(GitError::Failed { stderr, .. }) if is_verdict_of_fetch(&stderr) => {
+                    return Err(GitError::NotFetched { name: name.to_owned(), reason: stderr });
+                }
+                fetched => fetched?,
+            };
         }
         Ok(())
     }
@@ -123,8 +123,14 @@ impl GatedRepository {
         let id = ObjectId::of_bytes(&id.0).map(|(it, _)| it);
         if let Some(id) = &id {
             self.fetch(&id.to_string())?;
+            self.read(id)?;
         }
         Ok(id)
+    }
+
+    /// Like [`GatedRepository::commit`], for an id that must be valid.
+    fn present_commit(&self, id: &Bytes) -> Result<ObjectId, GitError> {
+        self.commit(id)?.ok_or_else(|| GitError::NoCommit(hex::encode(&id.0)))
     }
 
     /// The commit at which a ref is in the gated repository. Empty if the ref does not exist.
@@ -152,7 +158,7 @@ impl GatedRepository {
     /// # Errors
     /// [`GitError`] if the repository lacks the candidate, or refuses the push.
     pub fn set_free_branch(&self, reference: &str, commit: &Bytes) -> Result<(), GitError> {
-        self.set_ref(reference, &self.commit(commit)?.ok_or(GitError::Unreadable("an id"))?).map(drop)
+        self.set_ref(reference, &self.present_commit(commit)?).map(drop)
     }
 
     fn set_ref(&self, reference: &str, commit: &ObjectId) -> Result<Vec<u8>, GitError> {
@@ -172,10 +178,30 @@ struct Tries {
     since: Monotonic,
     /// The earliest time for the next try.
     next: Monotonic,
-    /// How many tries have failed. Temporary failures are not counted.
-    failures: u32,
+    /// How many tries have failed by the request's own fault.
+    verdicts: u32,
+    /// Whether the last try has failed for any other reason.
+    is_trouble: bool,
+    /// Since when such tries fail, although the repository passes the control.
+    unexplained_since: Option<Monotonic>,
     /// The text of the last reported failure. Empty if no try has failed.
     reported: String,
+}
+
+impl Tries {
+    fn first(step: &Step) -> Tries {
+        let now = Monotonic::now();
+        let step = step.clone();
+        Tries {
+            step,
+            since: now,
+            next: now,
+            verdicts: 0,
+            is_trouble: false,
+            unexplained_since: None,
+            reported: String::new(),
+        }
+    }
 }
 
 /// Carries the requests of one repository.
@@ -184,12 +210,17 @@ pub struct Carrier {
     tries: BTreeMap<Digest, Tries>,
     lines: LastLines,
     packs: PackSender,
+    unmoved: Unmoved,
+    routine: Routine,
 }
 
 impl Carrier {
-    /// A carrier for this repository. It contacts no node until `run` is called.
-    pub fn new(repository: Name) -> Carrier {
-        Carrier { repository, tries: BTreeMap::new(), lines: LastLines::default(), packs: PackSender::default() }
+    /// A carrier for this repository. It contacts no node until `run` is called. A round of `routine` fails
+    /// while a trouble of this machine holds up a request or a branch.
+    pub fn new(repository: Name, routine: Routine) -> Carrier {
+        let lines = LastLines::default();
+        let packs = PackSender::default();
+        Carrier { repository, tries: BTreeMap::new(), lines, packs, unmoved: Unmoved::default(), routine }
     }
 
     /// Carries requests for about this long. `client` has the gate's key.
@@ -213,6 +244,8 @@ impl Carrier {
             let listing = client.listing_after(known_version, self.queue_request()).await?;
             is_asking.store(false, Ordering::Relaxed);
             self.round(&client, gated, &listing).await?;
+            let troubled = self.tries.values().find(|it| it.is_trouble).map(|it| &it.reported);
+            self.routine.note(self.unmoved.error().or(troubled).map_or(Ok(()), Err));
             known_version = Some(listing.version);
         }
         Ok(())
@@ -234,14 +267,13 @@ impl Carrier {
     /// Tries the next step of each request once. Skips steps that only wait, and steps whose retry is not due yet.
     async fn round(&mut self, client: &Client, gated: &GatedRepository, listing: &Listing) -> Result<(), Failure> {
         self.tries.retain(|id, tries| listing.find(*id).is_some_and(|(_, step)| *step == tries.step));
+        self.unmoved.retain(gated, listing);
         for (entry, step) in &listing.entries {
-            let now = Monotonic::now();
             if matches!(step, Step::Persons(..) | Step::Behind(_) | Step::Reserved | Step::Checks(_)) {
                 continue;
             }
-            let first = || Tries { step: step.clone(), since: now, next: now, failures: 0, reported: String::new() };
-            let tries = self.tries.entry(entry.id).or_insert_with(first);
-            if now < tries.next {
+            let tries = self.tries.entry(entry.id).or_insert_with(|| Tries::first(step));
+            if Monotonic::now() < tries.next {
                 continue;
             }
             client.restart_deadline();
@@ -249,9 +281,23 @@ impl Carrier {
             // In a held organism, only a committed landing goes on. The other steps wait for the raise.
             let is_due = !rules.is_held() || matches!(step, Step::Move(_));
             if is_due && signer.subject.subject_id == entry.request.executor_subject_id {
-                Carried { client, signer, rules, gated, lines: &self.lines, packs: &self.packs, entry }
-                    .try_step(tries)
-                    .await?;
+                let holds_up_others = listing.entries.iter().any(|(_, it)| *it == Step::Behind(entry.id));
+                Carried {
+                    client,
+                    signer,
+                    rules,
+                    gated,
+                    lines: &self.lines,
+                    packs: &self.packs,
+                    unmoved: &self.unmoved,
+                    entry,
+                }
+                .try_step(tries, holds_up_others)
+                .await?;
+                if matches!(step, Step::Move(_)) && gated.forge.is_none() {
+                    let moved = if tries.reported.is_empty() { Ok(()) } else { Err(tries.reported.as_str()) };
+                    self.unmoved.note(&entry.request.land.resource.reference, moved);
+                }
             }
             // The pause grows with the age of the step. It may grow longer on a forge, because a request can wait there
             // for days, and each try uses calls of the forge's API.
@@ -285,6 +331,7 @@ struct Carried<'a> {
     gated: &'a GatedRepository,
     lines: &'a LastLines,
     packs: &'a PackSender,
+    unmoved: &'a Unmoved,
     entry: &'a Entry,
 }
 
@@ -295,6 +342,9 @@ impl Carried<'_> {
             && let Some(act) = pull_requests.before(self.entry, &tries.step, &self.rules.constitution).await?
         {
             return Ok(Some(act));
+        }
+        if matches!(tries.step, Step::Freeze(_) | Step::Build(_, false)) {
+            self.unmoved.check(self.gated, &self.entry.request.land.resource.reference)?;
         }
         match &tries.step {
             Step::Forge(_) => Ok(None),
@@ -325,34 +375,35 @@ impl Carried<'_> {
         Ok(self.client.ask(async |left| self.client.nodes.resource(branch, left).await).await?.head.is_some())
     }
 
-    /// Tries the step once, and submits its act. After too many failures that are not temporary, ends the request.
-    async fn try_step(&self, tries: &mut Tries) -> Result<(), Failure> {
+    /// Tries the step once, and submits its act. Ends the request if [`Tries::fail`] says so.
+    async fn try_step(&self, tries: &mut Tries, holds_up_others: bool) -> Result<(), Failure> {
         let id = self.entry.id;
         let failure = match self.work(tries).await {
-            Ok(None) => return Ok(()),
+            Ok(None) => None,
             Ok(Some(act)) => match self.client.act_on_queue(self.signer, &act).await? {
                 Ok(_) if self.is_ready_after(&act, &tries.step) => {
-                    // Ask for the freeze at once. If the journal refuses it, the next round tries again.
-                    let _ = self.client.act_on_queue(self.signer, &QueueActV1::Advance(id)).await?;
-                    return Ok(());
+                    let frozen = self.client.act_on_queue(self.signer, &QueueActV1::Advance(id)).await?;
+                    frozen.ignore("the next round asks for the freeze again");
+                    None
                 }
                 // The request has another step by now.
-                Ok(_) | Err(Refusal::WrongState | Refusal::StaleHead | Refusal::UnknownIntent) => return Ok(()),
-                Err(refusal) => refused(refusal),
+                Ok(_) | Err(Refusal::WrongState | Refusal::StaleHead | Refusal::UnknownIntent) => None,
+                Err(refusal) => Some(refused(refusal)),
             },
-            Err(failure) => failure,
+            Err(failure) => Some(failure),
+        };
+        let Some(failure) = failure else {
+            tries.is_trouble = false;
+            tries.reported.clear();
+            return Ok(());
         };
         if tries.reported != failure.text {
             tries.reported.clone_from(&failure.text);
             self.client.reporter().notice(format!("request {id} waits: {}", failure.text));
         }
-        if !push::is_temporary(&failure) {
-            tries.failures += 1;
-        }
-        let failures_max = if self.gated.forge.is_some() { FORGE_FAILURES_MAX } else { FAILURES_MAX };
-        if tries.failures >= failures_max {
-            // A refusal means that the request has moved on.
-            let _ = self.client.act_on_queue(self.signer, &self.end(&failure)).await?;
+        if tries.fail(&failure, self.gated, holds_up_others) {
+            let ended = self.client.act_on_queue(self.signer, &self.end(&failure)).await?;
+            ended.ignore("a refusal means that the request has moved on");
         }
         Ok(())
     }
@@ -387,7 +438,7 @@ impl Carried<'_> {
     fn list(&self, above: Option<&Bytes>) -> Result<QueueActV1, Failure> {
         let git = &self.gated.git;
         let land = &self.entry.request.land;
-        let head = self.gated.commit(&land.new)?.ok_or(GitError::Unreadable("an id"))?;
+        let head = self.gated.present_commit(&land.new)?;
         let mut bases = Vec::new();
         for base in [&land.old].into_iter().chain(above) {
             bases.extend(self.gated.commit(base)?);
@@ -408,7 +459,11 @@ impl Carried<'_> {
         let git = &self.gated.git;
         let request = &self.entry.request;
         let onto = onto.map_or_else(|| self.gated.head(&request.land.resource.reference), Ok)?;
-        let head = self.gated.commit(&request.land.new)?.ok_or(GitError::Unreadable("an id"))?;
+        let head = self.gated.present_commit(&request.land.new)?;
+        if has_conflict(&self.gated.read(&head)?) {
+            let remark = Text::lossy("the commit has an unresolved conflict: run jj resolve, and land again");
+            return Ok(QueueActV1::End(self.entry.id, RequestEnd::Refused, None, vec![remark]));
+        }
         // A new branch without a base is compared with the default branch, as the hooks do.
         let base = match &request.base_optional {
             Some(base) => self.gated.commit(&base.head)?,
@@ -445,7 +500,9 @@ impl Carried<'_> {
             }
             Err(BuildError::Conflict(reason)) => BuildResult::Conflict(Text::lossy(&reason)),
             Err(BuildError::Empty) => BuildResult::Empty,
-            Err(error) => return Err(Failure::new(ExitCode::Error, error.to_string())),
+            Err(error @ (BuildError::Git(_) | BuildError::OtherCommit(_))) => {
+                return Err(Failure::new(ExitCode::Error, error.to_string()));
+            }
         };
         Ok(QueueActV1::Build(self.entry.id, BuildV1 { onto, result }))
     }
@@ -477,14 +534,24 @@ impl Carried<'_> {
             requested.base.clone_from(&parent.commit);
         }
         let landed = parent.and_then(|it| it.landed_as_optional.as_ref()).unwrap_or(&requested.base);
-        let mut rebuild = Rebuild::new(&self.gated.git, &requested, onto).with_message(message);
+        let mut rebuild =
+            Rebuild::new(&self.gated.git, &requested, onto).with_message(message).at_level(self.rules.feature_level);
         if self.gated.forge.is_some() {
             rebuild = rebuild.reapplying_undone();
         }
-        let commit = rebuild.commit_after(landed).await?;
+        let built = rebuild.commit_after(landed).await;
         if requested.method == LandingMethod::Exact {
-            return Ok((commit, Digest::ZERO));
+            return Ok((built?, Digest::ZERO));
         }
+        let result = if built == Err(BuildError::Empty) { onto } else { built.as_ref().map_err(Clone::clone)? };
+        let [head, onto, result] = [&requested.head, onto, result].map(|it| hex::encode(&it.0));
+        let landed = parent.map(|it| hex::encode(&it.commit.0));
+        let objection =
+            Built { head: &head, onto: &onto, result: &result, landed: landed.as_deref() }.objection(&self.gated.git);
+        if let Some(objection) = objection.map_err(|it| BuildError::Git(it.to_string()))? {
+            return Err(BuildError::Conflict(objection));
+        }
+        let commit = built?;
         let checks = Vec::from_iter(self.rules.constitution.possible_checks_of(&self.entry.request.land.resource));
         let change = rebuild.change_digest(&commit, &checks, self.rules.feature_level).await?;
         Ok((commit, change))

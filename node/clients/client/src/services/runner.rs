@@ -12,6 +12,7 @@ mod base;
 mod early_fetch;
 mod judge;
 mod measure;
+mod not_run;
 mod old_tests;
 mod release;
 mod reports;
@@ -31,8 +32,8 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{
-    CheckJobV1, CheckRequestV1, CheckedV1, EvidenceActV1, GateReceiptV1, GateVerdict, GitRef, ProtectionV1,
-    TestProtection, Text,
+    BlockScopeV1, CheckJobV1, CheckRequestV1, CheckedV1, EvidenceActV1, GateReceiptV1, GateVerdict, GitRef,
+    ProtectionV1, TestProtection, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, EventId, PublicKey, Refusal};
 
@@ -46,7 +47,7 @@ pub use review::{Material, ProvenLanding};
 use crate::checkout::{self, source};
 use crate::checks::cause::{SETUP_OUTAGE, has_finding};
 use crate::client::Client;
-use crate::failure::{Failure, refused};
+use crate::failure::{Culprit, Failure, refused};
 use crate::progress::Reporter;
 use crate::services::attest::isolated::{Ran, Workspace};
 use crate::services::attest::{Attest, Cache, CiReader, Sandbox, ci};
@@ -207,6 +208,7 @@ impl ProvenJob {
         };
         let (blocks, paths, obstacle) = match compared.await {
             Ok((scopes, paths)) => (scopes, paths, self.check_build(workspace).await?),
+            Err(failure) if failure.culprit() == Culprit::Machine => return Err(failure),
             Err(failure) => (blocks.iter().map(|it| it.scope_in(&[])).collect(), Vec::new(), Some(failure)),
         };
         workspace.is_watched = scripts::watched_files(check, &paths);
@@ -228,28 +230,35 @@ impl ProvenJob {
         let judged = Box::pin(self.judge(workspace, &ran, &paths, cache)).await?;
         let test_list = self.keep_report(&ran);
         let mut receipt = ran.receipt;
-        receipt.check_optional = Some(CheckedV1 {
-            definition_digest: check.digest(),
-            notes_optional: None,
-            base_commit: request.base_commit().clone(),
-            // `judged.add_to` sets the real value below.
-            is_redefined: true,
-            request_id: self.request_id,
-            blocks,
-            traffic_optional: Some(workspace.all_hosts.traffic()).filter(|it| !it.is_empty()).map(Box::new),
-            old_tests_optional: None,
-        });
+        receipt.check_optional = Some(self.checked(blocks, workspace));
         receipt.artifact_digests.extend(test_list.as_deref().map(Digest::of));
         if check.options.tries.is_some() && !has_finding(&receipt, SETUP_OUTAGE) {
             // The journal counts the failures of such a check for each tree, so the receipt names the tree. There is no
             // tree only if the repository lacks the commit.
-            let tree = workspace.git().line(&["rev-parse", &format!("{}^{{tree}}", workspace.commit())]);
-            receipt.evidence_refs.extend(tree.ok().map(|it| Digest::of(it.as_bytes())));
+            match workspace.git().line(&["rev-parse", &format!("{}^{{tree}}", workspace.commit())]) {
+                Ok(tree) => receipt.evidence_refs.push(Digest::of(tree.as_bytes())),
+                Err(error) if receipt.environment_digest != Digest::ZERO => return Err(error.into()),
+                Err(_) => {}
+            }
         }
         let mut logs = judged.add_to(&mut receipt, self.feature_level);
         logs.push(ran.log);
         logs.extend(test_list.filter(|it| (1..=LOG_BYTES_MAX).contains(&(it.len() as u64))));
         Ok((receipt, logs))
+    }
+
+    /// The part of a receipt that ties it to this job. `Judged::add_to` completes it.
+    fn checked(&self, blocks: Vec<BlockScopeV1>, workspace: &Workspace<'_>) -> CheckedV1 {
+        CheckedV1 {
+            definition_digest: self.job.check.digest(),
+            notes_optional: None,
+            base_commit: self.job.request.base_commit().clone(),
+            is_redefined: true,
+            request_id: self.request_id,
+            blocks,
+            traffic_optional: Some(workspace.all_hosts.traffic()).filter(|it| !it.is_empty()).map(Box::new),
+            old_tests_optional: None,
+        }
     }
 
     /// Keeps the report of a passed run, because its commit may become a base. Returns the list of its tests.
@@ -410,17 +419,28 @@ impl Client {
     /// [`Failure`] if no result could be recorded in the journal.
     pub async fn run_check(&self, proven: &ProvenJob, sandbox: &dyn Sandbox) -> Result<GateVerdict, Failure> {
         let attest = proven.attest(&hex::encode(&proven.job.request.land.new.0));
-        let mut workspace = proven.workspace(sandbox, &attest, self.protected_base(proven).await)?;
-        let check = &proven.job.check;
         let base = proven.job.request.base_commit();
-        workspace.test_protection = check.options.protection;
-        if workspace.test_protection == TestProtection::Report
-            && proven.recent.reports.get(check, base).is_none()
-            && let Some(report) = self.signed_report(proven, workspace.git()).await
-        {
-            proven.recent.reports.insert(check, base, report);
-        }
-        let (receipt, logs) = proven.run(&mut workspace).await?;
+        let of_base = proven.attest(&hex::encode(&base.0));
+        let ran = async {
+            let mut workspace = proven.workspace(sandbox, &attest, self.protected_base(proven).await)?;
+            let check = &proven.job.check;
+            workspace.test_protection = check.options.protection;
+            if workspace.test_protection == TestProtection::Report
+                && proven.recent.reports.get(check, base).is_none()
+                && let Some(report) = self.signed_report(proven, workspace.git()).await
+            {
+                proven.recent.reports.insert(check, base, report);
+            }
+            let (receipt, logs) = proven.run(&mut workspace).await?;
+            Ok((workspace, receipt, logs))
+        };
+        let (workspace, receipt, logs) = match Box::pin(ran).await {
+            Ok(ran) => ran,
+            Err(failure) => {
+                let not_run = Box::pin(proven.give_up(failure, sandbox, &of_base)).await?;
+                (not_run.workspace, not_run.receipt, vec![not_run.log])
+            }
+        };
         let verdict = receipt.verdict_and_findings.verdict;
         let deliver = async || {
             let client = self.for_call().await?;

@@ -92,6 +92,16 @@ impl Client {
     /// # Errors
     /// [`Failure`] if too few nodes answer, or if the folder has another journal. The earlier backup stays complete.
     pub async fn save(&self, request: Save<'_>) -> Result<(SavedJournal, SignedHead), Failure> {
+        // Only the failure of the regular backup concerns the organism.
+        let is_regular = self.backup() == Some(request.path);
+        let saved = Box::pin(self.add_to_folder(request)).await;
+        if let Some(failure) = saved.as_ref().err().filter(|_| is_regular) {
+            self.send_report(PartyReport { backup_error: failure.text.clone(), ..PartyReport::default() }).await;
+        }
+        saved
+    }
+
+    async fn add_to_folder(&self, request: Save<'_>) -> Result<(SavedJournal, SignedHead), Failure> {
         let Save { path, source } = request;
         let folder = TileFolder::new(path);
         let reporter = self.reporter();

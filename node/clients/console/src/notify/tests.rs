@@ -176,9 +176,11 @@ async fn sends_a_signed_message_until_the_receiver_accepts_it() {
     let (mut queue, mut now) = (Queue::default(), Monotonic::now());
     add_events(&mut queue, &view(vec![waiting()], &[]), ORIGIN, now);
     let mut bodies = BTreeSet::new();
-    for _ in answers {
+    let routine = Routines::default().add(crate::routines::on_demand("webhook", "notify persons"), "");
+    for answer in answers {
         let message = queue.take_due(now).expect("it was not accepted yet");
-        deliver(&webhook, message, &mut queue).await;
+        deliver(&webhook, message, &mut queue, &routine).await;
+        assert_eq!(routine.is_failing(), !answer.starts_with("204"), "{answer}");
         let (head, body) = received.recv().await.expect("a message");
         assert!(head.starts_with("post /hook http/1.1\r\n"), "{head}");
         let id = header(&head, "webhook-id");

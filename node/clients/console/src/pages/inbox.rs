@@ -44,7 +44,11 @@ async fn parts(context: &ConsoleContext) -> Markup {
     };
     let subjects = Subjects::of(context, &Vec::from_iter(view.waiting.values().chain(&recent))).await;
     let [mut for_me, mut for_others, mut under_way] = [const { Vec::new() }; 3];
-    let mut intents = Vec::from_iter(view.intents.iter().filter(|it| is_listed(context, it)));
+    let unresolved = &view.status.unresolved;
+    for_me.extend(unresolved.iter().map(|it| super::unresolved::row(context, it)));
+    let is_unresolved =
+        |live: &v1::LiveIntent| unresolved.iter().any(|it| it.intent == hex::encode(&live.intent_digest));
+    let mut intents = Vec::from_iter(view.intents.iter().filter(|it| is_listed(context, it) && !is_unresolved(it)));
     intents.sort_by_key(|it| it.expires_at_ms);
     for it in intents {
         // The shared page has no person, so its first group has everything that waits for any person.

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::routine::Routines;
 use redlatch_client::in_force::InForce;
-use redlatch_terminal::output;
 use tokio::sync::watch::Receiver;
 
 use crate::live::LiveView;
@@ -17,15 +17,15 @@ const DUE: &str = "backup-due";
 const SEEN: &str = "last-change";
 
 /// Follows the views for ever.
-pub(super) async fn announce(folder: &Path, mut views: Receiver<Arc<LiveView>>) -> Infallible {
+pub(super) async fn announce(folder: &Path, mut views: Receiver<Arc<LiveView>>, routines: &Routines) -> Infallible {
+    let routine = routines.add(crate::routines::on_demand("backup", "ask for a backup"), "");
     let mut noted = None;
     while views.changed().await.is_ok() {
         let mark = views.borrow_and_update().rules.as_deref().map(mark);
         let Some(mark) = mark.filter(|it| noted.as_ref() != Some(it)) else { continue };
-        match note(folder, &mark) {
-            Ok(()) => noted = Some(mark),
-            Err(error) => output::note(&format!("cannot ask for a backup: {error}")),
-        }
+        let result = note(folder, &mark);
+        noted = result.is_ok().then_some(mark);
+        routine.note(result);
     }
     std::future::pending().await
 }

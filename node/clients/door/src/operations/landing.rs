@@ -101,6 +101,9 @@ struct Record {
     /// The name that the caller gave as `commit`, such as a branch. `None` if the caller gave an id, or nothing.
     /// After a failed check, the advice uses this name, because the name will also point to the repaired commit.
     name: Option<GitName>,
+    /// What the request's names and defaults meant at the call: the commit, and the current branch if it decides `ref`.
+    #[serde(default)]
+    meaning: Option<(String, Option<String>)>,
     landing: Landing,
     /// Stored before the proposal is sent, so a later task finds the same intent.
     event_id: Option<String>,
@@ -130,16 +133,20 @@ pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Lan
         return Err(usage("`pull_request` takes no `commit` and no `rebase`"));
     }
     let commit = git.named_commit(request.commit.as_ref().map_or("HEAD", |it| &it.0))?.0.to_string();
+    let is_of_clone = request.pull_request.is_none();
+    if is_of_clone && request.commit.as_ref().is_none_or(|it| it.0 == "HEAD") {
+        redlatch_client::meant::check_finished(&git)?;
+    }
+    let branch = is_of_clone.then(|| git.line(&["branch", "--show-current"])).transpose()?;
+    let meaning = is_of_clone.then(|| (commit.clone(), branch.clone().filter(|_| request.reference.is_none())));
     let name = request.commit.clone().filter(|it| !commit.starts_with(&it.0));
     let (key, purpose) = match request.key.take() {
         Some(key) => (key, Purpose::LandWithKey),
         None => {
             // Derive the key from the request, so that the same request finds the same record. The key includes the
             // current branch, because that branch decides the default of `ref`.
-            let mut branch = None;
-            if request.pull_request.is_none() {
+            if is_of_clone {
                 request.commit = Some(GitName(commit.clone()));
-                branch = git.line(&["branch", "--show-current"]).ok();
             }
             let digest = Digest::of(json!([request, branch]).to_string().as_bytes());
             (Key(digest.to_string()[..16].to_owned()), Purpose::Land)
@@ -156,8 +163,16 @@ pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Lan
         check_failed: false,
         location: None,
     };
-    let asked =
-        Record { request, name, landing, event_id: None, waits_for_persons: false, proposed_at_ms: 0, end: None };
+    let asked = Record {
+        request,
+        name,
+        meaning,
+        landing,
+        event_id: None,
+        waits_for_persons: false,
+        proposed_at_ms: 0,
+        end: None,
+    };
     follow(&door, &slot, asked, purpose).await
 }
 
@@ -207,7 +222,8 @@ async fn follow(
     loop {
         let lock = slot.try_lock()?;
         let stored = slot.read::<Record>()?;
-        if stored.as_ref().is_some_and(|it| it.request != last.request) {
+        let means_other = |it: &Record| it.meaning.is_some() && it.meaning != last.meaning;
+        if stored.as_ref().is_some_and(|it| it.request != last.request || means_other(it)) {
             return Err(refused(Refusal::IdempotencyConflict).hint("This key names another landing. Choose a new key."));
         }
         match (lock, stored) {

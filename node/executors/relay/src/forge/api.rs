@@ -228,6 +228,11 @@ impl Api {
         self.call(Method::GET, path, &Value::Null).await
     }
 
+    /// Reads one header of the answer to a GET.
+    pub(super) async fn header_of(&self, path: &str, name: &str) -> Result<Option<String>, ApiError> {
+        Ok(header(&self.exchange(Method::GET, path, &Value::Null, &[]).await?, name).map(str::to_owned))
+    }
+
     /// Like [`Api::get`], with `None` for what does not exist.
     pub(crate) async fn find(&self, path: &str) -> Result<Option<Value>, ApiError> {
         match self.get(path).await {

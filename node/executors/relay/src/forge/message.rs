@@ -11,14 +11,13 @@
 //! Only the relay runs this code. Runners and verifiers compare the digest, so the wording can change in any release.
 
 use redlatch_client::carrier::ListedCommit;
+use redlatch_link::trailers::{Trailers, clean, paragraphs, split_subject};
 use serde_json::Value;
 
 use super::Kind;
 
-/// Most characters above the trailers, most trailers, and most characters of one trailer.
+/// Most characters above the trailers.
 const TEXT_CHARS_MAX: usize = 60_000;
-const TRAILERS_MAX: usize = 200;
-const TRAILER_CHARS_MAX: usize = 500;
 /// How the trailers of redlatch's own commits begin.
 const OWN_TRAILERS: &str = "redlatch-";
 /// The words by which runners recognise the relay's revert. A line that begins with them is quoted, so that no other
@@ -52,13 +51,13 @@ impl Sources<'_> {
         };
         let commits = self.squashed.unwrap_or_default();
         // Keep the trailers of all squashed commits, even if the text leaves their messages out.
-        commits.iter().for_each(|it| _ = trailers.take_from_commit(it));
+        commits.iter().for_each(|it| _ = trailers.take_from_message(&it.message));
         // The author of the first commit is the author of the squash.
         for other in commits.iter().filter(|it| it.author != commits[0].author) {
             trailers.add(&format!("Co-authored-by: {}", other.author));
         }
         let text = String::from_iter(text.chars().take(TEXT_CHARS_MAX));
-        let message = paragraphs(&[&text, &trailers.0.join("\n")]);
+        let message = paragraphs(&[&text, &trailers.paragraph()]);
         format!("{}\n", quote_lines(&message, |it| it.starts_with(REVERT_WORDS)))
     }
 
@@ -86,7 +85,7 @@ impl Sources<'_> {
             ("PR_BODY", _) => self.description(trailers),
             ("BLANK", _) => String::new(),
             (_, [only]) if split_subject(&only.message).0 == subject => {
-                split_subject(&trailers.take_from_commit(only)).1
+                split_subject(&trailers.take_from_message(&only.message)).1
             }
             _ => self.commit_list(trailers),
         };
@@ -141,7 +140,7 @@ impl Sources<'_> {
             ("reference", _) if self.pull["references"]["full"].is_string() => self.line("/references/full"),
             ("reference" | "local_reference", _) => format!("!{}", self.pull["iid"]),
             ("url", _) => self.line("/web_url"),
-            ("first_commit" | "first_multiline_commit", Some(first)) => trailers.take_from_commit(first),
+            ("first_commit" | "first_multiline_commit", Some(first)) => trailers.take_from_message(&first.message),
             ("all_commits", _) => self.commit_list(trailers),
             _ => String::new(),
         }
@@ -159,78 +158,13 @@ impl Sources<'_> {
 
     fn commit_list(&self, trailers: &mut Trailers) -> String {
         let commits = self.squashed.unwrap_or_default().iter();
-        Vec::from_iter(commits.map(|it| format!("* {}", trailers.take_from_commit(it)))).join("\n\n")
+        Vec::from_iter(commits.map(|it| format!("* {}", trailers.take_from_message(&it.message)))).join("\n\n")
     }
 }
 
 /// The description of a pull request. GitLab has another JSON member for it than GitHub and Gitea.
 pub(super) fn description(pull: &Value) -> &str {
     pull["body"].as_str().or(pull["description"].as_str()).unwrap_or_default()
-}
-
-/// Collects the trailers for the message's last paragraph. Git and the forges read trailers only there.
-#[derive(Default)]
-struct Trailers(Vec<String>);
-
-impl Trailers {
-    fn add(&mut self, trailer: &str) {
-        let trailer = String::from_iter(clean(trailer).chars().take(TRAILER_CHARS_MAX));
-        if self.0.len() < TRAILERS_MAX && !self.0.iter().any(|it| it.eq_ignore_ascii_case(&trailer)) {
-            self.0.push(trailer);
-        }
-    }
-
-    /// Takes the trailers from the end of a text, and returns the rest.
-    fn take_from(&mut self, text: &str) -> String {
-        let text = clean(text);
-        let mut rest = text.as_str();
-        let mut found = Vec::new();
-        while !rest.is_empty() {
-            let (above, last) = rest.rsplit_once("\n\n").unwrap_or(("", rest));
-            // An indented line continues its trailer.
-            let unfolded = last.replace("\n\t", "\n ").replace("\n ", " ");
-            if !unfolded.lines().all(is_trailer) {
-                break;
-            }
-            found.push(unfolded);
-            rest = above.trim_end();
-        }
-        found.iter().rev().flat_map(|it| it.lines()).for_each(|it| self.add(it));
-        rest.to_owned()
-    }
-
-    /// Like [`Trailers::take_from`], but leaves the first line alone: a subject such as "fix: typo" only looks like a
-    /// trailer.
-    fn take_from_message(&mut self, message: &str) -> String {
-        let (subject, body) = split_subject(message);
-        paragraphs(&[&subject, &self.take_from(&body)])
-    }
-
-    fn take_from_commit(&mut self, commit: &ListedCommit) -> String {
-        self.take_from_message(&commit.message)
-    }
-}
-
-fn is_trailer(line: &str) -> bool {
-    let is_key = |key: &str| !key.is_empty() && key.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-');
-    line.split_once(": ").is_some_and(|(key, _)| is_key(key) || key == "BREAKING CHANGE")
-}
-
-/// The first line of a message, and the rest.
-fn split_subject(message: &str) -> (String, String) {
-    let message = clean(message);
-    let (subject, body) = message.split_once('\n').unwrap_or((&message, ""));
-    (subject.to_owned(), clean(body))
-}
-
-fn paragraphs(parts: &[&str]) -> String {
-    Vec::from_iter(parts.iter().map(|it| clean(it)).filter(|it| !it.is_empty())).join("\n\n")
-}
-
-/// A text without control characters, blanks at the ends of lines, and empty lines at its ends.
-fn clean(text: &str) -> String {
-    let text = text.replace(|it: char| it.is_control() && it != '\n' && it != '\t', "");
-    Vec::from_iter(text.lines().map(str::trim_end)).join("\n").trim_matches('\n').to_owned()
 }
 
 /// Cleans a text that the pull request's author has written. Quotes each line that looks like a trailer of redlatch, so

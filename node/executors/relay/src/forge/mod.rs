@@ -7,6 +7,7 @@ mod api;
 pub(crate) mod ci;
 mod dialect;
 mod existing;
+mod expiry;
 mod issues;
 mod listing;
 pub(crate) mod message;

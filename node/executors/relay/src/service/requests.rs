@@ -26,7 +26,6 @@ use redlatch_client::carrier::GatedRepository;
 use redlatch_client::queue::Entry;
 use redlatch_client::tail::{Next, Tail};
 use redlatch_client::{Client, Failure};
-use redlatch_terminal::output::note;
 use redlatch_types::event::Event;
 use redlatch_types::records::{ConstitutionV1, ForgeRulesV1, GitRef, Text};
 use redlatch_types::{Canonical, Name};
@@ -135,21 +134,11 @@ pub(super) struct Requests {
     attempts: Attempts,
     open: OpenPulls,
     tracked: BTreeMap<u64, Tracked>,
-    /// The last logged error, or empty after a success.
-    fault: String,
 }
 
 impl Requests {
-    /// Reads forge and journal, and passes on what has changed. Logs a failure once, and tries again at a later call.
-    pub(super) async fn update(&mut self, config: &Path, api: &Api, gated: &GatedRepository, repository: &Name) {
-        let fault = self.try_update(config, api, gated, repository).await.err().map(|it| it.text).unwrap_or_default();
-        if !fault.is_empty() && fault != self.fault {
-            note(&format!("redlatch: {repository}: cannot follow a pull request yet: {fault}"));
-        }
-        self.fault = fault;
-    }
-
-    async fn try_update(
+    /// Reads forge and journal, and passes on what has changed. After a failure, a later call tries again.
+    pub(super) async fn update(
         &mut self,
         config: &Path,
         api: &Api,

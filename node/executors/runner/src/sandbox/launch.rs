@@ -81,22 +81,33 @@ const FILE_TIME: &str = "@1000000000";
 /// replacing any file of the commit, and copies the cache into the home folder. Then it runs the command's script.
 /// If a cache is to be filled, it finally copies the home folder there, except for what the setup has installed.
 const ENTER: &str = r#"script=$1 source=$2 work=$3 cache=$4 next=$5 installed=$6 history=$7
-umask 022 && mkdir "$work/home" || exit
-if [ -d "$work/tree" ]; then
-    cd "$work/tree" || exit
-    [ -z "$history" ] || echo "$history" >.git/objects/info/alternates || exit
-else
-    mkdir "$work/tree" && cp -RP "$source/." "$work/tree" && cd "$work/tree" || exit
-    [ -z "$history" ] || { rm .git/objects/info/alternates && cp -RPf "$history/." .git/objects; } || exit
-fi
-[ -z "$installed" ] || tar -xf "$installed" -C "$work" --skip-old-files --delay-directory-restore || exit
-of_setup=$(ls -A "$work/home")
 copy_home() {
     ls -A "$1" | grep -vxF -e "$of_setup" | while IFS= read -r name; do cp -a "$1/$name" "$2/" || exit; done
 }
-[ -z "$cache" ] || copy_home "$cache" "$work/home" || exit
+prepare() {
+    umask 022 && mkdir "$work/home" || return
+    if [ -d "$work/tree" ]; then
+        cd "$work/tree" || return
+        [ -z "$history" ] || echo "$history" >.git/objects/info/alternates || return
+    else
+        mkdir "$work/tree" && cp -RP "$source/." "$work/tree" && cd "$work/tree" || return
+        [ -z "$history" ] || { rm .git/objects/info/alternates && cp -RPf "$history/." .git/objects; } || return
+    fi
+    [ -z "$installed" ] || tar -xf "$installed" -C "$work" --skip-old-files --delay-directory-restore || return
+    of_setup=$(ls -A "$work/home")
+    [ -z "$cache" ] || copy_home "$cache" "$work/home"
+}
+prepare || { echo "redlatch: the command has not started"; exit 1; }
 /bin/sh -c "$script" || exit
 [ -z "$next" ] || { copy_home "$work/home" "$next" && chmod -R u+w,a+rX "$next"; }"#;
+
+/// Returns the cause if the sandbox has failed before it started the command. That is no verdict on the commit.
+pub(super) fn failed_start(log: &[u8]) -> Option<String> {
+    let log = String::from_utf8_lossy(log);
+    let first = log.lines().next()?;
+    let is_of_bubblewrap = first.starts_with("bwrap: ") && log.lines().count() == 1;
+    (is_of_bubblewrap || log.ends_with("redlatch: the command has not started\n")).then(|| first.to_owned())
+}
 
 /// A command that is ready to start.
 pub(super) struct Launch {

@@ -392,6 +392,15 @@ impl Shared {
         launch.channel = channel;
         let cgroup = self.cgroups.as_ref().map(|it| it.create(&self.config)).transpose()?;
         let end = watch::run(launch, &self.config, cgroup.as_ref(), program, is_cancelled)?;
+        if end.status.as_ref().is_ok_and(|it| !it.success())
+            && let Some(cause) = launch::failed_start(&end.log)
+        {
+            // The cache may be the cause, so the next try starts without it.
+            if let Cache::Copy(key) | Cache::Fill(key) = program.cache {
+                caches().remove(&key);
+            }
+            return Err(io::Error::other(cause));
+        }
         if let Some((key, next)) = next
             && end.status.as_ref().is_ok_and(|it| it.success())
         {

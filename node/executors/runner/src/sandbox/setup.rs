@@ -16,6 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use redlatch_base::Ignore;
 use redlatch_client::attest::{Hosts, Setup, SetupEnd, Setups, Task, TaskEnd, self_checking};
 use redlatch_client::git::{Git, ObjectId};
 use redlatch_client::{ExitCode, Failure};
@@ -272,6 +273,7 @@ impl Bubblewrap {
         let cached = self.0.setups.find(&setup.key).filter(|(_, it)| Some(it) == setup.cached_commit.as_ref());
         // A hard link keeps the file alive, even if the cache drops the result while this check runs.
         let link = folder.path().join("cached");
+        let cached_path = cached.as_ref().map(|(path, _)| path.clone());
         let cached_commit =
             cached.and_then(|(path, commit)| fs::hard_link(path, &link).ok().map(|()| hex::encode(commit.0)));
         // Why this commit needs a setup of its own. `None` if the cached result serves.
@@ -298,7 +300,13 @@ impl Bubblewrap {
                 return Ok((SetupEnd::Failed, end));
             }
         }
-        Ok((rerun_reason.unwrap_or(SetupEnd::Cached), self.run_behind_proxy(check, hosts).await?))
+        let end = self.run_behind_proxy(check, hosts).await;
+        if let Some(path) = cached_path.filter(|it| end.is_err() || read_uses(it).is_err()) {
+            // The cached result may be damaged, so the next job makes it again.
+            fs::remove_file(path).ignore("the cache may have dropped the result already");
+            self.0.setups.last_fill.lock().unwrap_or_else(PoisonError::into_inner).take();
+        }
+        Ok((rerun_reason.unwrap_or(SetupEnd::Cached), end?))
     }
 }
 

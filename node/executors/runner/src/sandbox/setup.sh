@@ -19,13 +19,19 @@ run_traced() {
     return "$code"
 }
 
-names >/check/names || exit
-if [ -e /installed ]; then
-    tar -xf /installed -C /check downloads || exit
+unpack_downloads() {
+    tar -xf /installed -C /check downloads || return
     [ -n "${keeps_packages-}" ] || sed -i '/^tree\/\.venv$/d' /check/downloads
-    [ ! -s /check/downloads ] || tar -xf /installed -C /check --skip-old-files --delay-directory-restore -T /check/downloads || exit
+    [ ! -s /check/downloads ] || tar -xf /installed -C /check --skip-old-files --delay-directory-restore -T /check/downloads || return
     # Maven keeps what `mvn install` has built beside its downloads.
     [ ! -d ~/.m2 ] || find ~/.m2 -name maven-metadata-local.xml -printf '%h\0' | sort -z | xargs -0r rm -rf
+}
+
+names >/check/names || exit
+if [ -e /installed ] && ! unpack_downloads; then
+    echo "redlatch: the cached downloads cannot be unpacked, so the setup starts without them"
+    chmod -R u+w ~ && find ~ -mindepth 1 -delete && : >/check/downloads || exit
+    names | LC_ALL=C comm -z -13 /check/names - | xargs -0r rm -rf || exit
 fi
 if [ -n "${for_cache?}" ]; then
     find . ! -type d -exec touch -h -a -d @1 {} + && times_of_files >/check/times || exit
@@ -44,9 +50,11 @@ fi
 export LC_ALL=C
 set -e
 [ -z "$for_cache" ] || times_of_files | comm -z -23 /check/times - | sed -z 's/\t[^\t]*$//' | tr '\n\0' '\\\n' >/check/read
-names | comm -z -13 /check/names - | sed -z 's,^\./,tree/,' >/check/kept
+# Tar stores a file under its first name, and later names as links to it. Tools link installed files to their downloads,
+# which are also unpacked alone. So the home folder comes first.
+(cd /check && find home -print0) >/check/kept
+names | comm -z -13 /check/names - | sed -z 's,^\./,tree/,' >>/check/kept
 cd /check
-find home -print0 >>kept
 for folder in .cache/pip .cache/uv .cache/pypoetry/artifacts .cache/pypoetry/cache .npm/_cacache .cache/node/corepack \
     .cache/yarn .yarn/berry/cache .local/share/pnpm/store .bun/install/cache .cargo/registry .cargo/git go/pkg/mod \
     .m2/repository .m2/wrapper .gradle/caches/modules-2 .gradle/wrapper .gradle/jdks gems; do

@@ -115,7 +115,9 @@ fn create_ref(git: &Git, candidate: &ObjectId) -> io::Result<()> {
     let lock = path.with_extension("lock");
     fs::create_dir_all(git.folder.join(CANDIDATES))?;
     let mut file = File::create_new(&lock)?;
-    let written = file.write_all(format!("{candidate}\n").as_bytes()).and_then(|()| fs::rename(&lock, &path));
+    let written = file.write_all(format!("{candidate}\n").as_bytes());
+    // Without the sync, a power loss could leave an empty ref, with which git fetches nothing.
+    let written = written.and_then(|()| file.sync_data()).and_then(|()| fs::rename(&lock, &path));
     if written.is_err() {
         // A leftover lock file would block the fetch of this ref.
         let _ = fs::remove_file(&lock);

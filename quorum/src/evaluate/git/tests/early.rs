@@ -76,7 +76,7 @@ async fn cancel_first_fetch(is_hint: bool) {
         if is_hint {
             quarantine.prefetch(&hex::decode(&new).expect("hex"), &[]).await
         } else {
-            judge_by(&evaluator, &old, &new).await.map(drop)
+            judge_by(&evaluator, &old, &new).await.map(drop).map_err(|it| it.to_string())
         }
     });
     while !is_fetching() {

@@ -196,18 +196,26 @@ impl Adoption {
         if let Some(head) = &head {
             fetch(&git, &remote.address, &reference, head, format)?;
         }
-        let old_head = ObjectId::of_bytes(&old).map(|(id, _)| id);
-        for (what, from, to) in [("adds", &old_head, &head), ("drops", &head, &old_head)] {
+        let moved = LandPayload { resource, old: Bytes(old), new: Bytes(new) };
+        git.describe_move(&moved).iter().for_each(|it| client.reporter().notice(format!("the adoption {it}")));
+        Ok(moved)
+    }
+}
+
+impl Git {
+    /// One line for each commit that a move adds or drops.
+    pub(crate) fn describe_move(&self, moved: &LandPayload) -> Vec<String> {
+        let [old, new] = [&moved.old, &moved.new].map(|it| ObjectId::of_bytes(&it.0).map(|(id, _)| id));
+        let mut lines = Vec::new();
+        for (what, from, to) in [("adds", &old, &new), ("drops", &new, &old)] {
             let Some(to) = to else { continue };
             let range = from.as_ref().map_or(to.to_string(), |from| format!("{from}..{to}"));
-            let listed = git.run(&["log", "--no-show-signature", "--format=%h %an: %s", &range]);
+            let listed = self.run(&["log", "--no-show-signature", "--format=%h %an: %s", &range]);
             let listed = listed.unwrap_or_else(|_| b"commits that this clone does not have".to_vec());
-            let listed = String::from_utf8_lossy(&listed);
-            for line in cut_list(listed.lines().map(escape::line), COMMITS_MAX) {
-                client.reporter().notice(format!("the adoption {what} {line}"));
-            }
+            let listed = cut_list(String::from_utf8_lossy(&listed).lines().map(escape::line), COMMITS_MAX);
+            lines.extend(listed.iter().map(|it| format!("{what} {it}")));
         }
-        Ok(LandPayload { resource, old: Bytes(old), new: Bytes(new) })
+        lines
     }
 }
 

@@ -48,6 +48,7 @@ impl Client {
             outbox: view(outbox),
             latches: view(latches),
             hold: view(hold),
+            open: status.as_ref().map(crate::answer::Status::open_lines).unwrap_or_default(),
             unsettled: status.map(|it| it.unsettled).unwrap_or_default(),
         })
     }

@@ -86,7 +86,14 @@ impl Graph {
         Graph(listed.lines().filter_map(commit).collect())
     }
 
-    pub(super) fn has(&self, id: &str) -> bool {
+    /// Whether one of the moves is a landing of `since`, or of one of its ancestors.
+    pub(super) fn accepts_a_landing(&self, since: &str, moves: &[Move]) -> bool {
+        let mut accepted = HashSet::new();
+        self.visit(since, &mut accepted);
+        moves.iter().any(|it| matches!(it.kind, Kind::Landing { .. }) && accepted.contains(it.view.new.as_str()))
+    }
+
+    fn has(&self, id: &str) -> bool {
         self.0.contains_key(id)
     }
 

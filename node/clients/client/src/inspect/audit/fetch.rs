@@ -42,7 +42,7 @@ pub async fn fetch_receipts(
         if listed_refs(&remote.run(&["ls-remote", "--end-of-options", address, RECEIPTS])?).contains_key(RECEIPTS) {
             let options = ["-q", "--no-tags", "--no-write-fetch-head", "--end-of-options", address, &spec];
             remote.run(&checked_fetch(&options))?;
-            let listed = files::list(&git, RECEIPTS).await?;
+            let listed = files::list(&git, RECEIPTS, &[]).await?;
             if position.map(path_of).is_none_or(|path| listed.iter().any(|it| it.path == path)) {
                 return Ok(PublishedReceipts { receipts: Decimal(listed.len() as u64) });
             }
@@ -77,7 +77,7 @@ mod tests {
         };
         let publish = |positions: &[u64]| {
             let added = Vec::from_iter(positions.iter().map(|it| (path_of(*it), "a receipt".to_owned())));
-            gated.run(&["update-ref", RECEIPTS, &files::commit(&gated, None, None, &added).unwrap()]).unwrap();
+            gated.run(&["update-ref", RECEIPTS, &files::commit(&gated, &[], true, &[], &added).unwrap()]).unwrap();
         };
         assert_eq!(fetch(None).await, Err(ExitCode::Unavailable));
         publish(&[7]);

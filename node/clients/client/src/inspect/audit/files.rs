@@ -15,10 +15,10 @@ use redlatch_types::{Canonical, merkle, proven};
 use crate::git::{Git, GitError};
 use crate::receipt::Rejection;
 
-/// The limit for git's listing of the files, enough for two million receipts. A limit is needed, because a small
+/// The limit for git's listing of the files, enough for ten million receipts. A limit is needed, because a small
 /// crafted tree can expand to a practically endless listing.
-const LIST_BYTES_MAX: u64 = 256 * 1024 * 1024;
-const LIST_TIMEOUT: Duration = Duration::from_secs(120);
+const LIST_BYTES_MAX: u64 = 1 << 30;
+const LIST_TIMEOUT: Duration = Duration::from_secs(600);
 /// How many files one call of git reads.
 const BATCH_LENGTH: usize = 128;
 
@@ -44,14 +44,23 @@ pub(super) fn path_of(position: u64) -> String {
     format!("{}/{:03}/{position}.{RECEIPT_FILE_EXTENSION}", position / 1_000_000, position / 1_000 % 1_000)
 }
 
-/// Lists all files of `commit`. Fails if the listing is over its limit, or has a line that cannot be parsed.
-pub(super) async fn list(git: &Git, commit: &str) -> Result<Vec<File>, GitError> {
-    let arguments = ["ls-tree", "-r", "-l", "-z", "--full-tree", commit];
-    let (listed, is_cut) = git.run_limited(&arguments, LIST_BYTES_MAX, LIST_TIMEOUT).await?;
+/// The position of the leaf whose receipt belongs at this path.
+pub(super) fn position_of(path: &str) -> Option<u64> {
+    let position = path.rsplit('/').next()?.split('.').next()?.parse().ok()?;
+    (path_of(position) == path).then_some(position)
+}
+
+/// Runs a command of git that lists files. `None` if the listing is over its limit.
+async fn listing(git: &Git, arguments: &[&str]) -> Result<Option<String>, GitError> {
+    let (listed, is_cut) = git.run_limited(arguments, LIST_BYTES_MAX, LIST_TIMEOUT).await?;
+    Ok((!is_cut).then(|| String::from_utf8_lossy(&listed).into_owned()))
+}
+
+/// Lists the files of `commit` in these folders, or all files. Fails if the listing is over its limit, or has a line
+/// that cannot be parsed.
+pub(super) async fn list(git: &Git, commit: &str, folders: &[&str]) -> Result<Vec<File>, GitError> {
+    let listed = listing(git, &[&["ls-tree", "-r", "-l", "-z", "--full-tree", commit], folders].concat()).await?;
     let file = |line: &str| {
-        if is_cut {
-            return None;
-        }
         let (fields, path) = line.split_once('\t')?;
         let [mode, _, blob, size] = Vec::from_iter(fields.split_whitespace())[..] else {
             return None;
@@ -59,8 +68,68 @@ pub(super) async fn list(git: &Git, commit: &str) -> Result<Vec<File>, GitError>
         let size = if mode == "100644" { Some(size.parse().ok()?) } else { None };
         Some(File { path: path.to_owned(), blob: blob.to_owned(), size: size.filter(|it| *it <= RECEIPT_BYTES_MAX) })
     };
-    let files: Option<_> = String::from_utf8_lossy(&listed).split_terminator('\0').map(file).collect();
-    files.ok_or(GitError::Unreadable("ls-tree"))
+    listed.and_then(|it| it.split_terminator('\0').map(file).collect()).ok_or(GitError::Unreadable("ls-tree"))
+}
+
+/// The numbered folders in `parent`, the highest first. `parent` is empty, or ends with a slash.
+async fn folders(git: &Git, commit: &str, parent: &str) -> Result<Vec<String>, GitError> {
+    let tree = format!("{commit}:{parent}");
+    let listed = listing(git, &["ls-tree", "-d", "-z", "--name-only", "--full-tree", &tree]).await?.unwrap_or_default();
+    let mut numbered =
+        Vec::from_iter(listed.split_terminator('\0').filter_map(|it| Some((it.parse::<u64>().ok()?, it))));
+    numbered.sort_unstable();
+    Ok(numbered.iter().rev().map(|(_, it)| format!("{parent}{it}/")).collect())
+}
+
+/// Lists the `count` receipts of the latest leaves, the oldest first. Returns `None` if there are no more than those.
+pub(super) async fn newest(git: &Git, commit: &str, count: usize) -> Result<Option<Vec<File>>, GitError> {
+    let mut files = Vec::new();
+    for million in folders(git, commit, "").await? {
+        for thousand in folders(git, commit, &million).await? {
+            files.extend(list(git, commit, &[&thousand]).await?);
+            if files.len() > count {
+                files.sort_by_cached_key(|it| position_of(&it.path));
+                return Ok(Some(files.split_off(files.len() - count)));
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// A path at which two commits differ.
+pub(super) struct Change {
+    pub(super) path: String,
+    /// Whether the old commit has a file there.
+    pub(super) is_old: bool,
+    /// The file of the new commit, if any.
+    pub(super) file: Option<File>,
+}
+
+/// Compares two commits or trees. Git reads only the folders that differ. `None` if the listing is over its limit.
+pub(super) async fn changes(git: &Git, old: &str, new: &str) -> Result<Option<Vec<Change>>, GitError> {
+    let arguments = ["diff-tree", "-r", "-z", "--raw", "--no-renames", "--ignore-submodules=none", old, new];
+    let Some(listed) = listing(git, &arguments).await? else {
+        return Ok(None);
+    };
+    // Each change has two fields: `:OLD_MODE NEW_MODE OLD_ID NEW_ID STATUS`, and the path.
+    let fields = Vec::from_iter(listed.split_terminator('\0'));
+    let mut changes = Vec::new();
+    for pair in fields.chunks_exact(2) {
+        let [_, mode, _, blob, status] = Vec::from_iter(pair[0].split(' '))[..] else {
+            return Err(GitError::Unreadable("diff-tree"));
+        };
+        let file = (mode == "100644").then(|| File { path: pair[1].to_owned(), blob: blob.to_owned(), size: None });
+        changes.push(Change { path: pair[1].to_owned(), is_old: status != "A", file });
+    }
+    let files = Vec::from_iter(changes.iter_mut().filter_map(|it| it.file.as_mut()));
+    if !files.is_empty() {
+        let blobs = String::from_iter(files.iter().map(|it| it.blob.clone() + "\n"));
+        let sizes = git.run_with_input(&["cat-file", "--batch-check=%(objectsize)"], blobs.as_bytes())?;
+        for (file, size) in files.into_iter().zip(String::from_utf8_lossy(&sizes).lines()) {
+            file.size = size.parse().ok().filter(|it| *it <= RECEIPT_BYTES_MAX);
+        }
+    }
+    Ok(Some(changes))
 }
 
 /// Verifies the files. Calls `each` once for each file, with the leaf that the file proves or the reason for rejecting
@@ -129,12 +198,13 @@ impl Checker<'_> {
 
 /// Writes a commit, and returns its id. Moves no ref.
 ///
-/// The commit has the new receipts `added`, each given as path and text. It also has the files `kept`, or all files of
-/// `parent` if `kept` is `None`.
+/// The commit has the files of its first parent, or none if `is_fresh`. It also has the files `kept`, and the new
+/// receipts `added`, each given as path and text.
 pub(super) fn commit(
     git: &Git,
-    parent: Option<&str>,
-    kept: Option<&[File]>,
+    parents: &[&str],
+    is_fresh: bool,
+    kept: &[File],
     added: &[(String, String)],
 ) -> Result<String, GitError> {
     // `git fast-import` needs a ref for the commit. The script resets this ref at its end, so git never writes it.
@@ -143,11 +213,9 @@ pub(super) fn commit(
     // push.
     let mut script =
         format!("commit {UNUSED_REF}\nmark :1\ncommitter redlatch <redlatch@localhost> 0 +0000\ndata 9\nReceipts\n");
-    script.extend(parent.map(|it| format!("from {it}\n")));
-    if let Some(kept) = kept {
-        script += "deleteall\n";
-        script.extend(kept.iter().map(|it| format!("M 100644 {} {}\n", it.blob, it.path)));
-    }
+    script.extend(["from", "merge"].iter().zip(parents).map(|(word, parent)| format!("{word} {parent}\n")));
+    script += if is_fresh { "deleteall\n" } else { "" };
+    script.extend(kept.iter().map(|it| format!("M 100644 {} {}\n", it.blob, it.path)));
     script.extend(added.iter().map(|(path, text)| format!("M 100644 inline {path}\ndata {}\n{text}\n", text.len())));
     script += &format!("\nget-mark :1\nreset {UNUSED_REF}\n\n");
     let id = git.run_with_input(&["fast-import", "--quiet"], script.as_bytes())?;

@@ -1,29 +1,30 @@
 //! The git gate's side of an audit: its service publishes the repository's receipts in `refs/redlatch/receipts`, and
 //! repairs that ref if it is damaged.
 //!
-//! The gate *scans* the journal for the leaves that an audit needs. It stores their positions in a file in its state
-//! folder, so that a restart does not read the whole journal again. If the ref already has a valid receipt for such a
-//! leaf, the gate keeps that receipt, so two relays do not undo each other's work.
+//! The gate *scans* the journal for the leaves that an audit needs. A file in its state folder has the last commit that
+//! it has *verified*, and the leaves that this commit lacks. The gate reads only what differs from that commit, so
+//! neither a landing nor a restart costs more in a long history. If another relay has added a valid receipt, the gate
+//! keeps it, so two relays do not undo each other's work.
 //!
 //! A recovery can lose leaves, and the nodes can never prove those again. Their receipts leave the ref's current tree,
 //! but are kept in an earlier commit of the ref.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
 use redlatch_base::world::Monotonic;
 use redlatch_journal::IndexKey;
-use redlatch_link::fetch_checks::checked_fetch;
+use redlatch_link::fetch_checks::{checked_fetch, is_verdict_of_fetch};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::policy::Policy;
-use redlatch_types::{Canonical, Envelope, Name, TransactionId};
+use redlatch_types::{Canonical, Digest, Envelope, Name, TransactionId};
 use serde::{Deserialize, Serialize};
 
 use super::RECEIPTS;
-use super::files::{self, Checker, File, path_of};
+use super::files::{self, Change, Checker, File, path_of, position_of};
 use super::moves::move_of;
 use crate::answer::{Decimal, PublishedReceipts};
 use crate::client::Client;
@@ -39,8 +40,12 @@ const SCAN_FILE: &str = "receipts.json";
 const SAVE_INTERVAL_LEAVES: u64 = 4_096;
 /// Most new receipts in one commit.
 const ADDED_MAX: usize = 2_048;
+/// How often git may refuse to read a head that others have pushed, before the head counts as damaged.
+const REFUSALS_MAX: u32 = 3;
 /// How long one call to a forge may take.
 const FORGE_TIMEOUT: Duration = Duration::from_secs(120);
+/// A new relay fetches all receipts.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// What the gate has found in the journal.
 #[derive(Default, Serialize, Deserialize)]
@@ -49,8 +54,32 @@ struct Scan {
     source: String,
     /// The first unread position.
     next: u64,
-    /// The positions of the leaves whose receipts belong in the ref.
+    /// The positions of the leaves whose receipts belong in the ref, and are not in the verified commit.
     positions: BTreeSet<u64>,
+    verified: Option<Verified>,
+}
+
+/// A commit that has only valid receipts of needed leaves.
+#[derive(Clone, Serialize, Deserialize)]
+struct Verified {
+    commit: String,
+    /// How many receipts it has.
+    receipts: u64,
+    /// Identifies the trust policy that the receipts meet.
+    policy: String,
+}
+
+/// What a head of the ref adds to the verified commit.
+#[derive(Default)]
+struct Additions {
+    /// The valid receipts of needed leaves.
+    valid: Vec<File>,
+    /// The files that do not belong there.
+    dropped: Vec<File>,
+    /// Whether it differs in anything but `valid`.
+    is_damaged: bool,
+    /// Whether git can read it as a commit.
+    is_commit: bool,
 }
 
 /// Publishes the receipts of one repository.
@@ -59,18 +88,32 @@ pub struct Publisher {
     scan: Scan,
     /// The first unread position in the stored scan.
     saved: u64,
-    /// The files that are known to be valid under `policy`.
-    valid: BTreeSet<File>,
-    policy: Option<Policy>,
-    /// The commit of the ref that was last found to have all receipts. `None` if the ref must be checked again, for
-    /// example because the scan has found more leaves.
-    complete: Option<String>,
+    /// A head that git has refused to read, and how often.
+    refused: (String, u32),
 }
 
 impl Publisher {
     /// Creates a publisher. It contacts no node until it is used.
     pub fn new(repository: Name) -> Publisher {
-        Publisher { repository, scan: Scan::default(), saved: 0, valid: BTreeSet::new(), policy: None, complete: None }
+        Publisher { repository, scan: Scan::default(), saved: 0, refused: Default::default() }
+    }
+
+    fn save(&mut self, client: &Client) -> Result<(), Failure> {
+        let text = serde_json::to_vec(&self.scan).map_err(|it| Failure::new(ExitCode::Error, it.to_string()))?;
+        file::replace_file(&client.config().state.join(SCAN_FILE), &text, Access::Public)?;
+        self.saved = self.scan.next;
+        Ok(())
+    }
+
+    /// Reads the stored scan, unless the present one is of this journal. Without a usable file the scan begins again.
+    fn load(&mut self, client: &Client) {
+        let source = format!("{} {}", client.rosters().origin(), self.repository);
+        if self.scan.source != source {
+            let stored = file::read_file(&client.config().state.join(SCAN_FILE)).ok();
+            let stored = stored.and_then(|it| serde_json::from_slice::<Scan>(&it).ok());
+            self.scan = stored.filter(|it| it.source == source).unwrap_or(Scan { source, ..Scan::default() });
+            self.saved = self.scan.next;
+        }
     }
 
     /// Reads the new leaves of the journal. Returns whether there may be receipts to publish. `client` is the git
@@ -79,19 +122,12 @@ impl Publisher {
     /// # Errors
     /// [`Failure`] if no node answers, or if this build cannot read a leaf.
     pub async fn catch_up(&mut self, client: &Client) -> Result<bool, Failure> {
-        let source = format!("{} {}", client.rosters().origin(), self.repository);
-        let path = client.config().state.join(SCAN_FILE);
-        if self.scan.source != source {
-            let stored = file::read_file(&path).ok().and_then(|it| serde_json::from_slice::<Scan>(&it).ok());
-            self.scan = stored.filter(|it| it.source == source).unwrap_or(Scan { source, ..Scan::default() });
-            self.saved = self.scan.next;
-            self.complete = None;
-        }
+        self.load(client);
         let mut tail = Tail::until_end(&client.nodes, self.scan.next);
         loop {
             let leaf = match tail.poll(Monotonic::now().plus(client.deadline())).await? {
                 Next::Leaf(leaf) => leaf,
-                Next::Nothing => return Ok(self.complete.is_none() && !self.scan.positions.is_empty()),
+                Next::Nothing => return Ok(!self.scan.positions.is_empty()),
                 Next::Silence(error) => return Err(error.into()),
             };
             // The leaves that an audit needs together with this leaf. If the list is empty, this leaf is not needed.
@@ -105,13 +141,11 @@ impl Publisher {
             };
             if !needed.is_empty() {
                 self.scan.positions.extend(needed.into_iter().chain([leaf.position]));
-                self.complete = None;
             }
             self.scan.next = tail.position();
-            if self.scan.next.saturating_sub(self.saved) >= SAVE_INTERVAL_LEAVES {
-                self.saved = self.scan.next;
-                // A failure is ignored, because without the file a restart only takes longer.
-                let _ = file::replace_file(&path, &serde_json::to_vec(&self.scan).unwrap_or_default(), Access::Public);
+            // A first scan has many positions, so it is saved more rarely as it grows.
+            if self.scan.next.saturating_sub(self.saved) >= SAVE_INTERVAL_LEAVES.max(self.scan.positions.len() as u64) {
+                self.save(client)?;
             }
         }
     }
@@ -162,84 +196,148 @@ impl Publisher {
             .rosters()
             .policy(&read_policy(client.policy_file())?)
             .map_err(|it| Failure::usage(it.to_string()))?;
-        if self.policy.as_ref() != Some(&policy) {
-            self.policy = Some(policy.clone());
-            self.valid = BTreeSet::new();
-            self.complete = None;
-        }
         // Read the ref before the journal. Otherwise a second relay could publish receipts of leaves that this scan has
         // not read yet, and this gate would remove them.
         let mut head = read_ref(gated)?;
+        self.load(client);
+        let policy_id = Digest::of(policy.to_string().as_bytes()).to_string();
+        self.check_verified(&gated.git, &policy_id).await?;
         self.catch_up(client).await?;
-        while self.complete.as_ref() != Some(&head) && !self.scan.positions.is_empty() {
-            match self.next_commit(client, &gated.git, &policy, &head).await? {
-                Some(new) => {
-                    move_ref(gated, &head, &new)?;
-                    head = new;
-                }
-                None => self.complete = Some(head.clone()),
+        loop {
+            let verified = self.scan.verified.clone();
+            let receipts = verified.as_ref().map_or(0, |it| it.receipts);
+            if self.scan.positions.is_empty() && verified.as_ref().is_none_or(|it| it.commit == head) {
+                return Ok(PublishedReceipts { receipts: Decimal(receipts) });
             }
+            let (commit, published) = self.next_commit(client, gated, &policy, &head).await?;
+            if commit != head {
+                move_ref(gated, &head, &commit)?;
+            }
+            let new = published.iter().filter(|it| self.scan.positions.remove(it)).count() as u64;
+            head.clone_from(&commit);
+            self.scan.verified = Some(Verified { commit, receipts: receipts + new, policy: policy_id.clone() });
+            self.save(client)?;
         }
-        Ok(PublishedReceipts { receipts: Decimal(self.scan.positions.len() as u64) })
     }
 
-    /// Writes the commit that should replace `head` in the ref, and returns its id. Returns `None` if `head` already
-    /// has exactly the needed receipts.
+    /// Forgets the verified commit if the trust policy has changed, or if the repository has lost that commit.
+    async fn check_verified(&mut self, git: &Git, policy: &str) -> Result<(), GitError> {
+        let Some(verified) = &self.scan.verified else {
+            return Ok(());
+        };
+        if kind_of(git, &verified.commit)? != "commit" {
+            self.scan = Scan { source: self.scan.source.clone(), ..Scan::default() };
+            self.saved = 0;
+        } else if verified.policy != policy {
+            let files = files::list(git, &verified.commit, &[]).await?;
+            self.scan.positions.extend(files.iter().filter_map(|it| position_of(&it.path)));
+            self.scan.verified = None;
+        }
+        Ok(())
+    }
+
+    /// Compares `head` with the verified commit. An error of git is no damage, unless git keeps refusing this head.
+    async fn additions(&mut self, gated: &GatedRepository, policy: &Policy, head: &str) -> Result<Additions, GitError> {
+        let git = &gated.git;
+        let old = match &self.scan.verified {
+            Some(verified) if verified.commit == head => {
+                return Ok(Additions { is_commit: true, ..Additions::default() });
+            }
+            Some(verified) => verified.commit.clone(),
+            None => hex::encode(git.format()?.id_of("tree", b"").unwrap_or_default()),
+        };
+        let read = async {
+            if head.is_empty() || !fetch_commit(gated, head)? {
+                return Ok(None);
+            }
+            files::changes(git, &old, head).await
+        };
+        let changes = match read.await {
+            Err(error @ (GitError::Failed { .. } | GitError::TimeLimit { .. })) if git.has_room() => {
+                let count = if self.refused.0 == head { self.refused.1 + 1 } else { 1 };
+                self.refused = (head.to_owned(), count);
+                // Without a verified commit as parent, the history of the receipts would be lost.
+                if count < REFUSALS_MAX || self.scan.verified.is_none() {
+                    return Err(error);
+                }
+                None
+            }
+            read => read?,
+        };
+        let Some(changes) = changes else {
+            return Ok(Additions { is_damaged: true, ..Additions::default() });
+        };
+        let count = changes.len();
+        // If a crafted tree lists a path twice, only one file counts.
+        let mut seen = BTreeSet::new();
+        let mut is_needed = |it: &Change| {
+            (it.is_old || position_of(&it.path).is_some_and(|it| self.scan.positions.contains(&it)))
+                && seen.insert(it.path.clone())
+        };
+        let (needed, others): (Vec<_>, Vec<_>) = changes.into_iter().partition(|it| is_needed(it));
+        let needed = Vec::from_iter(needed.into_iter().filter_map(|it| it.file));
+        let mut valid = Vec::new();
+        files::verify(git, &needed, policy, |file, verdict| valid.extend(verdict.is_ok().then(|| file.clone())))?;
+        let dropped = others.into_iter().filter_map(|it| it.file).collect();
+        Ok(Additions { is_damaged: valid.len() < count, valid, dropped, is_commit: true })
+    }
+
+    /// Returns the commit that should be in the ref, and the positions of the receipts that it adds to the verified
+    /// commit. That is `head` itself if it has exactly the needed receipts.
     async fn next_commit(
         &mut self,
         client: &Client,
-        git: &Git,
+        gated: &GatedRepository,
         policy: &Policy,
         head: &str,
-    ) -> Result<Option<String>, Failure> {
-        let is_commit = git.line(&["cat-file", "-t", head]).is_ok_and(|it| it == "commit");
-        let listed = if is_commit { files::list(git, head).await.ok() } else { None };
-        let mut missing = BTreeMap::from_iter(self.scan.positions.iter().map(|it| (path_of(*it), *it)));
-        let at_needed_paths =
-            Vec::from_iter(listed.iter().flatten().filter(|it| missing.contains_key(&it.path)).cloned());
-        let (mut kept, unverified): (Vec<File>, Vec<File>) =
-            at_needed_paths.into_iter().partition(|it| self.valid.contains(it));
-        files::verify(git, &unverified, policy, |file, verdict| {
-            if verdict.is_ok() {
-                kept.push(file.clone());
+    ) -> Result<(String, BTreeSet<u64>), Failure> {
+        let git = &gated.git;
+        let found = self.additions(gated, policy, head).await?;
+        let mut published = BTreeSet::from_iter(found.valid.iter().filter_map(|it| position_of(&it.path)));
+        let missing = Vec::from_iter(self.scan.positions.difference(&published).take(ADDED_MAX).copied());
+        let verified = self.scan.verified.as_ref().map(|it| it.commit.as_str());
+        let keeps_history = match verified {
+            Some(verified) if verified != head && found.is_commit => {
+                git.line(&["rev-list", "--max-count=1", verified, "--not", head])?.is_empty()
             }
-        })?;
-        // Remove the path of each valid file from `missing`. If the tree lists a path twice, keep only one file.
-        kept.retain(|it| missing.remove(&it.path).is_some());
-        self.valid = kept.iter().cloned().collect();
-        let is_intact = listed.as_ref().is_some_and(|it| it.len() == kept.len());
-        if is_intact && missing.is_empty() {
-            return Ok(None);
-        }
-        let mut added = Vec::new();
-        let mut checker = Checker::new(policy);
-        // Ask for the latest leaf first. That call waits for a signed head of the journal that includes the leaf, and
-        // the receipts of the earlier leaves then get the same head.
-        for (path, position) in missing.into_iter().take(ADDED_MAX).rev() {
-            let receipt = client.nodes.receipt(At::Position(position), client.deadline()).await?;
-            if let Err(rejection) = checker.check(&path, receipt.as_bytes()) {
-                client.nodes.prefer_next_node();
-                return Err(Failure::new(
-                    ExitCode::Unavailable,
-                    format!("a node cannot prove leaf {position}: {rejection}"),
-                ));
-            }
-            added.push((path, receipt));
-        }
-        let commit = match listed {
-            Some(_) if is_intact => files::commit(git, Some(head), None, &added)?,
-            Some(mut dropped) => {
-                dropped.retain(|it| !self.valid.contains(it));
-                let parent = may_prove_lost_leaves(git, &dropped, policy)?.then_some(head);
-                files::commit(git, parent, Some(&kept), &added)?
-            }
-            None => files::commit(git, None, None, &added)?,
+            _ => true,
         };
-        // Fail if the new commit cannot be listed. Otherwise `publish` would take it for damage, and replace it
-        // forever.
-        files::list(git, &commit).await?;
-        Ok(Some(commit))
+        let is_intact = !found.is_damaged && keeps_history;
+        if is_intact && missing.is_empty() {
+            return Ok((head.to_owned(), published));
+        }
+        let added = fetch(client, policy, &missing).await?;
+        published.extend(missing);
+        if is_intact {
+            return Ok((files::commit(git, &[head], false, &[], &added)?, published));
+        }
+        // Without a verified commit, the head may be all that is left of the history.
+        let keeps_head = found.is_commit
+            && (!found.valid.is_empty() && verified.is_none() || may_prove_lost_leaves(git, &found.dropped, policy)?);
+        let parents = Vec::from_iter(verified.into_iter().chain(keeps_head.then_some(head)));
+        Ok((files::commit(git, &parents, verified.is_none(), &found.valid, &added)?, published))
     }
+}
+
+/// Asks the nodes for the receipts of these leaves. Returns each with its path.
+async fn fetch(client: &Client, policy: &Policy, positions: &[u64]) -> Result<Vec<(String, String)>, Failure> {
+    let mut added = Vec::new();
+    let mut checker = Checker::new(policy);
+    // Ask for the latest leaf first. That call waits for a signed head of the journal that includes the leaf, and the
+    // receipts of the earlier leaves then get the same head.
+    for position in positions.iter().rev() {
+        let path = path_of(*position);
+        let receipt = client.nodes.receipt(At::Position(*position), client.deadline()).await?;
+        if let Err(rejection) = checker.check(&path, receipt.as_bytes()) {
+            client.nodes.prefer_next_node();
+            return Err(Failure::new(
+                ExitCode::Unavailable,
+                format!("a node cannot prove leaf {position}: {rejection}"),
+            ));
+        }
+        added.push((path, receipt));
+    }
+    Ok(added)
 }
 
 /// Whether the commit from which the files `dropped` are removed must stay in the ref's history, because it may prove
@@ -265,24 +363,35 @@ fn event_of(leaf: &[u8]) -> Result<Event, Failure> {
 }
 
 /// Returns the id of the object to which the ref of receipts points, or an empty string if the ref does not exist.
-/// If the repository is on a forge, also fetches that object.
 fn read_ref(gated: &GatedRepository) -> Result<String, GitError> {
-    let id_in = |listed: Vec<u8>| listed_refs(&listed).get(RECEIPTS).map(hex::encode).unwrap_or_default();
-    let Some((remote, url)) = &gated.forge else {
-        return gated.git.run(&["for-each-ref", "--format=%(objectname)%09%(refname)", RECEIPTS]).map(id_in);
-    };
-    let remote = remote.clone().within(FORGE_TIMEOUT);
-    let id = id_in(remote.run(&["ls-remote", "--end-of-options", url, RECEIPTS])?);
-    if !id.is_empty() && gated.git.run(&["cat-file", "-e", &id]).is_err() {
-        let spec = format!("+{RECEIPTS}:{RECEIPTS}");
-        // Fail only if the forge cannot be reached. An object that git refuses to fetch is replaced like any other
-        // damage.
-        let fetch = checked_fetch(&["-q", "--no-tags", "--no-write-fetch-head", "--end-of-options", url, &spec]);
-        if let Err(error @ GitError::Unreached { .. }) = remote.run(&fetch) {
-            return Err(error);
+    let listed = match &gated.forge {
+        None => gated.git.run(&["for-each-ref", "--format=%(objectname)%09%(refname)", RECEIPTS])?,
+        Some((remote, url)) => {
+            remote.clone().within(FORGE_TIMEOUT).run(&["ls-remote", "--end-of-options", url, RECEIPTS])?
         }
+    };
+    Ok(listed_refs(&listed).get(RECEIPTS).map(hex::encode).unwrap_or_default())
+}
+
+/// The kind of an object, such as `commit`. Another text if the repository lacks it.
+fn kind_of(git: &Git, id: &str) -> Result<String, GitError> {
+    let kind = git.run_with_input(&["cat-file", "--batch-check=%(objecttype)"], format!("{id}\n").as_bytes())?;
+    Ok(String::from_utf8_lossy(kind.trim_ascii_end()).into_owned())
+}
+
+/// Fetches the head of the ref if a relay's copy lacks it. Returns whether it is a commit that git accepts.
+fn fetch_commit(gated: &GatedRepository, head: &str) -> Result<bool, GitError> {
+    if let Some((remote, url)) = &gated.forge
+        && kind_of(&gated.git, head)? != "commit"
+    {
+        let spec = format!("+{RECEIPTS}:refs/kept/receipts");
+        let fetch = checked_fetch(&["-q", "--no-tags", "--no-write-fetch-head", "--end-of-options", url, &spec]);
+        match remote.clone().within(FETCH_TIMEOUT).run(&fetch) {
+            Err(GitError::Failed { stderr, .. }) if is_verdict_of_fetch(&stderr) => return Ok(false),
+            fetched => fetched?,
+        };
     }
-    Ok(id)
+    Ok(kind_of(&gated.git, head)? == "commit")
 }
 
 /// Moves the ref by compare-and-swap.
@@ -292,7 +401,9 @@ fn move_ref(gated: &GatedRepository, old: &str, new: &str) -> Result<(), GitErro
     };
     let lease = format!("--force-with-lease={RECEIPTS}:{old}");
     let spec = format!("{new}:{RECEIPTS}");
-    remote.clone().within(FORGE_TIMEOUT).run(&["push", "-q", &lease, "--end-of-options", url, &spec]).map(drop)
+    remote.clone().within(FORGE_TIMEOUT).run(&["push", "-q", &lease, "--end-of-options", url, &spec])?;
+    // Keep the commit in the relay's copy, where git would otherwise collect it as garbage.
+    gated.git.run(&["update-ref", "--no-deref", RECEIPTS, new]).map(drop)
 }
 
 #[cfg(all(test, not(madsim)))]
@@ -312,14 +423,15 @@ mod tests {
         let before = policy(genesis.scope());
         let after = Policy::of(&Origin { history: 1, ..*before.origin() }, &genesis.roster).unwrap();
         let lost = receipt(genesis.scope(), &Event::RedChained(OutboxEpoch(1), Digest::ZERO), &[1, 2]).to_string();
-        let old = files::commit(&git, None, None, &[(path_of(0), lost), (path_of(1), "damage".to_owned())]).unwrap();
-        let listed = files::list(&git, &old).await.unwrap();
+        let old =
+            files::commit(&git, &[], true, &[], &[(path_of(0), lost), (path_of(1), "damage".to_owned())]).unwrap();
+        let listed = files::list(&git, &old, &[]).await.unwrap();
         assert!(may_prove_lost_leaves(&git, &listed, &before).unwrap());
         assert!(may_prove_lost_leaves(&git, &listed, &after).unwrap());
         assert!(!may_prove_lost_leaves(&git, &listed[1..], &before).unwrap());
 
-        let new = files::commit(&git, Some(&old), Some(&listed[1..]), &[]).unwrap();
-        assert_eq!(files::list(&git, &new).await.unwrap(), listed[1..]);
-        assert_eq!(files::list(&git, &format!("{new}^")).await.unwrap(), listed);
+        let new = files::commit(&git, &[&old], true, &listed[1..], &[]).unwrap();
+        assert_eq!(files::list(&git, &new, &[]).await.unwrap(), listed[1..]);
+        assert_eq!(files::list(&git, &format!("{new}^"), &[]).await.unwrap(), listed);
     }
 }

@@ -6,7 +6,7 @@
 use redlatch_proto::v1;
 
 use super::Observed;
-use super::parties::Party;
+use super::parties::{Party, SILENCE_MS_MAX, span};
 use crate::answer::{Effect, Problem};
 
 /// The faults of the party `role/name` in a repository. A fault that names no repository applies to all of them.
@@ -20,14 +20,20 @@ pub(super) fn blocker<'a>(observed: &'a Observed, party: &str, repository: &str)
     of_party(observed, party, repository).into_iter().find(|it| it.is_blocking)
 }
 
-/// One problem for each fault in a repository.
+/// Whether [`of_routines`] shows this fault.
+fn is_of_routine(fault: &v1::Fault) -> bool {
+    !fault.routine.is_empty() && !fault.is_blocking
+}
+
+/// One problem for each other fault in a repository.
 ///
 /// A blocking fault that a node reports makes the repository unavailable. A service's fault only degrades it here,
 /// because another service may do the same work. The module `landings` checks whether one does.
 pub(super) fn problems(observed: &Observed, parties: &[Party], repository: &str) -> Vec<Problem> {
     let mut problems = Vec::new();
     for party in parties {
-        for v1::Fault { text, next, is_blocking, .. } in of_party(observed, &party.id(), repository) {
+        let faults = of_party(observed, &party.id(), repository).into_iter().filter(|it| !is_of_routine(it));
+        for v1::Fault { text, next, is_blocking, .. } in faults {
             let problem = match party.role {
                 "node" if *is_blocking => Problem::unavailable(format!("in {repository}, {text}"), next),
                 "node" => Problem::new(Effect::Degraded, format!("in {repository}, {text}"), next),
@@ -40,6 +46,50 @@ pub(super) fn problems(observed: &Observed, parties: &[Party], repository: &str)
         }
     }
     problems
+}
+
+/// One problem for each overdue routine that blocks no landing. No other service does its work, so it needs attention.
+///
+/// An unmet condition is left out if one of the `known` problems names its party, or makes the organism unavailable.
+pub(super) fn of_routines(observed: &Observed, parties: &[Party], known: &[Problem]) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    let is_down = |id: &str| parties.iter().any(|it| it.id() == id && it.is_down());
+    for (party, report) in observed.reports.iter().filter(|(it, _)| !is_down(it)) {
+        let is_explained = known.iter().any(|it| it.party == *party || it.effect == Effect::Unavailable);
+        for fault in report.faults.iter().filter(|it| is_of_routine(it) && !(it.is_condition && is_explained)) {
+            let place = if fault.repository.is_empty() { String::new() } else { format!("in {}, ", fault.repository) };
+            let service = party.replacen('/', " ", 1);
+            let text = format!("{place}the {service} {} (no success for {})", fault.text, span(fault.idle_ms));
+            let effect = if fault.is_condition { Effect::Degraded } else { Effect::Attention };
+            problems.push(Problem::new(effect, text, &fault.next).of(party.clone()).at(&fault.repository));
+        }
+    }
+    problems
+}
+
+/// Returns a problem if no service of these git gates reports. Agents can still land by themselves behind hooks.
+pub(super) fn of_silence(observed: &Observed, gates: &[&str], repository: &str) -> Option<Problem> {
+    let silences = gates.iter().map(|it| observed.reports.get(&format!("gate/{it}")).map_or(0, |it| it.silent_ms));
+    let silent_ms = silences.min().filter(|it| *it > SILENCE_MS_MAX)?;
+    let text = format!(
+        "in {repository}, the service of the git gate {} is silent for {}, so no drift is noticed, and a rollback waits \
+         for the next push",
+        gates.join(" and "),
+        span(silent_ms)
+    );
+    let problem = Problem::new(Effect::Attention, text, "Start redlatch gate watch on the repository's host");
+    Some(problem.of(format!("gate/{}", gates.first()?)).at(repository))
+}
+
+/// The backups that have failed. Any subject can report one, so only an operator's report changes the state.
+pub(super) fn of_backups(observed: &Observed) -> Vec<Problem> {
+    let failed = observed.reports.iter().filter(|(_, it)| !it.backup_error.is_empty());
+    let problems = failed.map(|(party, report)| {
+        let effect = if party.starts_with("operator/") { Effect::Attention } else { Effect::Degraded };
+        let text = format!("the last backup of {party} has failed: {}", report.backup_error);
+        Problem::new(effect, text, "Remove the cause, and save the backup again").of(party.clone())
+    });
+    problems.collect()
 }
 
 /// The services whose disks are nearly full.

@@ -37,6 +37,10 @@ pub(super) fn problems(status: &Status, rules: &InForce, observed: &Observed, pa
         let gates = Vec::from_iter(serving(ActorKind::Gate));
         // What this repository lacks. The end of the loop puts the consequence before each text.
         let mut lacks = Vec::from_iter(missing("gate", "", &gates, parties, observed, repository));
+        if lacks.is_empty() {
+            let names = Vec::from_iter(gates.iter().map(|it| it.subject_id.as_str()));
+            problems.extend(faults::of_silence(observed, &names, repository.as_str()));
+        }
         let mut drifts = status.drifts.iter();
         if drifts.any(|it| it.repository == repository.as_str() && it.text == RELAY_UNREACHED) {
             let next = "Check the forge, the URL and the relay's token";
@@ -46,7 +50,11 @@ pub(super) fn problems(status: &Status, rules: &InForce, observed: &Observed, pa
         let is_moved = |it: &&Drift| it.kind == "moved" && it.text.starts_with(BRANCHES);
         let moved = status.drifts.iter().filter(is_moved).find(|it| it.repository == repository.as_str());
         problems.extend(moved.map(|it| {
-            let next = "Examine the commits, then run redlatch propose adopt in a clone";
+            let next = if status.one_server {
+                "Run redlatch server repair, which shows the commits"
+            } else {
+                "Examine the commits, then run redlatch propose adopt in a clone"
+            };
             Problem::unavailable(format!("in {repository}, {}", it.text), next).at(repository.as_str())
         }));
         for check in checks.iter().filter(|it| it.repository == *repository) {

@@ -11,7 +11,7 @@ use crate::answer::{Node, Status, View};
 use crate::in_force::InForce;
 
 /// After this long, a service counts as silent. A running service calls a node, and answers the leader, more often.
-const SILENCE_MS_MAX: u64 = 20_000;
+pub(super) const SILENCE_MS_MAX: u64 = 20_000;
 
 /// A process of the organism.
 #[derive(Clone, Debug)]

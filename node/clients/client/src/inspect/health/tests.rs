@@ -58,7 +58,8 @@ impl Facts {
     }
 
     fn fault(&mut self, party: &str, repository: &str, is_blocking: bool) {
-        let fault = v1::Fault { repository: repository.into(), text: "fails".into(), next: String::new(), is_blocking };
+        let fault =
+            v1::Fault { repository: repository.into(), text: "fails".into(), is_blocking, ..Default::default() };
         self.report(party).faults.push(fault);
     }
 

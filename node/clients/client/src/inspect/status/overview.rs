@@ -35,6 +35,7 @@ const LINES_MAX: usize = 6;
 const SHORT_DIGITS: usize = 12;
 /// Digits of a commit in a sentence.
 const COMMIT_DIGITS: usize = 7;
+const NOTHING: &str = "nothing";
 const TOO_FEW_NODES: &str = "unknown: too few nodes answer";
 
 /// A status, and what it means for people. Each answer has at least one line, and its texts are escaped.
@@ -143,7 +144,10 @@ fn with_next(problem: &Problem) -> String {
 
 /// Answers "can we land?". Repositories with the same answer share a line, and the causes of outages follow.
 fn landing(status: &Status, repositories: Option<Repositories>) -> Vec<String> {
-    let outages = Vec::from_iter(status.problems.iter().filter(|it| it.effect == Effect::Unavailable));
+    // Work can land in an open repository. The status names such a repository above these lines.
+    let open = status.open_repositories();
+    let outages =
+        Vec::from_iter(status.problems.iter().filter(|it| it.effect == Effect::Unavailable && !open.contains(it)));
     let causes = outages.iter().copied().map(with_next);
     // The answer is a plain "no" if the rules are unknown, or if an outage is not limited to one repository.
     let Some(repositories) = repositories.filter(|_| outages.iter().all(|it| !it.repository.is_empty())) else {
@@ -204,7 +208,11 @@ async fn fetch_waiting(
     let ground_numbers = Vec::from_iter(rules.iter().flat_map(|it| &it.grounds).map(|it| it.number.to_string()));
     let reset = intents.iter().flat_map(|it| &it.intents).find(|it| would_end_all(it, &ground_numbers));
     let reset = reset.map(|it| command_for_person(kind, format!("redlatch approve {}", short(&it.intent))));
-    (waiting(intents, queue.map(|it| it.entries), missions, kind, only), reset)
+    let mut lines = waiting(intents, queue.map(|it| it.entries), missions, kind, only);
+    lines.retain(|it| status.unresolved.is_empty() || it != NOTHING);
+    let unresolved =
+        status.unresolved.iter().map(|it| format!("{} has an unknown outcome: {}", it.action, it.command()));
+    (cut_list(unresolved.map(|it| escape::line(&it)), LINES_MAX).into_iter().chain(lines).collect(), reset)
 }
 
 /// Whether the intent is a reset that waits for persons, and that would end all grounds with these numbers.
@@ -314,7 +322,7 @@ fn waiting(
     let mut lines = cut_list(lines.iter().map(|it| escape::value(it)), LINES_MAX);
     lines.extend(is_long.then(|| "see redlatch intent list, redlatch queue and redlatch mission list".to_owned()));
     lines.extend(parts.into_iter().filter(|(is_unknown, _)| *is_unknown).map(|(_, line)| line.to_owned()));
-    if lines.is_empty() { vec!["nothing".to_owned()] } else { lines }
+    if lines.is_empty() { vec![NOTHING.to_owned()] } else { lines }
 }
 
 /// The stops that persons must end.

@@ -13,7 +13,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use redlatch_base::exit::ExitCode;
 use redlatch_base::world;
 use redlatch_gate::push::{EVIDENCE, LOGS};
 use redlatch_types::records::{
@@ -33,7 +32,7 @@ use crate::checkout::lfs::LfsFiles;
 use crate::checkout::{self, source, tags};
 use crate::clone::Remote;
 use crate::environment::together;
-use crate::failure::Failure;
+use crate::failure::{Culprit, Failure};
 use crate::git::{Git, ObjectFormat, ObjectId};
 use crate::progress::Reporter;
 use crate::push::{self, Seal, Stored};
@@ -201,7 +200,7 @@ impl<'a> Workspace<'a> {
     /// the check fails later with that reason.
     ///
     /// # Errors
-    /// [`Failure`] if the repository does not answer. Another runner may reach it.
+    /// [`Failure`] if the repository does not answer, or this machine fails. Another runner may do better.
     pub(crate) fn fetch(sandbox: &'a dyn Sandbox, attest: &'a Attest) -> Result<Workspace<'a>, Failure> {
         let has_overlay = false;
         Workspace::fetch_for(sandbox, has_overlay, attest)
@@ -232,13 +231,11 @@ impl<'a> Workspace<'a> {
             &Reporter::default(),
         )
         .err();
-        if let Some(failure) = &unfetched {
-            // Return a known outage at once. The repository may be back by now, and the test below would then miss the
-            // outage.
-            if failure.code == ExitCode::Unavailable {
-                return Err(failure.clone());
-            }
-            // Tells an outage from a missing commit: this call fails if the repository does not answer.
+        if let Some(failure) = unfetched.as_ref().filter(|it| it.culprit() == Culprit::Machine) {
+            return Err(failure.clone());
+        }
+        if unfetched.is_some() {
+            // A refused login also looks like a verdict. This call fails if the repository does not answer.
             source::refs(&attest.repo, &["HEAD".to_owned()])?;
         }
         Ok(Workspace {
@@ -493,7 +490,7 @@ impl<'a> Workspace<'a> {
             && let Some(terms) = self.terms.ci_optional.as_deref()
         {
             let run = match ci::run((reader, terms), &self.git, attest, id).await {
-                Err(failure) if failure.code != ExitCode::Unavailable => Run::prevented(failure.text),
+                Err(failure) if failure.culprit() == Culprit::Change => Run::prevented(failure.text),
                 run => run?,
             };
             let mut run_findings = findings(&run, None);
@@ -519,8 +516,7 @@ impl<'a> Workspace<'a> {
         };
         let ((setup_end, mut run, seen), note) = match prepared.await {
             Ok((setup, note)) => (self.run_task(id, setup, &hosts, cache).await?, note),
-            // An outage says nothing about the commit, so it is an error. Any other failure gives a failed receipt.
-            Err(failure) if failure.code == ExitCode::Unavailable => return Err(failure),
+            Err(failure) if failure.culprit() == Culprit::Machine => return Err(failure),
             Err(failure) => ((None, Run::prevented(failure.text), Seen::default()), None),
         };
         let mut run_findings = findings(&run, None);
@@ -543,6 +539,14 @@ impl<'a> Workspace<'a> {
         let note = note.filter(|_| run_findings.verdict != GateVerdict::Passed);
         run_findings.findings.extend(note.as_deref().map(Text::lossy));
         Ok(Ran { receipt: receipt(attest, command, candidate, run_findings, run.environment), log: run.log, seen })
+    }
+
+    /// The failed result for a candidate whose command has not started.
+    pub(crate) fn prevented(&self, candidate: Digest, reason: String) -> Ran {
+        let run = Run::prevented(reason);
+        let command = Text::lossy(&self.attest.command);
+        let receipt = receipt(self.attest, command, candidate, findings(&run, None), run.environment);
+        Ran { receipt, log: run.log, seen: Seen::default() }
     }
 
     /// The paths of the watched files of a commit. They need not be UTF-8.

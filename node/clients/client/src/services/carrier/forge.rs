@@ -122,6 +122,15 @@ impl Client {
 }
 
 impl GatedRepository {
+    /// One line for each commit that a move adds or drops.
+    ///
+    /// # Errors
+    /// [`Failure`] if the new head cannot be fetched.
+    pub fn describe(&self, moved: &redlatch_types::records::LandPayload) -> Result<Vec<String>, Failure> {
+        self.commit(&moved.new)?;
+        Ok(self.git.describe_move(moved))
+    }
+
     /// The change that the commit `head` proposes for a branch. Its old commit is the merge base of `head` and the
     /// branch.
     ///

@@ -471,6 +471,23 @@ async fn a_squash_keeps_every_author() {
 }
 
 #[tokio::test]
+async fn a_squash_ends_with_the_trailers_of_all_commits_from_level_12_on() {
+    let it = History::new(ObjectFormat::Sha1);
+    for (file, trailer) in [("b", "Fixes: 7"), ("c", "Signed-off-by: Ann <a@x>")] {
+        it.write(file, "text");
+        it.run(&["commit", "-q", "--amend", "-m", &format!("Write {file}"), "-m", trailer]);
+    }
+    let head = it.write("d", "text");
+    let request = it.request(LandingMethod::Squash, &head);
+    let rebuild = Rebuild::new(&it.git, &request, &it.root);
+    for (level, trailers) in [(LATEST_LEVEL, "Fixes: 7;Signed-off-by: Ann <a@x>"), (11, "")] {
+        let built = rebuild.at_level(level).commit().await.expect("no conflict");
+        assert_eq!(it.run(&["log", "-1", "--format=%(trailers:separator=;)", &hex::encode(&built.0)]), trailers);
+        rebuild.check(&built).await.expect("every party accepts it");
+    }
+}
+
+#[tokio::test]
 async fn a_merge_or_squash_has_exactly_the_message_that_its_request_names() {
     let it = History::new(ObjectFormat::Sha1);
     let head = it.commit(&it.commit(&it.root, "b", "b"), "c", "c");

@@ -33,6 +33,7 @@ type Passes = BTreeMap<(Digest, Bytes), Monotonic>;
 pub struct RecentResults {
     passes: Arc<Mutex<Passes>>,
     pub(super) reports: Reports,
+    pub(super) failures: super::not_run::Failures,
 }
 
 impl RecentResults {

@@ -13,6 +13,8 @@ use redlatch_types::Refusal;
 
 use crate::failure::Failure;
 use crate::git::{FETCH_OBJECTS, Git, GitError, ObjectFormat, ObjectId};
+use crate::intent::request_end::conflict_hint;
+use crate::meant::Built;
 use crate::progress::{Progress, Reporter};
 use crate::{clone, escape, push};
 
@@ -48,7 +50,9 @@ pub(super) fn on_branch(
     let result_of = |start: &str, command: &[&str]| {
         scratch.run(&["checkout", "-q", "--force", "--detach", start])?;
         let verb = if has_merges { "merge" } else { "rebase" };
-        let hint = format!("run git {verb} {onto}, resolve the conflicts, and run redlatch land again");
+        let hint = format!(
+            "run git {verb} {onto}, resolve the conflicts, run git {verb} --continue, and run redlatch land again"
+        );
         scratch.run(command).map_err(|error| conflict(&scratch, error, reference, hint))?;
         Ok::<_, Failure>(scratch.resolve("HEAD", format)?)
     };
@@ -80,6 +84,12 @@ pub(super) fn on_branch(
     // A failed merge is ignored here if the rebase has succeeded. That happens if one of the caller's commits has
     // already landed under another id, and later commits change the same lines.
     let rebased = rebased?;
+    if let Some(objection) =
+        (Built { head: &from, onto: &onto, result: &rebased.to_string(), landed: None }).objection(git)?
+    {
+        let text = format!("refused: {}: {objection}", Refusal::StaleHead.code());
+        return Err(Failure::new(ExitCode::Refused, text).hint(conflict_hint(git.folder(), remote, reference)));
+    }
     reporter.report(Progress::Rebased(onto, rebased.to_string()));
     Ok(rebased)
 }

@@ -18,6 +18,7 @@ use crate::clone::{self, Remote};
 use crate::environment::together;
 use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
+use crate::meant;
 use crate::push;
 use crate::work::mission;
 
@@ -71,9 +72,14 @@ impl<'a> Target<'a> {
             let (reference, listed_head) = clone::branch_or_default(&git, &remote.address, own)?;
             Ok((remote, reference, listed_head))
         };
-        let (found_branch, (named_commit, was_shallow)) =
-            together(find_branch, || (git.named_commit(&arguments.commit), git.is_shallow()));
+        let lands_head = arguments.commit == "HEAD" && arguments.pull_request.is_none() && arguments.intent.is_none();
+        let inspect_clone = || {
+            let finished = if lands_head { meant::check_finished(&git) } else { Ok(()) };
+            (git.named_commit(&arguments.commit), git.is_shallow(), finished)
+        };
+        let (found_branch, (named_commit, was_shallow, finished)) = together(find_branch, inspect_clone);
         let (commit, format) = named_commit.map_err(no_source)?;
+        finished?;
         let (remote, reference, listed_head) = found_branch?;
         let needs_exact_commit =
             !arguments.evidence.is_empty() || arguments.intent.is_some() || arguments.event_id.is_some();

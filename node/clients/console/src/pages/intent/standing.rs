@@ -15,6 +15,7 @@ use redlatch_client::{Client, Failure, describe};
 use redlatch_proto::v1;
 use redlatch_terminal::screen;
 use redlatch_types::IntentDigest;
+use redlatch_types::records::ActionPayload;
 use redlatch_types::records::{ActionClass, AuthorityVariant, SovereignActionIntentV1};
 
 use super::case;
@@ -299,9 +300,22 @@ impl<'a> Standing<'a> {
         // These summaries repeat what a proposer, a person or a verifier has written, so show them as quotes.
         let is_quoted =
             report.decision.refusal.is_some() || matches!(&*report.state, "withdrawn" | "declined" | "refused");
+        let view = self.context.live();
+        let mut unresolved = view.status.unresolved.iter();
+        let resolved = match &intent.payload {
+            ActionPayload::ResolveEffect(it) => {
+                unresolved.clone().find(|open| open.transaction == it.transaction_id.to_string())
+            }
+            _ => None,
+        };
         html! {
             div #prospect data-over[!self.is_open()] {
-                @if self.waits_for_persons() {
+                @if let Some(it) = resolved {
+                    p { "This records the outcome of " a href={ "/intents/" (it.intent) } { (plain(&it.action)) } "." }
+                }
+                @if let Some(it) = unresolved.find(|it| it.intent == intent.digest().to_string()) {
+                    (crate::pages::unresolved::form(self.context, it))
+                } @else if self.waits_for_persons() {
                     p {
                         strong { "If approved: " }
                         @if is_reset { "the stop ends, but the agents that it covers cannot act alone until their grants are restored" }

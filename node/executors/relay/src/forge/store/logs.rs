@@ -43,13 +43,12 @@ impl Store {
                     blobs.remove(&digest);
                 }
             }
-            let entries = match old(&name) {
-                Some(old) if self.git.line(&["cat-file", "-t", &old])? == "commit" => {
-                    self.git.line(&["ls-tree", &old])?
-                }
-                _ => String::new(),
+            let archive = match old(&name) {
+                Some(old) if self.git.line(&["cat-file", "-t", &old])? == "commit" => Some(old),
+                _ => None,
             };
-            let new = logs::write_archive(&entries, &blobs, |arguments, input| self.write(arguments, input))?;
+            let write = |arguments: &[&str], input: &str| self.write(arguments, input);
+            let new = logs::write_archive(archive.as_deref(), &blobs, logs::today(), write)?;
             moves.push((name, super::id_bytes(&new)?));
         }
         let updates: Vec<Update<'_>> = moves

@@ -223,8 +223,9 @@ impl<'a> Follower<'a> {
                 let canary_pause = self.grant().and_then(|it| self.caller.rules.canary_pause(it, world::now_unix_ms()));
                 // The checks have reported the other notes.
                 let notes = watch.record().notes().into_iter();
-                let notes = notes
-                    .filter(|(_, it)| matches!(it.kind, NoteKind::Retried | NoteKind::TooLarge | NoteKind::Owners));
+                let notes = notes.filter(|(_, it)| {
+                    matches!(it.kind, NoteKind::Retried | NoteKind::TooLarge | NoteKind::NotRun | NoteKind::Owners)
+                });
                 let notes = notes.map(|(name, it)| crate::escape::line(&format!("{name}: {it}")));
                 for reason in canary_pause.into_iter().chain(watch.earlier_decline()).chain(notes) {
                     self.caller.client.reporter().notice(format!("persons decide: {reason}"));

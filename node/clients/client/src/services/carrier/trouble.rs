@@ -1,0 +1,109 @@
+//! Keeps the troubles of the gate's own machine from counting against a request.
+//!
+//! A request ends after repeated verdicts. Any other failure keeps it, and shows in `redlatch status`. Only if such a
+//! failure lasts while the repository passes a control does the request give way to those behind it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use redlatch_base::world::{self, Monotonic};
+use redlatch_journal::queue::Step;
+use redlatch_types::Bytes;
+use redlatch_types::records::Text;
+
+use super::{GatedRepository, Tries};
+use crate::failure::{Culprit, Failure};
+use crate::git::{GitError, ObjectId};
+use crate::push;
+use crate::work::queue::Listing;
+
+/// How many verdicts end a request.
+const VERDICTS_MAX: u32 = 5;
+/// Replaces `VERDICTS_MAX` on a forge. It is higher, because a forge's rate limits and errors look like refusals.
+const FORGE_VERDICTS_MAX: u32 = 25;
+/// How long a request may hold up others with a failure of unknown cause, while the repository passes the control.
+const UNEXPLAINED_MAX: Duration = Duration::from_secs(10 * 60);
+
+impl GatedRepository {
+    /// The control: whether the repository answers, and takes a new object.
+    pub(super) fn is_sound(&self) -> bool {
+        let content = format!("redlatch: a test of the repository at {}\n", world::now_unix_ms());
+        self.git.has_room()
+            && self.head(&Text::lossy("HEAD")).is_ok()
+            && self.git.run_with_input(&["hash-object", "-w", "--stdin"], content.as_bytes()).is_ok()
+    }
+
+    /// Locks a ref as a move does, and releases it.
+    fn try_lock(&self, reference: &Text) -> Result<(), Failure> {
+        let Bytes(head) = self.head(reference)?;
+        let head = ObjectId::of_bytes(&head).map(|(it, _)| it.to_string());
+        let change = head.map_or(format!("verify {reference}"), |it| format!("update {reference} {it} {it}"));
+        let dialogue = format!("start\n{change}\nprepare\nabort\n");
+        self.git.run_with_input(&["update-ref", "--no-deref", "--stdin"], dialogue.as_bytes())?;
+        Ok(())
+    }
+
+    /// Reads a commit. Fails with [`GitError::NoCommit`] only if the repository certainly lacks it.
+    pub(super) fn read(&self, id: &ObjectId) -> Result<Vec<u8>, GitError> {
+        // Git prints a newline before and after the content, and `ID missing` for an absent object.
+        let read = self.git.run_with_input(&["cat-file", "--batch="], format!("{id}\n").as_bytes())?;
+        let content = read.strip_prefix(b"\n").and_then(|it| it.strip_suffix(b"\n"));
+        let is_commit = |content: &&[u8]| {
+            ObjectId::of_bytes(id.bytes()).and_then(|(_, it)| it.id_of("commit", content)).as_deref()
+                == Some(id.bytes())
+        };
+        content.filter(is_commit).map(<[u8]>::to_vec).ok_or_else(|| GitError::NoCommit(id.to_string()))
+    }
+}
+
+impl Tries {
+    /// Records a failed try. Returns whether the request must end. `holds_up_others` says that requests wait behind it.
+    pub(super) fn fail(&mut self, failure: &Failure, gated: &GatedRepository, holds_up_others: bool) -> bool {
+        let is_verdict = failure.culprit() == Culprit::Change && !push::is_temporary(failure);
+        self.is_trouble = !is_verdict;
+        // The journal ends a committed landing only by its outcome.
+        if matches!(self.step, Step::Move(_)) || push::is_temporary(failure) {
+            return false;
+        }
+        if is_verdict {
+            self.verdicts += 1;
+            return self.verdicts >= if gated.forge.is_some() { FORGE_VERDICTS_MAX } else { VERDICTS_MAX };
+        }
+        if !holds_up_others || !gated.is_sound() {
+            self.unexplained_since = None;
+            return false;
+        }
+        self.unexplained_since.get_or_insert_with(Monotonic::now).elapsed() >= UNEXPLAINED_MAX
+    }
+}
+
+/// The branches whose last move has failed, each with the error.
+#[derive(Default)]
+pub(super) struct Unmoved(BTreeMap<Text, String>);
+
+impl Unmoved {
+    pub(super) fn note(&mut self, reference: &Text, moved: Result<(), &str>) {
+        match moved {
+            Ok(()) => self.0.remove(reference),
+            Err(error) => self.0.insert(reference.clone(), error.to_owned()),
+        };
+    }
+
+    /// Fails while git cannot lock a branch whose last move has failed. No new intent may be frozen then, because each
+    /// failed move uses up one of the request's retries.
+    pub(super) fn check(&self, gated: &GatedRepository, reference: &Text) -> Result<(), Failure> {
+        if self.0.contains_key(reference) { gated.try_lock(reference) } else { Ok(()) }
+    }
+
+    /// Forgets each branch on which no request is on its way, once git can lock it again.
+    pub(super) fn retain(&mut self, gated: &GatedRepository, listing: &Listing) {
+        self.0.retain(|reference, _| {
+            let mut active = listing.entries.iter().filter(|(_, step)| !matches!(step, Step::Persons(..)));
+            active.any(|(it, _)| it.request.land.resource.reference == *reference) || gated.try_lock(reference).is_err()
+        });
+    }
+
+    pub(super) fn error(&self) -> Option<&String> {
+        self.0.values().next()
+    }
+}

@@ -1,0 +1,66 @@
+//! `redlatch gate repair`: ends an emergency in which persons have pushed past the git gate.
+//!
+//! It restores the protection, and shows the commits that came without a decision. A git gate may propose nothing, so
+//! only where this command also has an operator's key does it ask persons to adopt those commits.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use redlatch_client::carrier::GatedRepository;
+use redlatch_client::escape::{self, shell_word};
+use redlatch_client::propose::propose_once;
+use redlatch_client::{Failure, authenticator};
+use redlatch_executor::config::LoadedGate;
+use redlatch_terminal::Common;
+use redlatch_terminal::output::note;
+use redlatch_types::records::{ActionPayload, LandPayload};
+
+use super::install;
+use super::repository::Repository;
+
+/// Options of `redlatch gate repair`.
+#[derive(Args)]
+#[group(required = true, multiple = false)]
+pub struct Repair {
+    /// On a forge: file with the access token of an administrator of the repository. It is used now, and not kept.
+    #[arg(long, value_name = "FILE")]
+    admin_token_file: Option<PathBuf>,
+    /// With hooks: path of the bare repository.
+    #[arg(long, value_name = "PATH")]
+    repo: Option<PathBuf>,
+}
+
+impl Repair {
+    /// Restores the protection. Returns the repository, and the refs that have moved without its git gate.
+    async fn protect(&self, config: &Path) -> Result<(GatedRepository, Vec<LandPayload>), Failure> {
+        let Some(folder) = &self.repo else {
+            return redlatch_relay::reconnect(config, &self.admin_token_file.clone().unwrap_or_default()).await;
+        };
+        let gate = LoadedGate::open(config).await?.gate;
+        install::install(folder, config).await?;
+        let repository = Repository::open(folder)?;
+        let survey = gate.survey(|| repository.refs()).await?;
+        gate.report_survey(&survey, |_| {}).await?;
+        Ok((repository.gated()?, survey.moved))
+    }
+
+    pub(crate) async fn run(&self, config: &Path, common: &Common) -> Result<(), Failure> {
+        let (gated, moved) = self.protect(config).await?;
+        note("the git gate is the only way in again");
+        for moved in moved {
+            let reference = moved.resource.reference.to_string();
+            note(&format!("{} has moved without a decision:", escape::value(&reference)));
+            gated.describe(&moved)?.iter().for_each(|it| note(&format!("  {it}")));
+            // With `--config` this process has only the gate's key.
+            let next = if common.config.is_some() {
+                format!("an operator runs redlatch propose adopt {} in a clone", shell_word(&reference))
+            } else {
+                let operator = common.current_client("operator").await?;
+                let intent = propose_once(&operator, ActionPayload::AdoptHead(moved)).await?;
+                authenticator::command_for_person(operator.genesis.kind, format!("redlatch approve {intent}"))
+            };
+            note(&format!("nothing lands there until persons adopt its head: {next}"));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,98 @@
+//! Makes a damaged clone again. A power loss can empty a ref or a pack, and a killed git leaves its locks.
+//!
+//! Git's own check decides whether a clone is damaged. So no list of symptoms is needed, and an outage of the source
+//! deletes nothing.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::{fs, io};
+
+use redlatch_base::file::FileError;
+use redlatch_base::world;
+
+use super::Quarantine;
+use crate::evaluate::NoReport;
+use crate::evaluate::git::command::{Git, GitFault};
+use crate::evaluate::git::objects::ObjectFormat;
+
+/// The state in which a repair has found a clone.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Found {
+    Sound,
+    /// It is deleted, and its next use creates it again.
+    Damaged,
+}
+
+impl Quarantine {
+    /// Runs `work` on the clone. After a fault that the commit may not have caused, repairs the clone, and runs `work`
+    /// once more.
+    pub(in crate::evaluate::git) async fn repairing<T, F>(
+        &self,
+        format: ObjectFormat,
+        work: impl Fn() -> F,
+    ) -> Result<T, NoReport>
+    where
+        F: Future<Output = Result<T, GitFault>>,
+    {
+        match work().await {
+            Err(fault) if !fault.is_of_commit() => tracing::debug!(%fault, "checking a clone"),
+            done => return Ok(done?),
+        }
+        let found = self.repair(format).await?;
+        match work().await {
+            // A sound clone has every object of its refs, so the commit itself lacks this one.
+            Err(fault @ GitFault::Missing { .. }) if found == Found::Sound => Err(NoReport::Unfit(fault.to_string())),
+            done => Ok(done?),
+        }
+    }
+
+    /// Checks the clone after a fault in work that cannot be repeated here.
+    pub(in crate::evaluate::git) async fn after_trouble(&self, format: ObjectFormat, trouble: String) -> NoReport {
+        NoReport::Trouble(match self.repair(format).await {
+            Ok(_) => trouble,
+            Err(fault) => format!("{trouble}; {fault}"),
+        })
+    }
+
+    async fn repair(&self, format: ObjectFormat) -> Result<Found, GitFault> {
+        // Keep other fetches out, so that no lock of a running fetch is removed.
+        let _fetching = self.fetching.lock().await;
+        let _early = self.early_fetch.lock().await;
+        let git = self.clone_of(format).await?;
+        let first_fetch = Arc::clone(&self.first_fetch).lock_owned().await;
+        self.idle().clear();
+        // The check of a large clone can outlast the ballot, so it has a task of its own.
+        let task = world::spawn(async move {
+            let _guard = first_fetch;
+            check(&git).await
+        });
+        task.await.map_err(|_| GitFault::Unreadable("fsck"))?
+    }
+}
+
+async fn check(git: &Git) -> Result<Found, GitFault> {
+    let folder = &git.folder;
+    remove_locks(folder).map_err(FileError::io("unlock", folder))?;
+    match git.run("fsck", &["fsck", "--connectivity-only", "--no-dangling", "--no-progress"]).await {
+        Ok(_) => Ok(Found::Sound),
+        Err(fault @ GitFault::Failed { .. }) => {
+            tracing::warn!(%fault, clone = %folder.display(), "a clone is damaged, and is made again");
+            fs::remove_dir_all(folder).map_err(FileError::io("remove", folder))?;
+            Ok(Found::Damaged)
+        }
+        Err(fault) => Err(fault),
+    }
+}
+
+fn remove_locks(folder: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        let path = entry.path();
+        if entry.file_type()?.is_dir() {
+            remove_locks(&path)?;
+        } else if path.extension().is_some_and(|it| it == "lock") {
+            fs::remove_file(path)?;
+        }
+    }
+    Ok(())
+}
