@@ -39,6 +39,14 @@ groups:
         annotations:
           summary: "Prometheus cannot read the metrics of {{ $labels.instance }}"
           description: "The process is down, or its port is closed. Run `redlatch doctor` on its host."
+  - name: redlatch-routines
+    rules:
+      - alert: RedlatchRoutineOverdue
+        expr: redlatch_routine_is_overdue == 1
+        for: 1m
+        annotations:
+          summary: "The routine {{ $labels.routine }} of {{ $labels.instance }} keeps failing, or hangs"
+          description: "Its /readyz and its log say why. See docs/operate/monitoring.md#background-routines."
   - name: redlatch-stop-path
     rules:
       - alert: RedlatchEpochBumps
