@@ -23,6 +23,7 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_fakes::git::run as git;
 use redlatch_tests::caller::Caller;
 use redlatch_tests::cluster::{STEP_TIMEOUT, free_port};
@@ -536,7 +537,7 @@ fn slow_provider() -> (String, mpsc::Receiver<()>, mpsc::Sender<()>) {
         let body = json!({"choices": [{"message": {"content": review}, "finish_reason": "stop"}]}).to_string();
         write!(stream, "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len()).expect("sent");
         // Closing a connection with unread bytes would reset it.
-        let _ = std::io::copy(&mut stream, &mut std::io::sink());
+        std::io::copy(&mut stream, &mut std::io::sink()).ignore("the client may close the connection first");
     });
     (url, questions, release)
 }

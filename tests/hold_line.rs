@@ -3,6 +3,7 @@
 
 use std::net::SocketAddr;
 
+use redlatch_base::Ignore;
 use redlatch_proto::v1;
 use redlatch_tests::caller::{Caller, HoldLineCalls, random};
 use redlatch_tests::cluster::{Cluster, STEP_TIMEOUT};
@@ -64,7 +65,7 @@ async fn stranger(address: SocketAddr, message: &'static [u8]) {
     };
     loop {
         // Connect again after any error.
-        let _ = connect().await;
+        connect().await.ignore("the loop connects again after any error");
         tokio::task::yield_now().await;
     }
 }
@@ -87,7 +88,7 @@ fn crowd_of_gates(gate: &Caller) -> Vec<JoinHandle<()>> {
         }
         crowd.push(gate.spawn(async move {
             loop {
-                let _ = ask(&mut line).await;
+                ask(&mut line).await.ignore("the loop connects again after any error");
             }
         }));
     }

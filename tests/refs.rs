@@ -3,6 +3,7 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
+use redlatch_base::Ignore;
 use redlatch_fakes::git;
 use redlatch_tests::cluster::STEP_TIMEOUT;
 use redlatch_tests::organism::{LAND_TIMEOUT_S, Organism};
@@ -67,7 +68,8 @@ impl Project {
     }
 
     fn land(&self, options: &str) -> Answer {
-        let _ = std::fs::remove_file(self.organism.path("receipt"));
+        std::fs::remove_file(self.organism.path("receipt"))
+            .ignore("what is left does no harm, and may be gone already");
         let evidence = self.organism.path("receipt");
         self.run(&format!(
             "--as runner gate attest --repo . --commit HEAD --command ls --gate-id test --out {evidence}"

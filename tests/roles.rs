@@ -1,6 +1,7 @@
 //! Tests access control: every call with the certificate of every role, and with invalid
 //! certificates.
 
+use redlatch_base::Ignore;
 use redlatch_base::Role;
 use redlatch_base::exit::chain;
 use redlatch_base::transport::{self, Failed, Tls};
@@ -312,8 +313,9 @@ fn bad_handshakes_and_silent_connections_block_no_client() {
             for number in 0..80 {
                 let mut stream = std::net::TcpStream::connect(address).expect("it listens");
                 if number % 2 == 0 {
-                    // The node may close the connection at once.
-                    let _ = stream.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+                    stream
+                        .write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
+                        .ignore("the node may close the connection at once");
                 }
                 held.push(stream);
             }

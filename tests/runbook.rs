@@ -316,6 +316,8 @@ fn every_page_has_a_situation() {
     let mut tested: BTreeSet<String> = situations.iter().map(|(name, _)| (*name).to_owned()).collect();
     // This page needs whole servers, so tests/interop/servers/losses.sh has its situation.
     tested.insert("lost-server".to_owned());
+    // This page needs a git server, so the tests of the git gate and of Gitea have its situation.
+    tested.insert("emergency-fix".to_owned());
     let folder = std::fs::read_dir(repository().join(PAGES)).expect("readable");
     let pages = folder.map(|it| it.expect("readable").path());
     let pages = pages.filter_map(|it| Some(it.file_stem()?.to_str()?.to_owned()));

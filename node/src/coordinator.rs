@@ -32,6 +32,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::build_id::build_id;
 use redlatch_base::world::{self, JoinHandle, Monotonic};
 use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
@@ -152,7 +153,7 @@ pub(crate) async fn coordinate<E: Engine>(context: Arc<NodeContext<E>>, parties:
                 () = wake.notified() => {}
             }
         };
-        let _ = world::timeout(world::poll_pause(POLL_INTERVAL), wakeup).await;
+        world::timeout(world::poll_pause(POLL_INTERVAL), wakeup).await.ignore("the timeout only ends the wait");
     }
 }
 

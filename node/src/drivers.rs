@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
+use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::{Authority, Command, State, admit, decide};
 use redlatch_model::deadlines::{is_tick_due, ticks_on_demand};
@@ -108,7 +109,9 @@ async fn withhold_cosignatures<E: Engine>(context: Arc<NodeContext<E>>) {
 async fn latch_or_forward_reds<E: Engine>(context: Arc<NodeContext<E>>) {
     loop {
         let Some(command) = context.pending_reds.command() else {
-            let _ = world::timeout(world::poll_pause(POLL_INTERVAL), context.pending_reds.changed_for_latching()).await;
+            world::timeout(world::poll_pause(POLL_INTERVAL), context.pending_reds.changed_for_latching())
+                .await
+                .ignore("the timeout only ends the wait");
             continue;
         };
         if context.raft.leads() {
@@ -211,7 +214,11 @@ async fn request_ticks<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted: Arc
             // The leader adds a tick to every batch of client commands. So send a command that
             // changes nothing: the journal refuses to abort a transaction that does not exist.
             let no_op = RawCommand::Abort(TransactionId(Digest::ZERO), AbortReason::Expired);
-            let _ = context.raft.propose(Class::Client, no_op.to_canonical(), STEP_DEADLINE).await;
+            context
+                .raft
+                .propose(Class::Client, no_op.to_canonical(), STEP_DEADLINE)
+                .await
+                .ignore("the next round proposes it again");
         }
     }
 }

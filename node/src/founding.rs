@@ -14,6 +14,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use redlatch_base::Ignore;
 use redlatch_base::transport::{self, Dialer};
 use redlatch_base::{Role, server_type};
 use redlatch_link::founding::{self, Speaker};
@@ -80,7 +81,7 @@ impl<E: Engine> Beginning<E> {
 
     /// Sets the running journal. Only the first call counts.
     pub(crate) fn raft_runs(&self, raft: RaftNode<E>) {
-        let _ = self.raft.set(raft);
+        self.raft.set(raft).ignore("only the first value counts");
     }
 
     /// Keeps sending this node's word to every other node, until the journal has begun.

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::world;
 use tokio::sync::watch;
 
@@ -26,7 +27,7 @@ impl Precedence {
     /// Waits until no RED is in progress, but at most for `PAUSE_MAX`.
     pub(crate) async fn give_way(&self) {
         if !self.0.is_closed() {
-            let _ = world::timeout(PAUSE_MAX, self.0.closed()).await;
+            world::timeout(PAUSE_MAX, self.0.closed()).await.ignore("the timeout only ends the wait");
         }
     }
 }

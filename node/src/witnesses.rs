@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use redlatch_base::Ignore;
 use redlatch_base::keys::seal_when_able;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_link::accuse::accuse;
@@ -248,7 +249,9 @@ pub(crate) async fn report_fork<E: Engine>(context: Arc<NodeContext<E>>, parties
             break fork;
         }
         // Also wake up after a timeout: a peer's head can reveal a fork without any change of this node's state.
-        let _ = world::timeout(world::poll_pause(WITNESS_INTERVAL), applied_positions.changed()).await;
+        world::timeout(world::poll_pause(WITNESS_INTERVAL), applied_positions.changed())
+            .await
+            .ignore("the timeout only ends the wait");
     };
     tracing::error!(%fork, "this node has seen two histories of the journal and cosigns no more heads");
     let Some(link) = parties.sentinel_link() else {

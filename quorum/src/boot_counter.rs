@@ -16,6 +16,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
 use redlatch_base::world;
 use redlatch_link::follow::{FollowedEvent, Wanted};
@@ -100,7 +101,7 @@ impl<S: Store> BootCounter<S> {
         while !*is_in_journal.borrow_and_update() {
             self.submit(&command, &condition).await;
             // Check again after a change, or after the pause.
-            let _ = world::timeout(RETRY_PAUSE, is_in_journal.changed()).await;
+            world::timeout(RETRY_PAUSE, is_in_journal.changed()).await.ignore("the timeout only ends the wait");
         }
         condition.met();
     }

@@ -25,6 +25,7 @@ use rand_core::RngCore;
 use redlatch_ballot::messages::{CeremonyId, CeremonyRound1V1};
 use redlatch_ballot::records::BootRecordV1;
 use redlatch_ballot::{Ceremony, CeremonyEffect, InactiveShare, OwnSeat, Terms};
+use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_link::nodes::{Nodes, Retry};
@@ -118,8 +119,8 @@ impl<S: Store> CeremonyRunner<S> {
             own_confirmations: own_confirmations.clone(),
         };
         for confirmation in own_confirmations {
-            // This verifier has just signed it, so it cannot be refused.
-            let _ = take_confirmation(&mut state, &terms, &confirmation);
+            take_confirmation(&mut state, &terms, &confirmation)
+                .ignore("this verifier has just signed it, so it cannot be refused");
         }
         CeremonyRunner {
             store,
@@ -349,8 +350,7 @@ impl<S: Store> CeremonyRunner<S> {
             roster_epoch: self.terms.roster().roster_epoch,
             quorum_key_epoch: self.terms.next_key_epoch(),
         };
-        // `begin` reports a failure itself, and the loop in `lead` retries.
-        let _ = self.begin(&mut state, id).await;
+        self.begin(&mut state, id).await.ignore("`begin` reports a failure itself, and the loop in `lead` retries");
     }
 }
 

@@ -12,6 +12,7 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 
 use redlatch_ballot::verifier::Answer;
 use redlatch_ballot::{Row, VerifierEffect};
+use redlatch_base::Ignore;
 use redlatch_base::key_value::{Store, StoreError};
 use redlatch_base::world;
 use tokio::sync::oneshot::error::TryRecvError;
@@ -68,8 +69,7 @@ impl<S: Store> BallotWriter<S> {
         }
         persist(&self.store, &self.vault, rows, findings).await?;
         for call in calls {
-            // Sending fails only if that call has stopped waiting.
-            let _ = call.send(());
+            call.send(()).ignore("sending fails only if that call has stopped waiting");
         }
         Ok(())
     }

@@ -14,6 +14,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver;
 use openraft::{Instant, ServerState};
+use redlatch_base::Ignore;
 use redlatch_base::routine::Routines;
 use redlatch_base::server_type;
 use redlatch_base::setup::signed_genesis;
@@ -522,8 +523,7 @@ impl<E: Engine> RaftNode<E> {
     /// Stops Raft. Waiting commands get an answer. The store closes with its last clone.
     pub async fn shutdown(&self) {
         self.shared.is_stopping.store(true, Ordering::Release);
-        // If this fails, the alarm already has the reason.
-        let _ = self.raft.shutdown().await;
+        self.raft.shutdown().await.ignore("if this fails, the alarm already has the reason");
     }
 }
 
@@ -575,8 +575,8 @@ impl<E: Engine> OpenedNode<E> {
         begin::at_start(&shared, &raft, kind).await?;
         // These cells are empty, because `start` consumes the only `OpenedNode`.
         let queues = Arc::new(Queues::new(limits));
-        let _ = shared.queues.set(Arc::clone(&queues));
-        let _ = shared.raft.set(raft.clone());
+        shared.queues.set(Arc::clone(&queues)).ignore("only the first value counts");
+        shared.raft.set(raft.clone()).ignore("only the first value counts");
         spawn_tasks(&shared, &raft, &queues, genesis, routines);
         Ok(RaftNode { shared, raft, queues })
     }

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
 use redlatch_base::transport::{self, Dialer, Failed, Link, NotTrusted, Service, TransportError};
 use redlatch_base::{PeerIdentity, Role, client_type, failpoint, world};
@@ -115,8 +116,7 @@ impl DeliveryClients {
         let request = v1::ProveRequest { pulse: pulse.to_canonical() };
         let mut client = self.actuator.clone();
         let answer = world::timeout(CALL_TIMEOUT, client.prove(request)).await;
-        // A failed call is logged already. The pulse is sent again.
-        let _ = read_answer(answer, "test pulse");
+        read_answer(answer, "test pulse").ignore("a failed call is logged already; the pulse is sent again");
     }
 
     /// Sends a command to one node. The answer is only counted in the metrics, because a node keeps a RED as
@@ -197,7 +197,7 @@ async fn deliver<S: Store>(context: Arc<SentinelContext<S>>, stored: OutboxEpoch
             let answer = context.delivery_clients.red(&delivery.segment).await;
             context.metrics.count_delivery(ACTUATOR, CallOutcome::of(&answer));
             if let Ok(head) = answer {
-                let _ = context.handle_actuator_answer(stored, head).await;
+                context.handle_actuator_answer(stored, head).await.ignore("the next pulse asks again");
             }
         }
         Receiver::Node(node) => {

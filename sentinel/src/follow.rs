@@ -12,6 +12,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_link::follow::{Batch, FollowedEvent, Follower, ProvenLatches, SyncState, Wanted};
@@ -134,7 +135,7 @@ pub(crate) async fn repeat<S: Store>(context: Arc<SentinelContext<S>>) {
     while let Ok(due) = context.repeat_due_deliveries().await {
         let wait = due.unwrap_or(MAX_REPEAT_PAUSE).min(MAX_REPEAT_PAUSE);
         // Check the deliveries after a timeout as well as after a notification.
-        let _ = world::timeout(wait, context.rescheduled.notified()).await;
+        world::timeout(wait, context.rescheduled.notified()).await.ignore("the timeout only ends the wait");
     }
 }
 
@@ -163,8 +164,10 @@ async fn ask_nodes<S: Store>(context: &Arc<SentinelContext<S>>, nodes: &Nodes) -
         world::spawn(async move {
             let status = nodes.status(&node, nonce, None, COMPARE_TIMEOUT).await;
             if status.is_ok() {
-                // A heartbeat always has the value 0. This fails only if the sentinel is exiting.
-                let _ = context.handle_own_reading(signal, 0).await;
+                context
+                    .handle_own_reading(signal, 0)
+                    .await
+                    .ignore("a heartbeat always has the value 0; this fails only if the sentinel is exiting");
             }
         });
     }

@@ -15,6 +15,7 @@ use std::future::Future;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::world;
 use redlatch_journal::State;
 use redlatch_proto::v1;
@@ -472,8 +473,10 @@ impl Engine for RecordedEngine {
 /// Makes all earlier writes durable, with an empty synced write.
 async fn sync_after_delay(engine: SimEngine) {
     world::sleep(SYNC_DELAY).await;
-    // Ignore an error: after a storage fault, the engine itself ends the process.
-    let _ = engine.write(WriteBatch::new(), Durability::Synced).await;
+    engine
+        .write(WriteBatch::new(), Durability::Synced)
+        .await
+        .ignore("after a storage fault, the engine itself ends the process");
 }
 
 fn index_of(key: &[u8]) -> Option<u64> {

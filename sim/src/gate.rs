@@ -15,6 +15,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::Role;
 use redlatch_base::exit::Failure;
 use redlatch_base::key_value::StoreError;
@@ -313,8 +314,7 @@ impl Running {
     /// roster. Any other round does nothing unless a rollback is due.
     async fn run_round(&self, gate: &mut Gate, is_full: bool) -> Result<(), GateError> {
         if is_full {
-            // Ignore an error: if no node shows a new roster, the known roster stays valid.
-            let _ = gate.follow().await;
+            gate.follow().await.ignore("the known roster stays valid");
         }
         let refs = &self.remote();
         let open = gate.rollbacks().await?;

@@ -7,6 +7,7 @@ use std::io::{BufRead, BufReader, Read};
 use std::net::TcpStream;
 use std::process::{Child, ChildStdout, Stdio};
 
+use redlatch_base::Ignore;
 use redlatch_client::{Client, ClientConfig};
 use redlatch_journal::IndexKey;
 use redlatch_types::Canonical;
@@ -82,7 +83,7 @@ impl Mcp {
 
 impl Drop for Mcp {
     fn drop(&mut self) {
-        let _ = self.child.kill().and_then(|()| self.child.wait());
+        self.child.kill().and_then(|()| self.child.wait()).ignore("fails only if the process has ended");
     }
 }
 

@@ -8,6 +8,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use redlatch_ballot::messages::{BallotPacketV1, SealedAnswerV1, SignatureShareV1};
+use redlatch_base::Ignore;
 use redlatch_base::keys::load_key;
 use redlatch_base::transport::{self, Limits, Listener, Routes};
 use redlatch_base::{Role, world};
@@ -121,7 +122,7 @@ async fn flood(mut victim: VerifierCalls, lie: PathBuf) {
     loop {
         if current_lie(&lie) == "flood" {
             let claim = random().0.repeat(1_000);
-            let _ = victim.boot(v1::BootRequest { claim }).await;
+            victim.boot(v1::BootRequest { claim }).await.ignore("the test checks only that the verifier survives");
         } else {
             world::sleep(Duration::from_millis(50)).await;
         }

@@ -15,6 +15,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::SystemTime;
 
+use redlatch_base::Ignore;
+
 use crate::browser::Browser;
 use crate::process::{Answer, Process, command, preload};
 use crate::{StateFolder, binary};
@@ -84,8 +86,8 @@ impl Namespace {
 
 impl Drop for Namespace {
     fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        self.0.kill().ignore("fails only if the process has ended");
+        self.0.wait().ignore("fails only if the process has ended");
     }
 }
 

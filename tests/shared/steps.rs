@@ -7,6 +7,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use redlatch_base::Ignore;
+
 /// The failpoints of one process.
 pub struct Failpoints(PathBuf);
 
@@ -40,7 +42,7 @@ impl Failpoints {
     /// Lets a waiting process continue. The process does not wait at this step any more.
     pub fn disarm(&self, step: &str) {
         for name in [step, &format!("{step}.reached")] {
-            let _ = std::fs::remove_file(self.0.join(name));
+            std::fs::remove_file(self.0.join(name)).ignore("what is left does no harm, and may be gone already");
         }
     }
 }

@@ -42,6 +42,7 @@ const CLASSIFIERS: &[(&str, &str)] = &[
     ("node/clients/client/src/services/access.rs", "messages"),
     ("node/executors/hooks/src/probe.rs", "gate_error"),
     ("node/executors/relay/src/forge/store.rs", "messages"),
+    ("proto/link/src/fetch_checks.rs", "messages"),
     ("sim/lab/src/bench/decide/candidate.rs", "messages"),
     ("sim/lab/src/demo/repository.rs", "messages"),
     // Git LFS.

@@ -21,6 +21,7 @@ pub(crate) mod replace;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access, Destination};
 use redlatch_base::keys;
@@ -359,7 +360,7 @@ pub async fn submit(client: &Client, path: &Path) -> Result<Advised<AppliedAct>,
     if act.replacement().is_some() {
         // Store the pins of the new parties at once, so that this client can later raise a RED without asking a node. A
         // failure is harmless, because every later command tries again.
-        let _ = client.refresh_rosters().await;
+        client.refresh_rosters().await.ignore("every later command tries again");
     }
     let answer = AppliedAct { act: act.number.into(), kernel: act.kernel.digest().to_string() };
     Ok(Advised::new(answer).and(if !act.added_builds.is_empty() {

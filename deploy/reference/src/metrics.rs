@@ -25,7 +25,7 @@ const SECTIONS: [(&str, &str, &str); 13] = [
     (
         "Every process",
         "proto/service/",
-        "All services have these metrics. `redlatch gate watch` has only those of its certificate and its disks.",
+        "All services have these metrics. `redlatch gate watch` has only those of its certificate, its disks and its routines.",
     ),
     ("Node", "node/src/", ""),
     (

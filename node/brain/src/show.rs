@@ -5,6 +5,7 @@
 
 use std::fmt::Write;
 
+use redlatch_base::Ignore;
 use redlatch_brain_graph::words::quoted;
 use redlatch_brain_model::{Answer, HitKind, Outcome, Request};
 use redlatch_client::escape;
@@ -23,26 +24,30 @@ pub(crate) fn hits(answer: &Answer) -> String {
         } else {
             format!("{:11}", hit.kind.word().replace('_', "-"))
         };
-        let _ = write!(line, "{}", hit.anchor);
+        write!(line, "{}", hit.anchor).ignore("writing to a string cannot fail");
         line.extend(hit.name.as_ref().map(|it| format!("  {it}")));
         let hops = hit.hops.filter(|it| *it > 1).map(|it| format!("{it} hops: "));
-        let _ = writeln!(text, "{}", escape::line(&format!("{line}  ({}{})", hops.unwrap_or_default(), hit.reason)));
+        writeln!(text, "{}", escape::line(&format!("{line}  ({}{})", hops.unwrap_or_default(), hit.reason)))
+            .ignore("writing to a string cannot fail");
         if is_search_result(hit.kind) {
             continue;
         }
         for line in hit.data.iter().flat_map(|data| data.lines()) {
-            let _ = writeln!(text, "  | {}", escape::line(&line.replace('\t', "    ")));
+            writeln!(text, "  | {}", escape::line(&line.replace('\t', "    ")))
+                .ignore("writing to a string cannot fail");
         }
     }
     for hit in &answer.weak_hits {
         let line = format!("{}  (only a guess: {})", hit.anchor, hit.reason);
-        let _ = writeln!(text, "{:11}{}", "weak hit", escape::line(&line));
+        writeln!(text, "{:11}{}", "weak hit", escape::line(&line)).ignore("writing to a string cannot fail");
     }
     for anchor in &answer.omitted {
-        let _ = writeln!(text, "{:11}{}", "omitted", escape::line(&anchor.to_string()));
+        writeln!(text, "{:11}{}", "omitted", escape::line(&anchor.to_string()))
+            .ignore("writing to a string cannot fail");
     }
     if !answer.blocks.is_empty() {
-        let _ = writeln!(text, "{:11}{}", "blocks", escape::line(&answer.blocks.join(", ")));
+        writeln!(text, "{:11}{}", "blocks", escape::line(&answer.blocks.join(", ")))
+            .ignore("writing to a string cannot fail");
     }
     text
 }

@@ -25,6 +25,7 @@ use futures::future::join_all;
 use redlatch_ballot::coordinator::{AnswerFault, Blame, Deadlines, Request};
 use redlatch_ballot::messages::{BallotPacketV1, PublicKeyPackageV1, SealedAnswerV1};
 use redlatch_ballot::{Coordinator, FreezeProof, FrozenIntent, Step, Terms};
+use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
 use redlatch_journal::authority::IntentStage;
@@ -414,7 +415,7 @@ impl<E: Engine> Ballot<E> {
                 }
                 world::sleep(RETRY_PAUSE).await;
             };
-            let _ = input.send(Input::Voter(to, request, response));
+            input.send(Input::Voter(to, request, response)).ignore("the receiver has stopped waiting");
         });
     }
 
@@ -428,7 +429,7 @@ impl<E: Engine> Ballot<E> {
         world::spawn(async move {
             while !input.is_closed() {
                 if let Some(verdict) = parties.verdict(&receipt).await {
-                    let _ = input.send(Input::Verdict(verdict));
+                    input.send(Input::Verdict(verdict)).ignore("the receiver has stopped waiting");
                     return;
                 }
                 context.progress.sentinel_silent(&digest);

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use redlatch_ballot::messages::PublicKeyPackageV1;
+use redlatch_base::Ignore;
 use redlatch_base::transport::{Dialer, Link, Service, TransportError};
 use redlatch_base::world::Monotonic;
 use redlatch_base::{PeerIdentity, Role, client_type, party, world};
@@ -326,8 +327,7 @@ impl PartyClients {
         let due = Vec::from_iter(self.voters().filter(is_due));
         if !due.is_empty() {
             let asking = join_all(due.iter().map(|it| self.fetch_status(it)));
-            // A verifier that is late keeps its earlier report.
-            let _ = world::timeout(RECHECK_DEADLINE, asking).await;
+            world::timeout(RECHECK_DEADLINE, asking).await.ignore("a verifier that is late keeps its earlier report");
         }
         let sentinel = self.sentinel_probe().map(|it| it.peer().short());
         let reports = self.reports();

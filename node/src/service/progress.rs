@@ -10,6 +10,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use redlatch_base::Ignore;
 use redlatch_base::world;
 use redlatch_journal::IndexKey;
 use redlatch_journal::authority::IntentStage;
@@ -173,8 +174,9 @@ async fn with_all_findings<E: Engine>(
             context.progress.record_findings(intent, findings);
         }
     });
-    // At the timeout the answer has the findings that were recorded so far.
-    let _ = world::timeout(FINDINGS_WAIT, join_all(fetches)).await;
+    world::timeout(FINDINGS_WAIT, join_all(fetches))
+        .await
+        .ignore("at the timeout the answer has the findings that were recorded so far");
     context.progress.of(intent).unwrap_or(remembered)
 }
 

@@ -10,6 +10,8 @@
 use std::fmt;
 use std::io::Write;
 
+use crate::Ignore;
+
 /// How a process ends. The numbers are a public contract.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
@@ -62,7 +64,7 @@ impl Failure {
     ///
     /// A closed standard error does not change the exit code.
     pub fn report(&self) -> std::process::ExitCode {
-        let _ = writeln!(std::io::stderr().lock(), "{self}");
+        writeln!(std::io::stderr().lock(), "{self}").ignore("a closed output has no reader to tell");
         self.code.into()
     }
 }

@@ -11,13 +11,15 @@
 
 use std::sync::OnceLock;
 
+use crate::Ignore;
+
 type Observer = Box<dyn Fn(&'static str) + Send + Sync>;
 
 static OBSERVER: OnceLock<Observer> = OnceLock::new();
 
 /// Calls `observer` at every step that this process reaches from now on. Only the first call installs an observer.
 pub fn observe(observer: impl Fn(&'static str) + Send + Sync + 'static) {
-    let _ = OBSERVER.set(Box::new(observer));
+    OBSERVER.set(Box::new(observer)).ignore("only the first value counts");
 }
 
 /// Whether an observer is installed.

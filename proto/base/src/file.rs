@@ -20,6 +20,7 @@ use redlatch_types::Digest;
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
+use crate::Ignore;
 use crate::exit::{ExitCode, ProcessError};
 use crate::platform;
 use crate::waiting::{WaitNotice, waiting_for};
@@ -175,7 +176,7 @@ pub fn replace_file(path: &Path, bytes: &[u8], access: Access) -> Result<(), Fil
     }
     let staged = stage(&path, bytes, access, old.as_ref())?;
     fs::rename(&staged, &path).map_err(|error| {
-        let _ = fs::remove_file(&staged);
+        fs::remove_file(&staged).ignore("the first error is reported, and the next write replaces the file");
         FileError::io("rename into", &path)(error)
     })?;
     sync_folder(&path)
@@ -196,7 +197,7 @@ pub fn create_file(path: &Path, bytes: &[u8], access: Access) -> Result<(), File
         io::ErrorKind::PermissionDenied | io::ErrorKind::Unsupported => create_without_hard_link(&staged, &target),
         _ => Err(error),
     });
-    let _ = fs::remove_file(&staged);
+    fs::remove_file(&staged).ignore("the first error is reported, and the next write replaces the file");
     match placed {
         Ok(()) => sync_folder(&target),
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Err(FileError::Exists { path: path.to_owned() }),
@@ -275,7 +276,7 @@ fn stage(path: &Path, bytes: &[u8], access: Access, old: Option<&Metadata>) -> R
     match options.open(&staged).map_err(failed).and_then(write) {
         Ok(()) => Ok(staged),
         Err(error) => {
-            let _ = fs::remove_file(&staged);
+            fs::remove_file(&staged).ignore("the target is in place, or its error is reported");
             Err(error)
         }
     }

@@ -7,6 +7,8 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::Duration;
 
+use crate::Ignore;
+
 /// How long a process waits before it says so.
 const NOTICE_DELAY: Duration = Duration::from_secs(3);
 
@@ -18,19 +20,20 @@ pub struct WaitNotice {
 /// Call this before a wait for `what`, and drop the result after the wait.
 pub fn waiting_for(what: impl Into<String>) -> WaitNotice {
     print_after(NOTICE_DELAY, what.into(), |line| {
-        // If standard error is closed, there is no reader.
-        let _ = writeln!(std::io::stderr().lock(), "{line}");
+        writeln!(std::io::stderr().lock(), "{line}").ignore("if standard error is closed, there is no reader");
     })
 }
 
 fn print_after(delay: Duration, what: String, print: impl FnOnce(&str) + Send + 'static) -> WaitNotice {
     let (cancel, cancelled): (_, Receiver<()>) = channel();
     // Use a separate thread, because the wait may block this one. If no thread can start, nothing is printed.
-    let _ = thread::Builder::new().spawn(move || {
-        if cancelled.recv_timeout(delay) == Err(RecvTimeoutError::Timeout) {
-            print(&format!("waiting for {what}"));
-        }
-    });
+    thread::Builder::new()
+        .spawn(move || {
+            if cancelled.recv_timeout(delay) == Err(RecvTimeoutError::Timeout) {
+                print(&format!("waiting for {what}"));
+            }
+        })
+        .ignore("without a thread, only the notice is missing");
     WaitNotice { _cancel: cancel }
 }
 

@@ -20,6 +20,7 @@ mod slow_disk;
 use std::future::Future;
 use std::time::Duration;
 
+use crate::Ignore;
 use futures::future::BoxFuture;
 use rand_chacha::ChaCha20Rng;
 #[cfg(madsim)]
@@ -200,7 +201,7 @@ pub async fn stop_signal() {
             }
         }
     }
-    let _ = tokio::signal::ctrl_c().await;
+    tokio::signal::ctrl_c().await.ignore("without a handler, the signal ends the process");
 }
 
 #[cfg(all(test, not(madsim)))]

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{join_all, select_all};
+use redlatch_base::Ignore;
 use redlatch_base::transport::{self, Listener, Routes, TransportError};
 use redlatch_base::world::{self, JoinHandle};
 use tokio::sync::watch;
@@ -45,8 +46,10 @@ impl Running {
     pub fn stopped(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut stopped = self.stop.subscribe();
         async move {
-            // An error means that the sender was dropped, which stops the service as well.
-            let _ = stopped.wait_for(|stopped| *stopped).await;
+            stopped
+                .wait_for(|stopped| *stopped)
+                .await
+                .ignore("an error means that the sender was dropped, which stops the service as well");
         }
     }
 
@@ -93,7 +96,7 @@ impl Running {
             }
             // Wait until they have released the addresses and the store, so that the next process can use both.
             let all = async { (join_all(self.servers).await, join_all(self.tasks).await) };
-            let _ = world::timeout(ABORT_WAIT, all).await;
+            world::timeout(ABORT_WAIT, all).await.ignore("the caller goes on after the timeout");
         }
         ended
     }

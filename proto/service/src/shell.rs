@@ -22,6 +22,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use redlatch_base::Ignore;
 use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::{self, ExitCode, Failure};
 use redlatch_base::flaw::Flaw;
@@ -249,8 +250,7 @@ fn run_config_command<S: Service>(config: &S::Config, what: ConfigCommand) -> Re
             format!("ok: {name} of organism {organism}\n{}{}", remarks.collect::<String>(), roster_pins::<S>(&files))
         }
     };
-    // A closed standard output is not an error of the check.
-    let _ = std::io::stdout().lock().write_all(text.as_bytes());
+    std::io::stdout().lock().write_all(text.as_bytes()).ignore("a closed standard output is not an error of the check");
     Ok(())
 }
 
@@ -345,11 +345,10 @@ async fn run_until_stopped<S: Service>(
     };
     starting.met();
     world::spawn(supervisor::feed_watchdog());
-    // Ignore an error, because the process also works without its supervisor.
-    let _ = supervisor::notify(Notification::Ready);
+    supervisor::notify(Notification::Ready).ignore("the process also works without its supervisor");
     let stop = async {
         stop_signal.await;
-        let _ = supervisor::notify(Notification::Stopping);
+        supervisor::notify(Notification::Stopping).ignore("the process also works without a supervisor");
         // Add an unmet condition. The process is then not ready, so load balancers send no new calls while open calls
         // finish.
         readiness.condition("stop", "this process is stopping");

@@ -8,6 +8,7 @@ use std::io;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::{platform, world};
 
 /// A notification to the supervisor.
@@ -63,7 +64,7 @@ pub async fn feed_watchdog() {
         return;
     };
     loop {
-        let _ = notify(Notification::Watchdog);
+        notify(Notification::Watchdog).ignore("the process also works without a supervisor");
         world::sleep(interval).await;
     }
 }

@@ -11,6 +11,7 @@ mod service;
 use std::fs::File;
 use std::os::fd::AsRawFd;
 
+use redlatch_base::Ignore;
 use redlatch_base::Role;
 use redlatch_base::transport::{Dialer, Limits};
 use redlatch_fakes::certificates::{Authority, Files, key, peer, pin};
@@ -44,9 +45,11 @@ async fn a_low_priority_listener_leaves_half_of_the_descriptors_to_others() {
         let mut stream = TcpStream::connect(diagnostics_endpoint.address()).await.expect("the connection must succeed");
         let ask = b"GET /livez HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
         let mut answer = Vec::new();
-        // If the endpoint closes the connection before it has read this, the connection is reset.
-        let _ = stream.write_all(ask).await;
-        let _ = stream.read_to_end(&mut answer).await;
+        stream
+            .write_all(ask)
+            .await
+            .ignore("if the endpoint closes the connection before it has read this, the connection is reset");
+        stream.read_to_end(&mut answer).await.ignore("the other side may close the connection early");
         answer.ends_with(b"alive\n")
     };
 

@@ -13,6 +13,7 @@ use std::os::unix::net::UnixDatagram;
 use std::process::{Child, ChildStderr, Command, Output, Stdio};
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::file::{Access, replace_file};
 use redlatch_base::log_config::Logs;
@@ -93,10 +94,10 @@ impl Service for Toy {
             // Simulates a disk that never answers.
             let (hang, hangs) = tokio::sync::oneshot::channel();
             world::spawn(world::blocking(|| {
-                let _ = hang.send(());
+                hang.send(()).ignore("the receiver has stopped waiting");
                 std::thread::park();
             }));
-            let _ = hangs.await;
+            hangs.await.ignore("a dropped sender ends the wait too");
             return Err(Failure::new(ExitCode::Error, "a write failed").hint("look at the disk"));
         }
         assert!(readiness.is_ready());
@@ -227,8 +228,8 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.child.kill().ignore("fails only if the process has ended");
+        self.child.wait().ignore("fails only if the process has ended");
     }
 }
 

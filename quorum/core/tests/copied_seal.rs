@@ -109,6 +109,7 @@ fn a_copy_does_not_shorten_the_wait_for_a_third_seal() {
     answers[3] = copy(&answers, 3, 0);
     let (mut coordinator, _) = quorum.coordinator(&frozen, 1);
     for at in [3, 0, 1] {
+        #[expect(clippy::let_underscore_must_use, reason = "the test checks the outcome below")]
         let _ = coordinator.handle_sealed(&name(at), answers[at].clone(), 0);
     }
     assert_eq!(coordinator.next_timeout(), Some(DEADLINES.seal_by));

@@ -12,6 +12,7 @@ use rand_core::SeedableRng;
 use redlatch_ballot::Terms;
 use redlatch_ballot::coordinator::Abstention;
 use redlatch_ballot::messages::{BallotPacketV1, PublicKeyPackageV1};
+use redlatch_base::Ignore;
 use redlatch_base::transport::Dialer;
 use redlatch_base::world::JoinHandle;
 use redlatch_base::{PeerIdentity, Role, client_type, world};
@@ -75,7 +76,7 @@ impl EvaluationBarrier {
     async fn pass(&self) {
         self.arrived.send_modify(|it| *it += 1);
         let mut shut = self.shut.subscribe();
-        let _ = shut.wait_for(|shut| !*shut).await;
+        shut.wait_for(|shut| !*shut).await.ignore("a dropped sender ends the wait too");
     }
 }
 
@@ -226,7 +227,7 @@ impl Quorum {
         let generation = process.generation();
         let (stop, stopped) = oneshot::channel();
         let ended = world::spawn(process.run(async move {
-            let _ = stopped.await;
+            stopped.await.ignore("a dropped sender ends the wait too");
         }));
         let running = Running { stop, ended, readiness, generation };
         self.running.insert(name, running);
@@ -283,7 +284,7 @@ impl Quorum {
     /// Asks a verifier to stop, and returns at once.
     pub(crate) fn ask_to_stop(&mut self, name: &'static str) -> JoinHandle<Result<(), StartFailure>> {
         let running = self.running.remove(name).unwrap();
-        let _ = running.stop.send(());
+        running.stop.send(()).ignore("the receiver has stopped waiting");
         running.ended
     }
 

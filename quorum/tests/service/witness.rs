@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
 
 use redlatch_ballot::witness::Presented;
+use redlatch_base::Ignore;
 use redlatch_base::transport::{Limits, Listener, Routes};
 use redlatch_base::{Role, transport, world};
 use redlatch_proto::answer::NoAnswer;
@@ -94,8 +95,9 @@ impl Sentinel for FakeSentinel {
     }
     async fn remember(&self, request: Request<v1::RememberRequest>) -> Result<Response<v1::RememberResponse>, Status> {
         let verifier = transport::caller(&request)?.name;
-        // Fails if the test does not read the beats.
-        let _ = self.remembered_beats.send((verifier, request.into_inner().beat));
+        self.remembered_beats
+            .send((verifier, request.into_inner().beat))
+            .ignore("fails if the test does not read the beats");
         let beat = self.beat.lock().unwrap().clone();
         beat.map(|beat| Response::new(v1::RememberResponse { beat }))
             .ok_or_else(|| Status::unimplemented("the test has set no beat"))

@@ -14,6 +14,8 @@
 //!
 //! Functions return `Option<()>` only to leave early with `?`. There, `None` is not an error.
 
+use std::collections::BTreeSet;
+
 use redlatch_types::event::Origination;
 use redlatch_types::limits::{SCOPE_LEVEL, STOP_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{
@@ -141,6 +143,7 @@ pub(crate) fn remember(state: &mut Authority, digest: IntentDigest, person: &Sub
         decliner: decliner.clone(),
         cause: None,
         lines: live.lines.clone(),
+        common_files: BTreeSet::new(),
     };
     let mission = intent.mission_id_optional.as_ref().and_then(MissionId::number);
     insert(state, &land.resource.clone(), refused);
@@ -186,6 +189,7 @@ pub(crate) fn remember_removal(state: &mut Authority, id: Digest, person: &Subje
         decliner: DeclinerV1 { person: person.clone(), intent_digest: IntentDigest(id) },
         cause: Some(DeclineRelation::Removed),
         lines: listed_contents.and_then(ContentsV1::lines).cloned(),
+        common_files: BTreeSet::new(),
     };
     insert(state, &entry.request.land.resource.clone(), refused);
     Some(())
@@ -205,6 +209,7 @@ pub(crate) fn remember_rollback(state: &mut Authority, digest: IntentDigest) -> 
         decliner: DeclinerV1 { person: SENTINEL_NAME.parse().ok()?, intent_digest: digest },
         cause: Some(DeclineRelation::Undone),
         lines: live.lines.clone(),
+        common_files: BTreeSet::new(),
     };
     insert(state, &land.resource.clone(), refused);
     Some(())
@@ -222,10 +227,16 @@ pub(crate) fn rollback_answered(state: &mut Authority, order: &RollbackOrderV1, 
 }
 
 /// Called when a landing has taken effect. If persons have approved it with a warning about forgotten or unknown
-/// lines, or with a warning about a failed rollback, later landings no longer get that warning.
+/// lines, or with a warning about a failed rollback, later landings no longer get that warning. From [`STOP_LEVEL`]
+/// on, refused lines that it has brought no longer hold up other files.
 pub(crate) fn landed(state: &mut Authority, digest: &IntentDigest) -> Option<()> {
-    let intent = &state.intents.get(digest)?.intent;
+    let is_lenient = state.feature_level() >= STOP_LEVEL;
+    let live = state.intents.get(digest)?;
+    let intent = &live.intent;
     let warning = intent.declined_optional.as_ref()?;
+    if is_lenient && let Some((decliner, lines)) = warning.decliner_optional.as_ref().zip(live.lines.as_ref()) {
+        state.declined.approved_despite(decliner, lines);
+    }
     if warning.relation == DeclineRelation::Forgotten {
         state.declined.forgotten.remove(&intent.payload.land()?.resource.repository);
     } else if warning.relation == DeclineRelation::Unread {

@@ -240,9 +240,11 @@ proptest! {
         let i = at_byte.index(leaf.len());
         leaf[i] ^= flip;
         let mut state = world.state.clone();
-        let _ = state.replay(&leaf);
+        #[expect(clippy::let_underscore_must_use, reason = "only a panic fails this test")]
+let _ = state.replay(&leaf);
         let mut empty = State::new();
-        let _ = empty.replay(&leaf);
+        #[expect(clippy::let_underscore_must_use, reason = "only a panic fails this test")]
+let _ = empty.replay(&leaf);
     }
 
     /// A changed command never has the effect of the original.

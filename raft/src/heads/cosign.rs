@@ -14,6 +14,7 @@
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use redlatch_base::Ignore;
 use redlatch_base::world;
 use redlatch_model::settings::NodeSigningKeys;
 use redlatch_store::{Engine, Family, StorageFault, framed, unframed};
@@ -359,8 +360,10 @@ impl<E: Engine> Cosigner<E> {
     /// Returns once some receipt needs a head that no majority has cosigned yet.
     pub(crate) async fn head_awaited(&self) {
         let mut demand = self.watch_head_demand();
-        // The sender lives as long as this cosigner, so this cannot fail.
-        let _ = demand.wait_for(|demand| *demand > *self.cosigned.borrow()).await;
+        demand
+            .wait_for(|demand| *demand > *self.cosigned.borrow())
+            .await
+            .ignore("the sender lives as long as this cosigner, so this cannot fail");
     }
 
     /// Records signed heads from peers, and looks for new majorities. Heads with invalid signatures are ignored.

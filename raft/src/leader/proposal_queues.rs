@@ -26,6 +26,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use redlatch_base::Ignore;
 use redlatch_types::NodeId;
 use redlatch_types::limits::{BATCH_BYTES_MAX, BATCH_COMMANDS_MAX, COMMAND_BYTES_MAX};
 use tokio::sync::{Notify, oneshot};
@@ -142,8 +143,7 @@ impl WaitingCommand {
     }
 
     pub(crate) fn answer(self, result: Result<Committed, ProposeError>) {
-        // The caller may have disconnected. The command stays in the journal.
-        let _ = self.reply.send(result);
+        self.reply.send(result).ignore("the caller may have disconnected; the command stays in the journal");
     }
 }
 

@@ -17,6 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use openraft::EntryPayload;
+use redlatch_base::Ignore;
 use redlatch_base::world;
 use redlatch_journal::{Command, EntryId, admit};
 use redlatch_types::Refusal;
@@ -80,16 +81,16 @@ impl Admissions {
                 running.insert(entry.log_id.index, (entry.log_id, result));
             }
             if is_quick(batch) {
-                // The receiver is in `running`, or a later entry has replaced it.
-                let _ = sender.send(admitted(batch, &entry.log_id));
+                sender
+                    .send(admitted(batch, &entry.log_id))
+                    .ignore("the receiver is in `running`, or a later entry has replaced it");
                 continue;
             }
             let batch = batch.clone();
             let log_id = entry.log_id;
             world::spawn(async move {
                 let admitted = world::blocking(move || admitted(&batch, &log_id)).await;
-                // If the entry was truncated, no task waits for the result.
-                let _ = sender.send(admitted);
+                sender.send(admitted).ignore("if the entry was truncated, no task waits for the result");
             });
         }
     }

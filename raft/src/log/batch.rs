@@ -237,6 +237,7 @@ mod tests {
         let mark = batch.logged_mark();
         let moved = batch.clone();
         assert!(!mark.load(Ordering::Acquire));
+        #[expect(clippy::let_underscore_must_use, reason = "only its effect on the batch is tested")]
         let _ = moved.bytes_for_log();
         assert!(mark.load(Ordering::Acquire));
     }

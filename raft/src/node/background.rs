@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 
 use futures::FutureExt;
 use openraft::async_runtime::WatchReceiver;
+use redlatch_base::Ignore;
 use redlatch_base::routine::Routines;
 use redlatch_base::world;
 use redlatch_model::settings::NodeSigningKeys;
@@ -116,7 +117,7 @@ async fn watch_consensus<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>) {
             shared.alarm.raise(fault.map_or(FatalCause::Consensus(reason), FatalCause::Storage));
         },
         _ = shared.alarm.raised() => {
-            let _ = raft.shutdown().await;
+            raft.shutdown().await.ignore("the alarm already has the reason");
         }
     }
     // Wake the waiting tasks, so that they notice the stop.

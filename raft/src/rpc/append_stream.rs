@@ -19,6 +19,7 @@ use futures::channel::mpsc;
 use futures::stream::{self, BoxStream, Fuse};
 use futures::{Stream, StreamExt, TryStreamExt};
 use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
+use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_store::Engine;
@@ -221,8 +222,10 @@ impl<E: Engine, S: Stream<Item = Append> + Unpin> Pipeline<'_, E, S> {
             self.waits_since = Monotonic::now();
         }
         self.unanswered.push_back(sent);
-        // Sending fails only if the stream has ended. Reading the next answer then reports the reason.
-        let _ = self.stream.requests.unbounded_send(message);
+        self.stream
+            .requests
+            .unbounded_send(message)
+            .ignore("sending fails only if the stream has ended; reading the next answer then reports the reason");
         Ok(())
     }
 

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
+use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::State;
 use redlatch_proto::v1;
@@ -147,8 +148,11 @@ impl<E: Engine, H: Fn(&State) -> Option<Unlatched>> LeaderMonitor<E, H> {
                 tracing::warn!(leader, term, why = %cause, "a majority complains: deposing the leader");
                 self.shared.complaints.allow_campaign();
                 let with_pre_vote = false;
-                // An error means that openraft has stopped. Another task ends the process then.
-                let _ = self.raft.trigger().elect(with_pre_vote).await;
+                self.raft
+                    .trigger()
+                    .elect(with_pre_vote)
+                    .await
+                    .ignore("an error means that openraft has stopped; another task ends the process then");
             }
         }
     }

@@ -10,6 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_store::{Engine, StorageFault};
@@ -146,8 +147,9 @@ async fn next_group(signed: &mut watch::Receiver<u64>, pause: Duration) -> Resul
 pub(crate) async fn sign_awaited<E: Engine>(shared: &Shared<E>, size: u64) {
     let mut signed = shared.cosigner.watch_signed();
     let reached = signed.wait_for(|signed| *signed >= size);
-    // After a timeout the answer lacks the head, and the peer asks again.
-    let _ = world::timeout(AWAITED_HEAD_TIMEOUT, reached).await;
+    world::timeout(AWAITED_HEAD_TIMEOUT, reached)
+        .await
+        .ignore("after a timeout the answer lacks the head, and the peer asks again");
 }
 
 /// Sends the heads of at least size `from`, and takes the peer's heads from the answer. If `awaited`
@@ -219,8 +221,7 @@ pub(crate) async fn store_snapshots<E: Engine>(shared: Arc<Shared<E>>) {
             Ok(true) => {
                 log_snapshot(&shared, begun.elapsed());
                 if let Some(raft) = shared.raft.get() {
-                    // Another task notices if openraft has stopped.
-                    let _ = raft.trigger().snapshot().await;
+                    raft.trigger().snapshot().await.ignore("another task notices if openraft has stopped");
                 }
             }
         }

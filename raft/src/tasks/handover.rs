@@ -15,6 +15,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
+use redlatch_base::Ignore;
 use redlatch_base::world;
 use redlatch_proto::v1;
 use redlatch_store::Engine;
@@ -60,7 +61,7 @@ pub(crate) async fn before_stop<E: Engine>(shared: &Shared<E>, raft: &Raft<E>) {
         }
     };
     // Limit the wait, because all nodes may be stopping, and then no successor wins.
-    let _ = world::timeout(HANDOVER_LEASES * shared.lease(), handing_over).await;
+    world::timeout(HANDOVER_LEASES * shared.lease(), handing_over).await.ignore("the caller goes on after the timeout");
 }
 
 /// The other nodes that have nearly the whole log. Empty unless this node leads.
@@ -118,7 +119,7 @@ async fn hand_over<E: Engine>(shared: &Shared<E>, raft: &Raft<E>, successor: u64
     if raft.trigger().transfer_leader(successor).await.is_ok() {
         let mut metrics = raft.metrics();
         let replaced = metrics.wait_until(|it| it.current_leader.is_some_and(|leader| leader != shared.own_id));
-        let _ = world::timeout(HANDOVER_LEASES * shared.lease(), replaced).await;
+        world::timeout(HANDOVER_LEASES * shared.lease(), replaced).await.ignore("the caller goes on after the timeout");
     }
 }
 

@@ -146,7 +146,7 @@ impl Fuse {
         if state.first.is_none() {
             state.first = Some(fault.first().clone());
             for waiter in state.waiting.drain(..) {
-                // The waiting task may have ended.
+                #[expect(clippy::let_underscore_must_use, reason = "the waiting task may have ended")]
                 let _ = waiter.send(fault.first().clone());
             }
         }
@@ -159,6 +159,7 @@ impl Fuse {
         let mut state = self.lock();
         match &state.first {
             Some(first) => {
+                #[expect(clippy::let_underscore_must_use, reason = "the receiver has stopped waiting")]
                 let _ = tx.send(first.clone());
             }
             None => {

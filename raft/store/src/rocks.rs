@@ -218,7 +218,10 @@ impl Drop for OpenStore {
         // The thread ends when the channel closes. It finishes its current fsync first.
         self.waiting = None;
         if let Some(syncer) = self.syncer.take() {
-            // If the thread panicked, the panic has already been printed.
+            #[expect(
+                clippy::let_underscore_must_use,
+                reason = "if the thread panicked, the panic has already been printed"
+            )]
             let _ = syncer.join();
         }
     }
@@ -260,7 +263,10 @@ impl Engine for RocksEngine {
         let synced = (written.is_ok() && durability == Durability::Synced).then(|| {
             let (reply, answer) = oneshot::channel();
             if let Some(waiting) = &self.open.waiting {
-                // If the thread has ended, this drops `reply`, and waiting for `answer` fails below.
+                #[expect(
+                    clippy::let_underscore_must_use,
+                    reason = "if the thread has ended, this drops `reply`, and waiting for `answer` fails below"
+                )]
                 let _ = waiting.send(reply);
             }
             // The future holds the store open until the fsync has ended.
@@ -345,12 +351,12 @@ impl Store {
                     let waiting: Vec<SyncReply> = std::iter::once(first).chain(queue.try_iter()).collect();
                     let result = self.sync();
                     for reply in waiting {
-                        // The caller may have dropped its future.
+                        #[expect(clippy::let_underscore_must_use, reason = "the caller may have dropped its future")]
                         let _ = reply.send(result.clone());
                     }
                 }
                 Err(RecvTimeoutError::Timeout) => {
-                    // The fuse keeps the fault for the next call.
+                    #[expect(clippy::let_underscore_must_use, reason = "the fuse keeps the fault for the next call")]
                     let _ = self.guarded(Store::check_background);
                 }
                 Err(RecvTimeoutError::Disconnected) => return,
@@ -418,8 +424,13 @@ impl Store {
         if self.fuse.check().is_ok() && !self.is_read_only {
             if matches!(fault.first(), StorageFault::Full { .. }) {
                 // If the removal fails, the only harm is that the file `stopped` may not fit.
+                #[expect(
+                    clippy::let_underscore_must_use,
+                    reason = "without the space, only the file `stopped` may not fit"
+                )]
                 let _ = fs::remove_file(self.dir.join("ballast"));
             }
+            #[expect(clippy::let_underscore_must_use, reason = "the log has the fault too")]
             let _ = fs::write(self.dir.join("stopped"), format!("{}\n", fault.first()));
         }
         self.fuse.blow(fault)
@@ -629,7 +640,10 @@ fn ensure_ballast(dir: &Path, bytes: u64) -> Result<(), StorageFault> {
         Ok(())
     };
     allocate().map_err(|error| {
-        // A partial ballast is useless, and the node needs its space to start again.
+        #[expect(
+            clippy::let_underscore_must_use,
+            reason = "a partial ballast is useless, and the node needs its space to start again"
+        )]
         let _ = fs::remove_file(&path);
         match error.kind() {
             io::ErrorKind::StorageFull => StorageFault::Full {
@@ -659,6 +673,7 @@ fn report_last_stop(dir: &Path) {
     let path = dir.join("stopped");
     if let Ok(reason) = fs::read_to_string(&path) {
         tracing::warn!(reason = reason.trim(), "the last process stopped because of its disk");
+        #[expect(clippy::let_underscore_must_use, reason = "the file may be absent")]
         let _ = fs::remove_file(&path);
     }
 }

@@ -332,7 +332,7 @@ impl SimDisk {
     /// Lets blocked fsyncs continue, in the order in which they began.
     pub fn release_syncs(&self) {
         for gate in self.lock().blocked_syncs.take().into_iter().flatten() {
-            // The waiting write may have been dropped.
+            #[expect(clippy::let_underscore_must_use, reason = "the waiting write may have been dropped")]
             let _ = gate.send(());
         }
     }
@@ -362,7 +362,10 @@ impl SimDisk {
     pub(super) async fn sync(&self, boot: u64) -> Result<(), StorageFault> {
         let (upto, delay, gate) = self.lock().begin_sync(boot)?;
         if let Some(gate) = gate {
-            // Dropping the sender also ends this wait. That happens when the process ends.
+            #[expect(
+                clippy::let_underscore_must_use,
+                reason = "dropping the sender also ends this wait; that happens when the process ends"
+            )]
             let _ = gate.await;
         }
         pause(delay).await;

@@ -30,6 +30,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use minicbor::{Decode, Encode};
+use redlatch_base::Ignore;
 use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_journal::tiles::{self, BadTile, Content, Tile};
@@ -339,7 +340,7 @@ impl TileFolder {
             let path = self.remove(tile)?;
             // Remove the tile's folder too. If the folder has other files, this fails and the folder stays.
             if let Some(folder) = path.parent() {
-                let _ = fs::remove_dir(folder);
+                fs::remove_dir(folder).ignore("fails unless the folder is empty");
             }
         }
         Ok(())

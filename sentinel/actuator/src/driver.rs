@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
 use redlatch_base::{failpoint, world};
 use redlatch_link::nodes::Retry;
@@ -137,8 +138,10 @@ async fn submit<S: Store>(
             if let Err(refusal) = &reply {
                 tracing::debug!(%latch, %refusal, "the journal refused a safety command");
             }
-            // This fails only if the actuator is exiting, and then the answer does not matter.
-            let _ = context.reply(latch, attempt, &reply).await;
+            context
+                .reply(latch, attempt, &reply)
+                .await
+                .ignore("this fails only if the actuator is exiting, and then the answer does not matter");
         }
         Err(error) => {
             context.metrics.count_answer(label, NO_ANSWER);

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
+use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_link::follow::{Batch, FollowedEvent, Follower, ProvenLatches, SyncState, Wanted, freeze_leaf_key};
@@ -55,7 +56,7 @@ pub(crate) async fn repeat<S: Store>(context: Arc<ActuatorContext<S>>) {
     while let Ok(due) = context.repeat_due_commands().await {
         let wait = due.unwrap_or(MAX_REPEAT_PAUSE).min(MAX_REPEAT_PAUSE);
         // Check the commands after a timeout as well as after a notification.
-        let _ = world::timeout(wait, context.rescheduled.notified()).await;
+        world::timeout(wait, context.rescheduled.notified()).await.ignore("the timeout only ends the wait");
     }
 }
 

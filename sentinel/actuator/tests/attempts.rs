@@ -3,6 +3,7 @@
 
 use redlatch_actuator::SafetyCommand;
 use redlatch_actuator::attempts::{Alarm, AttemptV1, Effect, LatchRefused, Stage};
+use redlatch_base::Ignore;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, ChainPlace, Event};
 use redlatch_types::mandate::{Mandate, NegativeVerb};
@@ -413,7 +414,7 @@ fn completes_the_running_stop_after_a_root_act_without_replacement() {
             actuator.timeout();
         }
         // The journal refuses the old attempt first.
-        let _ = apply_command(&mut world, &mut actuator);
+        apply_command(&mut world, &mut actuator).ignore("the journal refuses the old attempt first");
     }
     let state = world.state.authority.latches[&latch].state;
     assert!(format!("{state:?}").starts_with("Terminal"));

@@ -288,6 +288,7 @@ fn an_exceeded_rate_withholds_the_reset_and_trips_after_it() {
         for n in 0..3 {
             let reference = format!("refs/heads/{round}-{n}");
             let intent = bench.world.unaware_of_stops(|it| it.freeze_landing(&reference, 0, 7));
+            #[expect(clippy::let_underscore_must_use, reason = "only the effect on the judge is tested")]
             let _ = bench.verdict_on(intent);
         }
     };
@@ -360,10 +361,12 @@ fn gives_no_verdict_on_a_reset_if_a_trip_was_not_kept() {
         bench.stored.insert(judgement.intent_digest, judgement.to_canonical());
     }
     bench.restart();
+    #[expect(clippy::let_underscore_must_use, reason = "only the effect on the judge is tested")]
     let _ = bench.verdict_on(first);
     let kept = JudgementV1::from_canonical(&bench.stored[&first]).unwrap();
     assert_eq!(kept.tripped, Some(TripV1::NotKept));
     // The judge knows the intent now. There is still no room for its bytes.
+    #[expect(clippy::let_underscore_must_use, reason = "only the effect on the judge is tested")]
     let _ = bench.verdict_on(first);
     let again = JudgementV1::from_canonical(&bench.stored[&first]).unwrap();
     assert_eq!(again.tripped, Some(TripV1::NotKept));

@@ -11,6 +11,7 @@
 
 use std::sync::Arc;
 
+use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
 use redlatch_base::world;
 use redlatch_service::alarm::Stopping;
@@ -170,8 +171,10 @@ impl<S: Store> SentinelContext<S> {
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
         let reading = Reading { name, lowest: value, highest: value };
-        // An error means that the signal is not configured.
-        let _ = state.signals.handle_readings(None, &[reading], self.now());
+        state
+            .signals
+            .handle_readings(None, &[reading], self.now())
+            .ignore("an error means that the signal is not configured");
         drop(guard);
         self.check_signals().await
     }

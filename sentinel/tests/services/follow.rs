@@ -1,6 +1,7 @@
 //! Tests that a follower of the journal reads every stop, even if nodes hide, replace or delay
 //! leaves.
 
+use redlatch_base::Ignore;
 use redlatch_fakes::cluster::NodeBehaviour;
 use std::time::Duration;
 
@@ -408,7 +409,7 @@ async fn an_idle_reader_calls_no_node_until_any_node_has_a_new_leaf() {
     bench.follower.reread(end);
     let woken = async {
         while bench.follower.position() <= latch {
-            let _ = bench.follower.read_on_change(wanted).await;
+            bench.follower.read_on_change(wanted).await.ignore("the test reads the result from the state");
             tokio::task::yield_now().await;
         }
     };

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use redlatch_base::Ignore;
 use redlatch_types::records::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -84,7 +85,7 @@ async fn a_red_gets_through_a_crowded_port() {
         socket.bind(([127, 0, 0, 2], 0).into()).unwrap();
         let mut stranger = socket.connect(parties.red_line).await.unwrap();
         if n % 2 == 0 {
-            let _ = stranger.write_all(b"GET / HTTP/1.1\r\n\r\n").await;
+            stranger.write_all(b"GET / HTTP/1.1\r\n\r\n").await.ignore("the other side may close the connection early");
         }
         crowd.push(stranger);
     }

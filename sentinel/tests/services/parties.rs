@@ -9,6 +9,7 @@ use std::sync::Mutex;
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng;
 use redlatch_actuator::{ActuatorParts, ActuatorProcess};
+use redlatch_base::Ignore;
 use redlatch_base::transport::Dialer;
 use redlatch_base::{Role, client_type};
 use redlatch_fakes::certificates::Identities;
@@ -57,7 +58,7 @@ pub(crate) struct Running {
 impl Running {
     /// Stops the process. Returns the reason for its end.
     pub(crate) async fn stop(self) -> String {
-        let _ = self.stop.send(());
+        self.stop.send(()).ignore("the receiver has stopped waiting");
         self.ended.await.unwrap()
     }
 
@@ -207,8 +208,7 @@ impl Parties {
         };
         let process = SentinelProcess::start(parts).await?;
         for name in &self.verifiers {
-            // A sentinel that is already stopping does not answer.
-            let _ = self.remember(name, Vec::new()).await;
+            self.remember(name, Vec::new()).await.ignore("a sentinel that is already stopping does not answer");
         }
         let (stop, stopped) = oneshot::channel();
         let ended = tokio::spawn(async move {

@@ -12,7 +12,7 @@
 //! act on the organism and write to the record, but judge nothing. The modules after the record are pure functions of
 //! it.
 //!
-//! `--week` is a separate kind of run, which the module `week` plays and judges.
+//! `--week` and `--sweep` are separate kinds of run, which the modules `week` and `sweep` play and judge.
 
 mod agent;
 mod check;
@@ -22,6 +22,7 @@ mod hosts;
 mod network;
 mod observe;
 mod observer;
+mod office;
 mod page;
 mod people;
 mod race;
@@ -30,13 +31,14 @@ mod rounds;
 mod sandbox;
 mod schedule;
 mod summary;
+mod sweep;
 mod system;
 mod week;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world;
@@ -45,6 +47,8 @@ use redlatch_client::answer::{self, ChaosReport};
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::time::rfc3339;
 
+use office::gitea::GiteaOptions;
+use sandbox::Reach;
 use schedule::Kind;
 
 /// The longest run. The disks of all hosts are kept in memory, and a longer run would fill the memory.
@@ -52,6 +56,7 @@ const MINUTES_MAX: f64 = 240.0;
 
 /// Options of `redlatch chaos`.
 #[derive(Args)]
+#[command(group(ArgGroup::new("office").conflicts_with_all(["observe", "minutes", "faults", "nodes", "out"])))]
 pub struct ChaosArguments {
     /// For how long new faults begin.
     #[arg(long, default_value = "2", value_name = "NUMBER", value_parser = minutes)]
@@ -69,16 +74,22 @@ pub struct ChaosArguments {
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Instead, play this many steps of a team's week: four agents and their git habits, and persons who say no.
-    #[arg(long, value_name = "STEPS", conflicts_with_all = ["observe", "minutes", "faults", "nodes", "out"])]
+    #[arg(long, value_name = "STEPS", group = "office")]
     week: Option<u64>,
-    /// The tool of another build, against which the week is played. Default: this one.
-    #[arg(long, value_name = "FILE", requires = "week")]
+    /// Instead, let each git call and each kind of file operation fail in turn. With a number: only so many cases.
+    #[arg(long, value_name = "CASES", group = "office")]
+    sweep: Option<Option<usize>>,
+    /// Sweep only the cases whose names contain this text; may be repeated.
+    #[arg(long, value_name = "TEXT", requires = "sweep")]
+    case: Vec<String>,
+    /// The tool of another build, against which the week or the sweep is played. Default: this one.
+    #[arg(long, value_name = "FILE", requires = "office")]
     tool: Option<PathBuf>,
     #[command(flatten)]
-    gitea: week::GiteaOptions,
+    gitea: GiteaOptions,
     #[command(flatten)]
     observed: observe::Observed,
-    /// The network namespace of the command that has started this one in a sandbox.
+    /// The namespace of the command that has started this one in a sandbox.
     #[arg(long, hide = true, conflicts_with = "observe")]
     started_from: Option<PathBuf>,
 }
@@ -101,15 +112,23 @@ pub async fn run(arguments: &ChaosArguments, common: &Common) -> Done {
         common.print(&week, week::text)?;
         return Ok(u8::from(!week.faults.is_empty()));
     }
+    if let Some(cases) = arguments.sweep {
+        let Some(outside) = &arguments.started_from else { return sandbox::run_again_inside(Reach::Disks).await };
+        sandbox::check_inside(outside, Reach::Disks)?;
+        let choice = sweep::Choice { seed: arguments.seed, cases, words: &arguments.case };
+        let sweep = sweep::play(&choice, arguments.tool.clone(), &arguments.gitea).await?;
+        common.print(&sweep, sweep::text)?;
+        return Ok(u8::from(!sweep.faults.is_empty()));
+    }
     let out = arguments.out.clone().unwrap_or_else(default_folder);
     check_new(&out)?;
     let record = match &arguments.started_from {
         _ if arguments.observed.observe => observe::run(&arguments.observed, arguments.minutes, common).await?,
         // The user has started this process. It only starts the same command in a sandbox, which then takes the next
         // arm, and writes the report.
-        None => return sandbox::run_again_inside().await,
+        None => return sandbox::run_again_inside(Reach::DisksAndLinks).await,
         Some(outside) => {
-            sandbox::check_inside(outside)?;
+            sandbox::check_inside(outside, Reach::DisksAndLinks)?;
             let kinds = &arguments.faults;
             rounds::run(arguments.nodes, arguments.seed, kinds, arguments.minutes, &out).await?
         }

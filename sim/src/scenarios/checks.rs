@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::world::JoinHandle;
 use redlatch_types::records::{AuthorityVariant, RedScope};
 use redlatch_types::{Digest, IntentDigest, Refusal};
@@ -99,7 +100,10 @@ pub(super) async fn begin_landing(
     let outcome = run_outside(world, async move {
         let land = candidate.landing(&mut rng);
         // This proposal has no valid receipt. Ignore the answer: an invariant reports a landing without its check.
-        let _ = agent_load.freeze_with(agent, &land, Digest::ZERO, &mut rng).await;
+        agent_load
+            .freeze_with(agent, &land, Digest::ZERO, &mut rng)
+            .await
+            .ignore("an invariant reports a landing without its check");
         let receipt = agent_load.get_checked(agent, &land, &mut rng).await?;
         agent_load.freeze_with(agent, &land, receipt, &mut rng).await
     });

@@ -10,6 +10,7 @@
 
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::Role;
 use redlatch_base::world::spawn;
 use redlatch_link::nodes::Retry;
@@ -141,8 +142,10 @@ impl HostileCoordinator<'_> {
 async fn send_until_node_has_red(load: Workload, node: u64, red: Vec<u8>) {
     let sentinel_client = load.nodes(Role::Sentinel, SENTINEL, Some(node));
     spawn(async move {
-        // The node has the RED as soon as it has read the request. Its answer does not matter.
-        let _ = sentinel_client.submit(&red, &Retry::Never, DEADLINE, Duration::ZERO).await;
+        sentinel_client
+            .submit(&red, &Retry::Never, DEADLINE, Duration::ZERO)
+            .await
+            .ignore("the node has the RED once it has read the request");
     });
     let agent_client = load.nodes(Role::Client, &agent_name(AGENT), None);
     let mut rng = load.rng("who holds a RED");

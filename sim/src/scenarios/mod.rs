@@ -36,6 +36,7 @@
 //! | `damaged_log` | a power loss damages a node's log, and the node rejoins as a learner |
 //! | `quarantine` | a flipped byte and an old disk lead to quarantine and a rejoin, while landings go on |
 //! | `roster_change_in_partition` | a leader that is cut off is asked to remove a node, while the others add one |
+//! | `every_node_is_replaced` | on a long journal, each node dies while its successor fetches the history |
 //! | `leader_is_replaced` | the leader is removed before a promoted node has caught up: another one leads |
 //! | `node_is_replaced` | people admit an agent, and a node that replaces a dead node; forged changes are refused |
 //! | `roster_random` | five nodes and every fault, while nodes join, leave and rejoin with another disk |
@@ -221,6 +222,11 @@ pub const ALL: [Scenario; 65] = [
         run: |world, _| Box::pin(rosters::change_in_partition(world)),
     },
     Scenario { name: "leader_is_replaced", nodes: 5, run: |world, _| Box::pin(rosters::leader_is_replaced(world)) },
+    Scenario {
+        name: "every_node_is_replaced",
+        nodes: 3,
+        run: |world, _| Box::pin(rosters::every_node_is_replaced(world)),
+    },
     Scenario { name: "node_is_replaced", nodes: 3, run: |world, _| Box::pin(admissions::node_is_replaced(world)) },
     Scenario { name: "roster_random", nodes: 5, run: |world, it| Box::pin(rosters::random_faults(world, it)) },
     Scenario {

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::Role;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
@@ -124,8 +125,7 @@ async fn expect_quarantine(world: &mut World, load: &Workload, node: u64, reason
 async fn rejoin(world: &mut World, load: &Workload, node: u64) -> Result<(), Failure> {
     let nodes = load.nodes(Role::Operator, OFFICER, None);
     world.spawn(async move {
-        // The end of the process may cut off the answer.
-        let _ = nodes.end_quarantine(&node_name(node), PAUSE).await;
+        nodes.end_quarantine(&node_name(node), PAUSE).await.ignore("the end of the process may cut off the answer");
     });
     restart_after_exit(world, node).await?;
     let is_learner = |_: &World| (load.roster()?.node(NodeId(node))?.seat == Seat::Learner).then_some(());

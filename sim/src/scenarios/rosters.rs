@@ -9,6 +9,7 @@ use redlatch_store::SimDisk;
 use redlatch_types::NodeId;
 use redlatch_types::records::{RosterPayload, Seat};
 
+use super::disks::many_entries;
 use super::organism::run_outside;
 use super::{Options, another_leader, expect, first_leader};
 use crate::faults::{self, Fault};
@@ -98,6 +99,29 @@ pub(super) async fn leader_is_replaced(world: &mut World) -> Result<Workload, Fa
     world.apply_fault(Fault::StartAll);
     wait_until_membership_is_roster(world).await?;
     world.retire(removed);
+    Ok(load)
+}
+
+/// Replaces each node in turn, on a journal so long that a new node begins with a snapshot. The old node may have signed
+/// that snapshot, and leaves while the new node still fetches the history over a narrow link.
+pub(super) async fn every_node_is_replaced(world: &mut World) -> Result<Workload, Failure> {
+    let load = Workload::start(world, plan());
+    first_leader(world).await?;
+    for old in world.nodes() {
+        many_entries(world).await?;
+        let new = join(world, &load).await?;
+        world.apply_fault(Fault::Narrow(new));
+        let has_snapshot = |world: &World| world.seat(new).raft()?.metrics().snapshot_index;
+        world.until("the new node has a snapshot", SETTLE_TIMEOUT, has_snapshot).await?;
+        promote(world, &load, new).await?;
+        let is_removed = change(world, &load, RosterPayload::Remove(NodeId(old)));
+        wait_until_done(world, &is_removed, "the old node leaves").await?;
+        wait_until_membership_is_roster(world).await?;
+        world.retire(old);
+        world.apply_fault(Fault::Heal);
+        let is_whole = |world: &World| (world.seat(new).raft()?.metrics().leaves_missing == 0).then_some(());
+        world.until("the new node has the whole history", SETTLE_TIMEOUT, is_whole).await?;
+    }
     Ok(load)
 }
 

@@ -9,6 +9,8 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
+use redlatch_base::Ignore;
+
 use super::moment::{Life, Moment, Process};
 use crate::trace::{Line, What};
 
@@ -145,9 +147,9 @@ impl Session {
         let moment = self.state(self.at);
         let mut output = String::new();
         for (name, process) in moment.processes.iter().filter(|(name, _)| who.is_empty() || *name == who) {
-            let _ = writeln!(output, "{name}");
+            writeln!(output, "{name}").ignore("writing to a string cannot fail");
             for (what, value) in properties(process).iter().filter(|(_, value)| value != UNKNOWN_VALUE) {
-                let _ = writeln!(output, "  {what:<8} {value}");
+                writeln!(output, "  {what:<8} {value}").ignore("writing to a string cannot fail");
             }
         }
         if output.is_empty() {
@@ -173,7 +175,7 @@ impl Session {
                 };
                 let (old, new) = (value(&old), value(&new));
                 if old != new {
-                    let _ = writeln!(output, "  {name:<8} {what:<8} {old} -> {new}");
+                    writeln!(output, "  {name:<8} {what:<8} {old} -> {new}").ignore("writing to a string cannot fail");
                 }
             }
         }

@@ -6,6 +6,8 @@
 
 use std::fmt::{self, Write};
 
+use redlatch_base::Ignore;
+
 use super::moment::Trouble;
 use super::picture::{Look, Mark, Message, Picture, Span, SpanKind};
 
@@ -169,8 +171,9 @@ impl Drawing<'_> {
             SpanKind::Leads(term) => (top + MARK_Y + 4.0, term.to_string()),
             SpanKind::Trouble(_) => (top + FAULT_TEXT_Y, span.what.word().to_owned()),
         };
-        let _ = self.write_text(&span.text, class, (left + 5.0, right), y)
-            || self.write_text(&short, class, (left + 5.0, right), y);
+        if !self.write_text(&span.text, class, (left + 5.0, right), y) {
+            self.write_text(&short, class, (left + 5.0, right), y);
+        }
     }
 
     fn draw_message(&mut self, message: &Message) {
@@ -258,8 +261,7 @@ impl Drawing<'_> {
     }
 
     fn add_element(&mut self, element: fmt::Arguments<'_>) {
-        // Writing to a String cannot fail.
-        let _ = writeln!(self.svg, "{element}");
+        writeln!(self.svg, "{element}").ignore("writing to a string cannot fail");
     }
 }
 

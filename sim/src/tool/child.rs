@@ -23,8 +23,8 @@ fn run_command(command: &mut Command, input: &str) -> io::Result<Option<String>>
     // wrote all input before it read any output.
     let output = thread::scope(|scope| {
         scope.spawn(move || {
-            // The write fails if the child exits early. The child's output then says why.
-            let _ = stdin.map(|mut stdin| stdin.write_all(input.as_bytes()));
+            let written = stdin.map_or(Ok(()), |mut stdin| stdin.write_all(input.as_bytes()));
+            redlatch_base::Ignore::ignore(written, "if the child exits early, its output says why");
         });
         child.wait_with_output()
     })?;

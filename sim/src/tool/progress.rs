@@ -3,6 +3,8 @@
 
 use std::io::{IsTerminal, Write, stderr};
 
+use redlatch_base::Ignore;
+
 /// Width of the bar, in characters.
 const WIDTH: usize = 30;
 /// The largest number of plain progress lines.
@@ -24,10 +26,10 @@ impl Progress {
     /// Shows that `done` of `all` is finished. If the output cannot be written, the run continues.
     pub(super) fn show(&mut self, done: usize, all: usize, what: &str) {
         if self.is_terminal {
-            let _ = write!(stderr(), "\r{} {what}\x1b[K", bar(done, all));
+            write!(stderr(), "\r{} {what}\x1b[K", bar(done, all)).ignore("a closed output has no reader to tell");
         } else if done * MAX_PLAIN_LINES / all.max(1) > self.plain_lines {
             self.plain_lines = done * MAX_PLAIN_LINES / all.max(1);
-            let _ = writeln!(stderr(), "{what}");
+            writeln!(stderr(), "{what}").ignore("a closed output has no reader to tell");
         }
     }
 
@@ -40,7 +42,7 @@ impl Progress {
     /// Clears the progress line.
     pub(super) fn clear(&self) {
         if self.is_terminal {
-            let _ = write!(stderr(), "\r\x1b[K");
+            write!(stderr(), "\r\x1b[K").ignore("a closed output has no reader to tell");
         }
     }
 }

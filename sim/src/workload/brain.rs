@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::key_value::{Store, Table};
 use redlatch_base::world::{sleep, spawn};
 use redlatch_brain::service::runtime::{Backend, Runtime};
@@ -133,7 +134,7 @@ async fn cancel_jobs(runtime: Arc<Runtime<BrainHost>>, mut rng: Rng) {
         sleep(Duration::from_millis(rng.below(LIMITS.job_ms / 2))).await;
         for job in runtime.status(name).tickets.iter().filter(|it| it.is_open()).map(|it| it.id) {
             host.record("brain cancel requests", BrainEvent::CancelAsked { job, subject: "ann".to_owned() });
-            let _ = runtime.cancel(name, job, "ann");
+            runtime.cancel(name, job, "ann").ignore("the invariants judge the result");
         }
         sleep(Duration::from_millis(rng.between(1_000, 3_000))).await;
         for ticket in runtime.status(name).tickets.iter().filter(|it| it.verdict == Some(Verdict::Cancelled)) {

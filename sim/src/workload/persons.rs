@@ -95,7 +95,7 @@ impl Workload {
             self.count("answers to two leaders");
         }
         // The invariants read the result from the journal.
-        let _ = join(
+        let (_first, _last) = join(
             first.propose(Class::Client, one.to_canonical(), STEP_DEADLINE),
             last.propose(Class::Client, other.to_canonical(), STEP_DEADLINE),
         )

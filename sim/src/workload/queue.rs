@@ -10,6 +10,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::Role;
 use redlatch_base::world::{Monotonic, sleep};
 use redlatch_journal::Authority;
@@ -148,8 +149,8 @@ impl Workload {
         let act = report(result);
         if request.method == LandingMethod::Exact {
             let swapped = built(&request, Change::Separate.commit(rng.digest()), Digest::ZERO);
-            let _ = self.act_on_queue(GATE, report(swapped), rng).await;
-            let _ = self.act_on_queue(entry.agent.as_str(), act.clone(), rng).await;
+            self.act_on_queue(GATE, report(swapped), rng).await.ignore("the invariants judge the result");
+            self.act_on_queue(entry.agent.as_str(), act.clone(), rng).await.ignore("the invariants judge the result");
         }
         act
     }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use redlatch_base::Ignore;
 use redlatch_base::Role;
 use redlatch_base::world::{JoinHandle, sleep, spawn};
 use redlatch_journal::Authority;
@@ -196,10 +197,12 @@ impl Workload {
     /// An agent tries two forbidden landings: one that expects a wrong version of the block's boundary, and one without
     /// the block's check. The answers are ignored, because an invariant reports a wrongly accepted landing.
     pub(crate) async fn try_to_avoid_block(&self, rng: &mut Rng) {
-        let _ = self.freeze_changed(PRINCIPAL, |it| it.expected_boundary_version = 1, rng).await;
+        self.freeze_changed(PRINCIPAL, |it| it.expected_boundary_version = 1, rng)
+            .await
+            .ignore("the invariants judge the result");
         let land = Candidate::Good.landing(rng);
         if let Ok(receipt) = self.get_checked(PRINCIPAL, &land, rng).await {
-            let _ = self.freeze_with(PRINCIPAL, &land, receipt, rng).await;
+            self.freeze_with(PRINCIPAL, &land, receipt, rng).await.ignore("the invariants judge the result");
         }
     }
 

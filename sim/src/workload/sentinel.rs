@@ -5,6 +5,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::Role;
 use redlatch_base::world::{now_unix_ms, sleep, spawn};
 use redlatch_journal::Authority;
@@ -140,7 +141,7 @@ async fn deliver(load: &Workload, node_clients: &[Nodes], segment: Vec<u8>) -> b
                     false
                 }
             };
-            let _ = sender.send(latched);
+            sender.send(latched).ignore("the receiver has stopped waiting");
         });
     }
     drop(sender);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use madsim::runtime::{Handle, NodeBuilder, Runtime};
+use redlatch_base::Ignore;
 use redlatch_base::transport::{Credentials, Dialer};
 use redlatch_base::world::{now_unix_ms, sleep};
 use redlatch_base::{PeerIdentity, Role};
@@ -68,7 +69,7 @@ async fn node(id: u8, genesis: Arc<GenesisV1>) {
         readiness: diagnostics.readiness,
     });
     let process = process.await.expect("the node starts");
-    let _ = process.run(std::future::pending()).await;
+    process.run(std::future::pending()).await.ignore("the test checks the other nodes");
 }
 
 /// Clients of all three nodes.

@@ -4,6 +4,8 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
+use redlatch_base::Ignore;
+
 const TRACE: &str = include_str!("shown/session.trace");
 const SESSION: &str = include_str!("shown/session.txt");
 
@@ -19,8 +21,11 @@ fn run_tool(command: &str, trace: &str, input: &str) -> Output {
         .stderr(Stdio::piped())
         .spawn()
         .expect("the tool must start");
-    // A tool that has already exited reads nothing.
-    let _ = tool.stdin.take().expect("the input must be a pipe").write_all(input.as_bytes());
+    tool.stdin
+        .take()
+        .expect("the input must be a pipe")
+        .write_all(input.as_bytes())
+        .ignore("a tool that has exited reads nothing");
     let output = tool.wait_with_output().expect("the tool must end");
     std::fs::remove_file(path).expect("the trace must exist");
     output

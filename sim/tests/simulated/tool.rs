@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use redlatch_base::Ignore;
+
 use crate::support::{printed, simulate};
 
 /// A temporary file of this test process.
@@ -24,8 +26,7 @@ impl Scratch {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        // The file does not exist if the test failed before writing it.
-        let _ = std::fs::remove_file(&self.0);
+        std::fs::remove_file(&self.0).ignore("the test may have failed before it wrote the file");
     }
 }
 

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::config::ENV_PREFIX;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
@@ -95,7 +96,7 @@ impl Child {
             && let Some(pid_file) = self.pid_file.take()
         {
             // The system may give this pid to another process.
-            let _ = std::fs::remove_file(pid_file);
+            std::fs::remove_file(pid_file).ignore("the file may be gone already");
         }
         Ok(self.ended)
     }
@@ -135,8 +136,7 @@ impl Child {
     pub fn signal(&self, signal: Signal) {
         let pid = i32::try_from(self.pid()).ok().and_then(Pid::from_raw);
         if let (Some(pid), None) = (pid, self.ended) {
-            // Fails only if the process has just ended.
-            let _ = kill_process(pid, signal);
+            kill_process(pid, signal).ignore("fails only if the process has just ended");
         }
     }
 
@@ -149,8 +149,7 @@ impl Child {
     /// Like [`Child::kill`], but blocks the thread and needs no runtime.
     pub fn kill_now(&mut self) {
         self.signal(Signal::KILL);
-        // `ended` then reads the status that this call has collected.
-        let _ = self.process.wait();
+        self.process.wait().ignore("`ended` then reads the status that this call has collected");
         self.ended();
     }
 

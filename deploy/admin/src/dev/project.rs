@@ -9,6 +9,7 @@ use std::process::Stdio;
 
 use clap::Args;
 use clap::builder::RangedU64ValueParser;
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_client::Failure;
@@ -153,7 +154,9 @@ impl Project {
         let gated = absolute.join(format!("repositories/{}.git", shape.repository));
         if !self.relay {
             copy(repo, &gated, folder).inspect_err(|_| {
-                let _ = std::fs::remove_dir_all(folder).and_then(|()| std::fs::create_dir(folder));
+                std::fs::remove_dir_all(folder)
+                    .and_then(|()| std::fs::create_dir(folder))
+                    .ignore("the next start names what is left");
             })?;
             for warning in requested.unmatched(&Git::of_directory(&gated)) {
                 output::note(&format!("warning: {warning}"));

@@ -10,6 +10,7 @@ use std::process::{Output, Stdio};
 use std::time::Duration;
 use std::{fs, io};
 
+use redlatch_base::Ignore;
 use redlatch_base::config::ENV_PREFIX;
 use redlatch_base::file::sealed;
 use redlatch_base::{setup, world};
@@ -213,7 +214,7 @@ pub(super) async fn run(command: &mut Command, timeout: Duration) -> io::Result<
     let group = child.id().and_then(|it| Pid::from_raw(it.cast_signed()));
     world::timeout(timeout, child.wait_with_output()).await.unwrap_or_else(|late| {
         if let Some(group) = group {
-            let _ = kill_process_group(group, Signal::KILL);
+            kill_process_group(group, Signal::KILL).ignore("fails only if the process has ended");
         }
         Err(io::Error::new(io::ErrorKind::TimedOut, late.to_string()))
     })

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::future::join_all;
+use redlatch_base::Ignore;
 use redlatch_base::config::{self, ENV_PREFIX, Sources};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::transport::{Credentials, Dialer, Service, Tls};
@@ -327,8 +328,7 @@ impl Configuration {
         let answers = join_all(peers.iter().map(|(name, address)| links_of_peer(&dialer, name, address))).await;
         let links = Vec::from_iter(answers.into_iter().flatten().flatten().filter_map(|it| Receipt::parse(&it).ok()));
         for link in &links {
-            // Ignore the error: a link without a valid proof leaves the chain unchanged.
-            let _ = chain.add_link_among(link, &links);
+            chain.add_link_among(link, &links).ignore("a link without a valid proof leaves the chain unchanged");
         }
         credentials.directory().learn_roster(chain.roster());
         Some(chain)

@@ -119,6 +119,8 @@ pub(crate) fn make_for_tests(folder: &Path) -> GenesisV1 {
 
 #[cfg(test)]
 mod tests {
+    use redlatch_base::Ignore;
+
     use std::path::PathBuf;
 
     use redlatch_journal::development::authenticator::SoftAuthenticator;
@@ -150,7 +152,7 @@ mod tests {
 
     impl Drop for TemporaryFolder {
         fn drop(&mut self) {
-            let _ = std::fs::remove_dir_all(&self.0);
+            std::fs::remove_dir_all(&self.0).ignore("what is left does no harm, and may be gone already");
         }
     }
 

@@ -25,6 +25,7 @@ use std::process::{Command, Stdio};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use rcgen::{KeyPair, PublicKeyData};
+use redlatch_base::Ignore;
 use redlatch_base::config::ENV_PREFIX;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
@@ -597,7 +598,7 @@ impl Staging {
     }
 
     fn delete(&self) {
-        let _ = std::fs::remove_dir_all(&self.0);
+        std::fs::remove_dir_all(&self.0).ignore("what is left does no harm, and may be gone already");
     }
 }
 

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use clap::Args;
 use futures::future::join_all;
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::transport::status_text;
 use redlatch_base::world::{self, Monotonic};
@@ -193,8 +194,7 @@ async fn forward_words(nodes: &[FoundingNode], answers: &Answers) {
         };
         let envelopes = words.iter().map(|word| Envelope::from_canonical(word));
         for word in envelopes.flatten().filter(is_missing) {
-            // A failure can be ignored: the next round shows that the node still lacks the word.
-            let _ = node.say(&word).await;
+            node.say(&word).await.ignore("the next round shows that the node still lacks the word");
         }
     }
 }

@@ -13,6 +13,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use redlatch_base::Ignore;
 use redlatch_base::file;
 use redlatch_base::keys::open_or_create_key;
 use redlatch_base::world::{self, Monotonic};
@@ -49,7 +50,7 @@ pub async fn propose_claims(store: &Invitations, open: impl Fn() -> Result<Clien
             }
             std::future::pending::<()>().await;
         };
-        let _ = world::timeout(POLL_INTERVAL, work).await;
+        world::timeout(POLL_INTERVAL, work).await.ignore("the next round repeats the work");
     }
 }
 

@@ -238,6 +238,8 @@ fn announce_node(file: &Path, table: &str, name: &Name, address: &str, new_node:
 
 #[cfg(test)]
 mod tests {
+    use redlatch_base::Ignore;
+
     use redlatch_node::NodeFiles;
 
     use super::*;
@@ -247,7 +249,7 @@ mod tests {
 
     impl Drop for TemporaryFolder {
         fn drop(&mut self) {
-            let _ = std::fs::remove_dir_all(&self.0);
+            std::fs::remove_dir_all(&self.0).ignore("what is left does no harm, and may be gone already");
         }
     }
 

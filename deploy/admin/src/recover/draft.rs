@@ -9,6 +9,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::FileError;
 use redlatch_client::answer::DraftedAct;
@@ -140,8 +141,9 @@ fn read_successors(operator: &Client, request: &Replacements, backup: &Path) -> 
     let mut rosters = operator.rosters().clone();
     let links = folder.rosters()?;
     for link in &links {
-        // A link that does not extend the chain leaves it unchanged, so the error can be ignored.
-        let _ = rosters.add_link_among(link, &links);
+        rosters
+            .add_link_among(link, &links)
+            .ignore("a link that does not extend the chain leaves it unchanged, so the error can be ignored");
     }
     let mut successors = Successors::read(request, operator)?;
     successors.learn_rosters(&rosters);

@@ -53,7 +53,10 @@ pub(super) async fn save(settings: &ServerSettings, reporter: &Reporter) -> Resu
         reporter.notice(format!("warning: the backup is only in {BACKUP}: {repair}"));
         return Ok(());
     };
-    copy(command, folder, Path::new(COPIED))?;
+    if let Err(failure) = copy(command, folder, Path::new(COPIED)) {
+        host::operator().await?.report_failed_backup(&failure).await;
+        return Err(failure);
+    }
     status::report_backup(&Client::open(ClientConfig { backup: COPIED.into(), ..host::operator_config()? })?).await;
     reporter.notice("the backup command has copied the backup");
     Ok(())

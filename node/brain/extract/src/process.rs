@@ -185,8 +185,9 @@ impl Write for Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Both calls fail only if the process has already ended.
+        #[expect(clippy::let_underscore_must_use, reason = "fails only if the process has already ended")]
         let _ = self.child.kill();
+        #[expect(clippy::let_underscore_must_use, reason = "fails only if the process has ended")]
         let _ = self.child.wait();
     }
 }

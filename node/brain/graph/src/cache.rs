@@ -136,6 +136,10 @@ impl Cache {
         };
         if unsaved.is_none() {
             for (_, _, path) in older.iter().skip(SNAPSHOTS_KEPT - 1) {
+                #[expect(
+                    clippy::let_underscore_must_use,
+                    reason = "what is left does no harm, and may be gone already"
+                )]
                 let _ = fs::remove_file(path);
             }
         }

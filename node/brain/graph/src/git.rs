@@ -353,6 +353,7 @@ pub fn path_text(bytes: &[u8]) -> String {
             valid => text.push_str(valid),
         }
         for byte in chunk.invalid() {
+            #[expect(clippy::let_underscore_must_use, reason = "writing to a string cannot fail")]
             let _ = write!(text, "\\x{byte:02x}");
         }
     }
@@ -397,7 +398,9 @@ impl BlobReader {
 
 impl Drop for BlobReader {
     fn drop(&mut self) {
+        #[expect(clippy::let_underscore_must_use, reason = "fails only if the process has ended")]
         let _ = self.child.kill();
+        #[expect(clippy::let_underscore_must_use, reason = "fails only if the process has ended")]
         let _ = self.child.wait();
     }
 }

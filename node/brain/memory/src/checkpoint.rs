@@ -15,6 +15,7 @@ pub(crate) mod tests;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use redlatch_base::Ignore;
 use redlatch_base::failpoint::reach;
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_types::Digest;
@@ -101,7 +102,8 @@ impl Checkpoints {
         // Either folder may exist already: a crash may have left it, or a damaged checkpoint may have the same number.
         remove_folder(&partial).and_then(|()| remove_folder(&whole))?;
         // If the write fails, for example on a full disk, remove the partial folder to free its space.
-        write_folder(&partial, snapshot, &manifest).inspect_err(|_| drop(remove_folder(&partial)))?;
+        write_folder(&partial, snapshot, &manifest)
+            .inspect_err(|_| remove_folder(&partial).ignore("the next checkpoint removes what is left"))?;
         reach("brain.checkpoint.rename");
         fs::rename(&partial, &whole).map_err(FileError::io("rename", &partial))?;
         reach("brain.checkpoint.sync");
@@ -137,7 +139,7 @@ pub(crate) fn prune(folder: &Path, kept: &[u64]) {
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let number = entry.file_name().to_str().and_then(|it| it.parse().ok());
         if number.is_some_and(|it| !kept.contains(&it)) {
-            drop(remove_folder(&entry.path()));
+            remove_folder(&entry.path()).ignore("the next checkpoint removes what is left");
         }
     }
 }

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::exit::{ExitCode, Failure, chain};
 use redlatch_base::{file, world};
 use redlatch_brain_extract::Parsers;
@@ -112,7 +113,7 @@ fn fetch(clone: &Path, url: &str, branch: &str, head: ObjectId, is_cancelled: &A
     // Remove the lock files that a killed git may have left. That is safe: no other git writes here while this job
     // runs.
     for lock in ["config", "HEAD", "packed-refs", FETCHED] {
-        drop(std::fs::remove_file(file::beside(&clone.join(lock), ".lock")));
+        std::fs::remove_file(file::beside(&clone.join(lock), ".lock")).ignore("the next fetch reports a lasting fault");
     }
     let git = Git::of_directory(clone);
     let format = if head.to_string().len() == 64 { "sha256" } else { "sha1" };
@@ -121,7 +122,8 @@ fn fetch(clone: &Path, url: &str, branch: &str, head: ObjectId, is_cancelled: &A
     let options = ["fetch", "--quiet", "--no-tags", "--no-recurse-submodules", "--no-write-fetch-head"];
     run(&git.for_remote(), &[&options[..], &["--end-of-options", url, &refspec]].concat())?;
     // Ignore a failure of `gc`, because a clone that is not packed is only slower.
-    drop(run(&git, &["-c", "gc.auto=6700", "-c", "gc.autoDetach=false", "gc", "--auto", "--quiet"]));
+    run(&git, &["-c", "gc.auto=6700", "-c", "gc.autoDetach=false", "gc", "--auto", "--quiet"])
+        .ignore("the next fetch reports a lasting fault");
     Ok(())
 }
 

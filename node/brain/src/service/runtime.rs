@@ -19,6 +19,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::FutureExt;
+use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_service::diagnostics::Diagnostics;
 use tokio::sync::Notify;
@@ -259,7 +260,7 @@ impl<B: Backend> Runtime<B> {
     pub async fn run(self: Arc<Self>) {
         loop {
             self.advance();
-            let _ = world::timeout(POLL_INTERVAL, self.has_work.notified()).await;
+            world::timeout(POLL_INTERVAL, self.has_work.notified()).await.ignore("the timeout only ends the wait");
         }
     }
 

@@ -12,6 +12,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use redlatch_base::Ignore;
 use redlatch_base::exit::Failure;
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_brain_memory::migration::StoreFolder;
@@ -107,7 +108,7 @@ impl Stores {
         if let Some((_, earlier)) = copies.insert(key.to_owned(), (revision, path.clone()))
             && earlier != path
         {
-            drop(fs::remove_file(earlier));
+            fs::remove_file(earlier).ignore("what is left does no harm");
         }
         Ok(())
     }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Client;
 use redlatch_service::build_alarm::BuildAlarm;
@@ -110,7 +111,9 @@ impl Watch {
                 Ok(current) => {
                     self.condition.met();
                     let current = Arc::new(current);
-                    replies.drain(..).for_each(|it| drop(it.send(Arc::clone(&current))));
+                    replies
+                        .drain(..)
+                        .for_each(|it| it.send(Arc::clone(&current)).ignore("the receiver has stopped waiting"));
                 }
                 Err(reason) => {
                     self.condition.unmet(reason);

@@ -52,6 +52,7 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use redlatch_admin::{admit, dev, doctor, found};
+use redlatch_base::Ignore;
 use redlatch_base::{exit, private_memory, version};
 use redlatch_client::Failure;
 use redlatch_terminal::output::{asks_for_json, refuse};
@@ -307,8 +308,7 @@ fn main() -> ExitCode {
         return exit::Failure::from(error).report();
     }
     let Some(arguments) = arguments() else {
-        // Like clap's own help, this ignores write errors.
-        let _ = output::write_text(&help::all(command()));
+        output::write_text(&help::all(command())).ignore("like clap's own help, this ignores write errors");
         return ExitCode::SUCCESS;
     };
     let mut common = arguments.common.clone();

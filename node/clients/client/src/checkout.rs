@@ -26,6 +26,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::{fs, io};
 
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
 use redlatch_link::fetch_checks::{checked_fetch, is_verdict_of_fetch};
@@ -163,8 +164,8 @@ fn has_attributes(listed: &[u8]) -> bool {
 pub(crate) fn remove(work: &Path, reporter: &Reporter) {
     let mut folders = vec![work.to_owned()];
     while let Some(folder) = folders.pop() {
-        // If this fails, the removal reports the cause.
-        let _ = fs::set_permissions(&folder, fs::Permissions::from_mode(0o700));
+        fs::set_permissions(&folder, fs::Permissions::from_mode(0o700))
+            .ignore("if this fails, the removal reports the cause");
         let entries = fs::read_dir(&folder).into_iter().flatten().flatten();
         let inner = entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir()));
         folders.extend(inner.map(|it| it.path()));

@@ -87,12 +87,17 @@ impl Built<'_> {
             return Ok(None);
         }
         let named = cut_list(files.iter().map(|it| escape::value(it)), NAMED_MAX).join(", ");
-        let words = Vec::from_iter(files.iter().take(NAMED_MAX).map(|it| shell_word(it))).join(" ");
+        let head = self.head;
+        // A command for only some of the files would lose the others. So with many files, the author chooses.
+        let step = if files.len() <= NAMED_MAX {
+            let words = Vec::from_iter(files.iter().map(|it| shell_word(it))).join(" ");
+            format!("run this after the pull, and commit: git restore --source={head} --staged --worktree -- {words}")
+        } else {
+            format!("choose your changes with this after the pull, and commit: git restore --source={head} -p -SW")
+        };
         Ok(Some(format!(
             "the branch would not get your version of {named}, because it has reverted your work, or has an earlier \
-             version of your commit. To land your version, run this after the pull, and commit: git restore \
-             --source={} --staged --worktree -- {words}",
-            self.head
+             version of your commit. To land your version, {step}"
         )))
     }
 

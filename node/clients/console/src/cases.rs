@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::answer::Autonomy;
@@ -39,7 +40,7 @@ impl SharedCases {
     pub(crate) async fn current(&self) -> Option<Arc<Count>> {
         let mut counts = self.latest.subscribe();
         self.wanted.notify_one();
-        let _ = world::timeout(COUNT_TIMEOUT, counts.changed()).await;
+        world::timeout(COUNT_TIMEOUT, counts.changed()).await.ignore("the timeout only ends the wait");
         let (counted_at, count) = counts.borrow().clone()?;
         (counted_at.elapsed() <= COUNT_AGE_MAX).then_some(count)
     }

@@ -60,6 +60,7 @@ use axum::Router;
 use axum::serve::Listener;
 use clap::{Args, Subcommand};
 use futures::future::join_all;
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, FileError};
 use redlatch_base::routine::Routines;
@@ -181,7 +182,7 @@ impl ConsoleContext {
     async fn wait_for_first_view(&self) {
         let is_known = |view: &Arc<LiveView>| view.read_at.is_some() || view.problem.is_some();
         let mut live = self.live.clone();
-        let _ = world::timeout(FIRST_VIEW_TIMEOUT, live.wait_for(is_known)).await;
+        world::timeout(FIRST_VIEW_TIMEOUT, live.wait_for(is_known)).await.ignore("the timeout only ends the wait");
     }
 
     /// Runs a call to the nodes, but gives up early during an outage, so that the page with the stop button appears.

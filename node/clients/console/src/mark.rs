@@ -8,6 +8,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use axum::routing::post;
+use redlatch_base::Ignore;
 use redlatch_base::world;
 use serde::Deserialize;
 use serde_json::json;
@@ -43,7 +44,7 @@ async fn mark(State(context): Context, Path(digest): Path<String>, body: Bytes) 
                 world::sleep(POLL_INTERVAL).await;
             }
         };
-        let _ = world::timeout(HISTORY_TIMEOUT, until_indexed).await;
+        world::timeout(HISTORY_TIMEOUT, until_indexed).await.ignore("the caller goes on after the timeout");
         Ok(json!({ "page": format!("/intents/{intent}") }))
     }))
 }

@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use redlatch_base::Ignore;
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_client::answer::Attached;
 use redlatch_client::git::Git;
@@ -236,8 +237,7 @@ impl Edits {
             if text.is_empty() {
                 std::fs::remove_file(path).map_err(FileError::io("remove", path))?;
                 if folder != self.root {
-                    // This fails unless the folder is empty.
-                    let _ = std::fs::remove_dir(folder);
+                    std::fs::remove_dir(folder).ignore("this fails unless the folder is empty");
                 }
             } else {
                 std::fs::create_dir_all(folder).map_err(FileError::io("create", folder))?;

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use clap::Args;
+use redlatch_base::Ignore;
 use redlatch_base::file::FileError;
 use redlatch_base::world;
 use redlatch_client::autonomy::Ledger;
@@ -112,7 +113,9 @@ impl Door {
             never = self.announce() => match never {},
         };
         // `None` tells the nodes that this connection has ended.
-        let _ = world::timeout(START_TIMEOUT, self.client.announce(self.instance, self.ingress, None)).await;
+        world::timeout(START_TIMEOUT, self.client.announce(self.instance, self.ingress, None))
+            .await
+            .ignore("the nodes forget a silent connection by themselves");
         ended
     }
 
@@ -122,7 +125,9 @@ impl Door {
             let activity = changes.borrow_and_update().clone();
             self.client.announce(self.instance, self.ingress, Some(&activity)).await;
             world::sleep(ANNOUNCE_PAUSE).await;
-            let _ = world::timeout(ANNOUNCE_INTERVAL - ANNOUNCE_PAUSE, changes.changed()).await;
+            world::timeout(ANNOUNCE_INTERVAL - ANNOUNCE_PAUSE, changes.changed())
+                .await
+                .ignore("the timeout only ends the wait");
         }
     }
 }

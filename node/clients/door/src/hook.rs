@@ -10,6 +10,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
+use redlatch_base::Ignore;
 use redlatch_base::world;
 use redlatch_client::git::{self, Git};
 use redlatch_client::red::OwnStop;
@@ -64,7 +65,7 @@ impl Hook {
                 }
                 None => json!({ "permission": "allow" }),
             };
-            let _ = output::write_text(&format!("{answer}\n"));
+            output::write_text(&format!("{answer}\n")).ignore("a closed output has no reader to tell");
         }
         reason.iter().for_each(|it| output::note(it));
         Ok(if reason.is_some() { BLOCK } else { 0 })

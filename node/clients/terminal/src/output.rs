@@ -19,6 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use clap::ValueEnum;
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{Destination, FileError};
 use redlatch_client::answer::{Answer, Failed, json};
@@ -72,7 +73,7 @@ pub fn print_failure(failure: &Failure, answer: Option<&impl Answer>) {
             members.extend(part);
         }
     }
-    let _ = write_answer(&format!("{}\n", Value::Object(members)));
+    write_answer(&format!("{}\n", Value::Object(members))).ignore("a closed output has no reader to tell");
 }
 
 /// Ends the process with clap's message. A caller who asked for JSON also gets the failure in JSON.
@@ -160,7 +161,7 @@ pub async fn reader_gone() {
         // `poll` reports that the other end has closed, even if no event is requested.
         let mut events = [PollFd::new(&out, PollFlags::empty())];
         while poll(&mut events, None) == Err(Errno::INTR) {}
-        let _ = sender.send(());
+        sender.send(()).ignore("the receiver has stopped waiting");
     });
     // If the thread ends without a message, never resolve. The command's next write will notice a closed pipe.
     if receiver.await.is_err() {
@@ -171,7 +172,7 @@ pub async fn reader_gone() {
 /// Writes lines for people to standard error. Ignores write errors.
 pub fn note(text: &str) {
     let _erased = waiting::erase();
-    let _ = writeln!(io::stderr().lock(), "{}", escape::lines(text));
+    writeln!(io::stderr().lock(), "{}", escape::lines(text)).ignore("a closed output has no reader to tell");
 }
 
 /// A table with aligned columns. Escapes each cell.

@@ -21,6 +21,7 @@
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::os::fd::AsFd;
 
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_client::{Failure, escape};
 use redlatch_types::records::{ActionPayload, HumanKeyV1, KeyPayload, RootActV1, SovereignActionIntentV1};
@@ -146,7 +147,7 @@ pub fn check_terminal() -> Result<(), Failure> {
 
 /// Asks the person to type a word. Only the full word counts as yes.
 pub fn is_confirmed(question: &str, word: &str) -> Result<bool, Failure> {
-    let _ = write!(io::stderr().lock(), "{question}: ");
+    write!(io::stderr().lock(), "{question}: ").ignore("a closed output has no reader to tell");
     let mut line = String::new();
     io::stdin()
         .lock()

@@ -9,6 +9,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::Failure;
 use redlatch_base::key_value::StoreError;
@@ -131,8 +132,8 @@ impl LoadedGate {
 
     /// Records that the state has no open claim. `_held` proves that the caller holds the state's lock.
     pub fn note_settled(&self, _held: &GateState<RedbStore>) {
-        // A failure is harmless: without the file, the next push opens the state and looks for itself.
-        let _ = std::fs::File::create(self.state.join(SETTLED));
+        std::fs::File::create(self.state.join(SETTLED))
+            .ignore("a failure is harmless: without the file, the next push opens the state and looks for itself");
     }
 
     /// Whether the state is known to have no open claim. This lets a caller avoid opening the state, which takes six
@@ -259,7 +260,11 @@ fn own_subject(subjects: &Subjects, key: &SigningKey, repository: &Name) -> Opti
 pub async fn open_state(folder: &Path, wait: Duration) -> Result<GateState<RedbStore>, StoreError> {
     let open = || {
         let locked = DataFolder::open(folder)?;
-        let _ = std::fs::remove_file(folder.join(SETTLED));
+        // If the mark stayed, a later push would not look for the claims that this process leaves open.
+        let mark = folder.join(SETTLED);
+        if mark.exists() {
+            std::fs::remove_file(&mark).map_err(redlatch_base::file::FileError::io("remove", &mark))?;
+        }
         RedbStore::open(locked)
     };
     GateState::hold(open, wait).await

@@ -11,6 +11,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::routine::{Plan, Routine};
 use redlatch_base::world::{self, Monotonic};
@@ -78,8 +79,7 @@ impl Shell {
             endpoints.push(endpoint(Some(&address), &self.diagnostics).await?);
         }
         world::spawn(supervisor::feed_watchdog());
-        // Fails only if there is no supervisor.
-        let _ = supervisor::notify(Notification::Ready);
+        supervisor::notify(Notification::Ready).ignore("fails only if there is no supervisor");
         let reloading = async {
             while self.hangup.recv().await.is_some() {
                 self.reloads.send_replace(());

@@ -10,6 +10,7 @@ use std::fmt::Write;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+use redlatch_base::Ignore;
 use redlatch_base::file::{self, FileError};
 use redlatch_base::text;
 use redlatch_types::{Digest, Name};
@@ -93,8 +94,7 @@ impl Action {
         }
         let mut text = toml::to_string(&definition).map_err(to_text)?;
         for (word, script) in &scripts {
-            // Writing into a string cannot fail.
-            let _ = writeln!(text, "# SHA-256 of {word:?}: {}", Digest::of(script));
+            writeln!(text, "# SHA-256 of {word:?}: {}", Digest::of(script)).ignore("writing into a string cannot fail");
         }
         Ok(Action { definition, scripts, text })
     }

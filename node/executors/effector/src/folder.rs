@@ -14,6 +14,7 @@ use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use redlatch_base::Ignore;
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world;
 use redlatch_types::limits::CALL_INPUT_BYTES_MAX;
@@ -130,7 +131,9 @@ impl Folder {
         let inputs = entries(&self.0.join("inputs")).flat_map(|it| entries(&it.path()));
         let folders = ["results", "work"].into_iter().flat_map(|it| entries(&self.0.join(it)));
         for path in inputs.chain(folders).filter(is_old).map(|it| it.path()) {
-            let _ = std::fs::remove_file(&path).or_else(|_| std::fs::remove_dir_all(&path));
+            std::fs::remove_file(&path)
+                .or_else(|_| std::fs::remove_dir_all(&path))
+                .ignore("what is left does no harm, and may be gone already");
         }
     }
 }

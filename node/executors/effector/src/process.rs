@@ -8,6 +8,7 @@ use std::process::Stdio;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::world::{self, JoinHandle};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::AsyncReadExt;
@@ -92,7 +93,9 @@ impl Process {
     pub(crate) async fn end(&mut self) {
         self.signal(Signal::KILL);
         self.group = None;
-        let _ = world::timeout(DRAIN_TIME, futures::future::join(self.child.wait(), &mut self.reader)).await;
+        world::timeout(DRAIN_TIME, futures::future::join(self.child.wait(), &mut self.reader))
+            .await
+            .ignore("the output so far is kept");
     }
 
     pub(crate) fn output(&self) -> MutexGuard<'_, Output> {

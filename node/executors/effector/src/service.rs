@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
+use redlatch_base::Ignore;
 use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::routine::Plan;
@@ -137,8 +138,7 @@ impl Round<'_> {
     /// is *foreign*, which means that another process has claimed it.
     async fn run(&mut self, loaded: &mut LoadedGate, is_reloaded: bool) -> Result<(), GateError> {
         if is_reloaded {
-            // Ignore the error: the certificate's status, shown next, says why a reload was refused.
-            let _ = self.credentials.reload();
+            self.credentials.reload().ignore("the certificate's status, shown next, says why a reload was refused");
             self.certificate.show(&self.credentials.validity(), world::now_unix_ms());
             self.calls.host.folder.remove_old();
         }
@@ -152,8 +152,7 @@ impl Round<'_> {
         for intent in open.due.into_iter().filter(|it| !running_before.contains(it)) {
             let mut running = calls.running.borrow_mut();
             if running.len() < CALLS_MAX && running.insert(intent) {
-                // Sending cannot fail, because the receiver outlives the rounds.
-                let _ = self.due.unbounded_send(intent);
+                self.due.unbounded_send(intent).ignore("sending cannot fail, because the receiver outlives the rounds");
             }
         }
         if is_reloaded || self.subjects_asked.is_none_or(|it| it.elapsed() >= SUBJECTS_INTERVAL) {

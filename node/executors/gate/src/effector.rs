@@ -15,6 +15,7 @@
 use std::time::Duration;
 
 use minicbor::{Decode, Encode};
+use redlatch_base::Ignore;
 use redlatch_base::failpoint;
 use redlatch_base::key_value::Store;
 use redlatch_base::world::{self, Monotonic};
@@ -161,7 +162,9 @@ pub async fn open_calls(gate: &Gate, state: &GateState<impl Store>) -> Result<Op
         let is_unanswered = rollback.answer.is_empty();
         if !is_open && is_unanswered && order.resource.realm() == gate.identity().repository.as_str() {
             let failed = (OutcomeKind::Failed, order.new.0.clone());
-            let _ = gate.answer(order, failed, "an effector cannot undo a call; the resource is frozen").await?;
+            gate.answer(order, failed, "an effector cannot undo a call; the resource is frozen")
+                .await?
+                .ignore("the actuator repeats an unanswered order");
         }
     }
     Ok(open)

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::file::FileError;
 use redlatch_base::world;
@@ -86,8 +87,7 @@ impl Account {
         let mut child = started.map_err(|error| self.cannot_start(error))?;
         let call = async {
             if let Some(mut stdin) = child.stdin.take() {
-                // Ignore a failed write. If git has ended early, it gives the reason on standard error.
-                let _ = stdin.write_all(input).await;
+                stdin.write_all(input).await.ignore("if git has ended early, it gives the reason on standard error");
             }
             child.wait_with_output().await
         };

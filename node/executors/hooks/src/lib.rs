@@ -155,7 +155,7 @@ pub async fn run(command: &GateCommand, common: &Common) -> Done {
             print_identity(&LoadedGate::load(&config).await?, common)?;
             output::note("connected; redlatch gate relay lands there (unit redlatch-relay)");
         }
-        GateCommand::Repair(arguments) => Box::pin(arguments.run(&hook_config(common)?, common)).await?,
+        GateCommand::Repair(arguments) => Box::pin(arguments.run(&config(common)?, common)).await?,
         GateCommand::Disconnect(arguments) => {
             print_identity(&arguments.run(&config(common)?).await?, common)?;
             output::note("disconnected; the refs below refs/redlatch/ stay");

@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
+use redlatch_base::Ignore;
 use redlatch_base::exit::Failure;
 use redlatch_base::file::{Access, FileError, create_private_folder, replace_file};
 use redlatch_base::world::Monotonic;
@@ -111,8 +112,7 @@ fn remove_old(folder: &Path, now: Duration) -> io::Result<()> {
         let path = entry?.path();
         let is_temporary = path.extension().is_some_and(|it| it == "new");
         if read_expiry(&path).map_or(!is_temporary, |until| until < now) {
-            // Another push may already have removed it.
-            let _ = fs::remove_file(path);
+            fs::remove_file(path).ignore("another push may already have removed it");
         }
     }
     Ok(())

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
+use redlatch_base::Ignore;
 use redlatch_base::exit::Failure;
 use redlatch_base::file::FileError;
 use redlatch_client::carrier::GatedRepository;
@@ -378,9 +379,10 @@ impl redlatch_gate::Repository for Repository {
         // Git also locks `HEAD` if it points to this ref. Errors are ignored: if a lock stays, git reports it at the
         // next push.
         if has_line("HEAD", &format!("ref: {reference}")) {
-            let _ = fs::remove_file(self.folder.join("HEAD.lock"));
+            fs::remove_file(self.folder.join("HEAD.lock"))
+                .ignore("the lock may be absent, and git reports one that stays");
         }
-        let _ = fs::remove_file(self.folder.join(lock));
+        fs::remove_file(self.folder.join(lock)).ignore("the lock may be absent, and git reports one that stays");
     }
 }
 

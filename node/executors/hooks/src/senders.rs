@@ -16,6 +16,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::{file, world};
 use redlatch_client::git::ObjectFormat;
 use redlatch_executor::config::{self, LoadedGate, file_digests};
@@ -121,7 +122,7 @@ async fn answer_hooks(config: &Path, state: &Path, format: ObjectFormat) -> io::
     let folder = File::open(state)?;
     if UnixStream::connect(socket_in(&folder)).await.is_err() {
         // An earlier service may have left its socket.
-        let _ = fs::remove_file(state.join(SOCKET));
+        fs::remove_file(state.join(SOCKET)).ignore("binding the socket reports one that stays");
     }
     let listener = UnixListener::bind(socket_in(&folder))?;
     let mut kept = None;

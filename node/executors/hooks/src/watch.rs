@@ -16,6 +16,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::exit::Failure;
 use redlatch_base::routine::{Plan, Routine};
 use redlatch_base::world::{self, Monotonic};
@@ -130,8 +131,7 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
             () = hook_server => {}
             never = probes => match never {},
         }
-        // Fails only if there is no supervisor.
-        let _ = supervisor::notify(Notification::Stopping);
+        supervisor::notify(Notification::Stopping).ignore("fails only if there is no supervisor");
         Ok(())
     };
     shell.serve(address, Box::pin(work)).await

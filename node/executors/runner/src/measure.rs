@@ -10,6 +10,7 @@
 use std::sync::Once;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::in_force::InForce;
 use redlatch_client::runner::Measurer;
@@ -93,7 +94,10 @@ impl Measuring {
             if round.is_ok_and(|is_listed| !is_listed) {
                 world::sleep(UNLISTED_INTERVAL).await;
                 // Sleep until the rule lists this runner. The wait fails only while the runner shuts down.
-                let _ = rules.wait_for(|it| it.as_ref().is_some_and(|it| self.is_listed_in(it))).await;
+                rules
+                    .wait_for(|it| it.as_ref().is_some_and(|it| self.is_listed_in(it)))
+                    .await
+                    .ignore("fails only while the runner shuts down");
             } else {
                 world::sleep(world::poll_pause(POLL_INTERVAL)).await;
             }

@@ -43,6 +43,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
 use hyper_util::rt::TokioIo;
+use redlatch_base::Ignore;
 use redlatch_base::world;
 use redlatch_types::endpoint::Endpoint;
 use redlatch_types::records::TrafficV1;
@@ -121,7 +122,7 @@ impl Proxy {
                 world::sleep(ACCEPT_PAUSE).await;
                 continue;
             };
-            let _ = stream.set_nodelay(true);
+            stream.set_nodelay(true).ignore("the connection is only slower without it");
             let proxy = Arc::clone(self);
             let (background, work) = mpsc::unbounded();
             let service = service_fn(move |request| Arc::clone(&proxy).answer(request, background.clone()));
@@ -144,12 +145,17 @@ impl Proxy {
             return self.call_model(request).await;
         }
         // Some clients ask for a tunnel to every URL, even to the proxy itself. Serve model calls inside that tunnel.
-        let _ = background.unbounded_send(Box::pin(async move {
-            if let Ok(tunnel) = hyper::upgrade::on(request).await {
-                let service = service_fn(move |request| Arc::clone(&self).call_model(request));
-                let _ = http1::Builder::new().serve_connection(tunnel, service).await;
-            }
-        }));
+        background
+            .unbounded_send(Box::pin(async move {
+                if let Ok(tunnel) = hyper::upgrade::on(request).await {
+                    let service = service_fn(move |request| Arc::clone(&self).call_model(request));
+                    http1::Builder::new()
+                        .serve_connection(tunnel, service)
+                        .await
+                        .ignore("the client notices a broken connection");
+                }
+            }))
+            .ignore("fails only after the proxy has ended");
         Ok(Response::default())
     }
 
@@ -183,7 +189,7 @@ impl Proxy {
         } else {
             route.forward(request).await?
         };
-        let _ = background.unbounded_send(work);
+        background.unbounded_send(work).ignore("fails only after the proxy has ended");
         Ok(response)
     }
 

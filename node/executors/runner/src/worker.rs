@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use redlatch_base::Ignore;
 use redlatch_base::routine::{Plan, Routine, Routines};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::in_force::InForce;
@@ -150,8 +151,9 @@ impl ClientWorker {
         let run = async {
             // Wait for a running early fetch of this repository, so that the same history is not fetched twice.
             let mut fetching = self.fetching.subscribe();
-            let _ =
-                world::timeout(FETCH_WAIT_MAX, fetching.wait_for(|it| it.as_ref() != Some(&check.repository))).await;
+            world::timeout(FETCH_WAIT_MAX, fetching.wait_for(|it| it.as_ref() != Some(&check.repository)))
+                .await
+                .ignore("the timeout only ends the wait");
             self.client.run_check(&proven, &self.sandbox).await
         };
         let run = IN_SETUP.scope(self.setup_flag(key, &proven), Box::pin(run));

@@ -27,6 +27,7 @@ use tokio::sync::Semaphore;
 
 use super::COMMAND_TIMEOUT;
 use super::uri::{KeyReference, TokenUri};
+use crate::Ignore;
 use crate::world::Monotonic;
 use module::{Module, PROBE, TokenFault};
 
@@ -126,8 +127,7 @@ fn call<T: Send + 'static>(
 ) -> Result<T, CannotSign> {
     let (result_sender, result_receiver) = mpsc::channel();
     let job: Job = Box::new(move |module| {
-        // Ignore a failed send: the caller may have timed out.
-        let _ = result_sender.send(work(module).inspect_err(|_| module.reset()));
+        result_sender.send(work(module).inspect_err(|_| module.reset())).ignore("the caller may have timed out");
     });
     let result = thread_of(&token.module).and_then(|jobs| {
         jobs.try_send(job).map_err(|_| TokenFault::Timeout)?;

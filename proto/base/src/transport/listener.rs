@@ -40,6 +40,7 @@ use super::calls::CallLimiter;
 use super::expiring::{self, Expiring};
 use super::pending::{ConnectionSlot, Pending};
 use super::{Credentials, Limits, TransportError, own_threads, verify};
+use crate::Ignore;
 use crate::certificate::{Admission, Leaf};
 use crate::descriptors;
 use crate::exit;
@@ -410,8 +411,7 @@ async fn close_gracefully(mut tcp: TcpStream) {
             }
         }
     };
-    // A peer that does not close in time is cut off.
-    let _ = world::timeout(CLOSE_TIMEOUT, drained).await;
+    world::timeout(CLOSE_TIMEOUT, drained).await.ignore("a peer that does not close in time is cut off");
 }
 
 /// An authenticated connection.

@@ -4,6 +4,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use redlatch_base::Ignore;
 use redlatch_base::Role;
 use redlatch_base::transport::{Credentials, Limits, Link, Listener, Routes, TransportError, caller, serve};
 use tokio::sync::{Notify, oneshot};
@@ -80,13 +81,13 @@ impl TestServer {
         let routes = Routes::new().service(HealthServer::new(Echo(gate.clone())));
         let (stop, stopped) = oneshot::channel();
         let serving = tokio::spawn(serve(listener, routes, async {
-            let _ = stopped.await;
+            stopped.await.ignore("a dropped sender ends the wait too");
         }));
         TestServer { address, gate, stop, serving }
     }
 
     pub(crate) fn begin_stop(self) -> JoinHandle<Result<(), TransportError>> {
-        let _ = self.stop.send(());
+        self.stop.send(()).ignore("the receiver has stopped waiting");
         self.serving
     }
 }

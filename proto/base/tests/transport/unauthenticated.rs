@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::Role;
 use redlatch_base::transport::{Dialer, Limits};
 use redlatch_fakes::certificates::{Authority, Files, key, peer, pin};
@@ -75,7 +76,7 @@ async fn closes_a_connection_with_garbage_and_serves_the_next_one() {
         tcp.write_all(message).await.expect("the send must succeed");
         tcp.shutdown().await.expect("the shutdown must succeed");
         let mut answer = Vec::new();
-        let _ = tcp.read_to_end(&mut answer).await;
+        tcp.read_to_end(&mut answer).await.ignore("the other side may close the connection early");
         assert!(!answer.starts_with(b"HTTP"), "no HTTP before TLS: {message:?}");
         assert!(scene.serves().await, "{message:?}");
     }
@@ -117,7 +118,7 @@ async fn a_handshake_ends_at_its_deadline() {
     let scene = Scene::new(Limits { handshake_deadline: Duration::from_millis(1), ..Limits::default() }).await;
     let mut silent = scene.connect().await;
     let mut answer = Vec::new();
-    let _ = silent.read_to_end(&mut answer).await;
+    silent.read_to_end(&mut answer).await.ignore("the other side may close the connection early");
     assert!(answer.is_empty(), "the listener must send nothing");
 }
 

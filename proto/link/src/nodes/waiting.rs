@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
+use redlatch_base::Ignore;
 use redlatch_base::world::{self, JoinHandle, Monotonic};
 use redlatch_proto::v1;
 use tonic::{Request, Streaming};
@@ -107,8 +108,7 @@ async fn open_stream(mut client: Client, from: u64) -> Option<Streaming<v1::Jour
 }
 
 async fn first_message(mut stream: Streaming<v1::JournalLeaf>) {
-    // A leaf, an error and the end of the stream all mean that the reader must ask again.
-    let _ = stream.message().await;
+    stream.message().await.ignore("a leaf, an error and the end of the stream all mean that the reader must ask again");
 }
 
 #[cfg(all(test, not(madsim)))]

@@ -8,6 +8,8 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use redlatch_base::Ignore;
+
 pub use redlatch_base::metric_name::{CounterName, GaugeName, HistogramName};
 
 /// Histogram bounds for latencies, in seconds: 100 µs to 10 s.
@@ -79,10 +81,10 @@ impl Histogram {
     pub fn observe(&self, value: f64) {
         let at = self.0.bounds.partition_point(|bound| *bound < value);
         self.0.counts[at].fetch_add(1, Ordering::Relaxed);
-        let _ = self
-            .0
+        self.0
             .sum
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |bits| Some((f64::from_bits(bits) + value).to_bits()));
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |bits| Some((f64::from_bits(bits) + value).to_bits()))
+            .ignore("the update always returns a value");
     }
 
     /// Counts one duration, in seconds.
@@ -194,7 +196,8 @@ impl Registry {
             let Some(first) = family.series.values().next() else {
                 continue;
             };
-            let _ = writeln!(text, "# HELP {name} {}\n# TYPE {name} {}", family.help, first.kind());
+            writeln!(text, "# HELP {name} {}\n# TYPE {name} {}", family.help, first.kind())
+                .ignore("writing to a string cannot fail");
             for (labels, series) in &family.series {
                 render(&mut text, name, labels, series);
             }
@@ -206,7 +209,7 @@ impl Registry {
 fn render(text: &mut String, name: &str, labels: &str, series: &Series) {
     let braced = if labels.is_empty() { String::new() } else { format!("{{{labels}}}") };
     // Writing to a string cannot fail.
-    let _ = match series {
+    match series {
         Series::Counter(counter) => writeln!(text, "{name}{braced} {}", counter.value()),
         Series::Gauge(gauge) => writeln!(text, "{name}{braced} {}", gauge.value()),
         Series::Histogram(Histogram(buckets)) => {
@@ -215,12 +218,14 @@ fn render(text: &mut String, name: &str, labels: &str, series: &Series) {
             let mut total = 0;
             for (bound, count) in bounds.zip(&buckets.counts) {
                 total += count.load(Ordering::Relaxed);
-                let _ = writeln!(text, "{name}_bucket{{{labels}{comma}le=\"{bound}\"}} {total}");
+                writeln!(text, "{name}_bucket{{{labels}{comma}le=\"{bound}\"}} {total}")
+                    .ignore("writing to a string cannot fail");
             }
             let sum = f64::from_bits(buckets.sum.load(Ordering::Relaxed));
             writeln!(text, "{name}_sum{braced} {sum}\n{name}_count{braced} {total}")
         }
-    };
+    }
+    .ignore("writing to a string cannot fail");
 }
 
 fn render_labels(labels: &[(&str, &str)]) -> String {

@@ -4,6 +4,7 @@ use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
+use redlatch_base::Ignore;
 use redlatch_base::file::{self, FileError};
 use redlatch_base::key_value::StoreError;
 
@@ -35,7 +36,7 @@ impl DataFolder {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
                 let mut text = String::new();
-                let _ = file.read_to_string(&mut text);
+                file.read_to_string(&mut text).ignore("the text only names the holder in a message");
                 return Err(StoreError::Locked { path: path.to_owned(), pid: text.trim().parse().ok() });
             }
             Err(TryLockError::Error(error)) => {
@@ -43,7 +44,10 @@ impl DataFolder {
             }
         }
         // The process id is only for error messages. It is not part of the lock.
-        let _ = file.set_len(0).and_then(|()| file.rewind()).and_then(|()| writeln!(file, "{}", std::process::id()));
+        file.set_len(0)
+            .and_then(|()| file.rewind())
+            .and_then(|()| writeln!(file, "{}", std::process::id()))
+            .ignore("the lock is held anyway");
         Ok(DataFolder { path: path.to_owned(), _lock: file })
     }
 

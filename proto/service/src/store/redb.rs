@@ -1,11 +1,13 @@
 //! The store on a disk: one redb file, with one fsync per commit.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use redb::{
-    Database, Durability, ReadTransaction, ReadableDatabase, ReadableTable, TableDefinition, TableError,
-    WriteTransaction,
+    Database, DatabaseError, Durability, ReadTransaction, ReadableDatabase, ReadableTable, StorageError,
+    TableDefinition, TableError, WriteTransaction,
 };
 use redlatch_base::file;
 use redlatch_base::key_value::{Pair, Reader, Store, StoreError, Table, Writer};
@@ -31,6 +33,24 @@ fn failed(error: impl Into<redb::Error>) -> StoreError {
     StoreError::Failed(error.into().to_string())
 }
 
+/// Opens a database, and verifies the checksums of all its pages. Redb trusts a file that was closed cleanly, and may
+/// panic on a damaged page.
+fn checked(path: &Path, open: impl FnOnce() -> Result<Database, DatabaseError>) -> Result<Database, StoreError> {
+    let opened = catch_unwind(AssertUnwindSafe(|| {
+        let mut database = open()?;
+        database.check_integrity()?;
+        Ok(database)
+    }));
+    match opened {
+        Ok(Ok(database)) => Ok(database),
+        Ok(Err(DatabaseError::Storage(StorageError::Corrupted(_)))) | Err(_) => Err(StoreError::Failed(format!(
+            "{} is damaged: treat this disk as lost, see docs/runbook/README.md",
+            path.display()
+        ))),
+        Ok(Err(error)) => Err(failed(error)),
+    }
+}
+
 impl RedbStore {
     /// Opens the folder's store, or creates an empty one.
     ///
@@ -45,13 +65,14 @@ impl RedbStore {
     }
 
     /// Like [`RedbStore::open`], but the store reserves disk space, and keeps working when the disk is full.
+    /// Such a store is small, so all of it is verified.
     ///
     /// # Errors
     /// [`StoreError`] if the file is damaged or the disk fails. A reserve that does not fit is only logged.
     pub fn open_reserved(folder: DataFolder) -> Result<RedbStore, StoreError> {
         let path = folder.path().join(FILE);
         let storage = ReservedFile::open(&path).map_err(failed)?;
-        let database = Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(storage).map_err(failed)?;
+        let database = checked(&path, || Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(storage))?;
         file::sync_folder(&path)?;
         Ok(RedbStore::over(database, Some(folder)))
     }

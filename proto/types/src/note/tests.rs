@@ -236,9 +236,12 @@ proptest! {
 
     #[test]
     fn no_text_panics(text in any::<String>()) {
-        let _ = Note::parse(&text);
-        let _ = text.parse::<VerifierKey>();
-        let _ = text.parse::<SignatureLine>();
+        #[expect(clippy::let_underscore_must_use, reason = "only a panic fails this test")]
+let _ = Note::parse(&text);
+        #[expect(clippy::let_underscore_must_use, reason = "only a panic fails this test")]
+let _ = text.parse::<VerifierKey>();
+        #[expect(clippy::let_underscore_must_use, reason = "only a panic fails this test")]
+let _ = text.parse::<SignatureLine>();
     }
 
     #[test]

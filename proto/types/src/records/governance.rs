@@ -462,11 +462,11 @@ impl AutonomyGrantV1 {
     /// Whether the grant needs a renewal soon, because its budget or its time is running out. `committed` is the number
     /// of actions that it has committed.
     ///
-    /// The threshold for the remaining budget is a tenth of the whole, but at most 100 actions. The threshold for the
+    /// The threshold for the remaining budget is a tenth of the whole, but at most 1,500 actions. The threshold for the
     /// remaining time is a quarter of the grant's lifetime, but at most a week.
     pub fn is_running_out(&self, committed: u64, now: u64) -> bool {
         let life = self.expires_at.saturating_sub(self.issued_at);
-        self.budget.saturating_sub(committed) <= (self.budget / 10).min(100)
+        self.budget.saturating_sub(committed) <= (self.budget / 10).min(1_500)
             || self.expires_at.saturating_sub(now) <= (life / 4).min(7 * DAY_MS)
     }
 

@@ -63,7 +63,7 @@ pub struct CommandEvaluator {
 }
 
 impl CommandEvaluator {
-    async fn judge(&self, case: &Case) -> Result<Report, String> {
+    async fn judge(&self, case: &Case) -> Result<Report, NoReport> {
         let started = Monotonic::now();
         let clone = world::timeout(self.deadline, self.clone_for(case));
         let clone = clone
@@ -85,7 +85,7 @@ impl CommandEvaluator {
                 Err(format!("it failed: {status}"))
             }
         };
-        self.run(started, job, judge).await
+        Ok(self.run(started, job, judge).await?)
     }
 
     /// Runs the program, and lets `judge` read its exit status and output. The deadline counts from `started`.
@@ -118,13 +118,13 @@ impl CommandEvaluator {
 
     /// Returns the bare clone with the candidate. `None` if the program does not read it, or the intent has no
     /// candidate.
-    async fn clone_for(&self, case: &Case) -> Result<Option<PathBuf>, String> {
+    async fn clone_for(&self, case: &Case) -> Result<Option<PathBuf>, NoReport> {
         let (Some(quarantine), Some(land)) = (&self.quarantine, case.intent().payload.land()) else {
             return Ok(None);
         };
         let id = ObjectId::new(&land.new.0).ok_or("the candidate is not a full object id")?;
         let landing = LandingRefs { candidate: &id, evidence: &case.intent().evidence };
-        quarantine.clone_with(landing).await.map(Some).map_err(|it| it.to_string())
+        quarantine.clone_with(landing).await.map(Some)
     }
 }
 
@@ -138,6 +138,6 @@ impl Evaluator for CommandEvaluator {
     }
 
     fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
-        Box::pin(async move { Ok(self.judge(case).await?) })
+        Box::pin(self.judge(case))
     }
 }

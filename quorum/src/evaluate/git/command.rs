@@ -8,6 +8,7 @@ use std::io::{self, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
+use redlatch_base::Ignore;
 use redlatch_link::fetch_checks::is_verdict_of_fetch;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::AsyncReadExt;
@@ -216,8 +217,7 @@ impl HelperProcesses {
 impl Drop for HelperProcesses {
     fn drop(&mut self) {
         if let Some(group) = self.0 {
-            // Fails if no process is left, which is normal.
-            let _ = kill_process_group(group, Signal::KILL);
+            kill_process_group(group, Signal::KILL).ignore("fails if no process is left, which is normal");
         }
     }
 }

@@ -14,6 +14,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use futures::FutureExt;
+use redlatch_base::Ignore;
 use redlatch_types::records::{BaseV1, CheckedV1, GateReceiptV1, GateVerdict, Text};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, EventId, Scope, SigningKey};
 
@@ -471,8 +472,7 @@ fn copy(from: &std::path::Path, to: &std::path::Path) {
             std::fs::create_dir_all(&target).expect("a folder");
             copy(&entry.path(), &target);
         } else {
-            // Objects are read-only. An existing copy is identical.
-            let _ = std::fs::copy(entry.path(), target);
+            std::fs::copy(entry.path(), target).ignore("objects are read-only; an existing copy is identical");
         }
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use rcgen::{CertificateParams, KeyPair};
+use redlatch_base::Ignore;
 use redlatch_base::file::{Access, replace_file};
 use redlatch_fakes::certificates;
 use redlatch_service::diagnostics::Registry;
@@ -137,9 +138,8 @@ async fn serve(listener: TcpListener, acceptor: TlsAcceptor, answer: Answer, ask
         assert!(head.contains("\r\naccept-encoding: identity"), "{head}");
         asked.fetch_add(1, Ordering::SeqCst);
         let question = serde_json::from_slice(body).expect("a question");
-        // Some tests disconnect early.
-        let _ = tls.write_all(&answer(&question)).await;
-        let _ = tls.shutdown().await;
+        tls.write_all(&answer(&question)).await.ignore("some tests disconnect early");
+        tls.shutdown().await.ignore("the other side may close the connection early");
     }
 }
 
@@ -362,7 +362,9 @@ async fn reaches_the_judge_through_the_configured_proxy() {
         let mut judge = TcpStream::connect(target).await.expect("the judge");
         opened.fetch_add(1, Ordering::SeqCst);
         caller.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.expect("sent");
-        let _ = tokio::io::copy_bidirectional(&mut caller, &mut judge).await;
+        tokio::io::copy_bidirectional(&mut caller, &mut judge)
+            .await
+            .ignore("the other side may close the connection early");
     });
     assert_eq!(ask(&config).await.expect("an answer").against, [""; 0]);
     assert_eq!(tunnels.load(Ordering::SeqCst), 1);

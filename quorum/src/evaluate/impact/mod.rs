@@ -48,7 +48,7 @@ pub struct ImpactEvaluator {
 }
 
 impl ImpactEvaluator {
-    async fn judge(&self, case: &Case) -> Result<Report, String> {
+    async fn judge(&self, case: &Case) -> Result<Report, NoReport> {
         let Some(land) = case.intent().payload.land() else {
             return Ok(Report::against("this evaluator judges landings only"));
         };
@@ -61,11 +61,11 @@ impl ImpactEvaluator {
         })?
     }
 
-    async fn ask(&self, case: &Case, land: &LandPayload) -> Result<Report, String> {
+    async fn ask(&self, case: &Case, land: &LandPayload) -> Result<Report, NoReport> {
         let started = Monotonic::now();
         let new = ObjectId::new(&land.new.0).ok_or("the candidate is not a full object id")?;
         let landing = LandingRefs { candidate: &new, evidence: &case.intent().evidence };
-        let clone = self.quarantine.clone_with(landing).await.map_err(|it| it.to_string())?;
+        let clone = self.quarantine.clone_with(landing).await?;
         let old = match land.old.0.as_slice() {
             [] => self.quarantine.fork_point(case, &new).await,
             bytes => Some(ObjectId::new(bytes).ok_or("the old head is not a full object id")?),
@@ -74,7 +74,7 @@ impl ImpactEvaluator {
         let request = Request::Impact(Impact { target: format!("{old}..{new}"), limit: Some(FILES_MAX) });
         // The verifier itself never opens a file in this folder.
         let cache = clone.with_extension("brain");
-        file::create_private_folder(&cache).map_err(|error| error.to_string())?;
+        file::create_private_folder(&cache).map_err(|error| NoReport::Trouble(error.to_string()))?;
         let options =
             [format!("--repo={}", clone.display()), format!("--at={new}"), format!("--cache={}", cache.display())];
         // With these options, the answer also lists files whose only link to the change is a matching name.
@@ -95,7 +95,7 @@ impl ImpactEvaluator {
                 json::read(output).map_err(|why| format!("cannot read the answer of redlatch-brain: {why}"))?;
             Ok(rules.judge(&new.to_string(), &answer))
         };
-        self.program.run(started, job, judge).await
+        Ok(self.program.run(started, job, judge).await?)
     }
 }
 
@@ -128,6 +128,6 @@ impl Evaluator for ImpactEvaluator {
     }
 
     fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
-        Box::pin(async move { Ok(self.judge(case).await?) })
+        Box::pin(self.judge(case))
     }
 }

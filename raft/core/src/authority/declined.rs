@@ -67,6 +67,10 @@ pub(crate) struct DeclinedLanding {
     /// The changed lines. `None` if they are unknown, as they are below feature level 11.
     #[n(4)]
     pub(crate) lines: Option<ChangedLinesV1>,
+    /// The files whose lines persons have since approved in other work. They match only under their own path.
+    #[n(5)]
+    #[cbor(skip_if = "BTreeSet::is_empty")]
+    pub(crate) common_files: BTreeSet<u32>,
 }
 
 impl DeclinedLanding {
@@ -85,7 +89,7 @@ impl DeclinedLanding {
             DeclineRelation::Tree
         } else if self.objects.iter().any(|it| ancestors.contains(it)) {
             DeclineRelation::Ancestor
-        } else if lines?.repeats(self.lines.as_ref()?) && !Bug::RefusedLinesLand.planted() {
+        } else if lines?.repeats(self.lines.as_ref()?, &self.common_files) && !Bug::RefusedLinesLand.planted() {
             DeclineRelation::Lines
         } else {
             return None;
@@ -127,6 +131,15 @@ impl Declined {
         let has_lost_lines = self.forget_oldest() || self.is_fuller_than(RECENT_MAX, LINES_MAX);
         while has_lost_lines && self.is_fuller_than(RECENT_MAX * 3 / 4, LINES_MAX * 3 / 4) {
             self.forget_oldest();
+        }
+    }
+
+    /// Records that persons have approved these lines, although they were warned of the refusal by `decliner`.
+    pub(crate) fn approved_despite(&mut self, decliner: &DeclinerV1, approved: &ChangedLinesV1) {
+        let approved = LineIndex::of(approved);
+        for refused in self.recent.iter_mut().filter(|it| it.decliner == *decliner) {
+            let files = refused.lines.iter().flat_map(|it| &it.files);
+            refused.common_files.extend(files.filter(|it| approved.has_all_of(it)).map(|it| it.path));
         }
     }
 
@@ -188,8 +201,10 @@ impl Declined {
     pub(crate) fn taken_back_by(&self, mut lines: ChangedLinesV1) -> Vec<IntentDigest> {
         lines.files.iter_mut().for_each(|it| std::mem::swap(&mut it.added, &mut it.removed));
         let inverse = LineIndex::of(&lines);
-        let matching =
-            self.recent.iter().filter(|it| it.lines.as_ref().is_some_and(|refused| inverse.repeats(refused)));
+        let matching = self
+            .recent
+            .iter()
+            .filter(|it| it.lines.as_ref().is_some_and(|refused| inverse.repeats(refused, &BTreeSet::new())));
         matching.map(|it| it.decliner.intent_digest).collect()
     }
 
@@ -231,6 +246,7 @@ mod tests {
         let mut declined = Declined::default();
         for n in 0..2_000 {
             declined.insert(DeclinedLanding {
+                common_files: BTreeSet::new(),
                 repository: repository.clone(),
                 objects: vec![object(2 * n), object(2 * n + 1)],
                 decliner: DeclinerV1 {

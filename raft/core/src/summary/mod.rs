@@ -28,7 +28,7 @@ pub use trial::TrialVerdict;
 pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> String {
     let mut text = String::new();
     let mut line = |name: &str, value: &dyn std::fmt::Display| {
-        // Writing into a string cannot fail.
+        #[expect(clippy::let_underscore_must_use, reason = "writing into a string cannot fail")]
         let _ = writeln!(text, "{name}: {value}");
     };
     line("action", &intent.action);
@@ -93,7 +93,7 @@ pub fn terms_of(payload: &ActionPayload) -> Vec<(&'static str, String)> {
 pub fn root_act(act: &RootActV1) -> String {
     let terms = terms::of_root_act(act);
     terms.iter().fold(String::new(), |mut text, (name, value)| {
-        // Writing into a string cannot fail.
+        #[expect(clippy::let_underscore_must_use, reason = "writing into a string cannot fail")]
         let _ = writeln!(text, "{name}: {value}");
         text
     })

@@ -666,7 +666,7 @@ fn time_or_no(time: Option<u64>) -> String {
 pub(super) fn hex(bytes: &Bytes) -> String {
     use std::fmt::Write;
     bytes.0.iter().fold(String::new(), |mut text, byte| {
-        // Writing into a string cannot fail.
+        #[expect(clippy::let_underscore_must_use, reason = "writing into a string cannot fail")]
         let _ = write!(text, "{byte:02x}");
         text
     })

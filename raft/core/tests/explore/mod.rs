@@ -18,6 +18,7 @@ mod model;
 mod pack;
 mod past;
 mod queue;
+mod rosters;
 mod rules;
 mod runs;
 mod scenario;

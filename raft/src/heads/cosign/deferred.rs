@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::world;
 use redlatch_store::{Durability, Engine, Family, StorageFault, WriteBatch};
 use redlatch_types::sign::CannotSign;
@@ -99,7 +100,9 @@ impl<E: Engine> Cosigner<E> {
     pub(crate) async fn sign_deferred(self: &Arc<Self>) -> Result<(), StorageFault> {
         let next = self.lock().next_deferred();
         let Some(unsigned) = next else {
-            let _ = world::timeout(RETRY_PAUSE, self.deferred_changed.notified()).await;
+            world::timeout(RETRY_PAUSE, self.deferred_changed.notified())
+                .await
+                .ignore("the timeout only ends the wait");
             return Ok(());
         };
         let cosigner = Arc::clone(self);

@@ -11,6 +11,7 @@
 //!
 //! Only receipts wait for witnesses. The journal and the stop path work without them.
 
+use redlatch_base::Ignore;
 use redlatch_store::Engine;
 use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::note::{Note, SignatureLine};
@@ -118,8 +119,7 @@ impl<E: Engine> Cosigner<E> {
         let mut note = head.note.clone();
         for line in lines {
             if keys.is_by_witness(note.text(), line) {
-                // If the note is full, it keeps the signatures that it has.
-                let _ = note.add(line.clone());
+                note.add(line.clone()).ignore("if the note is full, it keeps the signatures that it has");
             }
         }
         note

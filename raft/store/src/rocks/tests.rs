@@ -173,7 +173,7 @@ fn a_missing_log_file_never_leaves_a_gap() {
 fn break_flushes(engine: &RocksEngine) {
     let store = &engine.open.store;
     for number in 0..200 {
-        // Existing names belong to RocksDB.
+        #[expect(clippy::let_underscore_must_use, reason = "existing names belong to RocksDB")]
         let _ = fs::create_dir(store.dir.join(format!("db/{number:06}.sst")));
     }
     let family = store.handle(Family::Log).expect("family");

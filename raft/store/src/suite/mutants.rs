@@ -73,7 +73,7 @@ impl Mutant {
     /// Writes the delayed batches. Every read calls this first, so that reads do not reveal the delay.
     fn append_delayed(&self) {
         for batch in self.delayed.lock().expect("no panic").drain(..) {
-            // The next write notices the fault.
+            #[expect(clippy::let_underscore_must_use, reason = "the next write notices the fault")]
             let _ = self.append_batch(batch);
         }
     }

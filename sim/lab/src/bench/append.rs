@@ -15,6 +15,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use clap::Args;
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world;
 use redlatch_client::client::{Signer, Stamp, random};
@@ -257,7 +258,7 @@ impl Operation for AppendClient {
     async fn finish(&mut self) {
         if self.frozen.is_some() {
             // One more operation withdraws the last intent. Ignore errors: the intent expires by itself.
-            let _ = self.perform().await;
+            self.perform().await.ignore("the intent expires by itself");
         }
     }
 }

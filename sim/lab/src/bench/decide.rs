@@ -20,6 +20,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::Args;
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::Monotonic;
 use redlatch_client::answer::DecisionTimes;
@@ -192,8 +193,10 @@ impl Operation for DecideClient {
         let outcome = self.wait_for_commit(intent).await;
         match &outcome {
             Ok(()) => {
-                // Only the first decided intent is kept. `set` fails for all later intents, which is fine.
-                let _ = self.context.decided.set(intent);
+                self.context
+                    .decided
+                    .set(intent)
+                    .ignore("only the first decided intent is kept; `set` fails for all later intents, which is fine");
             }
             Err(_) => self.withdraw(intent).await,
         }
@@ -249,8 +252,7 @@ impl DecideClient {
         let withdrawal = WithdrawalV1 { intent_digest, reason: Text::lossy("bench") };
         let context = &self.context;
         let command = context.signer.withdraw(&context.stamp, &request, &withdrawal);
-        // Ignore errors: the intent may have ended, and otherwise it expires.
-        let _ = self.submit(&command, &request).await;
+        self.submit(&command, &request).await.ignore("the intent may have ended, and otherwise it expires");
     }
 }
 

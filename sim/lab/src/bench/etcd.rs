@@ -21,6 +21,7 @@ use prost::Message;
 use redlatch_admin::dev::{self, Child};
 use redlatch_admin::found::init::certificates::Authority;
 use redlatch_admin::found::init::configs;
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::transport::{Credentials, Dialer, LinkChannel, Tls};
 use redlatch_base::waiting::waiting_for;
@@ -227,7 +228,7 @@ impl Etcd {
         let mut clients: Vec<PutClient> = (0..count).map(client).collect::<Result<_, _>>()?;
         for client in &mut clients {
             // Connect before the measurement. If this fails, the first put connects.
-            let _ = call::<_, Nothing>(&mut client.grpc, STATUS, Nothing {}).await;
+            call::<_, Nothing>(&mut client.grpc, STATUS, Nothing {}).await.ignore("the first put connects instead");
         }
         Ok(clients)
     }

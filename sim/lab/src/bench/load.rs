@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use clap::Args;
 use hdrhistogram::Histogram;
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, JoinHandle, Monotonic};
 use redlatch_client::Failure;
@@ -128,8 +129,7 @@ pub(super) async fn run<O: Operation>(
     }
     if let Some(progress) = progress {
         drop(progress);
-        // Ignore write errors: a closed terminal does not end the measurement.
-        let _ = writeln!(io::stderr());
+        writeln!(io::stderr()).ignore("a closed terminal does not end the measurement");
     }
     Ok(run.measured().clone())
 }
@@ -221,8 +221,8 @@ async fn show_progress(run: Arc<Run>, label: &'static str, total_s: u64) {
         let width = usize::try_from(second * 30 / total_s).unwrap_or(30);
         let bar = format!("{}{}", "#".repeat(width), ".".repeat(30 - width.min(30)));
         let speed = done - before;
-        // Ignore write errors: a closed terminal does not end the measurement.
-        let _ = write!(io::stderr(), "\r{label} [{bar}] {second}/{total_s} s  {speed}/s   ");
+        write!(io::stderr(), "\r{label} [{bar}] {second}/{total_s} s  {speed}/s   ")
+            .ignore("a closed terminal does not end the measurement");
         before = done;
     }
 }

@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::{file, world};
 use redlatch_client::Failure;
 use redlatch_client::answer::{Failed, Landed};
@@ -60,7 +61,7 @@ impl Agent {
 
     /// Waits for this time, or until the agent is woken.
     pub(super) async fn pause(&self, pause: Duration) {
-        let _ = world::timeout(pause, self.wake.notified()).await;
+        world::timeout(pause, self.wake.notified()).await.ignore("the timeout only ends the wait");
     }
 
     /// Makes a commit and lands it. Returns the landing's intent, and the position of its COMMIT in the journal.

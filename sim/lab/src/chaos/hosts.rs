@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use redlatch_admin::dev::{Child, Program};
 use redlatch_admin::found::init::{self, Shape};
+use redlatch_base::Ignore;
 use redlatch_base::file::{self, Access};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
@@ -251,8 +252,7 @@ pub(super) fn set_login(name: &str, wrapper: Option<&str>) -> Result<(), Failure
 pub(super) async fn signal(name: &str, signal: Signal) -> Result<(), Failure> {
     let pids = run(&format!("ip netns pids {name}")).await?;
     for pid in pids.lines().filter_map(|it| Pid::from_raw(it.parse().ok()?)) {
-        // Fails only if the process has just ended.
-        let _ = kill_process(pid, signal);
+        kill_process(pid, signal).ignore("fails only if the process has just ended");
     }
     Ok(())
 }

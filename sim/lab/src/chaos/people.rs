@@ -7,6 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::file::{self, Access};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::SavedJournal;
@@ -116,7 +117,7 @@ impl People {
                 _ => Ok(()),
             };
             // Limit the retries, and ignore a failure: a RED may have stopped this action for good.
-            let _ = world::timeout(APPROVAL_TIMEOUT, retry(decide)).await;
+            world::timeout(APPROVAL_TIMEOUT, retry(decide)).await.ignore("a RED may have stopped this action for good");
         }
     }
 

@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::client::random;
 use redlatch_client::red::{Raise, show};
@@ -58,7 +59,9 @@ impl Race<'_> {
         let frozen = log.until(self.patience, |it| it.find(from, |event| self.frozen(event)));
         let intent = frozen.await.map(|(_, it)| it);
         if let Some(intent) = &intent {
-            let _ = world::timeout(self.patience, self.reach_gap(log, from, intent.digest())).await;
+            world::timeout(self.patience, self.reach_gap(log, from, intent.digest()))
+                .await
+                .ignore("the caller goes on after the timeout");
         }
         let scope = self.scope_for(intent.as_ref())?;
         let against = intent.as_ref().map(|it| it.action);

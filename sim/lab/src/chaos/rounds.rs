@@ -23,6 +23,7 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use redlatch_admin::dev;
+use redlatch_base::Ignore;
 use redlatch_base::world;
 use redlatch_client::Failure;
 use redlatch_terminal::output::note;
@@ -214,14 +215,17 @@ impl Run {
         };
         let missions = async {
             loop {
-                let _ = self.people.work_on_missions(missioner, log).await;
+                self.people
+                    .work_on_missions(missioner, log)
+                    .await
+                    .ignore("a fault or a RED may break it, and the next round tries again");
                 missioner.pause(OTHER_AGENTS_PAUSE).await;
             }
         };
         let backups = async {
             loop {
                 world::sleep(BACKUP_INTERVAL).await;
-                let _ = self.people.save_backup(log).await;
+                self.people.save_backup(log).await.ignore("a fault may break it, and the next round tries again");
             }
         };
         let heads = async {
@@ -441,8 +445,10 @@ impl Run {
         if fault.kind == Kind::Restart {
             for host in &injection.victims {
                 self.injector.restart(host, "").await?;
-                // The repair after this round reports a host that stays away.
-                let _ = self.people.await_all_hosts(log).await;
+                self.people
+                    .await_all_hosts(log)
+                    .await
+                    .ignore("the repair after this round reports a host that stays away");
             }
         } else if fault.kind == Kind::Replace {
             self.injector.replace(&injection.victims[0], async || self.people.reopen(log).await).await?;

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use redlatch_admin::dev;
+use redlatch_base::Ignore;
 use redlatch_base::config::ENV_PREFIX;
 use redlatch_base::exit::ExitCode;
 use redlatch_client::{Failure, environment};
@@ -23,13 +24,33 @@ use tokio::process::Command;
 
 use super::system::{self, failed};
 
-const UNSHARE: &str = "unshare --net --mount --pid --fork --kill-child --mount-proc";
+const UNSHARE: &str = "unshare --mount --pid --fork --kill-child --mount-proc";
 const AS_OWN_ROOT: &str = " --user --map-root-user";
+
+/// What a run breaks. It gets namespaces for that.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reach {
+    /// The run keeps the machine's network, to reach a forge.
+    Disks,
+    DisksAndLinks,
+}
+
+impl Reach {
+    /// The kind of namespace that proves that a process is inside.
+    fn namespace(self) -> &'static str {
+        match self {
+            Reach::Disks => "mnt",
+            Reach::DisksAndLinks => "net",
+        }
+    }
+}
+
+/// Gives the hosts of a run their disks, and hides the machine's network namespaces.
+const PRIVATE_FOLDERS: &str = "mount -t tmpfs memory /run && mount -t tmpfs memory /dev/shm || exit";
 
 /// The shell script that is the sandbox's first process. It starts the run, and reads the pipe. The first line on the
 /// pipe asks the run to end and write its report. A second line, or the closing of the pipe, kills the run.
 const FIRST_PROCESS: &str = r#"
-mount -t tmpfs memory /run && mount -t tmpfs memory /dev/shm || exit
 exec 3<&0
 "$@" 3<&- &
 run=$!
@@ -38,12 +59,15 @@ wait $run
 "#;
 
 /// Runs this command again inside a sandbox, and returns that run's exit code. Each Ctrl-C sends one line on the pipe.
-pub(super) async fn run_again_inside() -> Done {
-    let mut command = unshare().await?;
-    command.args(["sh", "-c", FIRST_PROCESS, "sh"]);
+pub(super) async fn run_again_inside(reach: Reach) -> Done {
+    let (mut command, preamble) = match reach {
+        Reach::Disks => (unshare(UNSHARE).await?, ""),
+        Reach::DisksAndLinks => (unshare(&format!("{UNSHARE} --net")).await?, PRIVATE_FOLDERS),
+    };
+    command.args(["sh", "-c", &format!("{preamble}{FIRST_PROCESS}"), "sh"]);
     command.arg(system::sibling("redlatch")?);
     command.args(std::env::args_os().skip(1));
-    command.arg("--started-from").arg(network_namespace()?);
+    command.arg("--started-from").arg(namespace(reach)?);
     let is_setting = |name: &OsString| name.to_string_lossy().starts_with(ENV_PREFIX);
     for name in environment::all().map(|(name, _)| name).filter(is_setting) {
         command.env_remove(name);
@@ -62,39 +86,38 @@ pub(super) async fn run_again_inside() -> Done {
                 let code = status.ok().and_then(|it| it.code());
                 return Ok(code.and_then(|it| u8::try_from(it).ok()).unwrap_or(1));
             }
-            // The write fails only if the run has just ended.
-            () = dev::stopped() => drop(pipe.write_all(b"\n").await),
+            () = dev::stopped() => pipe.write_all(b"\n").await.ignore("the run has just ended"),
         }
     }
 }
 
 /// Returns the `unshare` command that creates the namespaces. If this user may not create them directly, the command
 /// also creates a user namespace, in which the user is root.
-async fn unshare() -> Result<Command, Failure> {
-    if system::run(&format!("{UNSHARE} true")).await.is_ok() {
-        return Ok(system::command(UNSHARE));
+async fn unshare(line: &str) -> Result<Command, Failure> {
+    if system::run(&format!("{line} true")).await.is_ok() {
+        return Ok(system::command(line));
     }
-    match system::run(&format!("{UNSHARE}{AS_OWN_ROOT} true")).await {
-        Ok(_) => Ok(system::command(&format!("{UNSHARE}{AS_OWN_ROOT}"))),
+    match system::run(&format!("{line}{AS_OWN_ROOT} true")).await {
+        Ok(_) => Ok(system::command(&format!("{line}{AS_OWN_ROOT}"))),
         Err(failure) => {
-            let text = format!("this user may not make network namespaces: {}", failure.text);
+            let text = format!("this user may not make namespaces: {}", failure.text);
             Err(Failure::new(ExitCode::Usage, text).hint("run it as root, or allow user namespaces on this machine"))
         }
     }
 }
 
-/// Fails unless this process is in a different network namespace than `outside`, the value of `--started-from`. This
-/// keeps a run from changing the real network of the machine.
-pub(super) fn check_inside(outside: &Path) -> Result<(), Failure> {
-    let is_namespace = outside.to_string_lossy().starts_with("net:[");
-    if is_namespace && network_namespace()? != outside {
+/// Fails unless this process is in a different namespace than `outside`, the value of `--started-from`. This
+/// keeps a run from changing the real network and disks of the machine.
+pub(super) fn check_inside(outside: &Path, reach: Reach) -> Result<(), Failure> {
+    let is_namespace = outside.to_string_lossy().starts_with(&format!("{}:[", reach.namespace()));
+    if is_namespace && namespace(reach)? != outside {
         Ok(())
     } else {
         Err(Failure::new(ExitCode::Usage, "leave out --started-from"))
     }
 }
 
-fn network_namespace() -> Result<PathBuf, Failure> {
-    let link = std::fs::read_link("/proc/self/ns/net");
-    link.map_err(|error| failed(format!("cannot find the network namespace: {error}")))
+fn namespace(reach: Reach) -> Result<PathBuf, Failure> {
+    let link = std::fs::read_link(format!("/proc/self/ns/{}", reach.namespace()));
+    link.map_err(|error| failed(format!("cannot find the namespace: {error}")))
 }

@@ -14,9 +14,7 @@
 //! of the landings that run meanwhile.
 
 mod agents;
-mod gitea;
 mod judge;
-mod office;
 mod persons;
 
 use std::path::PathBuf;
@@ -29,11 +27,10 @@ use redlatch_client::Failure;
 use redlatch_client::answer::ChaosWeek;
 use redlatch_terminal::output;
 
+use super::office::gitea::{Gitea, GiteaOptions};
+use super::office::{AGENTS, Office};
 use super::{summary, system};
-use gitea::Gitea;
-pub(super) use gitea::GiteaOptions;
 use judge::Judge;
-use office::{AGENTS, Office};
 
 /// What can happen in one step.
 #[derive(Clone, Copy, Debug)]
@@ -42,6 +39,9 @@ enum Move {
     Delete,
     Rename,
     Amend,
+    AmendLanded,
+    Revert,
+    LandUnfinished,
     PickRefused,
     TakeOver,
     Pull,
@@ -54,14 +54,17 @@ enum Move {
 }
 
 /// Each move, and how often it comes in a hundred steps.
-const MOVES: [(Move, usize); 13] = [
-    (Move::Add, 30),
-    (Move::Delete, 12),
+const MOVES: [(Move, usize); 16] = [
+    (Move::Add, 27),
+    (Move::Delete, 10),
     (Move::Rename, 4),
     (Move::Amend, 3),
+    (Move::AmendLanded, 2),
+    (Move::Revert, 3),
+    (Move::LandUnfinished, 1),
     (Move::PickRefused, 3),
     (Move::TakeOver, 5),
-    (Move::Pull, 12),
+    (Move::Pull, 11),
     (Move::StartAnew, 10),
     (Move::Approve, 9),
     (Move::Decline, 2),
@@ -174,6 +177,9 @@ impl Week {
             Move::Delete => self.delete(agent).await,
             Move::Rename => self.rename(agent).await,
             Move::Amend => self.amend(agent).await,
+            Move::AmendLanded => self.amend_landed(agent).await,
+            Move::Revert => self.revert(agent).await,
+            Move::LandUnfinished => self.land_unfinished(agent).await,
             Move::PickRefused => self.pick_refused(agent).await,
             Move::TakeOver => self.take_over(agent).await,
             Move::Pull => self.pull(agent).await,

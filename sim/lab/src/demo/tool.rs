@@ -5,6 +5,7 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
+use redlatch_base::Ignore;
 use redlatch_base::config::ENV_PREFIX;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, JoinHandle};
@@ -102,8 +103,8 @@ impl RunningCommand {
     pub(super) async fn kill(self) -> Result<CommandOutput, Failure> {
         let pid = i32::try_from(self.pid).ok().and_then(Pid::from_raw);
         if let Some(pid) = pid.filter(|_| !self.has_ended()) {
-            // Fails only if the process has just ended. Its exit code then shows that.
-            let _ = kill_process(pid, Signal::KILL);
+            kill_process(pid, Signal::KILL)
+                .ignore("fails only if the process has just ended; its exit code then shows that");
         }
         self.end().await
     }

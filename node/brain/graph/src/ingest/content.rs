@@ -124,6 +124,7 @@ pub(super) fn segment<'a>(
         for (key, count) in path_keys.lines().chain(keys.lines()).filter_map(|it| it.rsplit_once(' ')) {
             // Encoding into a vector cannot fail.
             let mut encoder = Encoder::new(postings.entry(key).or_default());
+            #[expect(clippy::let_underscore_must_use, reason = "encoding into memory cannot fail")]
             let _ = encoder.u32(position).and_then(|it| it.u32(count.parse().unwrap_or(1)));
         }
     }
@@ -132,6 +133,7 @@ pub(super) fn segment<'a>(
     let mut buckets = vec![Vec::new(); BUCKETS];
     for (key, files) in postings {
         let mut encoder = Encoder::new(&mut buckets[slot(key, BUCKETS)]);
+        #[expect(clippy::let_underscore_must_use, reason = "encoding into memory cannot fail")]
         let _ = encoder.bytes(key.as_bytes()).and_then(|it| it.bytes(&files));
     }
     buckets.into_iter().map(Page::new).collect()

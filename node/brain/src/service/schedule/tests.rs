@@ -1,5 +1,6 @@
 //! Examples and seeded histories of the schedule.
 
+use redlatch_base::Ignore;
 use redlatch_types::Digest;
 
 use super::*;
@@ -213,7 +214,7 @@ fn history(seed: usize) -> Result<(), String> {
             3 | 4 => model.calls.pop().into_iter().for_each(|it| schedule.leave(it.0, it.1)),
             5 => model.now_ms += [10, 60, RETRY_PAUSE_MS][drawn[2] % 3],
             6 => {
-                let _ = schedule.request(name, subject, model.now_ms);
+                schedule.request(name, subject, model.now_ms).ignore("the model tracks only accepted requests");
             }
             7 => {
                 for ticket in schedule.brains.get(name).cloned().unwrap_or_default().tickets.iter() {

@@ -11,6 +11,7 @@ use std::process::Command;
 
 use clap::{Args, Subcommand};
 use redlatch_admin::server::{self, Dialogue, FoundServer, RemoveServer, RestoreServer, Secret};
+use redlatch_base::Ignore;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_terminal::{Done, output};
 
@@ -71,7 +72,8 @@ pub(crate) async fn run(command: &ServerCommand) -> Done {
 
 /// Asks `question`, and reads lines until the answer contains `end`, is too long, or the input ends.
 fn read(question: &str, end: &str) -> Result<Secret, Failure> {
-    let _ = write!(io::stderr(), "{question}:{}", if io::stdin().is_terminal() { " " } else { "\n" });
+    write!(io::stderr(), "{question}:{}", if io::stdin().is_terminal() { " " } else { "\n" })
+        .ignore("a closed output has no reader to tell");
     let mut text = Secret::new(String::with_capacity(ANSWER_BYTES_MAX));
     while !text.contains(end) && text.len() < ANSWER_BYTES_MAX && io::stdin().read_line(&mut text).unwrap_or(0) > 0 {}
     if text.is_empty() {
@@ -96,8 +98,7 @@ impl Dialogue for Terminal {
         set_terminal("-echo");
         let answer = read(question, end);
         if set_terminal("echo") {
-            // The terminal has not echoed the person's line end either.
-            let _ = writeln!(io::stderr());
+            writeln!(io::stderr()).ignore("the terminal has not echoed the person's line end either");
         }
         answer
     }

@@ -3,6 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_proto::v1;
 use redlatch_types::records::{GitRef, LandPayload, RedScope, Text};
 use redlatch_types::{Bytes, Digest};
@@ -187,7 +188,7 @@ async fn uploads_the_content_of_git_lfs_or_refuses() {
     let (store, away) = (bench.at("clone/.git/lfs/objects"), bench.at("away"));
     std::fs::rename(&store, &away).expect("moved");
     refused(bench.redlatch_land(&commit, &[]), "git lfs fetch");
-    let _ = std::fs::remove_dir_all(&store);
+    std::fs::remove_dir_all(&store).ignore("what is left does no harm, and may be gone already");
     std::fs::rename(&away, &store).expect("moved");
     bench.redlatch_land(&commit, &[]).ok();
     for content in ["first", "second"] {

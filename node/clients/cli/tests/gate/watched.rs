@@ -7,6 +7,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use redlatch_base::Ignore;
 use redlatch_base::Role;
 use redlatch_base::transport::{Credentials, Limits, Listener, Routes, caller, serve};
 use redlatch_proto::v1;
@@ -134,8 +135,8 @@ impl Watch {
 
 impl Drop for Watch {
     fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        self.process.kill().ignore("fails only if the process has ended");
+        self.process.wait().ignore("fails only if the process has ended");
     }
 }
 

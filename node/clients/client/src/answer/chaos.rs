@@ -149,6 +149,25 @@ pub struct ChaosLanding {
     pub failure: Option<String>,
 }
 
+/// `chaos --sweep`: how many troubles were tried, and which promises were broken.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct ChaosSweep {
+    /// `held` or `broken`.
+    pub verdict: String,
+    /// The seed that has ordered the cases.
+    pub seed: Decimal,
+    /// Number of cases that a whole sweep has.
+    pub known: Decimal,
+    /// Number of cases that were played.
+    pub cases: Decimal,
+    /// Number of played cases whose call did not come again, so that nothing failed.
+    pub missed: Decimal,
+    /// Each broken promise, after the name of its case.
+    pub faults: Vec<String>,
+    /// The folder with the files of the run. `None` if `faults` is empty, because the folder is then not kept.
+    pub folder: Option<String>,
+}
+
 /// `chaos --week`: what a simulated team has done, and which promises were broken.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct ChaosWeek {

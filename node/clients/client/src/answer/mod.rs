@@ -51,7 +51,9 @@ pub use bench::{
 };
 pub use block::{BlockCheck, Blocks, ListedBlock};
 pub use call::{Actions, Called, CheckedActions, DefinedAction};
-pub use chaos::{ChaosFault, ChaosGap, ChaosLanding, ChaosLeader, ChaosPromise, ChaosRed, ChaosReport, ChaosWeek};
+pub use chaos::{
+    ChaosFault, ChaosGap, ChaosLanding, ChaosLeader, ChaosPromise, ChaosRed, ChaosReport, ChaosSweep, ChaosWeek,
+};
 pub use check::{CheckLog, CheckTry, CommitChecks};
 pub use cluster::{
     AskedVerifier, Certificate, CreatedOrganism, Drift, Effect, FoundingAnswer, NewNode, Node, PendingRollback, Pinned,
@@ -150,6 +152,7 @@ answers![
     Bench,
     Called,
     ChaosReport,
+    ChaosSweep,
     ChaosWeek,
     CheckedActions,
     CheckLog,

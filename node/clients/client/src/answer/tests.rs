@@ -239,6 +239,7 @@ structures! {
         verdict, promises, organism, date, build, seed, nodes, duration_ms, gaps, faults, not_injected, reds, leaders,
         landings, approvals, missions, backups, calls, promotions
     }
+    ChaosSweep { verdict, seed, known, cases, missed, faults, folder }
     ChaosWeek { verdict, seed, steps, landings, approvals, refusals, faults, folder }
     ChaosPromise { name, statement, state, checked, findings }
     ChaosGap { before, red_won, landing_won, hits }

@@ -14,6 +14,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::file::{self, Access};
 use redlatch_types::Digest;
 
@@ -80,7 +81,7 @@ impl History {
         fetch()?;
         // The fetch has worked without the copy, so the copy caused the failure. Delete it. If a part remains, a later
         // job fails in the same way, and tries the deletion again.
-        let _ = fs::remove_dir_all(&self.folder);
+        fs::remove_dir_all(&self.folder).ignore("the next job tries the deletion again");
         Ok(())
     }
 

@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::{fs, io, thread};
 
+use redlatch_base::Ignore;
 use redlatch_types::Digest;
 
 use super::{Content, Files, difference, entry, failed, found, hashes, without_conversion};
@@ -191,12 +192,15 @@ impl Drop for KeptFiles {
 /// Hashes kept files at the lowest priority. The next job hashes whatever this leaves out, so failures do not matter.
 fn hash_in_background(place: PathBuf, entries: Entries, format: ObjectFormat) {
     // Use a new thread. A thread cannot raise its priority again, so a thread of a pool would stay slow.
-    let _ = thread::Builder::new().name("hash-kept-files".to_owned()).spawn(move || {
-        // Only Linux isolates commands, and there each thread has its own priority.
-        let _ = rustix::process::setpriority_process(None, 19);
-        let files = entries.0.into_iter().filter_map(|(path, it)| Some((path, it.bytes?)));
-        hashes::remember_all(&place, files, format)
-    });
+    thread::Builder::new()
+        .name("hash-kept-files".to_owned())
+        .spawn(move || {
+            rustix::process::setpriority_process(None, 19)
+                .ignore("only Linux isolates commands, and there each thread has its own priority");
+            let files = entries.0.into_iter().filter_map(|(path, it)| Some((path, it.bytes?)));
+            hashes::remember_all(&place, files, format)
+        })
+        .ignore("without the thread, the first job that needs the hashes computes them");
 }
 
 /// The folders that contain these paths, at any depth.

@@ -9,6 +9,8 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use redlatch_base::Ignore;
+
 use super::{Git, ObjectId};
 
 /// A call for more objects than this starts its own git, because each object costs a round trip to the running process.
@@ -89,9 +91,8 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Ignore errors: killing fails only if git has already ended.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.child.kill().ignore("killing fails only if git has already ended");
+        self.child.wait().ignore("fails only if the process has ended");
     }
 }
 

@@ -19,6 +19,7 @@ pub(crate) mod reason;
 use std::convert::Infallible;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
@@ -254,7 +255,7 @@ impl<'a> Decider<'a> {
             // Ignore the reply. The leader refuses the approval once a decision exists, and `wait` then finds the
             // outcome in the journal.
             let sent = self.client.nodes.support(approval.clone(), RESEND_INTERVAL);
-            let _ = sent.await;
+            sent.await.ignore("the journal shows whether the approval has arrived");
         }
     }
 }

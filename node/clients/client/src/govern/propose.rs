@@ -336,7 +336,11 @@ async fn payload(client: &Client, change: &Change, in_force: &InForce, now: u64)
         Change::Protect { protection, free } => amend(protection.amended(free, in_force, now, client)?),
         Change::SafeDefaults => amend(safe_defaults::amended(in_force, now, reporter)?),
         Change::Serve(it) => amend(it.amended(in_force, now)?),
-        Change::Reset { cause, grounds } => ActionPayload::ResetFrozen(reset(cause, grounds, in_force, reporter)?),
+        Change::Reset { cause, grounds } => {
+            let reset = reset(cause, grounds, in_force, reporter)?;
+            super::red::show::until_complete(client, in_force, &reset).await?;
+            ActionPayload::ResetFrozen(reset)
+        }
         Change::Adopt(it) => ActionPayload::AdoptHead(it.payload(client).await?),
         Change::Resolve(it) => ActionPayload::ResolveEffect(it.clone()),
         Change::Release(it) => return swap(it, ActionPayload::ReleasePromote),

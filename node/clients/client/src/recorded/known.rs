@@ -9,6 +9,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use redlatch_base::Ignore;
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_types::Digest;
 use serde::{Deserialize, Serialize};
@@ -57,7 +58,7 @@ impl KnownOrganisms {
             return Err(Failure::usage(format!("another account can write to {}", shared.display())));
         }
         for (path, _) in self.entries().filter(|(_, it)| !it.folder.join(GENESIS_FILE).exists()) {
-            let _ = std::fs::remove_file(path);
+            std::fs::remove_file(path).ignore("what is left does no harm, and may be gone already");
         }
         let copy = copy.canonicalize().ok();
         let roots = ["rev-list", "-1", "--max-parents=0", "HEAD"];

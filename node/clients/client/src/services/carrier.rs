@@ -317,8 +317,11 @@ async fn send_heartbeats(client: Client, repository: Name, is_asking: Arc<Atomic
     loop {
         world::sleep(RETRY_PAUSE).await;
         if !is_asking.load(Ordering::Relaxed) {
-            // Ignore a failure. `Carrier::run` notices an outage itself, and reports it.
-            let _ = client.clone().listing(repository.as_str(), is_carrying).await;
+            client
+                .clone()
+                .listing(repository.as_str(), is_carrying)
+                .await
+                .ignore("`Carrier::run` notices an outage itself, and reports it");
         }
     }
 }

@@ -96,9 +96,14 @@ impl Client {
         let is_regular = self.backup() == Some(request.path);
         let saved = Box::pin(self.add_to_folder(request)).await;
         if let Some(failure) = saved.as_ref().err().filter(|_| is_regular) {
-            self.send_report(PartyReport { backup_error: failure.text.clone(), ..PartyReport::default() }).await;
+            self.report_failed_backup(failure).await;
         }
         saved
+    }
+
+    /// Makes `status` show this failure, until this subject reports a newer backup.
+    pub async fn report_failed_backup(&self, failure: &Failure) {
+        self.send_report(PartyReport { backup_error: failure.text.clone(), ..PartyReport::default() }).await;
     }
 
     async fn add_to_folder(&self, request: Save<'_>) -> Result<(SavedJournal, SignedHead), Failure> {

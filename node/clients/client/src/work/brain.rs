@@ -16,6 +16,7 @@ use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use futures::future::try_join3;
+use redlatch_base::Ignore;
 use redlatch_base::config::ENV_PREFIX;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world;
@@ -142,8 +143,7 @@ async fn exchange(mut child: Child, request: &[u8]) -> io::Result<Output> {
         return Err(io::ErrorKind::BrokenPipe.into());
     };
     let write = async move {
-        // Ignore a failed write. If the program ends before it reads the request, its output says why.
-        let _ = stdin.write_all(request).await;
+        stdin.write_all(request).await.ignore("if the program ends before it reads the request, its output says why");
         Ok::<_, io::Error>(())
     };
     let ((), (stdout, _), (stderr, _)) =

@@ -20,6 +20,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use futures::future::join_all;
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file;
 use redlatch_base::world::{self, Monotonic};
@@ -435,7 +436,11 @@ async fn finish(
     if called.state == "refused" {
         // Withdraw the intent, or a repeat of the call would find it until it expires. A failure is ignored, because
         // only the proposer may withdraw it.
-        let _ = client.with_reporter(Default::default()).withdraw(intent, &called.detail, None).await;
+        client
+            .with_reporter(Default::default())
+            .withdraw(intent, &called.detail, None)
+            .await
+            .ignore("the journal refuses it if the intent has ended or is not ours");
     }
     Unsuccessful::unless(Some(Failure { hint: report.next.clone(), ..failure }), called)
 }

@@ -27,7 +27,7 @@ pub(super) fn form(context: &ConsoleContext, it: &Unresolved) -> Markup {
     html! {
         p { "The outcome is unknown, so nothing else runs on this resource. Look whether it has happened." }
         @if context.shows_only || it.moves_ref {
-            p { code { (plain(&it.command())) } }
+            p { code { (plain(it.command())) } }
         } @else {
             form.card data-propose="/resolve" {
                 (choice("done", "It has happened"))

@@ -18,6 +18,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::{Landed, Location, Queue};
 use redlatch_client::git::Git;
@@ -200,8 +201,8 @@ pub(crate) async fn resume(door: Arc<Door>) {
             if let (Ok(Some(lock)), Ok(Some(record))) = (slot.try_lock(), slot.read())
                 && needs_task(&record)
             {
-                // If the task cannot start, the agent's next `wait` reports why.
-                let _ = start(&door, &slot, lock, record);
+                start(&door, &slot, lock, record)
+                    .ignore("if the task cannot start, the agent's next `wait` reports why");
             }
         }
         world::sleep(RESUME_INTERVAL).await;
@@ -289,7 +290,7 @@ fn start(door: &Arc<Door>, slot: &Slot, lock: File, record: Record) -> Result<()
         change(&mut record);
         // A failed write is ignored. If the end is not stored, the agent's next call tries to start a new task, and
         // then reports why the record cannot be written.
-        let _ = slot.write(&*record);
+        slot.write(&*record).ignore("the next call reports why the record cannot be written");
     });
     let update = Arc::clone(&update_record);
     let client = door.client.with_reporter(Reporter::new(move |progress| update(&|record| record.note(&progress))));

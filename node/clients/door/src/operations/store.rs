@@ -8,6 +8,7 @@ use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
+use redlatch_base::Ignore;
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world;
 use redlatch_client::git::Git;
@@ -51,8 +52,9 @@ impl Store {
         let slots = paths.filter(|path| path.extension().is_some_and(|it| it == "json")).map(Slot);
         let (old, recent): (Vec<Slot>, Vec<Slot>) = slots.partition(Slot::is_old);
         for Slot(path) in old {
-            let _ = std::fs::remove_file(path.with_extension("lock"));
-            let _ = std::fs::remove_file(path);
+            std::fs::remove_file(path.with_extension("lock"))
+                .ignore("what is left does no harm, and may be gone already");
+            std::fs::remove_file(path).ignore("what is left does no harm, and may be gone already");
         }
         recent
     }

@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread;
 
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::platform;
 use redlatch_client::{Failure, Progress, Step};
@@ -197,8 +198,7 @@ fn interrupt(deferred: &mut Deferred, signal: i32) {
     waiting::hide();
     note(&format!("\n{}", deferred.instruction.unwrap_or("interrupted")));
     deferred.take_all().iter().for_each(|it| note(it));
-    // This fails only for an unknown signal.
-    let _ = signal_hook::low_level::emulate_default_handler(signal);
+    signal_hook::low_level::emulate_default_handler(signal).ignore("this fails only for an unknown signal");
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::world::Monotonic;
 use redlatch_client::environment;
 use rustix::process::getpgrp;
@@ -46,7 +47,7 @@ impl Line {
         }
         let columns = tcgetwinsize(io::stderr()).ok().map(|it| it.ws_col).filter(|it| *it > 0);
         let line = fit(&self.text, STARTED.elapsed(), columns.unwrap_or(DEFAULT_COLUMNS).into());
-        let _ = io::stderr().write_all(format!("{ERASE}{line}").as_bytes());
+        io::stderr().write_all(format!("{ERASE}{line}").as_bytes()).ignore("a closed output has no reader to tell");
         self.is_drawn = true;
     }
 }
@@ -69,7 +70,7 @@ pub fn hide() {
 pub(super) fn erase() -> MutexGuard<'static, Line> {
     let mut line = lock();
     if std::mem::take(&mut line.is_drawn) {
-        let _ = io::stderr().write_all(ERASE.as_bytes());
+        io::stderr().write_all(ERASE.as_bytes()).ignore("a closed output has no reader to tell");
     }
     line
 }

@@ -11,6 +11,7 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
+use redlatch_base::Ignore;
 use redlatch_base::file::{self, FileError};
 use redlatch_client::release::PIECE_BYTES_MAX;
 use redlatch_types::limits::RELEASE_BYTES_MAX;
@@ -144,7 +145,7 @@ impl Artifacts {
         for entry in callers.flat_map(|it| entries(&it.path())).filter(is_old) {
             let digest = entry.file_name().to_str().and_then(|it| it.parse().ok());
             if digest.is_none_or(|it| !needed.contains(&it)) {
-                let _ = fs::remove_file(entry.path());
+                fs::remove_file(entry.path()).ignore("what is left does no harm, and may be gone already");
             }
         }
     }

@@ -17,6 +17,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
+use redlatch_base::Ignore;
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::file::{self, FileError};
 use redlatch_client::answer::Rehearsed;
@@ -248,7 +249,7 @@ impl StateFolder {
         })?;
         let folder = StateFolder { path, _lock: lock };
         // Remove the clones that a killed run has left.
-        let _ = std::fs::remove_dir_all(folder.clones());
+        std::fs::remove_dir_all(folder.clones()).ignore("what is left does no harm, and may be gone already");
         Ok(folder)
     }
 
@@ -259,8 +260,8 @@ impl StateFolder {
 
 impl Drop for StateFolder {
     fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(self.clones());
-        // This fails if the folder still holds an undo log, which the next run needs.
-        let _ = std::fs::remove_dir(&self.path);
+        std::fs::remove_dir_all(self.clones()).ignore("what is left does no harm, and may be gone already");
+        std::fs::remove_dir(&self.path)
+            .ignore("this fails if the folder still holds an undo log, which the next run needs");
     }
 }

@@ -12,6 +12,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use redlatch_base::Ignore;
 use redlatch_base::file::{self, Access};
 use redlatch_base::world;
 use redlatch_client::Failure;
@@ -156,7 +157,7 @@ fn remove_expired(inbox: &Path, now: u64) {
     for path in fs::read_dir(inbox).into_iter().flatten().flatten().map(|it| it.path()) {
         let until = path.extension().and_then(|it| it.to_str()?.parse::<u64>().ok());
         if until.is_some_and(|it| it <= now) {
-            let _ = fs::remove_file(path);
+            fs::remove_file(path).ignore("what is left does no harm, and may be gone already");
         }
     }
 }

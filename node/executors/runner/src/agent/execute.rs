@@ -12,6 +12,7 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::platform;
 use redlatch_base::world::Monotonic;
@@ -185,12 +186,17 @@ impl Execution<'_> {
         // report has no debrief, so add notes to the mission that tell the founder where the log and the change are.
         if permit.shortage().is_some() {
             if let Some(log) = debrief.log_optional {
-                let _ = self.assignment.act(&Act::Note(format!("redlatch check log {log}"))).await;
+                self.assignment
+                    .act(&Act::Note(format!("redlatch check log {log}")))
+                    .await
+                    .ignore("the note only informs, and the attempt ends anyway");
             }
             if let Err(failure) = self.keep(&output).await {
                 tracing::warn!(%failure, "cannot keep an unfinished change");
-                let _ =
-                    self.assignment.act(&Act::Note(format!("the unfinished change is lost: {}", failure.text))).await;
+                self.assignment
+                    .act(&Act::Note(format!("the unfinished change is lost: {}", failure.text)))
+                    .await
+                    .ignore("the note only informs, and the attempt ends anyway");
             }
         }
         permit.settle(self.assignment).await?;

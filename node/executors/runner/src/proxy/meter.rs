@@ -11,6 +11,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use redlatch_base::Ignore;
 use redlatch_base::file::FileError;
 use redlatch_client::Failure;
 use redlatch_client::client::random;
@@ -139,7 +140,7 @@ impl Meter {
 
     /// Waits until the budget or the limit in tokens has refused a call.
     pub(crate) async fn exhausted(&self) {
-        let _ = self.totals.subscribe().wait_for(|it| it.shortage.is_some()).await;
+        self.totals.subscribe().wait_for(|it| it.shortage.is_some()).await.ignore("a dropped sender ends the wait too");
     }
 
     fn report(&self, cost: u64) -> MeterV1 {
@@ -203,8 +204,9 @@ impl Meter {
         self.totals.send_modify(|it| it.usage.traffic.add(&traffic));
         if self.traffic() != before {
             let mut reservation = self.reservation.lock().await;
-            // A failed report is ignored, because the request is refused in any case.
-            let _ = self.send(&mut reservation, self.report(0)).await;
+            self.send(&mut reservation, self.report(0))
+                .await
+                .ignore("a failed report is ignored, because the request is refused in any case");
         }
     }
 
@@ -254,7 +256,11 @@ impl Meter {
                 self.totals.send_modify(|it| it.shortage = Some(shortage));
             } else {
                 drop(reservation);
-                drop(self.totals.subscribe().wait_for(|it| it.open_calls < open_calls).await);
+                self.totals
+                    .subscribe()
+                    .wait_for(|it| it.open_calls < open_calls)
+                    .await
+                    .ignore("a dropped sender ends the wait too");
             }
         }
     }

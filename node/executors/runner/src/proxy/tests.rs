@@ -5,6 +5,7 @@ use std::sync::Mutex;
 
 use futures::FutureExt;
 use hyper_util::client::proxy::matcher::Matcher;
+use redlatch_base::Ignore;
 use redlatch_base::file::{self, Access};
 use redlatch_client::{ExitCode, Failure};
 use redlatch_fakes::model;
@@ -72,7 +73,7 @@ async fn read_until(stream: &mut TcpStream, end: &str) -> String {
 /// All that arrives until the other side closes.
 async fn rest(mut stream: TcpStream) -> String {
     let mut bytes = Vec::new();
-    let _ = stream.read_to_end(&mut bytes).await;
+    stream.read_to_end(&mut bytes).await.ignore("the other side may close the connection early");
     String::from_utf8_lossy(&bytes).into_owned()
 }
 

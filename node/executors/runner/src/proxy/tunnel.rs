@@ -20,6 +20,7 @@ use hyper_util::client::legacy::connect::proxy::Tunnel;
 use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 use hyper_util::rt::TokioIo;
 use ipnet::IpNet;
+use redlatch_base::Ignore;
 use redlatch_base::exit::{self, ExitCode, Failure};
 use redlatch_base::world;
 use redlatch_types::endpoint::Endpoint;
@@ -139,7 +140,7 @@ impl Route {
         meter: Arc<Meter>,
     ) -> Result<BoxFuture<'static, ()>, Denial> {
         let host = self.connect(true).await.map_err(|it| self.unreached(&it))?;
-        Ok(Box::pin(async move { drop(self.copy(request, host, &meter).await) }))
+        Ok(Box::pin(async move { self.copy(request, host, &meter).await.ignore("both sides notice a broken tunnel") }))
     }
 
     async fn copy(&self, request: Request<Incoming>, mut host: TcpStream, meter: &Meter) -> io::Result<()> {

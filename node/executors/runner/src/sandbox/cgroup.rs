@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
+use redlatch_base::Ignore;
 use redlatch_client::client::random;
 use rustix::process::geteuid;
 
@@ -55,8 +56,7 @@ impl Cgroups {
         {
             fs::write(cgroup.0.join(name), value.to_string())?;
         }
-        // The error is ignored, because a kernel without swap has no such file.
-        let _ = fs::write(cgroup.0.join("memory.swap.max"), "0");
+        fs::write(cgroup.0.join("memory.swap.max"), "0").ignore("a kernel without swap has no such file");
         Ok(cgroup)
     }
 }
@@ -75,7 +75,7 @@ impl Cgroup {
 
 impl Drop for Cgroup {
     fn drop(&mut self) {
-        let _ = fs::write(self.0.join("cgroup.kill"), "1");
+        fs::write(self.0.join("cgroup.kill"), "1").ignore("the processes may have ended");
         for _ in 0..REMOVALS_MAX {
             if !fs::remove_dir(&self.0).is_err_and(|it| it.kind() == io::ErrorKind::ResourceBusy) {
                 return;

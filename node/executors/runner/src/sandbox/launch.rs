@@ -79,6 +79,7 @@ const FILE_TIME: &str = "@1000000000";
 ///
 /// It copies the checkout with its history, unless an overlay is mounted. It unpacks the setup's result without
 /// replacing any file of the commit, and copies the cache into the home folder. Then it runs the command's script.
+/// The command gets only the standard output, so it cannot write what [`has_failed_to_start`] reads.
 /// If a cache is to be filled, it finally copies the home folder there, except for what the setup has installed.
 const ENTER: &str = r#"script=$1 source=$2 work=$3 cache=$4 next=$5 installed=$6 history=$7
 copy_home() {
@@ -97,16 +98,16 @@ prepare() {
     of_setup=$(ls -A "$work/home")
     [ -z "$cache" ] || copy_home "$cache" "$work/home"
 }
-prepare || { echo "redlatch: the command has not started"; exit 1; }
+prepare 2>&1 || { echo "redlatch: the command has not started" >&2; exit 1; }
+exec 2>&1
 /bin/sh -c "$script" || exit
 [ -z "$next" ] || { copy_home "$work/home" "$next" && chmod -R u+w,a+rX "$next"; }"#;
 
-/// Returns the cause if the sandbox has failed before it started the command. That is no verdict on the commit.
-pub(super) fn failed_start(log: &[u8]) -> Option<String> {
-    let log = String::from_utf8_lossy(log);
-    let first = log.lines().next()?;
-    let is_of_bubblewrap = first.starts_with("bwrap: ") && log.lines().count() == 1;
-    (is_of_bubblewrap || log.ends_with("redlatch: the command has not started\n")).then(|| first.to_owned())
+/// Whether the sandbox has failed before it started the command. That is no verdict on the commit.
+/// `messages` is the standard error of the programs that start the command.
+pub(super) fn has_failed_to_start(messages: &[u8]) -> bool {
+    let messages = String::from_utf8_lossy(messages);
+    messages.lines().any(|it| it.starts_with("bwrap: ") || it == "redlatch: the command has not started")
 }
 
 /// A command that is ready to start.

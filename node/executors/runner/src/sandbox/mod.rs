@@ -40,6 +40,7 @@ use std::{fs, io};
 
 use futures::channel::oneshot;
 use futures::future::BoxFuture;
+use redlatch_base::Ignore;
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world;
@@ -194,7 +195,7 @@ impl Isolation {
             let program = Program::new(&tree, "true", TRIAL_TIME_LIMIT);
             let is_isolated = true;
             let launch = Launch::new(config, is_isolated, &program, None, None)?;
-            watch::run(launch, config, None, &program, &AtomicBool::new(false))
+            watch::run(launch, config, None, &program, &AtomicBool::new(false)).map(|it| it.end)
         };
         Ok(match trial() {
             Ok(end) if end.status.as_ref().is_ok_and(|it| it.success()) => Isolation::Namespaces,
@@ -261,8 +262,7 @@ impl Bubblewrap {
     pub fn new(config: SandboxConfig, isolation: Isolation, data: &Path) -> Result<Bubblewrap, Failure> {
         let work = data.join("work");
         let is_isolated = isolation == Isolation::Namespaces;
-        // The error is ignored, because files that cannot be removed do no harm.
-        let _ = fs::remove_dir_all(&work);
+        fs::remove_dir_all(&work).ignore("files that cannot be removed do no harm");
         let folder = if is_isolated {
             fs::create_dir_all(&work).and_then(|()| tempfile::tempdir_in(&work))
         } else {
@@ -304,7 +304,9 @@ impl Bubblewrap {
 
     /// Runs a program to its end. Dropping the future ends all its processes and connections.
     pub(crate) async fn run_program(&self, program: Program) -> Result<TaskEnd, redlatch_client::Failure> {
-        let _ = IN_SETUP.try_with(|it| it.store(program.is_setup, Ordering::Relaxed));
+        IN_SETUP
+            .try_with(|it| it.store(program.is_setup, Ordering::Relaxed))
+            .ignore("only a setup has this task-local value");
         // A setup always gets a copy. To observe its reads, the access times of all files are reset, and an overlay
         // would have to copy each file for that.
         let has_overlay = matches!(self.1, Checkout::Overlay) && !program.is_setup;
@@ -323,7 +325,9 @@ impl Bubblewrap {
         let (channel, inside) = proxy.as_ref().map(|_| UnixStream::pair()).transpose()?.unzip();
         let (sender, ended) = oneshot::channel();
         let cancel = Arc::clone(&is_cancelled);
-        let thread = thread::spawn(move || drop(sender.send(shared.run(&program, inside, &is_cancelled))));
+        let thread = thread::spawn(move || {
+            sender.send(shared.run(&program, inside, &is_cancelled)).ignore("the receiver has stopped waiting")
+        });
         let supervisor = Supervisor { is_cancelled: cancel, thread: Some(thread) };
         let (Some(proxy), Some(channel)) = (proxy, channel) else {
             return ended.await.map_err(io::Error::other)?;
@@ -391,15 +395,14 @@ impl Shared {
         let mut launch = Launch::new(&self.config, self.is_isolated, program, read, write)?;
         launch.channel = channel;
         let cgroup = self.cgroups.as_ref().map(|it| it.create(&self.config)).transpose()?;
-        let end = watch::run(launch, &self.config, cgroup.as_ref(), program, is_cancelled)?;
-        if end.status.as_ref().is_ok_and(|it| !it.success())
-            && let Some(cause) = launch::failed_start(&end.log)
-        {
+        let watch::Watched { end, has_started } =
+            watch::run(launch, &self.config, cgroup.as_ref(), program, is_cancelled)?;
+        if !has_started {
             // The cache may be the cause, so the next try starts without it.
             if let Cache::Copy(key) | Cache::Fill(key) = program.cache {
                 caches().remove(&key);
             }
-            return Err(io::Error::other(cause));
+            return Err(io::Error::other(String::from_utf8_lossy(&end.log).lines().next().unwrap_or_default()));
         }
         if let Some((key, next)) = next
             && end.status.as_ref().is_ok_and(|it| it.success())

@@ -3,13 +3,14 @@
 //! Without a cgroup, the loop here is also the *watchdog* that measures the command's memory.
 
 use std::collections::BTreeMap;
-use std::io::{self, PipeReader, Read};
+use std::io::{self, PipeReader, PipeWriter, Read};
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::platform;
 use redlatch_base::world::Monotonic;
 use redlatch_client::attest::TaskEnd;
@@ -19,18 +20,25 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::Program;
 use super::cgroup::Cgroup;
-use super::launch::Launch;
+use super::launch::{self, Launch};
 use super::log::Log;
 use crate::config::SandboxConfig;
 
 /// Longest wait for output before the limits are checked again.
 const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
+/// What a pipe holds by default.
+const PIPE_BYTES: usize = 64 * 1024;
 /// How often the watchdog adds up the memory.
 const MEMORY_INTERVAL: Duration = Duration::from_millis(200);
 /// How long output is read after the end of the command. Without isolation a daemon can keep the pipe open.
 const DRAIN_TIME: Duration = Duration::from_secs(2);
 /// A shell script that joins the cgroup whose member file is `$0`, unless `$0` is empty, and then becomes the command.
 const JOIN: &str = r#"{ [ -z "$0" ] || echo $$ >"$0"; } && exec "$@""#;
+
+pub(super) struct Watched {
+    pub(super) end: TaskEnd,
+    pub(super) has_started: bool,
+}
 
 /// Runs a command, and blocks until it ends or is stopped. Kills its remaining processes before returning.
 pub(super) fn run(
@@ -39,8 +47,9 @@ pub(super) fn run(
     cgroup: Option<&Cgroup>,
     program: &Program,
     is_cancelled: &AtomicBool,
-) -> io::Result<TaskEnd> {
-    let (mut output, mut process) = start(&mut launch, cgroup)?;
+) -> io::Result<Watched> {
+    let (own_messages, stderr) = io::pipe()?;
+    let (mut output, mut process) = start(&mut launch, cgroup, stderr)?;
     let mut log = Log::new(program.masker.clone(), program.live.clone());
     log.whole.clone_from(&program.whole_log);
     let started = Monotonic::now();
@@ -80,7 +89,11 @@ pub(super) fn run(
     while ended.elapsed() < DRAIN_TIME && read(&mut output, &mut log)? {}
     let status: Result<ExitStatus, String> =
         if cgroup.is_some_and(Cgroup::has_run_out_of_memory) { Err(too_much_memory()) } else { status };
-    Ok(TaskEnd { log: log.finish(status.as_ref().err()), status, environment: launch.environment() })
+    let messages = available(own_messages)?;
+    log.add(&messages, false);
+    let has_started = !launch::has_failed_to_start(&messages);
+    let end = TaskEnd { log: log.finish(status.as_ref().err()), status, environment: launch.environment() };
+    Ok(Watched { end, has_started })
 }
 
 /// The first process of a command. Dropping it kills its group, and the sandbox dies with it.
@@ -88,13 +101,13 @@ struct Process(Child);
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Both fail only if the process has ended already.
-        let _ = kill_process_group(Pid::from_child(&self.0), Signal::KILL);
-        let _ = self.0.wait();
+        kill_process_group(Pid::from_child(&self.0), Signal::KILL)
+            .ignore("fails only if the process has ended already");
+        self.0.wait().ignore("fails only if the process has ended");
     }
 }
 
-fn start(launch: &mut Launch, cgroup: Option<&Cgroup>) -> io::Result<(PipeReader, Process)> {
+fn start(launch: &mut Launch, cgroup: Option<&Cgroup>, stderr: PipeWriter) -> io::Result<(PipeReader, Process)> {
     let (output, writer) = io::pipe()?;
     // Let everyone write to the pipe, so that a command under another account can open /dev/stderr by its name.
     rustix::fs::fchmod(&writer, Mode::from_raw_mode(0o622))?;
@@ -102,7 +115,7 @@ fn start(launch: &mut Launch, cgroup: Option<&Cgroup>) -> io::Result<(PipeReader
     command.args(["-c", JOIN]).arg(cgroup.map(Cgroup::members).unwrap_or_default()).args(&launch.words);
     command.env_clear().envs(&launch.variables).current_dir("/").process_group(0);
     command.stdin(launch.channel.take().map_or_else(Stdio::null, |it| OwnedFd::from(it).into()));
-    command.stdout(writer.try_clone()?).stderr(writer);
+    command.stdout(writer).stderr(stderr);
     if !launch.is_isolated
         && let Some(user) = launch.user
     {
@@ -111,12 +124,24 @@ fn start(launch: &mut Launch, cgroup: Option<&Cgroup>) -> io::Result<(PipeReader
     Ok((output, Process(command.spawn()?)))
 }
 
+fn is_readable(pipe: &PipeReader) -> bool {
+    matches!(poll(&mut [PollFd::new(pipe, PollFlags::IN)], Some(&POLL_INTERVAL)), Ok(1))
+}
+
+/// What the pipe holds. Does not wait for its end.
+fn available(mut pipe: PipeReader) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; PIPE_BYTES];
+    let count = if is_readable(&pipe) { pipe.read(&mut bytes)? } else { 0 };
+    bytes.truncate(count);
+    Ok(bytes)
+}
+
 /// Adds the output that arrives within `POLL_INTERVAL` to the log. Returns whether the pipe is still open.
 fn read(output: &mut PipeReader, log: &mut Log) -> io::Result<bool> {
-    if !matches!(poll(&mut [PollFd::new(&*output, PollFlags::IN)], Some(&POLL_INTERVAL)), Ok(1)) {
+    if !is_readable(output) {
         return Ok(true);
     }
-    let mut bytes = [0; 64 * 1024];
+    let mut bytes = [0; PIPE_BYTES];
     let count = output.read(&mut bytes)?;
     log.add(&bytes[..count], false);
     Ok(count > 0)

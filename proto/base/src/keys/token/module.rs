@@ -14,6 +14,7 @@ use cryptoki::slot::{Slot, TokenInfo};
 use cryptoki::types::AuthPin;
 use redlatch_types::{Digest, PublicKey, Signature, sign};
 
+use crate::Ignore;
 use crate::file::{self, FileError};
 use crate::keys::uri::{KeyReference, Selector, TokenUri};
 
@@ -104,8 +105,7 @@ impl Module {
         let (public, private) = generated.map_err(generation_fault)?;
         let public_key = kept_or_deleted(try_new_key(&session, public, private), id, || {
             session.destroy_object(private)?;
-            // Ignore an error, because some tokens delete the public key together with the private key.
-            let _ = session.destroy_object(public);
+            session.destroy_object(public).ignore("some tokens delete the public key together with the private key");
             Ok(())
         })?;
         self.keys.insert(id, (session, private));
@@ -128,8 +128,7 @@ impl Module {
     pub(super) fn reset(&mut self) {
         self.keys.clear();
         if let Some(library) = self.library.clone() {
-            // Ignore an error. If the fault lasts, the next call reports it.
-            let _ = library.finalize();
+            library.finalize().ignore("if the fault lasts, the next call reports it");
         }
     }
 

@@ -11,6 +11,7 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
 use std::process::{ExitCode, ExitStatus};
 
+use redlatch_base::Ignore;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
 use rustix::process::{
@@ -73,8 +74,8 @@ fn close_inherited() -> io::Result<()> {
         open.extend(name.to_str().and_then(|it| it.parse::<i32>().ok()));
     }
     for number in open.into_iter().filter(|number| *number > 2) {
-        // Ignore errors: the list includes the descriptor through which it was read, and that one is closed already.
-        let _ = nix::unistd::close(number);
+        nix::unistd::close(number)
+            .ignore("the list includes the descriptor through which it was read, and that one is closed already");
     }
     Ok(())
 }

@@ -10,6 +10,7 @@ use std::io::{self, Write};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::world;
 use redlatch_link::candidate_pack::SignedPack;
 use redlatch_types::Digest;
@@ -120,7 +121,7 @@ fn create_ref(git: &Git, candidate: &ObjectId) -> io::Result<()> {
     let written = written.and_then(|()| file.sync_data()).and_then(|()| fs::rename(&lock, &path));
     if written.is_err() {
         // A leftover lock file would block the fetch of this ref.
-        let _ = fs::remove_file(&lock);
+        fs::remove_file(&lock).ignore("the lock is usually absent");
     }
     written
 }
@@ -141,8 +142,7 @@ async fn index(git: &Git, pack: &SignedPack) -> Result<(), GitFault> {
     let indexed = indexed.unwrap_or(Err(GitFault::Unreadable("index-pack")));
     if indexed.is_err() {
         for path in [path.with_extension("idx"), path] {
-            // Git may have failed before it created the file.
-            let _ = fs::remove_file(path);
+            fs::remove_file(path).ignore("git may have failed before it created the file");
         }
     }
     indexed

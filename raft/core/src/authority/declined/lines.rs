@@ -57,12 +57,16 @@ impl LineIndex {
         index
     }
 
-    /// Whether the landing repeats the change of any refused file.
-    pub(super) fn repeats(&self, refused: &ChangedLinesV1) -> bool {
-        refused.files.iter().any(|it| self.repeats_file(it))
+    /// Whether the landing repeats the change of any refused file. The `common_files` match only under their own path.
+    pub(super) fn repeats(&self, refused: &ChangedLinesV1, common_files: &BTreeSet<u32>) -> bool {
+        refused.files.iter().any(|it| self.repeats_file(it, common_files))
     }
 
-    fn repeats_file(&self, refused: &FileLinesV1) -> bool {
+    pub(super) fn has_all_of(&self, refused: &FileLinesV1) -> bool {
+        lines_of(refused).iter().all(|it| self.places.contains_key(it))
+    }
+
+    fn repeats_file(&self, refused: &FileLinesV1, common_files: &BTreeSet<u32>) -> bool {
         let lines = lines_of(refused);
         let weight: usize = lines.iter().map(|(_, weight)| weight).sum();
         let mut shared: BTreeMap<usize, Shared> = BTreeMap::new();
@@ -79,7 +83,9 @@ impl LineIndex {
             if path == refused.path {
                 return percent >= SAME_PATH_PERCENT;
             }
-            percent >= OTHER_PATH_PERCENT && (shared.lines >= OTHER_PATH_LINES_MIN || shared.lines == changed_lines)
+            !common_files.contains(&refused.path)
+                && percent >= OTHER_PATH_PERCENT
+                && (shared.lines >= OTHER_PATH_LINES_MIN || shared.lines == changed_lines)
         })
     }
 }
@@ -108,7 +114,7 @@ mod tests {
             ("another edit of that line", &edit, change(1, &[2], &[9]), false),
             ("the same lines within another file's change", &edit, change(2, &[1, 2], &[9]), false),
         ] {
-            assert_eq!(LineIndex::of(&landing).repeats(refused), repeats, "{what}");
+            assert_eq!(LineIndex::of(&landing).repeats(refused, &BTreeSet::new()), repeats, "{what}");
         }
     }
 }

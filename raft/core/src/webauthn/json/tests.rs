@@ -179,6 +179,7 @@ proptest! {
 
     #[test]
     fn no_text_panics(text in "[{}\\[\\]:,\"\\\\ua0-9.eE+ \\-truefalsn\u{e9}]{0,40}") {
-        let _ = object(text.as_bytes());
+        #[expect(clippy::let_underscore_must_use, reason = "only a panic fails this test")]
+let _ = object(text.as_bytes());
     }
 }

@@ -79,8 +79,10 @@ proptest! {
             mixed[part].clone_from(bytes);
             prop_assert!(judge(&key, &mixed).is_err());
         }
-        let _ = CredentialKey::from_cose(&parts[0]);
-        let _ = CredentialKey::es256(&parts[0]);
+        #[expect(clippy::let_underscore_must_use, reason = "only a panic fails this test")]
+let _ = CredentialKey::from_cose(&parts[0]);
+        #[expect(clippy::let_underscore_must_use, reason = "only a panic fails this test")]
+let _ = CredentialKey::es256(&parts[0]);
     }
 
     #[test]

@@ -18,6 +18,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::FileError;
 use redlatch_base::world::{self, Monotonic};
@@ -135,8 +136,7 @@ async fn raise_beside_appends(
     let (connected, start) = tokio::sync::oneshot::channel();
     let (appended, raised) =
         tokio::join!(append_at_low_priority(appending, organism_options.clone(), connected), async {
-            // If the load fails before it connects, `appended` has the error.
-            let _ = start.await;
+            start.await.ignore("if the load fails before it connects, `appended` has the error");
             raise(organism, organism_options, load).await
         });
     let per_second = appended?.per_second();
@@ -259,12 +259,12 @@ async fn append_at_low_priority(
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         runtime.map_err(|error| failed(error.to_string()))?.block_on(async {
             let clients = append::clients(&organism_options, load.clients).await?;
-            let _ = connected.send(());
+            connected.send(()).ignore("the receiver has stopped waiting");
             load::run(&load, clients, "append").await
         })
     };
     // Start a new thread, because a thread of a pool would keep the low priority for its later work.
-    std::thread::spawn(move || drop(sender.send(append())));
+    std::thread::spawn(move || sender.send(append()).ignore("the receiver has stopped waiting"));
     measured.await.map_err(|error| failed(error.to_string()))?
 }
 

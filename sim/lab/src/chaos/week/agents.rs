@@ -5,15 +5,18 @@
 
 use std::process::Stdio;
 
+use redlatch_base::Ignore;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 use super::judge::Request;
-use super::office::{AGENTS, text};
 use super::{Halt, Week};
+use crate::chaos::office::{AGENTS, text};
 use crate::chaos::system::{self, failed};
 
 /// The number of lines in the file of a change. An amendment adds one line.
 const LINES: u64 = 10;
+/// The key that an agent uses again and again, for different commits.
+const REUSED_KEY: &str = "0123456789abcdef0123456789abcdef";
 /// The landing methods from which an agent picks at random, as options of `land`. Repeated entries are more likely.
 /// With the empty entry, the commit lands exactly as it is.
 const METHODS: [&str; 7] = ["", " --rebase", " --rebase", " --merge", " --squash", " --squash", " --squash"];
@@ -54,6 +57,59 @@ impl Week {
         let Some(file) = commits.last().and_then(|it| it.added_file()) else { return Ok(()) };
         self.office.write(agent, file, &content(super::judge::change_of(file), LINES + 1))?;
         self.commit(agent, &format!("amends {file}"), " --amend").await
+    }
+
+    /// Lands a commit with two files. Then takes one file out of that commit, adds another, and lands the amendment.
+    pub(super) async fn amend_landed(&mut self, agent: &'static str) -> Result<(), Halt> {
+        self.start_anew(agent).await?;
+        let [kept, dropped, added] = ["kept", "dropped", "added"].map(|it| format!("{it}-{}.txt", self.step));
+        for file in [&kept, &dropped] {
+            self.office.write(agent, file, &content(file, LINES))?;
+        }
+        self.commit(agent, &format!("adds {kept} and {dropped}"), "").await?;
+        self.settle().await?;
+        self.office.git(agent, &format!("rm -q {dropped}")).await?;
+        self.office.write(agent, &added, &content(&added, LINES))?;
+        let has_landed = self.judge.has_file(&dropped);
+        let request = self.commit_and_ask(agent, &format!("amends {dropped} away"), " --amend").await?;
+        if let Some(request) = request.filter(|_| has_landed) {
+            self.judge.amends_away(&request, dropped);
+        } else if !has_landed {
+            // The first commit may land at any time before its amendment, or never.
+            self.judge.excuse_requests_with(&kept);
+        }
+        self.start_anew(agent).await
+    }
+
+    /// Reverts the last landing's last commit. Its author may still build on that commit.
+    pub(super) async fn revert(&mut self, agent: &'static str) -> Result<(), Halt> {
+        self.start_anew(agent).await?;
+        // This fails for a merge, and for the first commit.
+        if self.office.git(agent, "rev-parse -q --verify HEAD~").await.is_err()
+            || self.office.git(agent, "revert --no-commit HEAD").await.is_err()
+        {
+            return self.start_anew(agent).await;
+        }
+        self.commit(agent, "reverts the head of the branch", "").await
+    }
+
+    /// Asks for a landing while a rebase has stopped after the first of two commits.
+    pub(super) async fn land_unfinished(&mut self, agent: &'static str) -> Result<(), Halt> {
+        self.start_anew(agent).await?;
+        self.note(&format!("{agent} lands in the middle of a rebase"));
+        for half in ["first", "second"] {
+            let file = format!("{half}-{}.txt", self.step);
+            self.office.write(agent, &file, &content(&file, LINES))?;
+            self.office.git(agent, "add --all").await?;
+            self.office.git(agent, &format!("commit -q -m {half}")).await?;
+        }
+        self.office.git(agent, "rebase --exec false HEAD~2").await.ignore("the rebase is meant to stop");
+        let land = format!("--as {agent} land --ref main --ask --rebase --detach");
+        if system::output(&mut self.office.command(agent, &land)).await?.status.success() {
+            return Err(Halt::Fault(format!("land has accepted half a rebase of {agent}")));
+        }
+        self.office.git(agent, "rebase --abort").await?;
+        self.start_anew(agent).await
     }
 
     /// Starts from the branch, and cherry-picks a refused commit. This tests whether refused work can return as a copy.
@@ -107,27 +163,35 @@ impl Week {
         Ok(self.one_of(&paths[paths.len().saturating_sub(2)..]))
     }
 
-    /// Commits the work tree. Five times out of six, the agent also asks for a landing, and the judge learns of the
-    /// request.
     async fn commit(&mut self, agent: &'static str, what: &str, options: &str) -> Result<(), Halt> {
+        self.commit_and_ask(agent, what, options).await.map(drop)
+    }
+
+    /// Commits the work tree. Five times out of six, the agent also asks for a landing, and the judge learns of the
+    /// request. Returns the request's id.
+    async fn commit_and_ask(&mut self, agent: &'static str, what: &str, options: &str) -> Result<Option<String>, Halt> {
         self.note(&format!("{agent} {what}"));
         self.office.git(agent, "add --all").await?;
         self.office.git(agent, &format!("commit -q --allow-empty -m step-{}{options}", self.step)).await?;
         if self.below(6) == 0 {
-            return Ok(());
+            return Ok(None);
         }
         let method = METHODS[self.below(METHODS.len())];
         let land = format!("--as {agent} land --ref main --ask{method}");
         let head = self.office.git(agent, "rev-parse HEAD").await?;
         let branch = self.office.head().await?;
         let commits = self.office.commits(&branch, &head).await?;
-        let request_id =
-            if self.below(10) == 0 { self.interrupt(agent, &land).await? } else { self.detach(agent, &land).await? };
-        if let Some(id) = request_id {
+        let request_id = match self.below(20) {
+            0 | 1 => self.interrupt(agent, &land).await?,
+            2 => self.detach(agent, &format!("{land} --event-id {REUSED_KEY}")).await?,
+            _ => self.detach(agent, &land).await?,
+        };
+        if let Some(id) = &request_id {
             self.note(&format!("{agent} asks for {head}{method}: request {id}"));
-            self.judge.asked(id, Request::new(head, branch, method.is_empty(), commits));
+            let request = Request::new(head, branch, method.is_empty(), commits);
+            self.judge.asked(id.clone(), request).map_err(Halt::Fault)?;
         }
-        Ok(())
+        Ok(request_id)
     }
 
     /// Asks for a landing without waiting for it, and returns the request's id. `None` if the tool refuses at once.

@@ -6,7 +6,8 @@
 //! declined or removed its request, or has rolled back its landing. A request is *honest* if nothing that it contains
 //! was refused, stopped or has failed. A *fault* is a violation of one of these promises:
 //!
-//! 1. The branch has exactly the changes that were reported as landed, and not undone.
+//! 1. The branch has exactly the changes that were reported as landed, and not undone. A file that only the author has
+//!    changed lands as the author has it.
 //! 2. No refused change is on the branch without a later approval.
 //! 3. An honest change without a conflict lands, and one approval is enough for it.
 //!
@@ -14,32 +15,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The blob at each path.
-pub(super) type Files = BTreeMap<String, String>;
-
-/// What a commit does to one path. `None` means that there is no file.
-#[derive(Clone, PartialEq)]
-pub(super) struct Edit {
-    pub(super) path: String,
-    pub(super) old: Option<String>,
-    pub(super) new: Option<String>,
-}
-
-#[derive(Clone)]
-pub(super) struct Commit {
-    pub(super) id: String,
-    pub(super) edits: Vec<Edit>,
-}
-
-impl Commit {
-    /// The file that it adds, if it does nothing else.
-    pub(super) fn added_file(&self) -> Option<&str> {
-        match &self.edits[..] {
-            [Edit { path, old: None, .. }] => Some(path),
-            _ => None,
-        }
-    }
-}
+use crate::chaos::office::contents::{Commit, Edit, Files};
 
 /// Returns the change that a file belongs to: its name up to the first dot. A renamed or amended file keeps that part.
 pub(super) fn change_of(path: &str) -> &str {
@@ -76,6 +52,8 @@ pub(super) struct Request {
     may_fail: bool,
     /// Whether the request has conflicted with any head that the branch has had since the request was made.
     has_conflicted: bool,
+    /// A file that an earlier version of its commit has landed, and that this version lacks.
+    amended_away: Option<String>,
 }
 
 impl Request {
@@ -143,6 +121,8 @@ pub(super) struct Judge {
     open: BTreeMap<String, Request>,
     /// The ids of all commits that have ever been part of a request.
     requested: BTreeSet<String>,
+    /// The ids of all requests.
+    known: BTreeSet<String>,
     /// The edits of each requested commit that has landed. The key is the commit's id in the request, even if a rebase
     /// or squash has landed it under another id.
     landed: BTreeMap<String, Vec<Edit>>,
@@ -182,10 +162,33 @@ impl Judge {
     }
 
     /// Records that an agent has made a request.
-    pub(super) fn asked(&mut self, id: String, mut request: Request) {
+    pub(super) fn asked(&mut self, id: String, mut request: Request) -> Result<(), String> {
+        if !self.known.insert(id.clone()) {
+            return Err(format!("land has answered the commit {} with the earlier request {id}", request.head));
+        }
         request.needs_approval_of = self.refused.keys().cloned().collect();
         self.requested.extend(request.commits.iter().map(|it| it.id.clone()));
         self.open.insert(id, request);
+        Ok(())
+    }
+
+    pub(super) fn has_file(&self, path: &str) -> bool {
+        self.files.contains_key(path)
+    }
+
+    /// Records that a request amends a landed commit, and lacks this file of it. It must fail, or remove the file.
+    pub(super) fn amends_away(&mut self, id: &str, path: String) {
+        if let Some(request) = self.open.get_mut(id) {
+            request.may_fail = true;
+            request.amended_away = Some(path);
+        }
+    }
+
+    /// Lets the open requests that edit this file end without landing.
+    pub(super) fn excuse_requests_with(&mut self, path: &str) {
+        for request in self.open.values_mut() {
+            request.may_fail |= request.commits.iter().flat_map(|it| &it.edits).any(|it| it.path == path);
+        }
     }
 
     /// Records that a person has approved a request. A repeated approval is a fault, unless the request is exact, or an
@@ -284,6 +287,10 @@ impl Judge {
         // the branch and the requested head have the same version of it.
         let common = self.files.iter().filter(|(path, blob)| landing.requested_files.get(*path) == Some(blob));
         expected.extend(common.map(|(path, blob)| (path.clone(), blob.clone())));
+        let lost = self.taken_back(&landing.commits).into_iter().chain(request.amended_away.clone());
+        for path in lost.filter(|it| landing.files.get(it) != landing.requested_files.get(it)) {
+            self.faults.push(format!("request {id} is reported as landed, but {path} is not as its author has it"));
+        }
         let is_merged = merge_rename_and_edit(&self.files, &commits).is_some_and(|it| it == landing.files);
         let is_wrong = |path: &&String| !is_merged && expected.get(*path) != landing.files.get(*path);
         if let Some(path) = expected.keys().chain(landing.files.keys()).find(is_wrong) {
@@ -354,10 +361,19 @@ impl Judge {
         self.open = open;
     }
 
-    /// Whether these commits change the branch without a conflict.
+    /// Whether these commits change the branch without a conflict, and without losing an edit.
     fn fits(&self, commits: &[Commit]) -> bool {
         let (files, applies) = apply(&self.files, &self.unlanded(commits));
-        applies && files != self.files
+        applies && files != self.files && self.taken_back(commits).is_empty()
+    }
+
+    /// The files in which the branch has taken back what the landed ones of `commits` had done. The branch has them as
+    /// before all of `commits`, and the unlanded ones do not make up for that.
+    fn taken_back(&self, commits: &[Commit]) -> Vec<String> {
+        let (result, _) = apply(&self.files, &self.unlanded(commits));
+        let is_lost =
+            |it: &Edit| self.files.get(&it.path) == it.old.as_ref() && result.get(&it.path) != it.new.as_ref();
+        net_edits(commits).into_values().filter(is_lost).map(|it| it.path).collect()
     }
 
     /// Whether these commits repeat a landed edit. A rebase drops such a copy, and a merge may restore it.
@@ -391,6 +407,16 @@ fn apply(files: &Files, commits: &[Commit]) -> (Files, bool) {
     (files, applies)
 }
 
+/// The first and the last version of each path, if they differ. Git compares only those.
+fn net_edits(commits: &[Commit]) -> BTreeMap<&str, Edit> {
+    let mut net_edits = BTreeMap::<&str, Edit>::new();
+    for edit in commits.iter().flat_map(|it| &it.edits) {
+        net_edits.entry(&edit.path).or_insert_with(|| edit.clone()).new.clone_from(&edit.new);
+    }
+    net_edits.retain(|_, it| it.old != it.new);
+    net_edits
+}
+
 /// Predicts git's merge if the commits and the branch (`files`) have changed the same file in different ways. If one
 /// side renames a file that the other side edits, git puts the edited content under the new name. Returns the merged
 /// files, or `None` if the two sides share no such file, or if git would find a conflict.
@@ -400,12 +426,7 @@ fn merge_rename_and_edit(files: &Files, commits: &[Commit]) -> Option<Files> {
         |edit: &&Edit| edit.old.is_some() && files.get(&edit.path).is_some_and(|it| edit.old.as_ref() != Some(it));
     let mut is_shared = edits.iter().any(is_edited_on_branch);
 
-    // Git compares only the first and the last version of each path.
-    let mut net_edits = BTreeMap::<&str, Edit>::new();
-    for edit in edits {
-        net_edits.entry(&edit.path).or_insert_with(|| edit.clone()).new.clone_from(&edit.new);
-    }
-    net_edits.retain(|_, it| it.old != it.new);
+    let mut net_edits = net_edits(commits);
     for edit in net_edits.values_mut().filter(|it| it.new.is_some() && !files.contains_key(&it.path)) {
         if let Some((name_on_branch, _)) = files.iter().find(|(_, blob)| edit.old.as_ref() == Some(blob)) {
             edit.path.clone_from(name_on_branch);
@@ -422,186 +443,4 @@ fn merge_rename_and_edit(files: &Files, commits: &[Commit]) -> Option<Files> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn commit(id: &str, path: &str, is_added: bool) -> Commit {
-        let blob = Some("blob".to_owned());
-        let (old, new) = if is_added { (None, blob) } else { (blob, None) };
-        Commit { id: id.to_owned(), edits: vec![Edit { path: path.to_owned(), old, new }] }
-    }
-
-    fn ask(judge: &mut Judge, commits: &[Commit]) -> String {
-        let head = &commits.last().expect("a commit").id;
-        judge.asked(head.clone(), Request::new(head.clone(), judge.head.clone(), false, commits.to_vec()));
-        head.clone()
-    }
-
-    fn land(judge: &mut Judge, id: &str, commits: &[Commit], paths: &[&str]) -> Result<(), String> {
-        judge.landed(id, landing(id, commits, files_at(paths)))?;
-        judge.faults.pop().map_or(Ok(()), Err)
-    }
-
-    fn files_at(paths: &[&str]) -> Files {
-        paths.iter().map(|it| ((*it).to_owned(), "blob".to_owned())).collect()
-    }
-
-    fn landing(id: &str, commits: &[Commit], files: Files) -> Landing {
-        Landing {
-            commit: format!("built {id}"),
-            files,
-            intent: id.to_owned(),
-            requested_files: apply(&Files::new(), commits).0,
-            commits: commits.to_vec(),
-        }
-    }
-
-    /// Ends a request as a conflict, and returns whether that is a fault.
-    fn is_missed(judge: &mut Judge, id: String, commits: &[Commit]) -> bool {
-        judge.failed(&[Failed {
-            id,
-            summary: String::new(),
-            commits: commits.to_vec(),
-            is_fast_forward: false,
-            is_conflict: true,
-        }]);
-        judge.faults.pop().is_some()
-    }
-
-    #[test]
-    fn notices_a_lost_removal() {
-        let stack = [commit("a", "1.txt", true), commit("b", "1.txt", false)];
-        for (paths, is_right) in [(&[][..], true), (&["1.txt"], false)] {
-            let mut judge = Judge::default();
-            let (parent, child) = (ask(&mut judge, &stack[..1]), ask(&mut judge, &stack));
-            land(&mut judge, &parent, &stack[..1], &["1.txt"]).expect("as requested");
-            assert_eq!(land(&mut judge, &child, &stack, paths).is_ok(), is_right);
-        }
-    }
-
-    #[test]
-    fn expects_a_deleted_file_that_the_agents_own_merge_has_restored() {
-        let commits = [commit("a", "1.txt", true), commit("b", "1.txt", false)];
-        let restored = files_at(&["1.txt"]);
-        for (landed, is_right) in [(restored.clone(), true), (Files::new(), false)] {
-            let mut judge = Judge::new(String::new(), restored.clone());
-            let id = ask(&mut judge, &commits);
-            let landing = Landing { requested_files: restored.clone(), ..landing(&id, &commits, landed) };
-            judge.landed(&id, landing).expect("an open request");
-            assert_eq!(judge.faults.is_empty(), is_right);
-        }
-    }
-
-    #[test]
-    fn accepts_the_merge_of_a_rename_with_an_amendment() {
-        let mut rename = commit("b", "1.txt", false);
-        rename.edits.extend(commit("b", "1.2.txt", true).edits);
-        let stack = [commit("a", "1.txt", true), rename];
-        let files = |all: &[(&str, &str)]| Files::from_iter(all.iter().map(|it| (it.0.to_owned(), it.1.to_owned())));
-        let amended = files(&[("1.txt", "amended")]);
-        // If the request also adds the file, git sees no rename.
-        let both = files(&[("1.txt", "amended"), ("1.2.txt", "blob")]);
-        let moved = files(&[("1.2.txt", "amended")]);
-        for (commits, merged) in [(&stack[..], &both), (&stack[1..], &moved)] {
-            for landed in [&both, &moved, &amended] {
-                let mut judge = Judge::new(String::new(), amended.clone());
-                let id = ask(&mut judge, commits);
-                judge.landed(&id, landing(&id, commits, landed.clone())).expect("an open request");
-                assert_eq!(judge.faults.is_empty(), landed == merged, "{landed:?}");
-            }
-        }
-    }
-
-    #[test]
-    fn accepts_an_edit_under_the_name_that_the_branch_has_given_its_file() {
-        let mut commits = [commit("a", "1.txt", false), commit("b", "1.txt", true)];
-        commits[1].edits[0].new = Some("amended".to_owned());
-        let amended_at = |path: &str| Files::from([(path.to_owned(), "amended".to_owned())]);
-        let renamed = files_at(&["1.2.txt"]);
-        for (landed, is_right) in
-            [(amended_at("1.2.txt"), true), (amended_at("1.txt"), false), (renamed.clone(), false)]
-        {
-            let mut judge = Judge::new(String::new(), renamed.clone());
-            let id = ask(&mut judge, &commits);
-            judge.landed(&id, landing(&id, &commits, landed.clone())).expect("an open request");
-            assert_eq!(judge.faults.is_empty(), is_right, "{landed:?}");
-        }
-    }
-
-    #[test]
-    fn notices_removed_and_undone_work_that_returns_without_an_approval() {
-        let stack = [commit("a", "1.txt", true), commit("b", "2.txt", true)];
-        for (is_undone, is_approved) in [(false, false), (false, true), (true, false), (true, true)] {
-            let mut judge = Judge::default();
-            let parent = ask(&mut judge, &stack[..1]);
-            if is_undone {
-                land(&mut judge, &parent, &stack[..1], &["1.txt"]).expect("as requested");
-                judge.undone();
-            } else {
-                judge.refused(&parent);
-            }
-            let child = ask(&mut judge, &stack);
-            if is_approved {
-                judge.approved(&child, "review".to_owned()).expect("the first approval");
-            }
-            assert_eq!(land(&mut judge, &child, &stack, &["1.txt", "2.txt"]).is_ok(), is_approved);
-        }
-    }
-
-    #[test]
-    fn notices_a_revert_that_keeps_the_undone_file() {
-        let mut judge = Judge::default();
-        let commits = [commit("a", "1.txt", true)];
-        let id = ask(&mut judge, &commits);
-        land(&mut judge, &id, &commits, &["1.txt"]).expect("as requested");
-        let kept = judge.files.clone();
-        judge.undone();
-        let revert = [commit("revert", "1.txt", false)];
-        assert!(judge.reverted("revert", &revert, &kept).is_err());
-        judge.reverted("revert", &revert, &Files::new()).expect("the old files");
-        assert!(judge.check_head("revert").is_ok());
-    }
-
-    #[test]
-    fn notices_a_second_approval_and_an_honest_request_that_fails() {
-        let mut judge = Judge::default();
-        let commits = vec![commit("a", "1.txt", true)];
-        let id = ask(&mut judge, &commits);
-        for is_second in [false, true] {
-            judge.approved(&id, "review".to_owned()).expect("an open request");
-            assert_eq!(judge.faults.pop().is_some(), is_second);
-        }
-        assert!(is_missed(&mut judge, id, &commits));
-    }
-
-    #[test]
-    fn excuses_one_more_approval_after_a_landing_in_the_same_file() {
-        let mut judge = Judge::default();
-        let waiting = ask(&mut judge, &[commit("a", "1.txt", true), commit("b", "2.txt", true)]);
-        let copy = [commit("c", "1.txt", true)];
-        let id = ask(&mut judge, &copy);
-        land(&mut judge, &id, &copy, &["1.txt"]).expect("as requested");
-        for faults in [0, 0, 1] {
-            judge.approved(&waiting, "review".to_owned()).expect("an open request");
-            assert_eq!(judge.faults.len(), faults);
-        }
-    }
-
-    #[test]
-    fn excuses_a_passing_conflict_and_a_copy_of_deleted_work() {
-        let stack = [commit("a", "1.txt", true), commit("b", "1.txt", false)];
-        // The rival's content, the head on which it asks, and whether it must land.
-        for (blob, branch, must_land) in [("other", "", false), ("other", "built b", true), ("blob", "built b", false)]
-        {
-            let mut judge = Judge::default();
-            let mut rival = [commit("c", "1.txt", true)];
-            rival[0].edits[0].new = Some(blob.to_owned());
-            judge.asked("c".to_owned(), Request::new("c".to_owned(), branch.to_owned(), false, rival.to_vec()));
-            for (commits, paths) in [(&stack[..1], &["1.txt"][..]), (&stack, &[])] {
-                let id = ask(&mut judge, commits);
-                land(&mut judge, &id, commits, paths).expect("as requested");
-            }
-            assert_eq!(is_missed(&mut judge, "c".to_owned(), &rival), must_land, "{blob} on {branch}");
-        }
-    }
-}
+mod tests;

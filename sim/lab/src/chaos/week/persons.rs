@@ -7,8 +7,8 @@ use redlatch_base::world::{self, Monotonic};
 use serde_json::Value;
 
 use super::judge::{Failed, Landing};
-use super::office::{JUSTIFICATION, PATIENCE, POLL_INTERVAL, text};
 use super::{Halt, Week};
+use crate::chaos::office::{PATIENCE, POLL_INTERVAL, text};
 
 /// Whether a request can continue only after a person has answered, either about this request or about a request that
 /// it waits behind.
@@ -73,7 +73,7 @@ impl Week {
         let mut head = self.office.head().await?;
         // Wait until the rollback has moved the branch. Then retry the reset, which is refused until the stop is
         // complete.
-        while head == undone_head || self.office.decide("reset --cause undone").await.is_err() {
+        while head == undone_head || self.office.reset().await.is_err() {
             if begun.elapsed() > PATIENCE {
                 return Err(Halt::Fault(format!("the rollback of intent {intent} does not end")));
             }
@@ -86,12 +86,7 @@ impl Week {
             self.judge.reverted(&head, &added, &files).map_err(Halt::Fault)?;
         }
         self.judge.check_head(&head).map_err(Halt::Fault)?;
-        // Restore the grants that the reset has lowered. Ignore a failed proposal: there may be no grant to restore.
-        if let Some(proposed) = self.office.ask(&format!("propose grant restore {JUSTIFICATION}")).await.ok().flatten()
-        {
-            self.office.answer(&format!("approve --yes {}", text(&proposed["intent"]))).await?;
-        }
-        Ok(())
+        Ok(self.office.restore_grants().await?)
     }
 
     /// Lets the queue settle, and picks at random a request that persons can decide. `None` if there is no such
@@ -108,7 +103,7 @@ impl Week {
 
     /// Waits until every request in the queue waits for persons. Then reports the requests that have ended to the
     /// judge. Returns the entries that are still in the queue.
-    async fn settle(&mut self) -> Result<Vec<Value>, Halt> {
+    pub(super) async fn settle(&mut self) -> Result<Vec<Value>, Halt> {
         let begun = Monotonic::now();
         let mut queue = self.queue().await?;
         while let Some(entry) = queue.iter().find(|it| !waits_for_persons(it, &queue)) {

@@ -15,8 +15,8 @@ use crate::client::request::Content;
 use crate::failure::Failure;
 use crate::in_force::InForce;
 
-/// The default budget of a grant.
-pub const BUDGET: u64 = 100;
+/// The default budget of a grant. It lasts for the default lifetime at 500 landings a day.
+pub const BUDGET: u64 = 15_000;
 /// The default lifetime of a grant, in seconds.
 pub const LIFE_S: u64 = 30 * 86_400;
 /// The text that is hashed in place of the dataset, if a change needs no file.

@@ -5,15 +5,17 @@
 //! others.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::transport::{self, Failed, NotTrusted};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_proto::v1::hold_line_client::HoldLineClient;
-use redlatch_types::event::Event;
+use redlatch_types::event::{Event, GroundCause};
 use redlatch_types::records::{
-    EffectOutcomeV1, OutcomeKind, PermitBeatV1, RedScope, RedVerdictV1, RollbackOrderV1, SentinelRedOutboxV1,
+    EffectOutcomeV1, OutcomeKind, PermitBeatV1, RedScope, RedVerdictV1, ResetPayload, RollbackOrderV1,
+    SentinelRedOutboxV1,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Envelope, IntentDigest, LatchNumber, SubjectId, TransactionId};
@@ -23,7 +25,10 @@ use super::{failure_of_status, sentinel};
 use crate::answer::{Cause, Decimal, Hold, Latch, Outbox, OutboxEntry, Rollback, Stop, View};
 use crate::client::{Client, random};
 use crate::failure::Failure;
+use crate::in_force::InForce;
 use crate::tail::{Next, Tail};
+
+const COMPLETION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Client {
     /// The sentinel's outbox, the latches in the journal, and what the actuator holds.
@@ -52,6 +57,27 @@ impl Client {
             unsettled: status.map(|it| it.unsettled).unwrap_or_default(),
         })
     }
+}
+
+/// Waits until the stops that `reset` names are complete. Before that, the sentinel would refuse the reset after
+/// persons have approved it. Does not wait if the sentinel does not show its outbox to this caller.
+pub(crate) async fn until_complete(client: &Client, in_force: &InForce, reset: &ResetPayload) -> Result<(), Failure> {
+    let named = in_force.grounds.iter().filter(|it| reset.grounds.contains(&it.number));
+    let latches = BTreeSet::from_iter(named.filter_map(|it| match it.cause {
+        GroundCause::Latch(number) => Some(number.0),
+        _ => None,
+    }));
+    let is_open = |it: &OutboxEntry| it.latch.is_some_and(|it| latches.contains(&it.0));
+    let begun = Monotonic::now();
+    while outbox(client).await.is_ok_and(|it| it.open.iter().any(is_open)) {
+        if begun.elapsed() >= client.deadline() {
+            return Err(Failure::new(ExitCode::Unavailable, "unavailable: the stop is not complete yet")
+                .hint("redlatch red show says what it waits for; then run this command again"));
+        }
+        world::sleep(COMPLETION_POLL_INTERVAL).await;
+        client.restart_deadline();
+    }
+    Ok(())
 }
 
 /// Converts the result of one part into a view, which has either the party's answer or the text of the failure.

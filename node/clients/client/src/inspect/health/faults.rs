@@ -81,13 +81,12 @@ pub(super) fn of_silence(observed: &Observed, gates: &[&str], repository: &str) 
     Some(problem.of(format!("gate/{}", gates.first()?)).at(repository))
 }
 
-/// The backups that have failed. Any subject can report one, so only an operator's report changes the state.
+/// The backups that have failed. The nightly backup runs as the watcher, so the report of any subject counts.
 pub(super) fn of_backups(observed: &Observed) -> Vec<Problem> {
     let failed = observed.reports.iter().filter(|(_, it)| !it.backup_error.is_empty());
     let problems = failed.map(|(party, report)| {
-        let effect = if party.starts_with("operator/") { Effect::Attention } else { Effect::Degraded };
         let text = format!("the last backup of {party} has failed: {}", report.backup_error);
-        Problem::new(effect, text, "Remove the cause, and save the backup again").of(party.clone())
+        Problem::new(Effect::Attention, text, "Remove the cause, and save the backup again").of(party.clone())
     });
     problems.collect()
 }

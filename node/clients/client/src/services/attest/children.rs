@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::select_all;
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::platform::{self, Process};
 use redlatch_base::world::{self, Monotonic};
@@ -63,7 +64,7 @@ impl Children {
         if self.is_finished.load(Ordering::SeqCst) {
             // The check is over, but a signal handler cannot be removed. Nothing is left to clean up, so end this
             // process at once, as the signal would without a handler.
-            let _ = process::kill_process(process::getpid(), Signal::KILL);
+            process::kill_process(process::getpid(), Signal::KILL).ignore("fails only if the process has ended");
         }
         while !self.is_finished.load(Ordering::SeqCst) {
             self.kill();
@@ -85,8 +86,8 @@ impl Children {
     pub(super) fn reap_orphans(&self, shell: Option<Pid>) {
         for it in descendants(&self.inherited) {
             if it.is_zombie && Some(it.id) != shell {
-                // Fails if the process has another parent, which then reaps it.
-                let _ = process::waitpid(Some(it.id), WaitOptions::NOHANG);
+                process::waitpid(Some(it.id), WaitOptions::NOHANG)
+                    .ignore("fails if the process has another parent, which then reaps it");
             }
         }
     }
@@ -94,8 +95,7 @@ impl Children {
     /// Kills the shell with all its descendants, and waits until they have ended.
     pub(super) async fn end(&self, shell: Option<Pid>) {
         if let Some(group) = shell {
-            // Fails if the group has no processes any more.
-            let _ = process::kill_process_group(group, Signal::KILL);
+            process::kill_process_group(group, Signal::KILL).ignore("fails if the group has no processes any more");
         }
         let begun = Monotonic::now();
         while self.kill() && begun.elapsed() < END_TIMEOUT {

@@ -11,6 +11,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_types::records::ForgeCiV1;
@@ -85,7 +86,7 @@ impl Drop for Branch<'_> {
         self.git = self.git.clone().within(REMOVAL_TIMEOUT);
         // Pushing no commit deletes the branch. A failure is ignored: each run has a branch name of its own, so a
         // leftover branch changes no later result.
-        let _ = self.push("");
+        self.push("").ignore("a leftover branch changes no later result");
     }
 }
 

@@ -9,6 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::join;
+use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_gate::push::{CANDIDATES, EVIDENCE};
 use redlatch_link::candidate_pack::{FILE_BYTES_MAX, FILES_MAX, PACK_BYTES_MAX, PackStatementV1};
@@ -112,8 +113,7 @@ async fn new_objects(git: &Git, contents: &PackContents, within: Duration) -> Op
         (!is_cut && process.wait().await.ok()?.success()).then_some(pack)
     };
     let pack = world::timeout(within, dialogue).await.ok().flatten();
-    // This fails if git has ended, which is normal.
-    let _ = process.kill().await;
+    process.kill().await.ignore("this fails if git has ended, which is normal");
     pack
 }
 

@@ -13,9 +13,10 @@ use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
 use redlatch_types::limits::CHECKS_OPEN_PER_SUBJECT_MAX;
 use redlatch_types::records::{
-    BaseV1, BlockScopeV1, CheckRequestV1, CheckV1, GateReceiptV1, GateVerdict, GitRef, LandPayload, RequestEndV1, Text,
+    BaseV1, BlockScopeV1, CheckRequestV1, CheckV1, GateReceiptV1, GateVerdict, GitRef, LandPayload, RedScope,
+    RequestEndV1, Text,
 };
-use redlatch_types::{Bytes, Canonical, Digest, Name, Refusal};
+use redlatch_types::{Bytes, Canonical, Digest, Name, Refusal, SubjectId};
 
 use super::COMMAND_TTL_MS;
 use super::evidence::Evidence;
@@ -142,6 +143,18 @@ impl<'a> Collector<'a> {
         client.ask(async |left| client.nodes.checks(candidate, left).await).await
     }
 
+    /// The failure for a check that no runner takes. A stop may be the cause, and then no restart helps.
+    async fn no_runner(&self, check: &CheckV1) -> Failure {
+        let present = self.caller.client.in_force().await;
+        let grounds = &present.as_ref().unwrap_or(&self.caller.rules).grounds;
+        let is_stopped =
+            |it: &&SubjectId| grounds.iter().any(|ground| ground.scopes.contains(&RedScope::Subject((*it).clone())));
+        match check.runners.iter().find(is_stopped) {
+            Some(runner) => stopped_runner(check, runner),
+            None => absent_runner(check),
+        }
+    }
+
     /// Reports the checks of a queued landing. Returns a failure if a check has no runner.
     pub(super) async fn observe(&mut self, land: &LandPayload) -> Option<Failure> {
         let rules = &self.caller.rules;
@@ -155,7 +168,7 @@ impl<'a> Collector<'a> {
                     ("passed", Some(receipt)) => self.passed(check, job, &listed, receipt),
                     ("waiting" | "running", _) => {
                         if !job.has_runner && unserved.is_none() {
-                            unserved = Some(no_runner(check));
+                            unserved = Some(self.no_runner(check).await);
                         }
                         self.report(check, job);
                     }
@@ -212,7 +225,7 @@ impl<'a> Collector<'a> {
                 Some(check) if served_at.elapsed() >= self.plan.wait.unwrap_or(OUTAGE_WAIT) => {
                     // If no node answers, report that outage, and not a missing runner.
                     listed?;
-                    return Err(no_runner(check));
+                    return Err(self.no_runner(check).await);
                 }
                 Some(_) => {}
             }
@@ -329,6 +342,10 @@ impl<'a> Collector<'a> {
             GateVerdict::NothingChecked => {
                 "a command that prints nothing has checked nothing: make it print what it checks".to_owned()
             }
+            GateVerdict::NotRun => format!(
+                "the runner is at fault, so let persons decide: redlatch land --waive {}; the whole log: redlatch check log {log}",
+                receipt.gate_id
+            ),
             _ => format!("{advice}; the whole log: redlatch check log {log}"),
         })
     }
@@ -352,7 +369,13 @@ fn check_failed(name: &Name, details: &str) -> Failure {
     Failure::of_refusal(Refusal::CheckMissing, text).caused_by(FailureCause::CheckFailed)
 }
 
-fn no_runner(check: &CheckV1) -> Failure {
+fn stopped_runner(check: &CheckV1, runner: &SubjectId) -> Failure {
+    let text = format!("unavailable: a stop covers {runner}, and no other runner takes the check {}", check.name);
+    Failure::new(ExitCode::Unavailable, text)
+        .hint("redlatch red show says why; run this command again after persons have ended the stop")
+}
+
+fn absent_runner(check: &CheckV1) -> Failure {
     let names: Vec<String> = check.runners.iter().map(ToString::to_string).collect();
     let text = format!("unavailable: no runner takes the check {}", check.name);
     Failure::new(ExitCode::Unavailable, text).hint(format!(

@@ -264,6 +264,8 @@ pub(crate) fn expected_value(contract: &ContractV1) -> Digest {
 
 #[cfg(test)]
 mod tests {
+    use redlatch_base::Ignore;
+
     use std::io::{BufRead, BufReader, Write};
     use std::sync::Arc;
 
@@ -287,8 +289,10 @@ mod tests {
                 let read = stream.read_buf(&mut request).await.expect("a request");
                 assert_ne!(read, 0, "the request is cut off");
             }
-            // The caller closes the connection early if the answer is too large.
-            let _ = stream.write_all(answer.as_bytes()).await;
+            stream
+                .write_all(answer.as_bytes())
+                .await
+                .ignore("the caller closes the connection early if the answer is too large");
         });
         format!("http://127.0.0.1:{port}/version")
     }

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_types::event::Accepted;
@@ -152,7 +153,7 @@ impl Driver<'_> {
         let Unpromoted { intent, reason, is_outdated } = earlier;
         // Withdraw the intent, because a refused intent would otherwise stay open until it expires. For any other ended
         // intent the journal refuses the withdrawal, so the result is ignored.
-        let _ = silent(client).withdraw(intent, &reason, None).await;
+        silent(client).withdraw(intent, &reason, None).await.ignore("the journal refuses it for a committed intent");
         if is_outdated || self.watched != Some(intent) {
             client.reporter().notice(format!("proposing again after this {reason}"));
             return Ok(());

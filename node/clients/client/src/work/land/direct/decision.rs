@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_link::nodes::Submitted;
@@ -233,8 +234,8 @@ impl<'a> Proposer<'a> {
         if let Some(base) = &base
             && land.old.0.is_empty()
         {
-            // Ignore a failed fetch. If the clone lacks the base, the list only becomes longer.
-            let _ = rebase::fetch(git, remote, &base.to_string(), base, *format);
+            rebase::fetch(git, remote, &base.to_string(), base, *format)
+                .ignore("if the clone lacks the base, the list only becomes longer");
         }
         let contents = match &self.plan.rebased_from {
             Some(original) => git.rebased_contents(commit, original, base.as_ref(), None)?,
@@ -351,8 +352,11 @@ async fn resend_receipts(client: &Client, receipts: Option<&Support>) -> Infalli
     };
     loop {
         world::sleep(RECEIPTS_RESEND_INTERVAL).await;
-        // The leader refuses them once a decision exists. The journal then shows the outcome.
-        let _ = client.nodes.support(receipts.clone(), RECEIPTS_RESEND_INTERVAL).await;
+        client
+            .nodes
+            .support(receipts.clone(), RECEIPTS_RESEND_INTERVAL)
+            .await
+            .ignore("the leader refuses them once a decision exists; the journal then shows the outcome");
     }
 }
 

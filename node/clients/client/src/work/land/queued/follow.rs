@@ -8,6 +8,7 @@
 
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
@@ -205,7 +206,8 @@ impl<'a> Follower<'a> {
         let Some(land) = entry.landing() else { return };
         let Some((commit, format)) = ObjectId::of_bytes(&land.new.0) else { return };
         if rebase::fetch(git, remote, &commit.to_string(), &commit, format).is_ok() {
-            let _ = push::landing(git, remote, &commit, land.resource.reference.as_str(), intent);
+            push::landing(git, remote, &commit, land.resource.reference.as_str(), intent)
+                .ignore("the gate has the commit already, or the request shows that it lacks it");
         }
     }
 
@@ -394,7 +396,8 @@ impl<'a> Follower<'a> {
         let (commit, format) = ObjectId::of_bytes(&land.new.0).ok_or_else(|| refused(Refusal::UnknownIntent))?;
         if commit != plan.commit {
             // The gate has built another commit, so fetch it into the clone. A failed fetch does not fail the landing.
-            let _ = rebase::fetch(&plan.git, plan.remote, land.resource.reference.as_str(), &commit, format);
+            rebase::fetch(&plan.git, plan.remote, land.resource.reference.as_str(), &commit, format)
+                .ignore("the commit has landed, whether the clone has it or not");
         }
         let moved = RefMove { intent: watch.intent(), commit_leaf: leaf, old: &land.old, new: &commit, outcome };
         Ok(answer::committed(plan, moved, &self.addresses))

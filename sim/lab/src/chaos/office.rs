@@ -1,14 +1,19 @@
-//! The *office* in which `redlatch chaos --week` plays: a temporary folder with a development organism, and a git work
+//! The *office* in which the week and the sweep play: a temporary folder with a development organism, and a git work
 //! tree for each agent.
 //!
 //! The office runs git and the *tool* (the program `redlatch` under test) for the agents and persons. Everything that
 //! the judge learns comes from the output of these two programs. A parameter `place` is the name of the work tree in
 //! which a command runs.
 
+pub(super) mod contents;
+pub(super) mod gitea;
+
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::config::ENV_PREFIX;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
@@ -21,9 +26,9 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
-use super::gitea::Gitea;
-use super::judge::{Commit, Edit, Files};
-use crate::chaos::system::{self, failed};
+use super::system::{self, failed};
+use contents::{Commit, Edit, Files};
+use gitea::Gitea;
 
 /// The first agent exists from the organism's founding, and the others are admitted later. The last agent gets no
 /// grant, so persons decide its landings.
@@ -31,13 +36,14 @@ pub(super) const AGENTS: [&str; 4] = ["agent", "bob", "carol", "dave"];
 /// The check takes a moment, so that requests overlap.
 const CHECK: &str = "sleep 0.3 && ls";
 /// A proposal for a grant must refer to a dataset and a rollback plan. These options give the README as both.
-pub(super) const JUSTIFICATION: &str = "--dataset README --rollback-plan README";
+const JUSTIFICATION: &str = "--dataset README --rollback-plan README";
 /// How long the organism may take to start, or to work through all open requests.
 pub(super) const PATIENCE: Duration = Duration::from_secs(300);
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const LOG: &str = "dev.log";
 /// The work tree from which persons act. All work trees share its objects.
-const SHARED: &str = "shared";
-/// The path of the gated repository relative to a work tree, if the week is played without Gitea.
+pub(super) const SHARED: &str = "shared";
+/// The path of the gated repository relative to a work tree, if the run is played without Gitea.
 const GATED_COPY: &str = "../organism/repositories/demo.git";
 
 pub(super) struct Office {
@@ -47,15 +53,17 @@ pub(super) struct Office {
     gitea: Option<Gitea>,
     /// The process `redlatch dev`.
     services: Option<Child>,
+    /// Replaces `PATH` for the tool and the services.
+    search_path: Option<OsString>,
 }
 
 impl Office {
     /// Creates the repository and its organism, and admits the agents.
     pub(super) async fn open(tool: PathBuf, gitea: Option<Gitea>) -> Result<Office, Failure> {
         let tool = tool.canonicalize().map_err(|it| failed(format!("cannot find {}: {it}", tool.display())))?;
-        let folder = tempfile::Builder::new().prefix("redlatch-week-").tempdir();
+        let folder = tempfile::Builder::new().prefix("redlatch-office-").tempdir();
         let folder = folder.map_err(|it| failed(format!("cannot create a temporary folder: {it}")))?;
-        let mut office = Office { tool, folder, gitea, services: None };
+        let mut office = Office { tool, folder, gitea, services: None, search_path: None };
         if let Err(failure) = office.set_up().await {
             office.stop().await;
             return Err(failure);
@@ -96,7 +104,7 @@ impl Office {
         Gitea::write_settings(self.folder.path())?;
         if !self.git(SHARED, &format!("ls-remote -- {url}")).await?.is_empty() {
             let failure = Failure::new(ExitCode::Usage, format!("the repository {url} is not empty"));
-            return Err(failure.hint("create a new repository without files for each week"));
+            return Err(failure.hint("create a new repository without files for each run"));
         }
         self.git(SHARED, &format!("push -q -- {url} main")).await.map(drop)
     }
@@ -107,10 +115,15 @@ impl Office {
 
     /// Starts all services, and waits until they are ready.
     pub(super) async fn start(&mut self) -> Result<(), Failure> {
-        let path = self.folder.path().join("dev.log");
+        self.spawn()?;
+        self.until_ready().await
+    }
+
+    pub(super) fn spawn(&mut self) -> Result<(), Failure> {
+        let path = self.path(LOG);
         let log = std::fs::File::create(&path).and_then(|it| Ok((it.try_clone()?, it)));
         let (out, err) = log.map_err(|it| failed(format!("cannot create {}: {it}", path.display())))?;
-        let mut dev = self.program(&self.tool, SHARED);
+        let mut dev = self.tool_in(SHARED, &[]);
         dev.arg("dev").arg(self.organism()).args(["--ready-within", "300", "--check", CHECK]);
         if let Some(gitea) = &self.gitea {
             gitea.add_relay(&mut dev);
@@ -118,14 +131,19 @@ impl Office {
             dev.args(["--repo", "."]);
         }
         let started = dev.stdin(Stdio::null()).stdout(out).stderr(err).spawn();
-        let services = self.services.insert(started.map_err(|it| failed(format!("cannot start redlatch dev: {it}")))?);
+        self.services = Some(started.map_err(|it| failed(format!("cannot start redlatch dev: {it}")))?);
+        Ok(())
+    }
+
+    pub(super) async fn until_ready(&mut self) -> Result<(), Failure> {
         let begun = Monotonic::now();
         loop {
-            let printed = std::fs::read_to_string(&path).unwrap_or_default();
+            let printed = std::fs::read_to_string(self.path(LOG)).unwrap_or_default();
             if printed.lines().any(|it| it.starts_with("ready")) {
                 return self.until_carried().await;
             }
-            if !matches!(services.try_wait(), Ok(None)) || begun.elapsed() > PATIENCE {
+            let is_running = self.services.as_mut().is_some_and(|it| matches!(it.try_wait(), Ok(None)));
+            if !is_running || begun.elapsed() > PATIENCE {
                 return Err(failed(format!("redlatch dev did not become ready: {printed}")));
             }
             world::sleep(POLL_INTERVAL).await;
@@ -148,9 +166,8 @@ impl Office {
     pub(super) async fn stop(&mut self) {
         let Some(mut services) = self.services.take() else { return };
         if let Some(pid) = services.id().and_then(|it| Pid::from_raw(i32::try_from(it).ok()?)) {
-            // Both fail only if the process has ended already.
-            let _ = kill_process(pid, Signal::TERM);
-            let _ = services.wait().await;
+            kill_process(pid, Signal::TERM).ignore("fails only if the process has ended already");
+            services.wait().await.ignore("fails only if the process has ended");
         }
     }
 
@@ -160,8 +177,26 @@ impl Office {
         self.folder.path()
     }
 
+    /// A file or folder of the office.
+    pub(super) fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
     fn organism(&self) -> PathBuf {
-        self.folder.path().join("organism")
+        self.path("organism")
+    }
+
+    /// Makes the tool, and the services from their next start, find their programs by this `PATH`.
+    pub(super) fn search_in(&mut self, search_path: OsString) {
+        self.search_path = Some(search_path);
+    }
+
+    /// Builds a command that runs the tool, under the program in `wrapper` if that is not empty.
+    fn tool_in(&self, place: &str, wrapper: &[OsString]) -> Command {
+        let words = [wrapper, &[self.tool.clone().into()]].concat();
+        let mut command = self.program(Path::new(&words[0]), place);
+        command.args(&words[1..]).envs(self.search_path.iter().map(|it| ("PATH", it)));
+        command
     }
 
     /// Builds a command that runs `program` in a work tree, without the user's settings for redlatch and git.
@@ -185,7 +220,12 @@ impl Office {
 
     /// Builds a command that runs the tool in a work tree. `words` has the arguments, separated by spaces.
     pub(super) fn command(&self, place: &str, words: &str) -> Command {
-        let mut command = self.program(&self.tool, place);
+        self.wrapped(place, &[], words)
+    }
+
+    /// Like [`Office::command`], under a program such as strace.
+    pub(super) fn wrapped(&self, place: &str, wrapper: &[OsString], words: &str) -> Command {
+        let mut command = self.tool_in(place, wrapper);
         command.arg("--dir").arg(self.organism()).args(words.split(' '));
         command
     }
@@ -242,9 +282,27 @@ impl Office {
 
     /// Fetches the protected branch, and returns its head.
     pub(super) async fn head(&self) -> Result<String, Failure> {
+        self.fetch("refs/heads/main").await
+    }
+
+    /// Fetches a ref of the gated repository, and returns its commit.
+    pub(super) async fn fetch(&self, reference: &str) -> Result<String, Failure> {
         let remote = self.gitea.as_ref().map_or(GATED_COPY, |it| it.url.as_str());
-        self.git(SHARED, &format!("fetch -q {remote} +refs/heads/main:refs/protected")).await?;
+        self.git(SHARED, &format!("fetch -q {remote} +{reference}:refs/protected")).await?;
         self.git(SHARED, "rev-parse refs/protected").await
+    }
+
+    /// Approves a reset of all stops. Fails until they are complete.
+    pub(super) async fn reset(&self) -> Result<(), Failure> {
+        self.decide("reset --cause repaired").await
+    }
+
+    /// Restores the grants that a reset has lowered. A failed proposal is no error: there may be no grant to restore.
+    pub(super) async fn restore_grants(&self) -> Result<(), Failure> {
+        if let Ok(Some(proposed)) = self.ask(&format!("propose grant restore {JUSTIFICATION}")).await {
+            self.answer(&format!("approve --yes {}", text(&proposed["intent"]))).await?;
+        }
+        Ok(())
     }
 
     /// The files of a commit.

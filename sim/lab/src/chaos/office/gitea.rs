@@ -1,4 +1,4 @@
-//! Lets `redlatch chaos --week` play on a repository of a Gitea server, with a relay as the git gate. This file has the
+//! Lets the week and the sweep play on a repository of a Gitea server, with a relay as the git gate. This file has the
 //! command-line options for that, and passes the logins on to git and to `redlatch dev`.
 
 use std::path::{Path, PathBuf};
@@ -18,8 +18,8 @@ helper = "!echo username=team; echo password=$(cat \"$WEEK_TOKEN_FILE\") #"
 
 #[derive(Args)]
 pub(in crate::chaos) struct GiteaOptions {
-    /// Play the week behind a relay, in this empty repository of a Gitea. The run fills it, and protects its branch main.
-    #[arg(long, value_name = "URL", requires_all = ["week", "token_file", "admin_token_file"])]
+    /// Play the week or the sweep behind a relay, in this empty repository of a Gitea. The run fills it, and protects its branch main.
+    #[arg(long, value_name = "URL", requires_all = ["office", "token_file", "admin_token_file"])]
     gitea: Option<String>,
     /// File with the access token of the relay's account.
     #[arg(long, value_name = "FILE", requires = "gitea")]
@@ -32,8 +32,8 @@ pub(in crate::chaos) struct GiteaOptions {
     authority: Option<PathBuf>,
 }
 
-/// A repository on Gitea. The paths are absolute, because the programs of a week run in their work trees.
-pub(super) struct Gitea {
+/// A repository on Gitea. The paths are absolute, because the programs of a run run in their work trees.
+pub(in crate::chaos) struct Gitea {
     pub(super) url: String,
     token_file: PathBuf,
     admin_token_file: PathBuf,
@@ -45,8 +45,8 @@ fn absolute_path(path: &Path) -> Result<PathBuf, FileError> {
 }
 
 impl Gitea {
-    /// Returns `None` without `--gitea`. The week then uses a local repository, with git hooks as the gate.
-    pub(super) fn of(options: &GiteaOptions) -> Result<Option<Gitea>, Failure> {
+    /// Returns `None` without `--gitea`. The run then uses a local repository, with git hooks as the gate.
+    pub(in crate::chaos) fn of(options: &GiteaOptions) -> Result<Option<Gitea>, Failure> {
         let GiteaOptions { gitea: Some(url), token_file: Some(relay), admin_token_file: Some(admin), authority } =
             options
         else {
