@@ -183,6 +183,9 @@ impl Ops {
     fn resolve(&self, unknown: &Answer) {
         let hint = text(&unknown.json()["error"]["hint"]);
         let (_, line) = hint.split_once("redlatch propose ").expect("a command");
+        let status = self.organism.status();
+        assert!(line.contains(&text(&status["unresolved"][0]["transaction"])), "{status:#?}");
+        assert_ne!(status["state"], "green");
         self.organism.propose_and_approve(&Vec::from_iter(line.split(' ')));
     }
 }
@@ -332,7 +335,7 @@ fn failures_are_told_apart(ops: &Ops) {
     assert_eq!([&checked["state"], &checked["detail"]], ["done", "exit code 7; its check has found the effect"]);
     let unknown = ops.wait(&ops.approved("plain --arg word=broken"));
     unknown.assert_exit(UNKNOWN, &["exit code 7", "may have changed something"]);
-    ops.resolve(&unknown);
+    crate::console::resolve_from_the_inbox(&ops.organism);
     let intent = ops.approved("plain --arg word=after");
     let done = ops.wait(&intent);
     done.assert_exit(0, &[]);

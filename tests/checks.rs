@@ -13,6 +13,7 @@ mod queue;
 mod releases;
 mod reports;
 mod runs;
+mod troubles;
 pub(crate) mod unlisted;
 
 use std::io::Write;

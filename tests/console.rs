@@ -321,6 +321,23 @@ fn a_person_declines_on_a_phone(organism: &Organism, page: &Page<'_>, console: &
     assert_eq!(shown.json()["state"], "declined", "{shown:#?}");
 }
 
+/// Finds the call with an unknown outcome in the inbox, and proposes that it has failed. Another person approves.
+pub(crate) fn resolve_from_the_inbox(organism: &Organism) {
+    let folder = StateFolder::new("console-resolve");
+    let dir = organism.organism_folder().display().to_string();
+    let console = Console::start(&folder, &["--dir", &dir, "--as", "approver", "console"], free_port());
+    let browser = Browser::start();
+    let page = browser.page();
+    page.open(&console.start_url);
+    page.wait_for_text("main", "Its outcome is unknown");
+    page.click_and_leave("main li a[href*='/intents/']");
+    page.click("#choice-failed");
+    page.click_and_leave("#propose");
+    organism.approve("approver", &organism.waiting_intent()).assert_exit(0, &[]);
+    eventually("it is resolved", STEP_TIMEOUT, || organism.status()["unresolved"][0].is_null().then_some(()));
+    console.stop();
+}
+
 /// Proposes the reset under Stops, and checks its proposer. Returns the intent, with its page open.
 #[track_caller]
 fn propose_reset(page: &Page<'_>, console: &Console, proposer: &str) -> String {

@@ -89,6 +89,10 @@ fn a_fourth_node_joins_is_promoted_and_needed_and_another_one_leaves() {
     assert!(!is_voter(&organism, "n2"));
     organism.stop("n2");
     freeze_landing(&organism, "refs/heads/three");
+
+    organism.stop("n1");
+    let unsafe_removal = organism.tool(&["node", "remove", "n3"]);
+    unsafe_removal.assert_exit(3, &["no majority of the nodes would run", "n1"]);
 }
 
 #[test]

@@ -90,6 +90,34 @@ fn a_short_week_of_a_team_breaks_no_promise() {
 }
 
 #[test]
+fn a_sample_of_the_sweep_breaks_no_promise() {
+    let folder = StateFolder::new("chaos-sweep");
+    let mut sweep = command(&binary("redlatch"));
+    sweep.args(["-o", "json", "chaos", "--sweep", "--seed", "1"]).env("TMPDIR", folder.path()).env(MARK, folder.path());
+    let cases = [
+        "approval full gate disk",
+        "alarm locked gate demo.git/packed-refs",
+        "landing emptied verifiers quarantine/sha1.git/refs/redlatch/candidate/*",
+        "landing killed gate git merge-tree 1",
+        "landing killed runner git read-tree 1",
+        "rollback killed-late gate git update-ref 1",
+        "backup no-space tool fsync 1",
+    ];
+    let answer = Answer::of(sweep.args(cases.iter().flat_map(|it| ["--case", it])));
+    answer.assert_exit(0, &[]);
+    assert!(cases.iter().all(|it| answer.err.contains(it)), "{answer:#?}");
+    assert_eq!(processes_of(folder.path()), 0);
+}
+
+#[test]
+fn a_node_starts_with_the_wrong_clock_of_a_run() {
+    let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
+    let mut node = command(&binary("redlatch-node"));
+    let answer = Answer::of(node.arg("--version").env("LD_PRELOAD", library).env("FAKETIME", "+90"));
+    assert_eq!((answer.code, answer.err.as_str()), (Some(0), ""));
+}
+
+#[test]
 fn a_killed_run_leaves_nothing_behind() {
     let folder = StateFolder::new("chaos-killed");
     let out = folder.path().join("report");

@@ -403,6 +403,9 @@ fn rest_lands_once_for_a_key_and_streams_from_a_cursor_beside_slow_callers() {
         assert_eq!(rest.post("land", headers, body).1["status"], status, "{headers}{body}");
     }
 
+    clone.commit("after-the-key", "");
+    assert_eq!(rest.post("land", key, "{}").1["status"], 409, "the key must not report the new commit as landed");
+
     let page = rest.post("journal", "", r#"{"cursor":"1","limit":2}"#).1;
     assert_eq!(page["next"]["arguments"]["cursor"], "3");
     let status = rest.post("status", "", "{}").1;

@@ -179,8 +179,12 @@ drift_is_noticed_and_adopted() {
     api team DELETE "$rule"
     kill -HUP "$(cat "$work/relay.pid")"
     await 'does not protect refs/heads/main' redlatch status
-    expect 0 'main**' redlatch gate connect "$url" --forge gitea --yes --authority "$work/ca.pem" \
-        --token-file "$work/relay.token" --admin-token-file "$work/team.token"
+    same "$(redlatch status | cut -c1-4 | sed -n 1p)" OPEN "the first line of status"
+    commit hotfix && git push --quiet origin HEAD:main
+    expect 0 'hotfix' redlatch gate repair --admin-token-file "$work/team.token"
+    expect 0 in_force redlatch -o json --as approver approve --yes "$(grep -Eo '[0-9a-f]{64}' "$work/answer" | tail -n 1)"
+    commit after-repair
+    expect 1 'protected branch' git push origin HEAD:main
     kill -HUP "$(cat "$work/relay.pid")"
     await true json '[.drifts[].kind] == ["unknown"]' status
     expect 0 landed redlatch land --wait 600
@@ -229,6 +233,7 @@ start_forge 127.0.0.1 "$forge_port" "https://127.0.0.1:$forge_port"
 install_git
 parts=(
     a_short_week_breaks_no_promise
+    a_sample_of_the_sweep_breaks_no_promise
     a_rehearsal_leaves_nothing
     requests_land
     comments_land_requests

@@ -123,15 +123,19 @@ impl Organism {
 
     /// Starts the gate's service, and waits until the nodes have answered it.
     pub fn watch(&self) -> Watch {
+        let mut watch = self.watch_unready();
+        watch.process.wait_ready("the gate's service", watch.address);
+        watch
+    }
+
+    /// Starts the gate's service, and does not wait for it.
+    pub fn watch_unready(&self) -> Watch {
         let config = self.organism_folder().join("clients/gate/gate.toml");
         let mut tool = command(&binary("redlatch"));
         tool.arg("--dir").arg(self.organism_folder());
         tool.args(["gate", "watch", "--repo"]).arg(self.bare());
         let log = self.organism_folder().join("logs/gate.log");
-        let mut watch =
-            Watch { process: Process::start(&mut tool, &log), address: home::setting(&config, "diagnostics") };
-        watch.process.wait_ready("the gate's service", watch.address);
-        watch
+        Watch { process: Process::start(&mut tool, &log), address: home::setting(&config, "diagnostics") }
     }
 
     /// Lets the gate report the outcomes of its claims. Returns how many stay open.

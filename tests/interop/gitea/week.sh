@@ -1,5 +1,6 @@
 # shellcheck shell=bash disable=SC2154 # gitea.sh sources this file, and sets its variables.
-# A team's week behind a relay, with an organism and a repository of its own. WEEK_STEPS and WEEK_SEED choose another run.
+# A team's week and the sweep behind a relay, each with an organism and a repository of its own.
+# WEEK_STEPS and WEEK_SEED choose another run.
 
 a_short_week_breaks_no_promise() {
     # With this seed, persons roll a landing back, another agent copies it, and persons approve the copy.
@@ -9,4 +10,12 @@ a_short_week_breaks_no_promise() {
     api team POST user/repos '{"name":"week","private":true}' >"$work/answer"
     "${week[@]}" --gitea "$origin/team/week.git" | tee "$work/answer" || fail "the week has not held"
     same "$(jq '[.landings, .approvals, .refusals] | index("0")' "$work/answer")" null "the count that is zero"
+}
+
+# SWEEP_CASES and SWEEP_SEED choose another sample, and SWEEP_CASE the cases whose names contain it.
+a_sample_of_the_sweep_breaks_no_promise() {
+    api team POST user/repos '{"name":"sweep","private":true}' >"$work/answer"
+    redlatch chaos --sweep "${SWEEP_CASES:-4}" --seed "${SWEEP_SEED:-1}" --case "${SWEEP_CASE:-approval killed}" \
+        --authority "$work/ca.pem" --token-file "$work/relay.token" --admin-token-file "$work/team.token" \
+        --gitea "$origin/team/sweep.git" | tee "$work/answer" || fail "the sweep has not held"
 }

@@ -131,6 +131,21 @@ mod tests {
         assert_eq!(&content, b"ab\0\0\0\0");
     }
 
+    #[test]
+    fn a_flipped_bit_is_an_error_with_advice() {
+        const KEPT: Table = Table("kept");
+        let folder = tempfile::tempdir().unwrap();
+        let open = || RedbStore::open_reserved(DataFolder::open(folder.path()).unwrap());
+        open().unwrap().put(KEPT, b"key", b"a signed RED").unwrap();
+        let path = folder.path().join("state.redb");
+        let mut bytes = std::fs::read(&path).unwrap();
+        let value = bytes.windows(12).position(|it| it == b"a signed RED").unwrap();
+        bytes[value] ^= 1;
+        std::fs::write(&path, bytes).unwrap();
+        let error = open().err().expect("the damage must be noticed").to_string();
+        assert!(error.contains("is damaged") && error.contains("runbook"), "{error}");
+    }
+
     /// Earlier releases open the store without a reserve.
     #[test]
     fn keeps_the_reserve_while_the_store_grows_and_shrinks_and_opens_without_it() {

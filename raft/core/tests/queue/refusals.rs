@@ -50,6 +50,28 @@ fn persons_decide_a_copy_of_work_that_was_removed_before_its_lines_were_read() {
 }
 
 #[test]
+fn approved_lines_no_longer_hold_up_other_files_but_still_their_own() {
+    let mut world = World::with_queue();
+    remove(&mut world, 2);
+    // Each of these changes has only the refused line, in a file with this path.
+    let mut is_for_persons = |change: u8, path: u32| {
+        let request = world.ask("worker", change);
+        world.carry_to(request, "build");
+        let with_refused_line = |build: &mut BuildV1| {
+            if let BuildResult::Commit(_, contents, _) = &mut build.result {
+                let lines = ChangedLinesV1 { files: vec![FileLinesV1 { path, added: vec![2], removed: Vec::new() }] };
+                **contents = ContentsV1::new(contents.tree.clone(), Some(Vec::new())).with_lines(Some(&lines));
+            }
+        };
+        world.build(request, with_refused_line).unwrap();
+        world.carry_to(request, "landed").contains("persons")
+    };
+    assert!(is_for_persons(4, 77));
+    assert!(!is_for_persons(8, 78));
+    assert!(is_for_persons(16, 2));
+}
+
+#[test]
 fn the_removal_of_a_child_is_no_refusal_of_its_parent() {
     let mut world = World::with_queue();
     let parent = world.ask("worker", 2);

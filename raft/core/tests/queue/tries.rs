@@ -56,6 +56,19 @@ fn the_queue_makes_the_tries_and_the_intent_lists_each_failed_one() {
 }
 
 #[test]
+fn persons_decide_a_change_that_the_runner_cannot_check_and_the_queue_goes_on() {
+    let mut world = with_tries(1);
+    let request = world.ask("agent", 2);
+    try_once(&mut world, request, |it| it.verdict_and_findings.verdict = GateVerdict::NotRun);
+    let text = frozen_text(&mut world, request);
+    assert!(text.contains("WAIVED check: unit") && text.contains("not on its base"), "{text}");
+    assert_eq!(world.phase(request), "persons");
+    let next = world.ask("worker", 4);
+    assert!(!world.carry_to(next, "landed").contains("persons"));
+    assert_replays(&world);
+}
+
+#[test]
 pub(crate) fn persons_decide_a_pass_after_the_last_try_of_a_tree() {
     let mut world = with_tries(2);
     let first = world.ask("agent", 2);

@@ -83,6 +83,28 @@ fn a_command_meets_each_limit() {
 }
 
 #[test]
+fn a_command_cannot_pass_its_failure_off_as_the_sandboxs() {
+    for line in ["bwrap: no space", "redlatch: the command has not started"] {
+        assert_eq!(run(&format!("echo '{line}' >&2; false")), (Ok(1), format!("{line}\n")));
+    }
+}
+
+#[test]
+fn a_checkout_that_cannot_be_prepared_is_no_result() {
+    let (sandbox, _data) = sandbox(|_| {});
+    let folder = tempfile::tempdir_in(sandbox.folder()).expect("a folder");
+    let task = Task {
+        tree: &folder.path().join("absent"),
+        command: "true",
+        time_limit: Duration::from_secs(600),
+        cache: Cache::None,
+        artifacts: None,
+        build: None,
+    };
+    assert!(futures::executor::block_on(sandbox.run(task)).is_err());
+}
+
+#[test]
 fn input_is_empty_and_a_failure_inside_a_pipe_counts() {
     assert_eq!(run("read line || echo nothing"), (Ok(0), "nothing\n".to_owned()));
     assert_eq!(run("false | cat").0, Ok(1));

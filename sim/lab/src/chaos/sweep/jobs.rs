@@ -48,7 +48,7 @@ pub(super) struct Prepared {
     expected: Files,
     /// The entry of the request to approve or to roll back.
     entry: Value,
-    /// The commit of the published receipts before the work. A relay publishes none.
+    /// The commit of the published receipts before the work. `None` if there are none yet.
     receipts: Option<String>,
 }
 

@@ -287,9 +287,13 @@ impl Judge {
         // the branch and the requested head have the same version of it.
         let common = self.files.iter().filter(|(path, blob)| landing.requested_files.get(*path) == Some(blob));
         expected.extend(common.map(|(path, blob)| (path.clone(), blob.clone())));
+        // A file that only the author has changed must be as the author has it.
         let lost = self.taken_back(&landing.commits).into_iter().chain(request.amended_away.clone());
-        for path in lost.filter(|it| landing.files.get(it) != landing.requested_files.get(it)) {
-            self.faults.push(format!("request {id} is reported as landed, but {path} is not as its author has it"));
+        for path in lost {
+            match landing.requested_files.get(&path) {
+                Some(blob) => expected.insert(path, blob.clone()),
+                None => expected.remove(&path),
+            };
         }
         let is_merged = merge_rename_and_edit(&self.files, &commits).is_some_and(|it| it == landing.files);
         let is_wrong = |path: &&String| !is_merged && expected.get(*path) != landing.files.get(*path);

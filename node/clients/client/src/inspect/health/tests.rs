@@ -122,6 +122,25 @@ fn a_held_organism_is_not_green_and_names_the_next_step() {
 }
 
 #[test]
+fn any_overdue_routine_of_any_service_needs_attention() {
+    for party in ["gate/gate", "verifier/v1", "runner/runner", "operator/console"] {
+        expect(State::Attention, "cannot do a new task", |it| {
+            let fault = v1::Fault { routine: "new".into(), text: "cannot do a new task".into(), ..Default::default() };
+            it.report(party).faults.push(fault);
+        });
+    }
+}
+
+#[test]
+fn a_failed_backup_and_a_silent_gate_service_need_attention() {
+    expect(State::Attention, "has failed: no space", |it| it.report("agent/watcher").backup_error = "no space".into());
+    expect(State::Attention, "no drift is noticed", |it| {
+        it.rules.relayed.clear();
+        it.report("gate/gate").silent_ms = 180_000;
+    });
+}
+
+#[test]
 fn an_open_red_is_a_stop_before_any_node_knows_it() {
     let stopped = |change: fn(&mut Facts)| expect(State::Stopped, "has signed a RED", change);
     stopped(|it| it.report("sentinel/sentinel").open_reds = 1);

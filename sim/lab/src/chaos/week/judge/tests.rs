@@ -44,6 +44,25 @@ fn is_missed(judge: &mut Judge, id: String, commits: &[Commit]) -> bool {
 }
 
 #[test]
+fn a_landing_after_a_revert_must_bring_the_feature_or_fail() {
+    let stack = [commit("a", "1.txt", true), commit("b", "2.txt", true)];
+    let revert = [commit("r", "1.txt", false)];
+    for (paths, is_right) in [(&["1.txt", "2.txt"][..], true), (&["2.txt"], false), (&[], true)] {
+        let mut judge = Judge::default();
+        for (commits, paths) in [(&stack[..1], &["1.txt"][..]), (&revert, &[])] {
+            let id = ask(&mut judge, commits);
+            land(&mut judge, &id, commits, paths).expect("as requested");
+        }
+        let again = ask(&mut judge, &stack);
+        if paths.is_empty() {
+            assert!(!is_missed(&mut judge, again, &stack));
+        } else {
+            assert_eq!(land(&mut judge, &again, &stack, paths).is_ok(), is_right, "{paths:?}");
+        }
+    }
+}
+
+#[test]
 fn notices_a_lost_removal() {
     let stack = [commit("a", "1.txt", true), commit("b", "1.txt", false)];
     for (paths, is_right) in [(&[][..], true), (&["1.txt"], false)] {
