@@ -111,6 +111,7 @@ fires() {
 END
 }
 fires Degraded 'redlatch_health_problems_count{effect="degraded"}' 0 1+0x15
+fires RoutineOverdue redlatch_routine_is_overdue 0 1+0x15
 fires PartyDown 'redlatch_health_party_is_down{role="node",name="n1"}' 0 1+0x15
 fires WatcherDown redlatch_health_problems_count 0 stale
 fires MetricsMissing 'up{job="redlatch"}' 1 0+0x15

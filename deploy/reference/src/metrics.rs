@@ -21,12 +21,13 @@ the code of a refusal, appear with the first such event. No process decides anyt
 
 /// The heading, path prefix and introduction of each section. A metric goes into the section with the longest prefix
 /// that matches the path of its source file.
-const SECTIONS: [(&str, &str, &str); 13] = [
+const SECTIONS: [(&str, &str, &str); 14] = [
     (
         "Every process",
         "proto/service/",
         "All services have these metrics. `redlatch gate watch` has only those of its certificate, its disks and its routines.",
     ),
+    ("Background routines", "proto/base/src/routine", "All services have these metrics too."),
     ("Node", "node/src/", ""),
     (
         "Quarantined node",

@@ -228,13 +228,15 @@ pub(crate) fn rollback_answered(state: &mut Authority, order: &RollbackOrderV1, 
 
 /// Called when a landing has taken effect. If persons have approved it with a warning about forgotten or unknown
 /// lines, or with a warning about a failed rollback, later landings no longer get that warning. From [`STOP_LEVEL`]
-/// on, refused lines that it has brought no longer hold up other files.
+/// on, a tiny refused change that it has brought no longer holds up other files.
 pub(crate) fn landed(state: &mut Authority, digest: &IntentDigest) -> Option<()> {
     let is_lenient = state.feature_level() >= STOP_LEVEL;
     let live = state.intents.get(digest)?;
     let intent = &live.intent;
     let warning = intent.declined_optional.as_ref()?;
-    if is_lenient && let Some((decliner, lines)) = warning.decliner_optional.as_ref().zip(live.lines.as_ref()) {
+    // Outside the queue the proposer lists the lines, and no party checks them if persons decide.
+    let read_by_gate = live.lines.as_ref().filter(|_| is_lenient && intent.request_optional.is_some());
+    if let Some((decliner, lines)) = warning.decliner_optional.as_ref().zip(read_by_gate) {
         state.declined.approved_despite(decliner, lines);
     }
     if warning.relation == DeclineRelation::Forgotten {

@@ -139,7 +139,7 @@ is_restored() {
     burn o
     install_packages
     on ci tar -x <backup.tar
-    { cat media/a/root.key relay.token && echo sign; } | server restore backup >play.log 2>&1 &
+    { cat media/a/root.key relay.token && echo sign && cat admin.token; } | server restore backup >play.log 2>&1 &
     approving $!
     said "ready: $site"
     has_stored_no_root_key

@@ -21,6 +21,7 @@ use super::{Dialogue, forge, units};
 /// [`Failure`] of the first step that fails. A repeat continues there.
 pub async fn repair(dialogue: &impl Dialogue, reporter: &Reporter) -> Result<(), Failure> {
     let _lock = host::enter()?;
+    host::check_not_grown().await?;
     let settings = ServerSettings::read_existing()?;
     let token = forge::ask_token(dialogue, forge::ADMINISTRATOR)?;
     protect(&settings, &token, reporter).await?;

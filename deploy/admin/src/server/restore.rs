@@ -107,9 +107,12 @@ async fn end_emergency(
     dialogue: &impl Dialogue,
     reporter: &Reporter,
 ) -> Result<(), Failure> {
-    match forge::ask_token(dialogue, forge::ADMINISTRATOR) {
-        Ok(token) => repair::protect(settings, &token, reporter).await?,
-        Err(_) => reporter.notice("the forge's rule stays as it is; if it was lifted, run redlatch server repair"),
+    let protected =
+        async { repair::protect(settings, &forge::ask_token(dialogue, forge::ADMINISTRATOR)?, reporter).await };
+    if let Err(failure) = protected.await {
+        let cause = failure.text;
+        reporter
+            .notice(format!("the forge's rule stays as it is ({cause}); if it was lifted, run redlatch server repair"));
     }
     Box::pin(repair::adopt(settings, reporter)).await
 }

@@ -474,7 +474,7 @@ impl RepositoryContext {
                 let drift = weakness.or(drift_text(&seen.moved));
                 rounds.show(
                     drift
-                        .map(|it| format!("ALARM: {it}"))
+                        .map(|it| format!("raises an ALARM about the repository: {it}"))
                         .or(fault.map(|it| format!("cannot survey the forge yet: {it}"))),
                 );
             }

@@ -67,7 +67,7 @@ pub(crate) struct DeclinedLanding {
     /// The changed lines. `None` if they are unknown, as they are below feature level 11.
     #[n(4)]
     pub(crate) lines: Option<ChangedLinesV1>,
-    /// The files whose lines persons have since approved in other work. They match only under their own path.
+    /// The files with a tiny change that persons have since approved in other work. They match only under their own path.
     #[n(5)]
     #[cbor(skip_if = "BTreeSet::is_empty")]
     pub(crate) common_files: BTreeSet<u32>,
@@ -139,7 +139,7 @@ impl Declined {
         let approved = LineIndex::of(approved);
         for refused in self.recent.iter_mut().filter(|it| it.decliner == *decliner) {
             let files = refused.lines.iter().flat_map(|it| &it.files);
-            refused.common_files.extend(files.filter(|it| approved.has_all_of(it)).map(|it| it.path));
+            refused.common_files.extend(files.filter(|it| approved.has_tiny(it)).map(|it| it.path));
         }
     }
 

@@ -62,8 +62,10 @@ impl LineIndex {
         refused.files.iter().any(|it| self.repeats_file(it, common_files))
     }
 
-    pub(super) fn has_all_of(&self, refused: &FileLinesV1) -> bool {
-        lines_of(refused).iter().all(|it| self.places.contains_key(it))
+    /// Whether the refused change is as small as one that many files make, and the landing has all of it.
+    pub(super) fn has_tiny(&self, refused: &FileLinesV1) -> bool {
+        let lines = lines_of(refused);
+        lines.len() < OTHER_PATH_LINES_MIN && lines.iter().all(|it| self.places.contains_key(it))
     }
 
     fn repeats_file(&self, refused: &FileLinesV1, common_files: &BTreeSet<u32>) -> bool {

@@ -93,7 +93,7 @@ pub(super) async fn problems(office: &Office) -> Result<Vec<String>, Failure> {
 /// Ends every open request, and every stop.
 pub(super) async fn withdraw_all(office: &Office) -> Result<(), Failure> {
     for entry in office.answer("queue").await?["entries"].as_array().into_iter().flatten() {
-        office.ask(&format!("--as approver queue remove {} --reason left", text(&entry["request"]))).await?;
+        office.ask(&format!("--as {} queue remove {}", text(&entry["agent"]), text(&entry["request"]))).await?;
     }
     if office.answer("governance").await?["grounds"][0].is_null() { Ok(()) } else { end_stops(office).await }
 }
@@ -131,12 +131,14 @@ pub(super) async fn restore(office: &mut Office, wrapper: &[OsString]) -> Result
 }
 
 impl Jobs<'_> {
-    /// Commits a new file on `base`, in place of the files of earlier jobs. Returns the branch's files after that.
+    /// Commits a new file on `base`. A large file replaces the earlier large ones. Returns the branch's files after that.
     async fn commit(&self, agent: &str, base: &str, bytes: usize) -> Result<Files, Failure> {
         let Jobs { office, number } = self;
         office.git(agent, &format!("reset -q --hard {base}")).await?;
-        office.git(agent, "rm -q --ignore-unmatch -- *.txt").await?;
-        let name = format!("{number}-{agent}.txt");
+        if bytes == LARGE_BYTES {
+            office.git(agent, &format!("rm -q --ignore-unmatch -- *-{LARGE_BYTES}.txt")).await?;
+        }
+        let name = format!("{number}-{agent}-{bytes}.txt");
         let mut content = vec![0; bytes];
         ChaCha20Rng::seed_from_u64(number * 2 + u64::from(agent == TRUSTED)).fill_bytes(&mut content);
         let lines = content.chunks(50).map(|it| hex::encode(it) + "\n");
