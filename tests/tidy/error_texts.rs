@@ -45,6 +45,8 @@ const CLASSIFIERS: &[(&str, &str)] = &[
     ("proto/link/src/fetch_checks.rs", "messages"),
     ("sim/lab/src/bench/decide/candidate.rs", "messages"),
     ("sim/lab/src/demo/repository.rs", "messages"),
+    // Bubblewrap.
+    ("node/executors/runner/src/sandbox/launch.rs", "messages"),
     // Git LFS.
     ("node/clients/client/src/checkout/lfs.rs", "reason"),
     ("node/clients/client/src/work/land/lfs.rs", "messages"),

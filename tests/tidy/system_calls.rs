@@ -45,11 +45,12 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
         call: "fs::write(",
         with: "",
         // The engine writes its stop record after the disk has failed, so a plain write must do. The files of a
-        // cgroup cannot be replaced.
+        // cgroup cannot be replaced. The sweep damages files on purpose.
         allowed_files: &[
             "proto/base/src/file.rs",
             "raft/store/src/rocks.rs",
             "node/executors/runner/src/sandbox/cgroup.rs",
+            "sim/lab/src/chaos/sweep/disks.rs",
         ],
         instead: "redlatch_base::file::replace_file: whole or not at all, synced",
     },

@@ -11,6 +11,7 @@
 //! - [`attestation`] reads what build systems sign, for agents and verifiers.
 //! - [`rebuild`] builds the commit of a landing request, and [`changed_lines`] lists what a commit changes.
 //! - [`fetch_checks`] says how git checks a fetch, and [`candidate_pack`] says what can replace a fetch.
+//! - [`leftovers`] clears a clone after a killed git.
 //! - `model` asks a language model, for verifiers and reviewers. It needs the feature `outside-http`.
 //! - [`prefix`] checks the resource prefixes that people type, and [`spelling`] checks their patterns and refs.
 //!
@@ -26,6 +27,7 @@ pub mod fetch_checks;
 pub mod follow;
 pub mod founding;
 pub mod json;
+pub mod leftovers;
 #[cfg(all(feature = "outside-http", not(madsim)))]
 pub mod model;
 pub mod nodes;

@@ -218,10 +218,7 @@ impl Drop for OpenStore {
         // The thread ends when the channel closes. It finishes its current fsync first.
         self.waiting = None;
         if let Some(syncer) = self.syncer.take() {
-            #[expect(
-                clippy::let_underscore_must_use,
-                reason = "if the thread panicked, the panic has already been printed"
-            )]
+            #[expect(clippy::let_underscore_must_use, reason = "a panic was printed already")]
             let _ = syncer.join();
         }
     }
@@ -263,10 +260,7 @@ impl Engine for RocksEngine {
         let synced = (written.is_ok() && durability == Durability::Synced).then(|| {
             let (reply, answer) = oneshot::channel();
             if let Some(waiting) = &self.open.waiting {
-                #[expect(
-                    clippy::let_underscore_must_use,
-                    reason = "if the thread has ended, this drops `reply`, and waiting for `answer` fails below"
-                )]
+                #[expect(clippy::let_underscore_must_use, reason = "waiting for `answer` fails too")]
                 let _ = waiting.send(reply);
             }
             // The future holds the store open until the fsync has ended.
@@ -424,10 +418,7 @@ impl Store {
         if self.fuse.check().is_ok() && !self.is_read_only {
             if matches!(fault.first(), StorageFault::Full { .. }) {
                 // If the removal fails, the only harm is that the file `stopped` may not fit.
-                #[expect(
-                    clippy::let_underscore_must_use,
-                    reason = "without the space, only the file `stopped` may not fit"
-                )]
+                #[expect(clippy::let_underscore_must_use, reason = "at worst `stopped` does not fit")]
                 let _ = fs::remove_file(self.dir.join("ballast"));
             }
             #[expect(clippy::let_underscore_must_use, reason = "the log has the fault too")]
@@ -640,10 +631,7 @@ fn ensure_ballast(dir: &Path, bytes: u64) -> Result<(), StorageFault> {
         Ok(())
     };
     allocate().map_err(|error| {
-        #[expect(
-            clippy::let_underscore_must_use,
-            reason = "a partial ballast is useless, and the node needs its space to start again"
-        )]
+        #[expect(clippy::let_underscore_must_use, reason = "the node can start with a partial ballast")]
         let _ = fs::remove_file(&path);
         match error.kind() {
             io::ErrorKind::StorageFull => StorageFault::Full {

@@ -14,8 +14,9 @@ a_short_week_breaks_no_promise() {
 
 # SWEEP_CASES and SWEEP_SEED choose another sample, and SWEEP_CASE the cases whose names contain it.
 a_sample_of_the_sweep_breaks_no_promise() {
+    local cases=(--case "${SWEEP_CASE:-emptied gate forge/HEAD}" --case 'approval killed-late gate git push')
     api team POST user/repos '{"name":"sweep","private":true}' >"$work/answer"
-    redlatch chaos --sweep "${SWEEP_CASES:-4}" --seed "${SWEEP_SEED:-1}" --case "${SWEEP_CASE:-approval killed}" \
+    redlatch chaos --sweep "${SWEEP_CASES:-4}" --seed "${SWEEP_SEED:-1}" "${cases[@]}" \
         --authority "$work/ca.pem" --token-file "$work/relay.token" --admin-token-file "$work/team.token" \
         --gitea "$origin/team/sweep.git" | tee "$work/answer" || fail "the sweep has not held"
 }

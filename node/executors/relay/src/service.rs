@@ -13,6 +13,7 @@
 //! A *survey* compares the forge's refs with the journal. A *weakness* is a flaw in the forge's rules that lets others
 //! move a protected ref. To *fence off* a push is to move a helper branch, so that the push fails if it arrives late.
 
+mod repair;
 mod requests;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -226,6 +227,8 @@ impl Gates {
             self.loops.push(thread.boxed_local());
         }
         let address = loaded.diagnostics.clone();
+        let routines = self.shell.diagnostics.readiness.routines().clone();
+        self.loops.push(repair::run(routines, served.name.clone(), loaded.state.join(Store::FOLDER)).boxed_local());
         let loaded = Arc::new(loaded);
         self.loops.push(served.clone().probe_access(Arc::clone(&loaded)).boxed_local());
         self.loops.push(served.carry_queue(loaded).boxed_local());

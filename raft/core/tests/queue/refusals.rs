@@ -60,7 +60,8 @@ fn approved_lines_no_longer_hold_up_other_files_but_still_their_own() {
         let with_refused_line = |build: &mut BuildV1| {
             if let BuildResult::Commit(_, contents, _) = &mut build.result {
                 let lines = ChangedLinesV1 { files: vec![FileLinesV1 { path, added: vec![2], removed: Vec::new() }] };
-                *contents = ContentsV1::new(contents.tree.clone(), Some(Vec::new())).with_lines(Some(&lines));
+                let ancestors = contents.ancestors().map(<[_]>::to_vec);
+                *contents = ContentsV1::new(contents.tree.clone(), ancestors).with_lines(Some(&lines));
             }
         };
         world.build(request, with_refused_line).unwrap();

@@ -65,6 +65,7 @@ impl ProcessError for LfsError {
     fn code(&self) -> ExitCode {
         match self {
             LfsError::Outage(_) => ExitCode::Unavailable,
+            LfsError::TooLarge { .. } | LfsError::Wrong(_) => ExitCode::Refused,
             _ => ExitCode::Error,
         }
     }

@@ -3,12 +3,13 @@
 //! Git's own check decides whether a clone is damaged. So no list of symptoms is needed, and an outage of the source
 //! deletes nothing.
 
-use std::path::Path;
+use std::fs;
 use std::sync::Arc;
-use std::{fs, io};
+use std::time::Duration;
 
 use redlatch_base::file::FileError;
 use redlatch_base::world;
+use redlatch_link::leftovers;
 
 use super::Quarantine;
 use crate::evaluate::NoReport;
@@ -72,8 +73,8 @@ impl Quarantine {
 
 async fn check(git: &Git) -> Result<Found, GitFault> {
     let folder = &git.folder;
-    remove_locks(folder).map_err(FileError::io("unlock", folder))?;
-    match git.run("fsck", &["fsck", "--connectivity-only", "--no-dangling", "--no-progress"]).await {
+    leftovers::remove(folder, Duration::ZERO).map_err(FileError::io("unlock", folder))?;
+    match git.run("fsck", &leftovers::CHECK).await {
         Ok(_) => Ok(Found::Sound),
         Err(fault @ GitFault::Failed { .. }) => {
             tracing::warn!(%fault, clone = %folder.display(), "a clone is damaged, and is made again");
@@ -82,17 +83,4 @@ async fn check(git: &Git) -> Result<Found, GitFault> {
         }
         Err(fault) => Err(fault),
     }
-}
-
-fn remove_locks(folder: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
-        let entry = entry?;
-        let path = entry.path();
-        if entry.file_type()?.is_dir() {
-            remove_locks(&path)?;
-        } else if path.extension().is_some_and(|it| it == "lock") {
-            fs::remove_file(path)?;
-        }
-    }
-    Ok(())
 }

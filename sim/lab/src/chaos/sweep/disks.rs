@@ -25,7 +25,7 @@ pub(super) struct Disks {
     folders: Vec<(Party, PathBuf)>,
     mounted: Vec<PathBuf>,
     /// The fillers and locks that are in place.
-    planted: RefCell<Vec<PathBuf>>,
+    obstacles: RefCell<Vec<PathBuf>>,
     /// The files that were emptied last, with their earlier content.
     emptied: Vec<(PathBuf, Vec<u8>)>,
 }
@@ -68,7 +68,7 @@ impl Disks {
         let folders = [(Party::Gate, gate.to_owned()), (Party::Runner, "clients/runner/state".to_owned())];
         let folders = folders.into_iter().chain(of_verifiers);
         let folders = folders.map(|(party, it)| (party, office.path("organism").join(it))).collect();
-        Disks { folders, mounted: Vec::new(), planted: RefCell::default(), emptied: Vec::new() }
+        Disks { folders, mounted: Vec::new(), obstacles: RefCell::default(), emptied: Vec::new() }
     }
 
     /// Moves each folder to a disk of its own. The services must not run.
@@ -124,7 +124,7 @@ impl Disks {
             resize(folder, (space.f_blocks - space.f_bfree) * space.f_frsize + MARGIN_BYTES).await?;
             let path = folder.join("filler");
             let mut filler = std::fs::File::create(&path).map_err(FileError::io("create", &path))?;
-            self.planted.borrow_mut().push(path.clone());
+            self.obstacles.borrow_mut().push(path.clone());
             match std::io::copy(&mut std::io::repeat(0).take(DISK_BYTES), &mut filler) {
                 Err(error) if error.kind() == ErrorKind::StorageFull => {}
                 other => return Err(failed(format!("cannot fill {}: {other:?}", folder.display()))),
@@ -137,18 +137,18 @@ impl Disks {
     pub(super) fn lock(&self, kind: &KindOfFile) -> Result<(), Failure> {
         for path in self.files_of(kind).iter().map(|it| file::beside(it, ".lock")) {
             std::fs::write(&path, "").map_err(FileError::io("create", &path))?;
-            self.planted.borrow_mut().push(path);
+            self.obstacles.borrow_mut().push(path);
         }
         Ok(())
     }
 
     /// Removes fillers and locks, as far as the services have not.
     pub(super) async fn heal(&self) -> Result<(), Failure> {
-        let planted = self.planted.take();
-        for path in planted.iter().filter(|it| it.exists()) {
+        let obstacles = self.obstacles.take();
+        for path in obstacles.iter().filter(|it| it.exists()) {
             std::fs::remove_file(path).map_err(FileError::io("remove", path))?;
         }
-        for folder in self.mounted.iter().filter(|_| !planted.is_empty()) {
+        for folder in self.mounted.iter().filter(|_| !obstacles.is_empty()) {
             resize(folder, DISK_BYTES).await?;
         }
         Ok(())

@@ -141,7 +141,7 @@ impl Jobs<'_> {
         let name = format!("{number}-{agent}-{bytes}.txt");
         let mut content = vec![0; bytes];
         ChaCha20Rng::seed_from_u64(number * 2 + u64::from(agent == TRUSTED)).fill_bytes(&mut content);
-        let lines = content.chunks(50).map(|it| hex::encode(it) + "\n");
+        let lines = content.chunks(1_000).map(|it| hex::encode(it) + "\n");
         office.write(agent, &name, &String::from_iter(lines))?;
         office.git(agent, "add --all").await?;
         office.git(agent, &format!("commit -q -m {name}")).await?;

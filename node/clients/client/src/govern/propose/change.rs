@@ -261,7 +261,7 @@ impl Promotion {
             .texts("resources", self.resources.iter().map(parse::written))
             .texts("mode", self.mode)
             .unless("tier", self.tier, "A1")
-            .unless("budget", self.budget, "100")
+            .unless("budget", self.budget, "15000")
             .texts("daily_budget", self.daily_budget)
             .unless("life", self.life, "2592000")
     }

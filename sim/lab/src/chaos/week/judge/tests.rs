@@ -1,3 +1,5 @@
+//! What the judge notices, and what it excuses.
+
 use super::*;
 
 fn commit(id: &str, path: &str, is_added: bool) -> Commit {
