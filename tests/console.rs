@@ -330,10 +330,12 @@ pub(crate) fn resolve_from_the_inbox(organism: &Organism) {
     let page = browser.page();
     page.open(&console.start_url);
     page.wait_for_text("main", "Its outcome is unknown");
-    page.click_and_leave("main li a[href*='/intents/']");
+    let link = page.evaluate("document.querySelector('main li a[href*=\"/intents/\"]').href");
+    page.open(link.as_str().expect("an address"));
+    page.wait_for("the page has loaded", "document.readyState === 'complete'");
     page.click("#choice-failed");
-    page.click_and_leave("#propose");
-    organism.approve("approver", &organism.waiting_intent()).assert_exit(0, &[]);
+    page.click("#propose");
+    organism.approve("deputy", &organism.waiting_intent()).assert_exit(0, &[]);
     eventually("it is resolved", STEP_TIMEOUT, || organism.status()["unresolved"][0].is_null().then_some(()));
     console.stop();
 }

@@ -387,12 +387,16 @@ impl Story {
         self.types("olga", "redlatch propose reset --cause \"a drill\"");
         self.anna_approves_if(page, "the first drill");
         page.wait_for_text("#next-step", "the grants of robin are at tier A0");
+        // The story lands without the gate's service, but without that service the organism is not green.
+        let watch = format!("redlatch --config {GATE}/gate.toml gate watch --repo {BARE}");
+        let mut service = self.machines[GIT].start(&watch, "watch.log");
         page.wait_for_text("#strip", "Running");
         let green = eventually("nothing is stopped", STEP_TIMEOUT, || {
             Some(self.machines["olga"].run("redlatch status 2>&1")).filter(|it| it.code == Some(0))
         });
         assert!(green.out.contains("propose builds --service"), "{}", green.out);
         self.remember("olga", "redlatch status", &green.out);
+        service.stop("the gate's service");
     }
 
     /// Verifies a receipt on the machine without a network.

@@ -100,7 +100,10 @@ fn the_production_organism_of_the_second_release_reaches_the_latest_level_and_ad
         eventually("only the hold keeps the organism from being green", STEP_TIMEOUT, || {
             let is_expected = story.ask("upgrade check")["obstacles"] == obstacles;
             let status = story.ask("status");
-            let problems = status["problems"].as_array()?.iter().filter(|it| it["effect"] != "degraded");
+            // The gates' services do not run here.
+            let is_of_gate = |it: &Value| it["next"].as_str().is_some_and(|it| it.contains("gate watch"));
+            let problems =
+                status["problems"].as_array()?.iter().filter(|it| it["effect"] != "degraded" && !is_of_gate(it));
             let is_only_held = problems.map(|it| &it["next"]).eq([&json!("Run redlatch upgrade check")]);
             (is_expected && is_only_held && status["stop_path_proven"] == true).then_some(())
         });

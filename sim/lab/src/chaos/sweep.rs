@@ -118,6 +118,10 @@ impl Sweep {
         // With one try, a job notices each try that a trouble uses up.
         self.office.decide("check test --tries 1").await?;
         self.office.stop().await;
+        if !self.office.has_forge() {
+            // Git makes the file `packed-refs` sooner or later, and its lock needs a case.
+            self.office.git(jobs::GATED, "pack-refs").await?;
+        }
         self.git_calls.install(&mut self.office)?;
         self.disks.mount().await?;
         self.office.start().await?;

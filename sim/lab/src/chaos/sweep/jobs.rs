@@ -30,7 +30,7 @@ const SUPERVISED: &str = "dave";
 const LARGE_BYTES: usize = 300_000;
 const SMALL_BYTES: usize = 16;
 const RECEIPTS: &str = "refs/redlatch/receipts";
-const GATED: &str = "organism/repositories/demo.git";
+pub(super) const GATED: &str = "organism/repositories/demo.git";
 const BACKUP: &str = "../backup";
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 

@@ -16,7 +16,7 @@ use crate::chaos::system::{self, failed};
 /// The number of lines in the file of a change. An amendment adds one line.
 const LINES: u64 = 10;
 /// The key that an agent uses again and again, for different commits.
-const REUSED_KEY: &str = "0123456789abcdef0123456789abcdef";
+const REUSED_KEY: &str = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
 /// The landing methods from which an agent picks at random, as options of `land`. Repeated entries are more likely.
 /// With the empty entry, the commit lands exactly as it is.
 const METHODS: [&str; 7] = ["", " --rebase", " --rebase", " --merge", " --squash", " --squash", " --squash"];
