@@ -177,7 +177,7 @@ impl Scenario {
 }
 
 /// All scenarios.
-pub const ALL: [Scenario; 65] = [
+pub const ALL: [Scenario; 66] = [
     Scenario { name: "calm", nodes: 3, run: |world, _| Box::pin(calm(world)) },
     Scenario { name: "leader_killed", nodes: 3, run: |world, it| Box::pin(leaders::killed(world, it)) },
     Scenario { name: "split_votes", nodes: 3, run: |world, it| Box::pin(leaders::split_votes(world, it)) },

@@ -349,7 +349,7 @@ pub async fn serve(
     stop: impl Future<Output = ()> + Send,
 ) -> Result<(), TransportError> {
     let Listener { address, rule } = listener;
-    let _ = routes.rule.set(rule);
+    crate::Ignore::ignore(routes.rule.set(rule), "only the first rule counts");
     match routes.router {
         Some(router) => router
             .serve_with_shutdown(address, stop)
