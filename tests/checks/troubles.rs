@@ -17,7 +17,7 @@ fn an_open_branch_is_the_first_line_until_one_command_ends_the_emergency() {
         Some(clone.run("status")).filter(|it| it.out.starts_with("OPEN"))
     });
     status.assert_exit(1, &[]);
-    let stop = organism.tool_as("operator", &[], &["red", "raise", "--scope", "subject:agent", "--reason", "x"]);
+    let stop = Answer::of(&mut clone.command("operator", "red raise --scope subject:agent --reason x"));
     assert!(stop.out.starts_with("OPEN"), "{stop:#?}");
     // The proposal waits until the stop is complete.
     organism.propose_and_approve(&["reset", "--cause", "over"]);

@@ -95,7 +95,8 @@ fn names_the_file_whose_lfs_content_is_missing_or_wrong() {
         let bench = Bench::new();
         bench.shell(damage);
         let failure = bench.build().expect_err("a failure");
-        assert!(failure.text.starts_with(cause) && failure.code == ExitCode::Error, "{failure}");
+        let code = if cause.contains("pointer") { ExitCode::Refused } else { ExitCode::Error };
+        assert!(failure.text.starts_with(cause) && failure.code == code, "{failure}");
     }
 }
 
