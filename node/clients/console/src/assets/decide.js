@@ -8,7 +8,8 @@
 (() => {
   const section = document.getElementById("decision");
   const reason = section.querySelector("input[type=text]");
-  const buttons = [...section.querySelectorAll("button")];
+  // The form for an unknown outcome proposes, and signs nothing.
+  const buttons = [...section.querySelectorAll("button:not(#propose)")];
   const needsReason = (button) => "needsReason" in button.dataset;
   const readElsewhere = document.getElementById("read-elsewhere");
   const sendBack = document.getElementById("send-back");
