@@ -15,15 +15,20 @@ export GIT_{AUTHOR,COMMITTER}_NAME=bench GIT_{AUTHOR,COMMITTER}_EMAIL=bench@exam
 gated="$REDLATCH_DIR/repositories/demo.git" scan="$REDLATCH_DIR/clients/gate/state/receipts.json"
 
 fail() { tail "$work"/*.log >&2 && exit 1; }
-await() { until "$@"; do kill -0 "$dev" && sleep 0.2 || fail; done; }
+await() {
+    until "$@"; do
+        kill -0 "$dev" || fail
+        sleep 0.2
+    done
+}
 commit() { echo "$1" >file && git add file && git commit --quiet --message "$1"; }
 leaves() { redlatch -o json status | jq '[.nodes[].tree_size | tonumber] | max'; }
 audit() { redlatch audit main --source "$gated" --since main~5 --policy ../organism/trust-policy.txt >../audit.log 2>&1; }
-land() {
+land_one() {
     commit "$RANDOM$RANDOM"
     redlatch land --wait 600 >../land.log 2>&1 || fail
-    await audit
 }
+land() { land_one && await audit; }
 start_gate() {
     redlatch gate watch --repo "$gated" >../gate.log 2>&1 &
     gate=$!
@@ -62,7 +67,7 @@ redlatch dev ../organism --ready-within 600 --repo . --check 'cat file' >../dev.
 dev=$!
 await grep -qs '^ready' ../dev.log
 while [ "$(leaves)" -le $((many + 1000)) ]; do redlatch bench append --clients 64 --seconds 10 --warmup 0 >../append.log 2>&1 || fail; done
-for _ in $(seq 6); do commit "$RANDOM$RANDOM" && redlatch land --wait 600 >../land.log 2>&1 || fail; done
+for _ in $(seq 6); do land_one; done
 for _ in $(seq "$landings"); do land; done
 kill "$(cat ../organism/run/gate.pid)"
 await grep -qs 'gate stopped' ../dev.log
