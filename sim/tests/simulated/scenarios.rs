@@ -51,8 +51,8 @@ scenarios! {
     a_damaged_log_is_refused_and_its_node_returns "damaged_log" [1];
     a_quarantined_node_rejoins_while_landings_go_on "quarantine" [1];
     a_roster_change_in_a_partition_loses_nothing "roster_change_in_partition" [1, 2];
-    the_history_outlives_every_node "every_node_is_replaced" [1, 2];
     a_removed_leader_hands_over "leader_is_replaced" [1, 2];
+    the_history_outlives_every_node "every_node_is_replaced" [1, 2];
     an_admitted_node_replaces_a_dead_one "node_is_replaced" [1, 2];
     the_roster_changes_under_random_faults "roster_random" [1, 5024, 5030, 6066, 65103];
     a_leader_that_keeps_a_red_is_deposed "leader_keeps_a_red" [1, 2, 3];
