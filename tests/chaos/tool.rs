@@ -96,7 +96,7 @@ fn a_sample_of_the_sweep_breaks_no_promise() {
     sweep.args(["-o", "json", "chaos", "--sweep", "--seed", "1"]).env("TMPDIR", folder.path()).env(MARK, folder.path());
     let cases = [
         "approval full gate disk",
-        "alarm locked gate demo.git/packed-refs",
+        "alarm locked gate repositories/demo.git/packed-refs",
         "landing emptied verifiers quarantine/sha1.git/refs/redlatch/candidate/*",
         "landing killed gate git merge-tree 1",
         "landing killed runner git read-tree 1",
