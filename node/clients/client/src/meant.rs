@@ -213,7 +213,9 @@ mod tests {
     #[test]
     fn names_a_feature_that_the_branch_has_reverted() {
         let it = Clone::new();
-        let (plain, with_feature, beside) = ("1\n2\n3\n4\n5\n", "feature\n1\n2\n3\n4\n5\n", "1\n2\n3\n4\n5\n6\n");
+        let plain = "1\n2\n3\n4\n5\n";
+        let with_feature = "feature\n1\n2\n3\n4\n5\n";
+        let beside = "1\n2\n3\n4\n5\n6\n";
         let root = it.commit(None, "Begin", &[("shared", plain)]);
         let feature = it.commit(Some(&root), "Feature", &[("new", "x"), ("shared", with_feature)]);
         let squashed = it.commit(Some(&root), "Feature, squashed", &[("new", "x"), ("shared", with_feature)]);
