@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
+use redlatch_base::routine::Routine;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_link::follow::{Batch, FollowedEvent, Follower, ProvenLatches, SyncState, Wanted};
 use redlatch_link::nodes::Nodes;
@@ -181,6 +182,7 @@ pub(crate) async fn journal<S: Store>(
     mut follower: Follower,
     actuator: ExpectedParty,
     condition: Condition,
+    following: Routine,
 ) {
     let mut saved_position = follower.position();
     let mut next_comparison = Monotonic::now();
@@ -198,6 +200,7 @@ pub(crate) async fn journal<S: Store>(
             if is_busy || is_notified { follower.read_on(wanted).await } else { follower.read_on_change(wanted).await };
         match read {
             Ok(batch) => {
+                following.succeeded();
                 is_busy |= !batch.at_end;
                 if let Some(trust) = &batch.trust {
                     actuator.update(&trust.in_force().roster.actuator);
@@ -216,7 +219,11 @@ pub(crate) async fn journal<S: Store>(
                     }
                 }
             }
-            Err(error) => tracing::debug!(%error, "cannot read the next leaves of the journal yet"),
+            Err(error) => {
+                // The error names a node, so it would be new to the routine's log in every round.
+                tracing::debug!(%error, "cannot read the next leaves of the journal yet");
+                following.note(Err("no node sends the next leaves"));
+            }
         }
         let pause = if is_busy { READ_PAUSE_BUSY } else { world::poll_pause(READ_PAUSE_IDLE) };
         // Read on after a timeout as well as after a notification.

@@ -18,11 +18,12 @@ use std::sync::{Arc, RwLock};
 
 use rand_chacha::ChaCha20Rng;
 use redlatch_base::key_value::Store;
+use redlatch_base::routine::Routine;
 use redlatch_base::transport::{Credentials, Dialer, Listener, Routes};
 use redlatch_base::world::Monotonic;
 use redlatch_base::{Role, setup, world};
 use redlatch_cedar::Policies;
-use redlatch_link::follow::{Follower, Trust, catch_up_and_check};
+use redlatch_link::follow::{FOLLOWING, Follower, Trust, catch_up_and_check};
 use redlatch_service::diagnostics::{Condition, Readiness, Registry};
 use redlatch_service::pins::{ExpectedParty, PartyService, monitor_party};
 use redlatch_service::running::Running;
@@ -96,13 +97,14 @@ pub struct SentinelProcess {
     running: Running,
 }
 
-/// The conditions of the readiness check, by name.
+/// The parts of the readiness check, by name.
 struct Conditions {
     journal: Condition,
     actuator: Condition,
     stop_path: Condition,
     pins: Condition,
     outbox: Condition,
+    following: Routine,
 }
 
 impl Conditions {
@@ -114,6 +116,7 @@ impl Conditions {
             stop_path: readiness.condition("stop_path", "no test pulse was sent yet"),
             pins: readiness.condition("pins", "the actuator was not yet asked for its build and policy"),
             outbox: readiness.condition("outbox", "not started yet"),
+            following: readiness.routines().add(FOLLOWING, ""),
         }
     }
 }
@@ -158,7 +161,8 @@ impl SentinelProcess {
         running.spawn(follow::update_metrics(Arc::clone(&context), conditions.outbox, report_sender));
         let actuator = ExpectedParty::new(actuator, genesis.kind);
         running.spawn(monitor_party(actuator_link, runs_as, actuator.clone(), conditions.pins));
-        let journal = follow::journal(Arc::clone(&context), follower, actuator, conditions.journal);
+        let journal =
+            follow::journal(Arc::clone(&context), follower, actuator, conditions.journal, conditions.following);
         running.spawn(journal);
         if let Some((counter, condition)) = counter {
             running.spawn(counter::keep(context, counter, condition));

@@ -46,6 +46,7 @@ mod trust;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use redlatch_base::routine::Plan;
 use redlatch_base::transport::{Dialer, TransportError};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
@@ -67,6 +68,8 @@ pub use trust::{Trust, TrustError, TrustV1};
 
 use crate::nodes::{CallError, EndWatch, Nodes};
 
+/// The routine of a service that follows the journal.
+pub const FOLLOWING: Plan = Plan::new("following", "follow the journal");
 /// Timeout for the first leaf of an answer, and for each further leaf.
 const CALL_DEADLINE: Duration = Duration::from_secs(3);
 /// Timeout for a majority to cosign a head that includes a given leaf.

@@ -9,7 +9,7 @@
 //! A *case* is one intent, with what the verifier knows about it. The *panel* runs the evaluators on a case. Both words
 //! have another meaning in the glossary. A *finding* is the verdict of one evaluator, with its reasons.
 //!
-//! If an evaluator fails or panics, its finding is a rejection that says why. An evaluator that hangs gives no verdict.
+//! [`NoReport`] says whether an evaluator's failure rejects. An evaluator that hangs or panics gives no verdict.
 //! No evaluator asks a node, another verifier or the proposer for an opinion.
 //!
 //! Each evaluator has its own folder with its settings. [`config`] assigns evaluators to action classes. The simulation

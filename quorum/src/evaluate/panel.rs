@@ -300,7 +300,7 @@ async fn run_evaluator(evaluator: Arc<dyn Evaluator>, case: Arc<Case>, deadline:
         Ok(Ok(Ok(report))) => (report, Objection::Verdict),
         Ok(Ok(Err(NoReport::Unfit(reason)))) => (Report::against(reason), Objection::Fault),
         Ok(Ok(Err(NoReport::Trouble(reason)))) => (Report::against(reason), Objection::Trouble),
-        Ok(Err(_)) => (Report::against("the evaluator failed"), Objection::Fault),
+        Ok(Err(_)) => (Report::against("an evaluator has panicked"), Objection::Trouble),
         Err(world::DeadlinePassed) => {
             task.abort();
             (Report::against(format!("no result within {} ms", deadline.as_millis())), Objection::Timeout)
@@ -392,6 +392,13 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_panic_is_no_vote_and_shows_as_a_trouble() {
+        let panel = Panel::new(scripted(&["approves", "panics"]), Duration::from_secs(600));
+        assert_eq!(vote(&panel, land_case(&[], &[1; 20], vec![])).await, None);
+        assert_eq!(panel.health(), Err("an evaluator has panicked".to_owned()));
+    }
+
+    #[tokio::test]
     async fn a_failed_evaluator_does_not_reject_on_the_merits() {
         for (name, expected) in [("rejects", true), ("fails", false), ("approves", false)] {
             let panel = Panel::new(scripted(&[name]), Duration::from_secs(600));
@@ -402,7 +409,7 @@ mod tests {
 
     #[tokio::test]
     async fn rejects_unless_every_evaluator_approves() {
-        for (name, says) in [("rejects", "too large"), ("fails", "no disk"), ("panics", "the evaluator failed")] {
+        for (name, says) in [("rejects", "too large"), ("fails", "no disk")] {
             let found = findings(&["approves", name]).await;
             assert_eq!(found.verdict(), VoteVerdict::Reject, "{name}");
             assert_eq!(found.findings[0].verdict, VoteVerdict::Approve, "{name}");

@@ -1,6 +1,7 @@
 //! Starts the tasks of a running node, and has those that watch its roster, its store and openraft.
 
 use std::collections::BTreeSet;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -20,6 +21,17 @@ use crate::shared::{Raft, Shared};
 use crate::tasks::propose::Proposer;
 use crate::tasks::{exchange, hello, history, offload, rejoin};
 
+/// Starts a task whose panic ends the process, so that no loop dies unseen.
+fn spawn<E: Engine>(shared: &Shared<E>, task: impl Future<Output = ()> + Send + 'static) {
+    let alarm = shared.alarm.clone();
+    world::spawn(AssertUnwindSafe(task.boxed()).catch_unwind().map(move |ended| {
+        if let Err(panic) = ended {
+            alarm.raise(FatalCause::Consensus("a background task has panicked".to_owned()));
+            std::panic::resume_unwind(panic);
+        }
+    }));
+}
+
 pub(super) fn spawn_tasks<E: Engine>(
     shared: &Arc<Shared<E>>,
     raft: &Raft<E>,
@@ -28,25 +40,25 @@ pub(super) fn spawn_tasks<E: Engine>(
     routines: Routines,
 ) {
     for session in shared.links.sessions() {
-        world::spawn(exchange::offer_heads(Arc::clone(shared), session));
+        spawn(shared, exchange::offer_heads(Arc::clone(shared), session));
     }
-    world::spawn(follow_roster(Arc::clone(shared), raft.clone()));
-    world::spawn(hello::learn_unknown_leaders(Arc::clone(shared)));
-    world::spawn(rejoin::request_rejoin(Arc::clone(shared)));
+    spawn(shared, follow_roster(Arc::clone(shared), raft.clone()));
+    spawn(shared, hello::learn_unknown_leaders(Arc::clone(shared)));
+    spawn(shared, rejoin::request_rejoin(Arc::clone(shared)));
     if shared.cosigner.defers() {
-        world::spawn(exchange::sign_deferred_heads(Arc::clone(shared)));
+        spawn(shared, exchange::sign_deferred_heads(Arc::clone(shared)));
     }
-    world::spawn(exchange::store_snapshots(Arc::clone(shared)));
-    world::spawn(history::fetch_missing_leaves(Arc::clone(shared), routines.clone()));
-    world::spawn(exchange::witness_links(Arc::clone(shared)));
+    spawn(shared, exchange::store_snapshots(Arc::clone(shared)));
+    spawn(shared, history::fetch_missing_leaves(Arc::clone(shared), routines.clone()));
+    spawn(shared, exchange::witness_links(Arc::clone(shared)));
     if let Some(settings) = shared.offload.settings.clone() {
         let genesis = genesis.clone();
-        world::spawn(offload::run(Arc::clone(shared), settings, genesis, routines));
+        spawn(shared, offload::run(Arc::clone(shared), settings, genesis, routines));
     }
-    world::spawn(watch_storage(Arc::clone(shared)));
-    world::spawn(watch_consensus(Arc::clone(shared), raft.clone()));
+    spawn(shared, watch_storage(Arc::clone(shared)));
+    spawn(shared, watch_consensus(Arc::clone(shared), raft.clone()));
     let task = Proposer::new(Arc::clone(shared), raft.clone(), Arc::clone(queues), genesis);
-    world::spawn(task.run());
+    spawn(shared, task.run());
 }
 
 /// Connects to the nodes of each new roster. Disconnects from removed nodes once openraft no longer
@@ -64,7 +76,7 @@ async fn follow_roster<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>) {
         }
         let (new_sessions, failed) = shared.links.follow(&shared.known_roster(), &still_used);
         for session in new_sessions {
-            world::spawn(exchange::offer_heads(Arc::clone(&shared), session));
+            spawn(&shared, exchange::offer_heads(Arc::clone(&shared), session));
         }
         for error in failed {
             tracing::warn!(%error, "this node cannot connect to a node of the roster");

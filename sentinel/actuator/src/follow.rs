@@ -18,6 +18,7 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
 use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
+use redlatch_base::routine::Routine;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_link::follow::{Batch, FollowedEvent, Follower, ProvenLatches, SyncState, Wanted, freeze_leaf_key};
 use redlatch_service::alarm::Stopping;
@@ -86,6 +87,7 @@ pub(crate) struct Reader<S> {
     pub(crate) rng: ChaCha20Rng,
     /// The readiness condition that HOLD has been compared with the journal's live grounds.
     pub(crate) condition: Condition,
+    following: Routine,
     /// The position that was last stored.
     saved_position: u64,
     /// The organism and its epoch when the process started. An act of the root raises the epoch, unless the act
@@ -111,6 +113,7 @@ impl<S: Store> Reader<S> {
         sentinel: ExpectedParty,
         rng: ChaCha20Rng,
         condition: Condition,
+        following: Routine,
     ) -> Reader<S> {
         Reader {
             saved_position: follower.position(),
@@ -121,6 +124,7 @@ impl<S: Store> Reader<S> {
             follower,
             rng,
             condition,
+            following,
             last_reread: Monotonic::now(),
             reread_interval: REREAD_INTERVAL_MIN,
             has_more: false,
@@ -152,13 +156,18 @@ impl<S: Store> Reader<S> {
             if is_idle { self.follower.read_on_change(wanted).await } else { self.follower.read_on(wanted).await };
         match read {
             Ok(batch) => {
+                self.following.succeeded();
                 self.has_more = !batch.at_end;
                 self.apply_batch(&batch).await?;
                 if batch.at_end {
                     self.compare(could_narrow).await?;
                 }
             }
-            Err(error) => tracing::debug!(%error, "cannot read the next leaves of the journal yet"),
+            Err(error) => {
+                // The error names a node, so it would be new to the routine's log in every round.
+                tracing::debug!(%error, "cannot read the next leaves of the journal yet");
+                self.following.note(Err("no node sends the next leaves"));
+            }
         }
         let (_, working) = self.context.pending_work().await;
         Ok(if self.has_more || working { READ_PAUSE_BUSY } else { READ_PAUSE_IDLE })

@@ -20,7 +20,7 @@ use redlatch_base::key_value::Store;
 use redlatch_base::transport::{Credentials, Dialer, Listener, Routes};
 use redlatch_base::world::Monotonic;
 use redlatch_base::{PeerIdentity, Role, setup, world};
-use redlatch_link::follow::{Follower, Trust, catch_up_and_check};
+use redlatch_link::follow::{FOLLOWING, Follower, Trust, catch_up_and_check};
 use redlatch_service::diagnostics::{Condition, Readiness, Registry};
 use redlatch_service::pins::{ExpectedParty, PartyService};
 use redlatch_service::running::Running;
@@ -112,6 +112,7 @@ impl ActuatorProcess {
         let expected_sentinel = ExpectedParty::new(pinned_sentinel, genesis.kind);
         let service_for_sentinel =
             PartyService { caller: Some(expected_sentinel.clone()), ..service_for_gates.clone() };
+        let following = parts.readiness.routines().add(FOLLOWING, "");
         let (context, follower) = assemble(parts, start_state).await?;
         let mut running = Running::default();
         let routes = Routes::new()
@@ -123,7 +124,7 @@ impl ActuatorProcess {
         running.serve(hold, routes);
         let alarm = context.alarm.clone();
         running.spawn(follow::repeat(Arc::clone(&context)));
-        let reader = Reader::new(context, follower, expected_sentinel, reader_rng, grounds_condition);
+        let reader = Reader::new(context, follower, expected_sentinel, reader_rng, grounds_condition, following);
         running.spawn(reader.run());
         Ok(ActuatorProcess { red_line, hold_line, alarm, running })
     }

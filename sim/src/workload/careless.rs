@@ -179,8 +179,14 @@ impl<'a> Careless<'a> {
     /// Returns `Some` if the resource has no open intent. Callers use `?` to skip their move while the resource is
     /// busy.
     fn check_idle(&self, resource: &ResourceRef) -> Option<()> {
-        let mut open = self.open_intents().into_iter();
+        let mut open = self.open_intents().into_iter().filter(|(_, it)| !self.has_lost_its_base(it));
         open.all(|(_, it)| it.intent.payload.resource() != *resource).then_some(())
+    }
+
+    /// Whether a rollback has taken back the commit that this landing builds on. Nobody waits for such a landing.
+    fn has_lost_its_base(&self, intent: &Intent) -> bool {
+        let is_stale = |it: &LandPayload| self.state.head_of(&it.resource).is_some_and(|head| *head != it.old);
+        self.effect_of(intent).is_none() && intent.intent.payload.land().is_some_and(is_stale)
     }
 
     /// Returns the landings that have moved a branch, oldest first. It includes landings that were undone later.

@@ -162,7 +162,7 @@ fn assert_closed(organism: &Organism, way: Way, attempt: &dyn Fn() -> String) {
     assert_refused(&["stop"]);
     organism.propose_and_approve(&["reset", "--cause", "repaired"]);
     organism.propose_and_approve(&["subject", "revoke", subject]);
-    assert_refused(&["revoked", "unauthorized", "Log in"]);
+    assert_refused(&["revoked", "unauthorized", "Log in", "logged out"]);
 }
 
 #[test]

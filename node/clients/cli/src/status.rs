@@ -104,9 +104,10 @@ fn text(overview: &Overview, common: &Common) -> String {
 
 /// Describes the stops in force and how to end them. `red show` prints this text first.
 pub(crate) async fn stops_text(client: &Client, common: &Common) -> String {
-    let overview = client.overview().await.ok();
-    let open = open_text(&overview.as_ref().map(|it| it.status.open_lines()).unwrap_or_default());
-    let mut lines = overview.map_or_else(|| vec!["unknown".to_owned()], |it| it.stops);
+    let (open, mut lines) = match client.overview().await {
+        Ok(overview) => (open_text(&overview.status.open_lines()), overview.stops),
+        Err(failure) => (String::new(), vec![format!("unknown: {}", escape::value(&failure.text))]),
+    };
     // Drop the line that recommends `red show`, because the user is running that command.
     lines.retain(|it| it != Overview::STOP_DETAILS);
     open + &common.repeat_dir_in(&labelled("stops", &lines), SUGGESTED_COMMANDS)

@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use redlatch_base::file;
 use redlatch_base::text::cut_list;
 
 use crate::escape::{self, shell_word};
@@ -35,9 +36,9 @@ pub fn check_finished(git: &Git) -> Result<(), Failure> {
     let folder = git.line(&["rev-parse", "--absolute-git-dir"])?;
     let folder = Path::new(&folder);
     // Between two commits of a series, only its list shows whether it picks or reverts.
-    let series = std::fs::read(folder.join("sequencer/todo")).ok();
+    let series = file::read_if_exists(&folder.join("sequencer/todo"))?;
     let series = series.map(|it| if it.starts_with(b"revert") { "revert" } else { "cherry-pick" });
-    let open = OPERATIONS.iter().find(|(file, _)| folder.join(file).exists()).map(|(_, it)| *it);
+    let open = OPERATIONS.iter().find(|(name, _)| folder.join(name).exists()).map(|(_, it)| *it);
     let Some(operation) = open.or(series) else {
         return Ok(());
     };

@@ -85,7 +85,7 @@ impl CommandEvaluator {
                 Err(format!("it failed: {status}"))
             }
         };
-        Ok(self.run(started, job, judge).await?)
+        self.run(started, job, judge).await
     }
 
     /// Runs the program, and lets `judge` read its exit status and output. The deadline counts from `started`.
@@ -94,12 +94,12 @@ impl CommandEvaluator {
         started: Monotonic,
         job: Job,
         judge: impl FnOnce(ExitStatus, &[u8]) -> Result<Report, String> + Send + 'static,
-    ) -> Result<Report, String> {
+    ) -> Result<Report, NoReport> {
         let time_left = || self.deadline.saturating_sub(started.elapsed());
         let run_slot = world::timeout(time_left(), Arc::clone(&self.run_slots).acquire_owned());
         let Ok(Ok(run_slot)) = run_slot.await else {
             let waited = self.deadline.as_millis();
-            return Err(format!("no run was free within {waited} ms: runs_max is reached"));
+            return Err(NoReport::Trouble(format!("no run was free within {waited} ms: runs_max is reached")));
         };
         let binary = self.binary.clone();
         let mut plan = self.plan.clone();
@@ -113,7 +113,7 @@ impl CommandEvaluator {
             drop(run_slot);
             report
         });
-        running.await.map_err(|_| "the run failed".to_owned())
+        running.await.map_err(|error| NoReport::Trouble(error.to_string()))?
     }
 
     /// Returns the bare clone with the candidate. `None` if the program does not read it, or the intent has no

@@ -14,7 +14,7 @@ use tokio::process::{Child, ChildStdin, Command};
 
 use super::Job;
 use super::sandbox::{self, Plan};
-use crate::evaluate::Report;
+use crate::evaluate::{NoReport, Report};
 
 /// A run fails if the program writes more bytes than this to standard error. Only the end of that output is shown.
 const ERROR_BYTES_MAX: usize = 1024 * 1024;
@@ -36,7 +36,7 @@ enum Fault {
     Unreadable(#[from] io::Error),
 }
 
-/// Runs a program for at most `time_left`, and lets `judge` convert its exit status and output to a report. If the run
+/// Runs a program for at most `time_left`, and lets `judge` convert its exit status and output to a report. If the program
 /// or `judge` fails, the report has that failure as its objection, and shows the end of standard error. Returns after
 /// all processes of the program have ended.
 pub(super) async fn run(
@@ -45,13 +45,14 @@ pub(super) async fn run(
     job: &Job,
     time_left: Duration,
     judge: impl FnOnce(ExitStatus, &[u8]) -> Result<Report, String>,
-) -> Report {
+) -> Result<Report, NoReport> {
     let mut tail = ErrorTail::default();
     let report = match attempt(binary, plan, job, time_left, &mut tail).await {
         Ok((status, answer)) => judge(status, &answer),
+        Err(fault @ (Fault::Start(_) | Fault::Unreadable(_))) => return Err(NoReport::Trouble(fault.to_string())),
         Err(fault) => Err(fault.to_string()),
     };
-    report.unwrap_or_else(|reason| Report { seen: tail.lines(), against: vec![reason], ..Report::default() })
+    Ok(report.unwrap_or_else(|reason| Report { seen: tail.lines(), against: vec![reason], ..Report::default() }))
 }
 
 /// Runs the program. `tail` receives the end of its standard error.

@@ -6,7 +6,7 @@
 //!
 //! Answers are authenticated either by mutual TLS or by a signature. The configuration chooses the method, so an
 //! answer cannot switch to the other method. Each connection serves one question. There are no redirects or retries:
-//! after any failure, the evaluator rejects the intent.
+//! without an answer the verifier does not vote, and an invalid answer rejects the intent.
 
 mod answer;
 mod exchange;
@@ -31,11 +31,11 @@ pub struct HttpEvaluator {
 }
 
 impl HttpEvaluator {
-    async fn judge(&self, case: &Case) -> Result<Report, String> {
+    async fn judge(&self, case: &Case) -> Result<Report, NoReport> {
         // The signature must be for the organism epoch in which the intent was frozen.
         let scope = Scope { organism_id: self.organism, organism_epoch: case.intent().expected_store_epoch };
-        let reply = self.judge.ask(question::of(case, scope)).await?;
-        answer::read(&reply, &self.authentication, case, scope)
+        let reply = self.judge.ask(question::of(case, scope)).await.map_err(NoReport::Trouble)?;
+        Ok(answer::read(&reply, &self.authentication, case, scope)?)
     }
 }
 
@@ -45,6 +45,6 @@ impl Evaluator for HttpEvaluator {
     }
 
     fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
-        Box::pin(async move { Ok(self.judge(case).await?) })
+        Box::pin(self.judge(case))
     }
 }

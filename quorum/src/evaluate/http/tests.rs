@@ -258,7 +258,7 @@ async fn rejects_if_the_judges_answer_is_malformed_or_about_another_question() {
 }
 
 #[tokio::test]
-async fn rejects_redirects_other_content_types_and_oversized_answers() {
+async fn accepts_no_redirects_other_content_types_and_oversized_answers() {
     let authority = Authority::new();
     let good = |question: &Value| approval(question).to_string().into_bytes();
     let twice = |question: &Value| {
@@ -304,6 +304,21 @@ async fn rejects_redirects_other_content_types_and_oversized_answers() {
     for (answer, says) in answers {
         let fault = refused(&authority, answer).await;
         assert!(fault.contains(says), "{says}: {fault}");
+    }
+}
+
+#[tokio::test]
+async fn an_outage_of_the_judge_is_no_verdict_but_an_invalid_answer_is() {
+    let authority = Authority::new();
+    let answers: [(Answer, bool); 3] = [
+        (Arc::new(|_| response("503 Service Unavailable", JSON, b"")), true),
+        (Arc::new(|_| Vec::new()), true),
+        (approves(|it| it["verdict"] = "maybe".into()), false),
+    ];
+    for (answer, is_trouble) in answers {
+        let config = authority.asks_with_certificate(authority.judge("localhost", true, answer).await.url);
+        let report = config.evaluator(scope().organism_id).expect("it fits").evaluate(&case()).await;
+        assert_eq!(matches!(report.expect_err("no report"), NoReport::Trouble(_)), is_trouble);
     }
 }
 

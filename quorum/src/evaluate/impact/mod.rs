@@ -95,7 +95,7 @@ impl ImpactEvaluator {
                 json::read(output).map_err(|why| format!("cannot read the answer of redlatch-brain: {why}"))?;
             Ok(rules.judge(&new.to_string(), &answer))
         };
-        Ok(self.program.run(started, job, judge).await?)
+        self.program.run(started, job, judge).await
     }
 }
 

@@ -22,6 +22,7 @@ mod scripts;
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::Ignore;
 use redlatch_base::build_id::build_id;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
@@ -238,7 +239,7 @@ impl ProvenJob {
             match workspace.git().line(&["rev-parse", &format!("{}^{{tree}}", workspace.commit())]) {
                 Ok(tree) => receipt.evidence_refs.push(Digest::of(tree.as_bytes())),
                 Err(error) if receipt.environment_digest != Digest::ZERO => return Err(error.into()),
-                Err(_) => {}
+                lacking @ Err(_) => lacking.ignore("the receipt already says that the repository lacks the commit"),
             }
         }
         let mut logs = judged.add_to(&mut receipt, self.feature_level);

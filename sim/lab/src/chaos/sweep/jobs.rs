@@ -291,7 +291,9 @@ impl Jobs<'_> {
         let office = self.office;
         let settings = office.path("organism/clients/gate/gate.toml");
         let usual = file::read_file(&settings)?;
-        let busy = String::from_utf8_lossy(&usual).replace("unused_refs_ms = 600000", "unused_refs_ms = 1");
+        let lines = String::from_utf8_lossy(&usual);
+        let others = lines.split_inclusive('\n').filter(|it| !it.starts_with("unused_refs_ms"));
+        let busy = String::from_iter(["unused_refs_ms = 1\n"].into_iter().chain(others));
         file::replace_file(&settings, busy.as_bytes(), Access::Public)?;
         let noticed = self.until_drift_shows(head).await;
         file::replace_file(&settings, &usual, Access::Public)?;
