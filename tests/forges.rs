@@ -327,3 +327,22 @@ fn an_idle_relay_reports_a_refused_push_and_takes_lost_nodes_for_no_drift() {
     let (_, metrics) = page(team.diagnostics(), "/metrics").expect("the relay runs");
     assert!(metrics.contains("redlatch_relay_is_protected{repository=\"demo\"} 1"), "{metrics}");
 }
+
+#[test]
+fn status_asks_for_a_new_token_before_the_present_one_expires() {
+    for is_gitlab in [false, true] {
+        let team = Team::new(is_gitlab);
+        if is_gitlab {
+            team.organism.file("key.pub", "ssh-ed25519 AAAA relay\n");
+            team.connect(&format!(" --yes --ssh-key {}", team.organism.path("key"))).assert_exit(0, &[]);
+            team.forge.stored().settings.token_expiry = Some("2001-02-03");
+        } else {
+            team.forge.stored().settings.is_account = true;
+            team.connect(" --yes").assert_exit(0, &[]);
+            team.forge.stored().headers = "github-authentication-token-expiration: 2001-02-03 08:00:00 UTC\r\n";
+        }
+        let _relay = team.relay("relay.log", "gate relay");
+        let warning = "needs a new token for the forge, because the present one expires on 2001-02-03";
+        eventually(warning, STEP_TIMEOUT, || team.run("status").out.contains(warning).then_some(()));
+    }
+}

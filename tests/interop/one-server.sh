@@ -13,8 +13,8 @@ start_forge 10.77.0.40 443 https://git.example.com
 start_chat
 prepare_team
 power_on o
-parts=(founds lands_from_phones hides_its_keys invites runs_again upgrades reboots_while_stopped is_restored
-    moves_a_runner grows renews_after_the_growth)
+parts=(founds lands_from_phones hides_its_keys invites runs_again serves_a_renewed_certificate ends_an_emergency
+    upgrades reboots_while_stopped is_restored moves_a_runner grows renews_after_the_growth)
 for part in "${@:-${parts[@]}}"; do
     "$part"
     echo "one-server: $part ($SECONDS s)"

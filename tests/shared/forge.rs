@@ -178,6 +178,9 @@ impl Stored {
     fn answer(&mut self, is_admin: bool, method: &str, path: &str, body: Value) -> (u16, Value) {
         let root = if self.is_gitlab { "/projects/team%2Fdemo" } else { "/repos/team/demo" };
         let id = if is_admin { 1 } else { RELAY_ID };
+        if self.is_gitlab && path == "/personal_access_tokens/self" {
+            return (200, json!({ "user_id": id, "expires_at": self.settings.token_expiry }));
+        }
         let Some(path) = path.strip_prefix(root).map(|it| it.trim_start_matches('/')) else {
             let name = if self.is_gitlab { "username" } else { "login" };
             return match path == "/user" && (self.is_gitlab || self.settings.is_account) {

@@ -98,6 +98,36 @@ runs_again() {
     await 'no warning' backup_warning
 }
 
+console_run() { on ci systemctl show --value --property InvocationID redlatch-console; }
+served_serial() { openssl s_client -connect ci.example.com:443 </dev/null 2>/dev/null | openssl x509 -noout -serial; }
+
+# The file changes, and no program tells the console.
+serves_a_renewed_certificate() {
+    local run
+    run="$(console_run)"
+    expect 0 enabled on ci systemctl is-enabled redlatch-console-renew.timer
+    on ci systemctl start redlatch-console-renew
+    same "$(console_run)" "$run" "the console's run, with the same certificate"
+    issue_certificate
+    on ci 'cat >renewed.pem && mv renewed.pem /etc/letsencrypt/live/ci.example.com/fullchain.pem' <fullchain.pem
+    on ci systemctl start redlatch-console-renew
+    await "$(openssl x509 -in fullchain.pem -noout -serial)" served_serial
+}
+
+# Follows docs/runbook/emergency-fix.md.
+ends_an_emergency() {
+    on ci systemctl stop redlatch-relay
+    api team DELETE './branch_protections/main%2A%2A'
+    (cd clone && commit hotfix && git push --quiet origin HEAD:main 2>"$work/answer")
+    on ci systemctl start redlatch-relay
+    await 'OPEN  ' operator status
+    server repair <admin.token >play.log 2>&1 &
+    approving $!
+    said hotfix && said "ready: $site"
+    (cd clone && commit late && expect 1 'protected branch' git push origin HEAD:main)
+    await green ask .state status
+}
+
 # Before the second upgrade is approved, the server reboots with its packages.
 upgrades() {
     local builds

@@ -15,8 +15,14 @@ END
     touch clone/secrets approved
     (cd clone && git add . && git commit --quiet -m 'Look for secrets' && git push --quiet 2>"$work/answer")
     head_of main >unaudited
-    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=ci -CA ca.pem -CAkey ca.key \
-        -addext subjectAltName=DNS:ci.example.com -addext basicConstraints=CA:FALSE -keyout privkey.pem -out fullchain.pem 2>answer
+    openssl genpkey -algorithm ec -pkeyopt ec_paramgen_curve:P-256 -out privkey.pem
+    issue_certificate
+}
+
+# Each certificate has the same key, which the phones trust.
+issue_certificate() {
+    openssl req -x509 -key privkey.pem -days 2 -subj /CN=ci -CA ca.pem -CAkey ca.key -out fullchain.pem \
+        -addext subjectAltName=DNS:ci.example.com -addext basicConstraints=CA:FALSE 2>answer
 }
 
 # A webhook that writes each message as a line of chat.log.

@@ -21,6 +21,8 @@ pub struct Settings {
     pub forbids_workflows: bool,
     /// Whether no account can bypass a ruleset, and a new bypass list keeps the time of the last change.
     pub is_old: bool,
+    /// On GitLab, the day on which the relay's token expires. GitHub names it in a header.
+    pub token_expiry: Option<&'static str>,
 }
 
 fn refused(status: u16, message: &str) -> (u16, Value) {
