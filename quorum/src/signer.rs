@@ -272,7 +272,7 @@ impl<S: Store> Signer<S> {
 
     /// Keeps reporting whether a trouble of this verifier prevents its votes. Never returns.
     pub(crate) async fn report_troubles(self: Arc<Self>, routines: Routines) {
-        let plan = Plan::new("judging", "judge landings");
+        let plan = Plan::new("judging", "judge requests");
         let routine = routines.add(Plan { quotes_servers: true, ..plan }, "");
         match routine.repeat(Probes::RETRY_PAUSE, || std::future::ready(self.panel.health())).await {}
     }

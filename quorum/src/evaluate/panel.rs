@@ -180,7 +180,7 @@ impl Panel {
         Some(Judgement { findings, rejects_on_merits: strongest == Some(Objection::Verdict) })
     }
 
-    /// Fails if a trouble has lately prevented the judging of a landing, and none was judged since.
+    /// Fails if a trouble has lately prevented a vote, and no landing was judged since.
     pub(crate) fn health(&self) -> Result<(), String> {
         let trouble = self.trouble.lock().unwrap_or_else(PoisonError::into_inner);
         trouble.clone().filter(|(_, at)| at.elapsed() < TROUBLE_AGE_MAX).map_or(Ok(()), |(text, _)| Err(text))
@@ -272,8 +272,10 @@ impl Panel {
         });
         let (results, troubles): (Vec<_>, Vec<_>) = join_all(running).await.into_iter().unzip();
         let (mut findings, mut objections): (Vec<_>, Vec<_>) = results.into_iter().unzip();
-        if case.intent().payload.land().is_some() {
-            self.note_trouble(troubles.into_iter().flatten().next());
+        let trouble = troubles.into_iter().flatten().next();
+        // Only a landing uses the clone, so no other success shows that a trouble is over.
+        if trouble.is_some() || case.intent().payload.land().is_some() {
+            self.note_trouble(trouble);
         }
         if needs_builder && self.builder.is_none() {
             findings.push(no_evaluator(if is_built { "a commit that a gate has built" } else { "owned paths" }, case));

@@ -1,6 +1,6 @@
 //! Tests the answers of programs, and their failures.
 
-use redlatch_verifier::evaluate::Evaluator;
+use redlatch_verifier::evaluate::{Evaluator, NoReport};
 
 use crate::fixture::{APPROVE, with_fixture};
 
@@ -47,15 +47,14 @@ fn rejects_if_the_program_fails_and_shows_the_end_of_its_standard_error() {
 }
 
 #[test]
-fn rejects_if_the_program_is_missing() {
+fn a_missing_program_is_no_verdict() {
     with_fixture(async |fixture| {
         let mut config = fixture.config.clone();
         config.program = fixture.folder.path().join("check");
         std::fs::copy("/bin/true", &config.program).unwrap();
         let evaluator = fixture.evaluator(&config).unwrap();
         std::fs::remove_file(&config.program).unwrap();
-        let report = evaluator.evaluate(&crate::case()).await.unwrap();
-        assert!(report.seen[0].contains("cannot run the program"), "{report:?}");
-        assert!(!report.against.is_empty());
+        let failed = evaluator.evaluate(&crate::case()).await;
+        assert!(matches!(&failed, Err(NoReport::Trouble(it)) if it.contains("cannot run the program")), "{failed:?}");
     });
 }

@@ -102,8 +102,8 @@ pub(super) async fn leader_is_replaced(world: &mut World) -> Result<Workload, Fa
     Ok(load)
 }
 
-/// Replaces each node in turn, on a journal so long that a new node begins with a snapshot. The old node may have signed
-/// that snapshot, and leaves while the new node still fetches the history over a narrow link.
+/// Replaces each node in turn, on a journal so long that a new node begins with a snapshot. The old node may have
+/// signed that snapshot, and leaves while the new node still fetches the history over a narrow link.
 pub(super) async fn every_node_is_replaced(world: &mut World) -> Result<Workload, Failure> {
     let load = Workload::start(world, plan());
     first_leader(world).await?;

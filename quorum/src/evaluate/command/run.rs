@@ -1,4 +1,4 @@
-//! Runs a program once: writes the document, reads the answer, and converts each failure to a reason to reject.
+//! Runs a program once: writes the document, reads the answer, and decides whose fault a failure is.
 //!
 //! The *document* is the program's standard input. The child process that this file starts is the *keeper*, which runs
 //! the program in the sandbox. When the output pipes are closed, the keeper kills the program (see [`super::sandbox`]).
@@ -36,9 +36,9 @@ enum Fault {
     Unreadable(#[from] io::Error),
 }
 
-/// Runs a program for at most `time_left`, and lets `judge` convert its exit status and output to a report. If the program
-/// or `judge` fails, the report has that failure as its objection, and shows the end of standard error. Returns after
-/// all processes of the program have ended.
+/// Runs a program for at most `time_left`, and lets `judge` convert its exit status and output to a report. If the
+/// program or `judge` fails, the report has that failure as its objection, and shows the end of standard error. A
+/// failure of the sandbox gives no report. Returns after all processes of the program have ended.
 pub(super) async fn run(
     binary: &Path,
     plan: &Plan,
@@ -48,6 +48,9 @@ pub(super) async fn run(
 ) -> Result<Report, NoReport> {
     let mut tail = ErrorTail::default();
     let report = match attempt(binary, plan, job, time_left, &mut tail).await {
+        Ok((status, _)) if status.code() == Some(sandbox::OWN_FAULT.into()) => {
+            return Err(NoReport::Trouble(format!("the program has not run: {}", tail.lines().join("; "))));
+        }
         Ok((status, answer)) => judge(status, &answer),
         Err(fault @ (Fault::Start(_) | Fault::Unreadable(_))) => return Err(NoReport::Trouble(fault.to_string())),
         Err(fault) => Err(fault.to_string()),
