@@ -12,11 +12,13 @@ a_short_week_breaks_no_promise() {
     same "$(jq '[.landings, .approvals, .refusals] | index("0")' "$work/answer")" null "the count that is zero"
 }
 
-# SWEEP_CASES and SWEEP_SEED choose another sample, and SWEEP_CASE the cases whose names contain it.
+# SWEEP_CASE chooses other cases: those whose names contain it. SWEEP_CASES and SWEEP_SEED choose a sample of them.
 a_sample_of_the_sweep_breaks_no_promise() {
-    local cases=(--case "${SWEEP_CASE:-emptied gate forge/HEAD}" --case 'approval killed-late gate git push')
+    local name names=('emptied gate forge/HEAD' 'approval killed-late gate git push 1')
+    if [ -n "${SWEEP_CASE:-}" ]; then names=("$SWEEP_CASE"); fi
     api team POST user/repos '{"name":"sweep","private":true}' >"$work/answer"
-    redlatch chaos --sweep "${SWEEP_CASES:-4}" --seed "${SWEEP_SEED:-1}" "${cases[@]}" \
+    redlatch chaos --sweep ${SWEEP_CASES:+"$SWEEP_CASES"} --seed "${SWEEP_SEED:-1}" "${names[@]/#/--case=}" \
         --authority "$work/ca.pem" --token-file "$work/relay.token" --admin-token-file "$work/team.token" \
-        --gitea "$origin/team/sweep.git" | tee "$work/answer" || fail "the sweep has not held"
+        --gitea "$origin/team/sweep.git" 2>&1 | tee "$work/answer" || fail "the sweep has not held"
+    for name in "${names[@]}"; do grep -qF "$name" "$work/answer" || fail "the sweep has no case '$name'"; done
 }
