@@ -337,7 +337,7 @@ mod tests {
             Box::pin(async move {
                 match self.0 {
                     "approves" => Ok(Report { seen: vec!["looked".into()], ..Report::default() }),
-                    "rejects" => Ok(Report::against("too large")),
+                    "rejects" | "elsewhere" => Ok(Report::against("too large")),
                     "blind" => Ok(Report::default()),
                     "fails" | "gives-up" => Err("no disk".into()),
                     "hangs" => std::future::pending().await,
@@ -438,7 +438,7 @@ mod tests {
 
     #[tokio::test]
     async fn advice_leaves_out_evaluators_that_cannot_judge_the_class() {
-        let panel = |names: &[&'static str]| Panel::new(scripted(names), Duration::from_millis(50));
+        let panel = |names: &[&'static str]| Panel::new(scripted(names), Duration::from_secs(600));
         assert!(!panel(&["elsewhere"]).can_advise(ActionClass::Land));
         let both = panel(&["approves", "elsewhere"]);
         assert!(both.can_advise(ActionClass::Land));

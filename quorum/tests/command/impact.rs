@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use redlatch_verifier::evaluate::impact::ImpactConfig;
-use redlatch_verifier::evaluate::{Evaluator, Report};
+use redlatch_verifier::evaluate::{Evaluator, NoReport, Report};
 
 use crate::fixture::{Fixture, with_fixture};
 use crate::testing::land_case;
@@ -75,7 +75,7 @@ fn rejects_a_change_that_reaches_a_guarded_file() {
 }
 
 #[test]
-fn rejects_if_the_program_fails_and_lets_it_write_only_its_cache() {
+fn does_not_approve_if_the_program_fails_and_lets_it_write_only_its_cache() {
     with_fixture(async |fixture| {
         let old = fixture.candidate(&[("pay.py", PAY)]);
         let new = fixture.candidate(&[("money.py", &money(2, '$'))]);
@@ -98,8 +98,12 @@ fn rejects_if_the_program_fails_and_lets_it_write_only_its_cache() {
         fs::write(&config.program, "#!/bin/sh\nexec tail -f /dev/null\n").unwrap();
         assert_rejects(&judge(&fixture, &hurried, &old, &new).await, "no impact within 1 ms");
         let evaluator = fixture.on_host(|host| config.evaluator(host)).unwrap();
+        let case = land_case(&old, &new, vec![]);
+        fs::write(&config.program, "#!/bin/sh\nexit 2\n").unwrap();
+        assert_rejects(&evaluator.evaluate(&case).await.unwrap(), "has failed");
+        fs::write(&config.program, format!("#!/bin/sh\n{cause}\n")).unwrap();
+        assert!(matches!(evaluator.evaluate(&case).await, Err(NoReport::Trouble(_))));
         fs::remove_file(&config.program).unwrap();
-        let report = evaluator.evaluate(&land_case(&old, &new, vec![])).await;
-        assert_rejects(&report.unwrap(), "has failed");
+        assert!(matches!(evaluator.evaluate(&case).await, Err(NoReport::Trouble(_))));
     });
 }

@@ -80,9 +80,9 @@ impl CommandEvaluator {
         };
         let judge = |status: ExitStatus, output: &[u8]| {
             if status.success() {
-                answer::read(output).map_err(|error| error.to_string())
+                answer::read(output).map_err(|error| NoReport::Unfit(error.to_string()))
             } else {
-                Err(format!("it failed: {status}"))
+                Err(NoReport::Unfit(format!("it failed: {status}")))
             }
         };
         self.run(started, job, judge).await
@@ -93,7 +93,7 @@ impl CommandEvaluator {
         &self,
         started: Monotonic,
         job: Job,
-        judge: impl FnOnce(ExitStatus, &[u8]) -> Result<Report, String> + Send + 'static,
+        judge: impl FnOnce(ExitStatus, &[u8]) -> Result<Report, NoReport> + Send + 'static,
     ) -> Result<Report, NoReport> {
         let time_left = || self.deadline.saturating_sub(started.elapsed());
         let run_slot = world::timeout(time_left(), Arc::clone(&self.run_slots).acquire_owned());

@@ -36,26 +36,29 @@ enum Fault {
     Unreadable(#[from] io::Error),
 }
 
-/// Runs a program for at most `time_left`, and lets `judge` convert its exit status and output to a report. If the
-/// program or `judge` fails, the report has that failure as its objection, and shows the end of standard error. A
-/// failure of the sandbox gives no report. Returns after all processes of the program have ended.
+/// Runs a program for at most `time_left`, and lets `judge` convert its exit status and output to a report. An unfit
+/// answer becomes the report's objection, which shows the end of standard error. Returns after all processes of the
+/// program have ended.
 pub(super) async fn run(
     binary: &Path,
     plan: &Plan,
     job: &Job,
     time_left: Duration,
-    judge: impl FnOnce(ExitStatus, &[u8]) -> Result<Report, String>,
+    judge: impl FnOnce(ExitStatus, &[u8]) -> Result<Report, NoReport>,
 ) -> Result<Report, NoReport> {
     let mut tail = ErrorTail::default();
     let report = match attempt(binary, plan, job, time_left, &mut tail).await {
         Ok((status, _)) if status.code() == Some(sandbox::OWN_FAULT.into()) => {
-            return Err(NoReport::Trouble(format!("the program has not run: {}", tail.lines().join("; "))));
+            Err(NoReport::Trouble(format!("the program has not run: {}", tail.lines().join("; "))))
         }
         Ok((status, answer)) => judge(status, &answer),
-        Err(fault @ (Fault::Start(_) | Fault::Unreadable(_))) => return Err(NoReport::Trouble(fault.to_string())),
-        Err(fault) => Err(fault.to_string()),
+        Err(fault @ (Fault::Start(_) | Fault::Unreadable(_))) => Err(NoReport::Trouble(fault.to_string())),
+        Err(fault) => Err(NoReport::Unfit(fault.to_string())),
     };
-    Ok(report.unwrap_or_else(|reason| Report { seen: tail.lines(), against: vec![reason], ..Report::default() }))
+    match report {
+        Err(NoReport::Unfit(reason)) => Ok(Report { seen: tail.lines(), against: vec![reason], ..Report::default() }),
+        report => report,
+    }
 }
 
 /// Runs the program. `tail` receives the end of its standard error.

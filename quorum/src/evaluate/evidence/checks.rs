@@ -107,7 +107,7 @@ async fn judge_tests(
     let signed_base = ObjectId::new(&checked.base_commit.0);
     let base = match &signed_base {
         // A proposer that names no base for a new branch must not escape the comparison.
-        None if !check.terms.test_paths.is_empty() => quarantine.fork_point(case, landing.candidate).await,
+        None if !check.terms.test_paths.is_empty() => quarantine.fork_point(case, landing.candidate).await?,
         Some(base) if signed.is_some() => Some(base.clone()),
         // The check has no test paths, or no test has changed. There is nothing to compare.
         _ => None,

@@ -29,26 +29,39 @@ impl Quarantine {
     ///
     /// If the landing has no named checks, the base in the intent is ignored, because the journal then lets the
     /// proposer name any branch.
-    pub(in crate::evaluate) async fn fork_point(&self, case: &Case, new: &ObjectId) -> Option<ObjectId> {
+    pub(in crate::evaluate) async fn fork_point(
+        &self,
+        case: &Case,
+        new: &ObjectId,
+    ) -> Result<Option<ObjectId>, NoReport> {
+        self.repairing(new.format(), || self.find_fork_point(case, new)).await
+    }
+
+    async fn find_fork_point(&self, case: &Case, new: &ObjectId) -> Result<Option<ObjectId>, GitFault> {
         let named_base = case.intent().base_optional.as_ref();
         let named_base = named_base.filter(|_| !case.checks.is_empty());
         let reference = match named_base {
-            Some(base) => base.reference.to_string(),
+            Some(base) => Some(base.reference.to_string()),
             // Only some refs are protected, so the test below needs the real name of the default branch.
             None if case.protection.is_some() => self.default_branch(new.format()).await?,
-            None => "HEAD".to_owned(),
+            None => Some("HEAD".to_owned()),
         };
-        if case.is_free(&reference) {
-            return None;
-        }
-        let fetched_head = self.branch(new.format(), &reference).await.ok()?;
-        let head = match named_base {
-            Some(base) => ObjectId::new(&base.head.0)?,
-            None => fetched_head,
+        let Some(reference) = reference.filter(|it| !case.is_free(it)) else {
+            return Ok(None);
+        };
+        let fetched_head = match self.branch(new.format(), &reference).await {
+            Err(GitFault::NotFetched(_)) => return Ok(None),
+            fetched => fetched?,
+        };
+        let Some(head) = named_base.map_or(Some(fetched_head), |it| ObjectId::new(&it.head.0)) else {
+            return Ok(None);
         };
         let arguments = ["merge-base", &head.to_string(), &new.to_string()].map(str::to_owned);
-        let found = self.git(new.format()).await.ok()?.run("merge-base", &arguments).await.ok()?;
-        ObjectId::of_line(&found.stdout)
+        match self.git(new.format()).await?.run("merge-base", &arguments).await {
+            // The commits have no common ancestor, or the branch has never had the named head.
+            Err(GitFault::Failed { .. }) => Ok(None),
+            found => Ok(ObjectId::of_line(&found?.stdout)),
+        }
     }
 
     /// The paths in which a landing differs from the base of its checks.
@@ -100,14 +113,15 @@ impl Quarantine {
         landing: LandingRefs<'_>,
         old: Option<ObjectId>,
         bytes_max: u64,
-    ) -> Result<Option<Patch>, String> {
-        let patch = async {
-            let new = landing.candidate;
+    ) -> Result<Option<Patch>, NoReport> {
+        let new = landing.candidate;
+        self.clone_with(landing).await?;
+        let old = match old {
+            Some(old) => Some(old),
+            None => self.fork_point(case, new).await?,
+        };
+        let patch = || async {
             let mut objects = self.candidate(landing).await?;
-            let old = match old {
-                Some(old) => Some(old),
-                None => self.fork_point(case, new).await,
-            };
             let paths = walk::differing_paths(&mut objects, old.as_ref(), new).await?;
             self.keep(objects);
             let git = self.git(new.format()).await?;
@@ -117,7 +131,7 @@ impl Quarantine {
                 return Ok(None);
             };
             let empty_tree = new.format().id_of("tree", b"");
-            let old = old.or(empty_tree).ok_or(GitFault::Unreadable("diff-tree"))?;
+            let old = old.clone().or(empty_tree).ok_or(GitFault::Unreadable("diff-tree"))?;
             let diff_arguments = [
                 "-c",
                 "core.quotePath=false",
@@ -133,6 +147,6 @@ impl Quarantine {
             let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
             Ok(diff.map(|diff| Patch { messages: text(&messages), diff: text(&diff), paths }))
         };
-        patch.await.map_err(|fault: GitFault| fault.to_string())
+        self.repairing(new.format(), patch).await
     }
 }

@@ -81,7 +81,7 @@ impl GitEvaluator {
         let is_new_ref = old.is_none();
         let base = match old {
             Some(old) => Some(old),
-            None => self.quarantine.fork_point(case, &new).await,
+            None => self.quarantine.fork_point(case, &new).await?,
         };
         // A new branch that points at its own fork point adds no commit, so there is no change to judge.
         if is_new_ref && base.as_ref() == Some(&new) {

@@ -381,12 +381,11 @@ impl Quarantine {
     }
 
     /// The full name of the default branch. `None` if the source does not report that name.
-    pub(super) async fn default_branch(&self, format: ObjectFormat) -> Option<String> {
-        let git = Git { variables: self.host.variables(None).ok()?, ..self.git(format).await.ok()? };
-        let listed = git.run("ls-remote", &["ls-remote", "--symref", "--", &self.config.source, "HEAD"]).await.ok()?;
+    pub(super) async fn default_branch(&self, format: ObjectFormat) -> Result<Option<String>, GitFault> {
+        let git = Git { variables: self.host.variables(None)?, ..self.git(format).await? };
+        let listed = git.run("ls-remote", &["ls-remote", "--symref", "--", &self.config.source, "HEAD"]).await?;
         let listed = String::from_utf8_lossy(&listed.stdout);
-        let name = listed.lines().find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD"))?;
-        Some(name.to_owned())
+        Ok(listed.lines().find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD")).map(str::to_owned))
     }
 
     /// Tests whether the verifier can log in at the source, and fetches nothing. The error omits git's own message,

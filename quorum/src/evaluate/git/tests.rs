@@ -567,6 +567,10 @@ async fn a_new_branch_is_compared_with_the_commit_at_which_it_left_the_default_b
     world.offer(&fork);
     let unchanged = world.judge("", &fork).await.expect("looked");
     assert_eq!(unchanged.against, [""; 0]);
+
+    std::fs::remove_dir_all(world.source()).expect("removed");
+    let in_outage = world.judge("", &new).await;
+    assert!(matches!(in_outage, Err(NoReport::Trouble(_))), "{in_outage:?}");
 }
 
 #[tokio::test]

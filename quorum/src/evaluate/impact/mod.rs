@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use redlatch_base::exit::ExitCode;
 use redlatch_base::file;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_brain_model::{Impact, Request};
@@ -67,7 +68,7 @@ impl ImpactEvaluator {
         let landing = LandingRefs { candidate: &new, evidence: &case.intent().evidence };
         let clone = self.quarantine.clone_with(landing).await?;
         let old = match land.old.0.as_slice() {
-            [] => self.quarantine.fork_point(case, &new).await,
+            [] => self.quarantine.fork_point(case, &new).await?,
             bytes => Some(ObjectId::new(bytes).ok_or("the old head is not a full object id")?),
         };
         let old = old.map(|it| it.to_string()).unwrap_or_default();
@@ -99,13 +100,13 @@ impl ImpactEvaluator {
     }
 }
 
-/// Says why the program has failed. The program prints the cause as JSON, unless it has crashed.
-fn failure(status: ExitStatus, output: &[u8]) -> String {
+/// Says why the program has failed. The program prints the cause as JSON, unless it has crashed. Only its refusal of the
+/// question is the candidate's fault.
+fn failure(status: ExitStatus, output: &[u8]) -> NoReport {
     let printed: Value = serde_json::from_slice(output).unwrap_or_default();
-    match printed["error"]["cause"].as_str() {
-        Some(cause) => format!("redlatch-brain has failed: {cause}"),
-        None => format!("redlatch-brain has failed: {status}"),
-    }
+    let cause = printed["error"]["cause"].as_str().map_or_else(|| status.to_string(), str::to_owned);
+    let reason = format!("redlatch-brain has failed: {cause}");
+    if status.code() == Some(ExitCode::Usage as i32) { NoReport::Unfit(reason) } else { NoReport::Trouble(reason) }
 }
 
 impl Evaluator for ImpactEvaluator {

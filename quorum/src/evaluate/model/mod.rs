@@ -67,7 +67,7 @@ impl ModelEvaluator {
         })
     }
 
-    async fn judge(&self, case: &Case) -> Result<Report, String> {
+    async fn judge(&self, case: &Case) -> Result<Report, NoReport> {
         let intent = case.intent();
         let deadline_at = Monotonic::now().plus(self.deadline);
         let Some(land) = intent.payload.land() else {
@@ -94,12 +94,12 @@ impl ModelEvaluator {
         let data = data(land, &self.results(landing).await, &patch);
         let question = format!("{mark}\n{data}\n{mark}");
         match self.provider.try_ask(&system, &question, deadline_at, |body| self.provider.send(body)).await? {
-            Ok(answer) => answer::read(&answer, self.provider.model(), &patch.paths),
+            Ok(answer) => Ok(answer::read(&answer, self.provider.model(), &patch.paths)?),
             Err(Outage(fault)) => {
                 tracing::warn!(fault, "the model has not answered");
                 // An outage is no verdict. Wait for the deadline, so that the panel counts it as a timeout.
                 world::sleep(deadline_at.since(Monotonic::now())).await;
-                Err(fault)
+                Err(NoReport::Trouble(fault))
             }
         }
     }
@@ -152,6 +152,6 @@ impl Evaluator for ModelEvaluator {
     }
 
     fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
-        Box::pin(async move { Ok(self.judge(case).await?) })
+        Box::pin(self.judge(case))
     }
 }
