@@ -152,10 +152,11 @@ impl Jobs<'_> {
     async fn files_after(&self, agent: &str) -> Result<Files, Failure> {
         let office = self.office;
         let commit = office.git(agent, "rev-parse HEAD").await?;
-        let replaced = office.files(&format!("{commit}~")).await?;
+        let before = office.files(&format!("{commit}~")).await?;
+        let after = office.files(&commit).await?;
         let mut files = office.files(&office.head().await?).await?;
-        files.retain(|path, _| !replaced.contains_key(path));
-        files.extend(office.files(&commit).await?);
+        files.retain(|path, _| before.get(path) == after.get(path));
+        files.extend(after.into_iter().filter(|(path, blob)| before.get(path) != Some(blob)));
         Ok(files)
     }
 
