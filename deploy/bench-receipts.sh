@@ -47,6 +47,21 @@ add_placeholders() {
     mv ../scan "$scan"
 }
 
+# Lets `bench append` fill the journal at full speed: its branch needs no check, and a clause keeps the verifiers out.
+allow_appends() {
+    redlatch constitution | sed '/^policy_clauses/d; s#^refs = .*#refs = ["refs/heads/main"]#' >../rules.toml
+    cat >>../rules.toml <<END
+[[policy_clauses]]
+name = "bench"
+actions = ["land"]
+risks = ["low"]
+resources = ["demo:refs/heads/bench"]
+required_gates = ["bench"]
+runners = [$(redlatch -o json key new --out ../runner.key | jq .public_key)]
+END
+    redlatch approve --yes "$(redlatch -o json --as operator propose constitution ../rules.toml | jq -r .intent)"
+}
+
 measure() {
     local first all begun
     start_gate
@@ -66,6 +81,7 @@ commit 0
 redlatch dev ../organism --ready-within 600 --repo . --check 'cat file' >../dev.log 2>&1 &
 dev=$!
 await grep -qs '^ready' ../dev.log
+allow_appends >../rules.log 2>&1 || fail
 while [ "$(leaves)" -le $((many + 1000)) ]; do redlatch bench append --clients 64 --seconds 10 --warmup 0 >../append.log 2>&1 || fail; done
 for _ in $(seq 6); do land_one; done
 for _ in $(seq "$landings"); do land; done

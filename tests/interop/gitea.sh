@@ -35,7 +35,7 @@ hooks_refuse_the_forge() {
 
 only_the_relay_moves_main() {
     start dev.log redlatch dev organism --ready-within 600 --repo "$url" --check 'ls && test ! -e broken' --protect main --relay \
-        --token-file relay.token --authority ca.pem -- --admin-token-file team.token --forge gitea --yes
+        --token-file relay.token --authority ca.pem -- --admin-token-file administrator.token --forge gitea --yes
     await 'organism land' cat dev.log
     git clone --quiet "$url" clone
     cd clone
@@ -253,4 +253,4 @@ for part in hooks_refuse_the_forge only_the_relay_moves_main "${@:-${parts[@]}}"
     "$part"
     echo "gitea: $part ($SECONDS s)"
 done
-if grep -rlF -f "$work/team.token" -f "$work/relay.token" "$work"/{organism,dev.log,relay.log}; then fail "a token was stored"; fi
+if grep -rlF -f "$work/team.token" -f "$work/administrator.token" -f "$work/relay.token" "$work"/{organism,dev.log,relay.log}; then fail "a token was stored"; fi

@@ -12,8 +12,7 @@ only_the_pinned_account_passes_a_check() {
     local config="$REDLATCH_DIR/clients/runner/runner.toml" first second built passed
     kill "$(cat "$REDLATCH_DIR/run/runner.pid")"
     await 'runner stopped' cat "$work/dev.log"
-    (cd "$work" && umask 077 && gitea admin user generate-access-token --username agent --token-name runner \
-        --scopes read:repository | grep -oE '[0-9a-f]{40}' >runner.token)
+    make_token agent runner read:repository
     cat >>"$config" <<END
 [ci.demo]
 url = "$url"

@@ -9,7 +9,7 @@ settings() {
 }
 
 the_repository_is_given_back() {
-    local admin=(--yes --admin-token-file "$work/team.token") logs=() digest before
+    local admin=(--yes --admin-token-file "$work/administrator.token") logs=() digest before
     local connect=(redlatch gate connect "$url" --forge gitea --authority "$work/ca.pem" --token-file "$work/relay.token")
     for it in {1..10}; do
         digest="$(sha256sum <<<"log $it" | cut -d ' ' -f 1)"

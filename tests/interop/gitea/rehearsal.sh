@@ -3,7 +3,7 @@
 
 a_rehearsal_leaves_nothing() {
     local scratch=repos/team/scratch before
-    local login=(--forge gitea --authority "$work/ca.pem" --token-file "$work/relay.token" --admin-token-file "$work/team.token")
+    local login=(--forge gitea --authority "$work/ca.pem" --token-file "$work/relay.token" --admin-token-file "$work/administrator.token")
     footprint() {
         for list in branch_protections tag_protections collaborators labels 'issues?state=open'; do api team GET "$scratch/$list"; done
         api team GET "$scratch" | jq .allow_manual_merge

@@ -46,6 +46,13 @@ request() {
     api agent POST ./pulls "{\"title\":\"$1\",\"head\":\"$1\",\"base\":\"main\"}" | jq .number
 }
 
+scopes_of_the_manual=write:repository,write:issue,read:user
+# make_token USER NAME SCOPES: writes NAME.token.
+make_token() {
+    (cd "$work" && umask 077 && gitea admin user generate-access-token --username "$1" --token-name "$2" --scopes "$3" |
+        grep -oE '[0-9a-f]{40}' >"$2.token")
+}
+
 # start_forge IP PORT ORIGIN
 start_forge() {
     local key=(-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2)
@@ -80,9 +87,11 @@ END
     gitea migrate >answer 2>&1 || fail "no database"
     for user in team relay agent reader; do
         gitea admin user create --username "$user" --password 'a test only' --email "$user@example.org" \
-            --must-change-password=false --access-token >answer 2>&1 || fail "no user"
-        (umask 077 && grep -oE '[0-9a-f]{40}' answer >"$user.token")
+            --must-change-password=false >answer 2>&1 || fail "no user"
     done
+    for user in team agent reader; do make_token "$user" "$user" all; done
+    make_token relay relay "$scopes_of_the_manual"
+    make_token team administrator "$scopes_of_the_manual"
     # Each push starts Gitea three more times, as hooks. They start faster with fewer garbage collections.
     GOGC=800 start log gitea web
     await '"login"' api team GET user
