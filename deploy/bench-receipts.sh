@@ -28,7 +28,14 @@ land_one() {
     commit "$RANDOM$RANDOM"
     redlatch land --wait 600 >../land.log 2>&1 || fail
 }
-land() { land_one && await audit; }
+receipts() { git -C "$gated" rev-parse refs/redlatch/receipts; }
+has_published_since() { [ "$(receipts)" != "$1" ]; }
+# An audit that misses a receipt reads all others, so it must not begin too early.
+land() {
+    local earlier
+    earlier="$(receipts)"
+    land_one && await has_published_since "$earlier" && await audit
+}
 start_gate() {
     redlatch gate watch --repo "$gated" >../gate.log 2>&1 &
     gate=$!
@@ -43,7 +50,7 @@ add_placeholders() {
         printf 'commit refs/redlatch/receipts\ncommitter bench <bench@example.org> 0 +0000\ndata 0\nfrom refs/redlatch/receipts^0\n'
         seq "$1" "$2" | awk '{ printf "M 644 inline %d/%03d/%d.tlog-proof\ndata <<END\n%d\nEND\n", $1 / 1e6, $1 / 1e3 % 1e3, $1, $1 }'
     } | git -C "$gated" fast-import --quiet
-    jq --arg commit "$(git -C "$gated" rev-parse refs/redlatch/receipts)" '.verified.commit = $commit' "$scan" >../scan
+    jq --arg commit "$(receipts)" '.verified.commit = $commit' "$scan" >../scan
     mv ../scan "$scan"
 }
 
@@ -84,6 +91,7 @@ await grep -qs '^ready' ../dev.log
 allow_appends >../rules.log 2>&1 || fail
 while [ "$(leaves)" -le $((many + 1000)) ]; do redlatch bench append --clients 64 --seconds 10 --warmup 0 >../append.log 2>&1 || fail; done
 for _ in $(seq 6); do land_one; done
+await audit
 for _ in $(seq "$landings"); do land; done
 kill "$(cat ../organism/run/gate.pid)"
 await grep -qs 'gate stopped' ../dev.log

@@ -55,6 +55,12 @@ enum Objection {
     Verdict,
 }
 
+impl Objection {
+    fn prevents_vote(self) -> bool {
+        matches!(self, Objection::Timeout | Objection::Trouble)
+    }
+}
+
 /// All evaluators of a verifier.
 #[derive(Clone)]
 pub struct Panel {
@@ -170,7 +176,7 @@ impl Panel {
             findings.findings.push(no_evaluator(class, case));
         }
         let strongest = objections.into_iter().max();
-        if matches!(strongest, Some(Objection::Timeout | Objection::Trouble)) {
+        if strongest.is_some_and(Objection::prevents_vote) {
             tracing::warn!(
                 { INTENT_ID } = %findings.intent_digest,
                 "not voting, because an evaluator has run out of time, or this verifier has a trouble"
@@ -180,7 +186,7 @@ impl Panel {
         Some(Judgement { findings, rejects_on_merits: strongest == Some(Objection::Verdict) })
     }
 
-    /// Fails if a trouble has lately prevented a vote, and no landing was judged since.
+    /// Fails if a trouble or a timeout has lately prevented a vote, and no landing was judged since.
     pub(crate) fn health(&self) -> Result<(), String> {
         let trouble = self.trouble.lock().unwrap_or_else(PoisonError::into_inner);
         trouble.clone().filter(|(_, at)| at.elapsed() < TROUBLE_AGE_MAX).map_or(Ok(()), |(text, _)| Err(text))
@@ -228,7 +234,8 @@ impl Panel {
     pub(crate) async fn confirm(&self, case: &Case, verifier_id: &VerifierId) -> Result<FindingsV1, String> {
         let builder = self.builder.as_ref().ok_or("this verifier cannot build commits")?;
         let _slot = self.slots.acquire().await;
-        let report = world::timeout(self.deadline, builder.evaluate(case)).await.map_err(|_| "no result in time")?;
+        let report = world::timeout(self.deadline, builder.evaluate(case)).await;
+        let report = report.unwrap_or_else(|_| Err(NoReport::Trouble("no result in time".to_owned())));
         self.note_trouble(
             report.as_ref().err().filter(|it| matches!(it, NoReport::Trouble(_))).map(ToString::to_string),
         );
@@ -264,7 +271,7 @@ impl Panel {
                 let started = Monotonic::now();
                 let (report, objection) = evaluation.await;
                 metrics.record_evaluation(&it.name(), started.elapsed());
-                let trouble = report.against.first().filter(|_| objection == Objection::Trouble).cloned();
+                let trouble = report.against.first().filter(|_| objection.prevents_vote()).cloned();
                 let finding = report.finding(it.name(), case);
                 let objection = (finding.verdict != VoteVerdict::Approve).then_some(objection);
                 ((finding, objection), trouble)
@@ -391,6 +398,18 @@ mod tests {
         let panel = Panel::new(scripted(&["approves", "hangs", "gives-up"]), Duration::from_millis(50));
         assert_eq!(vote(&panel, land_case(&[], &[1; 20], vec![])).await, None);
         assert_eq!(findings(&["rejects", "hangs"]).await.verdict(), VoteVerdict::Reject);
+    }
+
+    #[tokio::test]
+    async fn a_timeout_shows_as_a_trouble() {
+        let panel = || Panel::new(scripted(&["hangs"]), Duration::ZERO).with_builder(Arc::new(Scripted("hangs")));
+        let case = || land_case(&[], &[1; 20], vec![]);
+        let voting = panel();
+        assert_eq!(vote(&voting, case()).await, None);
+        assert_eq!(voting.health(), Err("no result within 0 ms".to_owned()));
+        let confirming = panel();
+        let fault = confirming.confirm(&case(), &"v1".parse().expect("a name")).await.expect_err("no result");
+        assert_eq!(confirming.health(), Err(fault));
     }
 
     #[tokio::test]

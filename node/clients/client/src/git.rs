@@ -13,6 +13,7 @@
 
 mod copy;
 mod incomplete;
+mod open_calls;
 mod reader;
 mod reason;
 mod transport;
@@ -39,6 +40,8 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use crate::environment::{self, blocking};
 
 pub(crate) use incomplete::FETCH_OBJECTS;
+use open_calls::OPEN_CALLS;
+pub use open_calls::report_slow_calls;
 pub use reason::{lines, reason};
 pub use transport::{Obstacle, obstacle, settings_around_caller};
 
@@ -339,7 +342,7 @@ impl Git {
 
     /// Runs git. Any exit code is accepted.
     pub fn output<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Result<Output, GitError> {
-        let output = blocking(|| self.command(arguments).output());
+        let output = wait_for(arguments, || self.command(arguments).output());
         output.map_err(|error| self.not_started(error))
     }
 
@@ -407,7 +410,7 @@ impl Git {
     }
 
     fn output_with_input(&self, arguments: &[&str], input: &[u8]) -> Result<Output, GitError> {
-        if let Some(stdout) = blocking(|| self.read_objects(arguments, input)) {
+        if let Some(stdout) = wait_for(arguments, || self.read_objects(arguments, input)) {
             return Ok(Output { status: ExitStatus::default(), stdout, stderr: Vec::new() });
         }
         // Pass the input in a file. Writing to a pipe could block forever while git waits for its output to be read.
@@ -416,7 +419,7 @@ impl Git {
             file.rewind().map(|()| file)
         });
         let file = file.map_err(GitError::Start)?;
-        let output = blocking(|| self.command(arguments).stdin(file).output());
+        let output = wait_for(arguments, || self.command(arguments).stdin(file).output());
         output.map_err(|error| self.not_started(error))
     }
 
@@ -572,6 +575,10 @@ pub fn full_ref(name: &str) -> String {
         return name.to_owned();
     }
     format!("refs/heads/{}", name.strip_prefix("heads/").unwrap_or(name))
+}
+
+fn wait_for<S: AsRef<OsStr>, T>(arguments: &[S], call: impl FnOnce() -> T) -> T {
+    OPEN_CALLS.during(subcommand(arguments), || blocking(call))
 }
 
 /// The subcommand in git's arguments. Settings (-c name=value) come before it.

@@ -79,6 +79,7 @@ impl Shell {
             endpoints.push(endpoint(Some(&address), &self.diagnostics).await?);
         }
         world::spawn(supervisor::feed_watchdog());
+        world::spawn(redlatch_client::git::report_slow_calls(self.diagnostics.readiness.routines().clone()));
         supervisor::notify(Notification::Ready).ignore("fails only if there is no supervisor");
         let reloading = async {
             while self.hangup.recv().await.is_some() {

@@ -192,6 +192,7 @@ impl Service for Runner {
                 (worker.clone(), Box::pin(worker.upkeep(diagnostics.readiness.routines().clone())))
             }
         };
+        world::spawn(redlatch_client::git::report_slow_calls(diagnostics.readiness.routines().clone()));
         let pull = Pull::new(Arc::clone(&worker), slots, random(), &diagnostics);
         tracing::info!(slots, "running");
         Ok(Process { pull, worker: Arc::downgrade(&worker), upkeep, build_watch, _data: data })

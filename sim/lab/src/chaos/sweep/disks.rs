@@ -1,6 +1,7 @@
 //! Gives the clones and caches of each party a disk in memory. Fills these disks, leaves locks, and empties files.
 //!
-//! The stores of nodes, verifiers and sentinel are not here: the ordinary chaos run breaks those.
+//! The stores of nodes, verifiers and sentinel are not here: the ordinary chaos run breaks those. Nor are stored rosters:
+//! a service that replaced damaged ones would trust removed nodes again, so it waits for a person.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +9,7 @@ use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use redlatch_base::file::{self, FileError};
-use redlatch_client::Failure;
+use redlatch_client::{Failure, rosters};
 use tokio::process::Command;
 
 use super::cases::{KindOfFile, Party};
@@ -110,7 +111,8 @@ impl Disks {
         let kinds = self.folders.iter().flat_map(|(party, folder)| {
             Disks::newest(folder).into_keys().map(|pattern| KindOfFile { party: *party, pattern })
         });
-        let kinds = BTreeSet::from_iter(kinds.filter(|it| !it.pattern.contains("/.*/")));
+        let kinds = kinds.filter(|it| !it.pattern.contains("/.*/") && !Path::new(&it.pattern).ends_with(rosters::FILE));
+        let kinds = BTreeSet::from_iter(kinds);
         if kinds.is_empty() { Err(failed("the services have left no files")) } else { Ok(kinds) }
     }
 
