@@ -90,6 +90,11 @@ pub(crate) fn fetched(
     Ok(git)
 }
 
+/// Fetches a further commit into a clone that has the commit `present`. Their common history does not travel again.
+pub(crate) fn fetch_beside(clone: &Git, present: &ObjectId, source: &str, id: &impl Display) -> Result<(), Failure> {
+    history::having(clone, &present.to_string(), || fetch(clone.folder(), source, id, &Reporter::default()))
+}
+
 /// Checks out a fetched commit. A submodule is an empty folder.
 ///
 /// # Errors

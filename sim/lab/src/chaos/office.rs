@@ -288,8 +288,10 @@ impl Office {
     /// Fetches a ref of the gated repository, and returns its commit.
     pub(super) async fn fetch(&self, reference: &str) -> Result<String, Failure> {
         let remote = self.gitea.as_ref().map_or(GATED_COPY, |it| it.url.as_str());
-        self.git(SHARED, &format!("fetch -q {remote} +{reference}:refs/protected")).await?;
-        self.git(SHARED, "rev-parse refs/protected").await
+        // With one copy for all refs, git would fetch each history again and again.
+        let copy = format!("refs/protected/{reference}");
+        self.git(SHARED, &format!("fetch -q {remote} +{reference}:{copy}")).await?;
+        self.git(SHARED, &format!("rev-parse {copy}")).await
     }
 
     /// Approves a reset of all stops. Fails until they are complete.

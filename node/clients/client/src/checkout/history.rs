@@ -67,9 +67,8 @@ impl History {
         };
         let copied = blocking(|| self.seed(clone.folder()));
         drop(lock);
-        // The temporary ref tells git that the clone has these objects, so git neither fetches nor checks them again.
-        if copied.is_ok() && clone.run(&["update-ref", BRANCH, &head]).is_ok() && fetch().is_ok() {
-            return Ok(clone.run(&["update-ref", "-d", BRANCH]).map(drop)?);
+        if copied.is_ok() && having(clone, &head, &fetch).is_ok() {
+            return Ok(());
         }
         // Start again with an empty clone.
         for folder in [clone.folder().join(".git"), clone.folder().with_file_name(LINKED_HISTORY)] {
@@ -133,6 +132,15 @@ impl History {
         git.run(&["-c", "gc.auto=256", "-c", "gc.autoDetach=false", "gc", "--auto", "-q", "--prune=now"])?;
         Ok(git.line(&["rev-parse", "--verify", BRANCH])?)
     }
+}
+
+/// Runs `fetch` while a temporary ref tells git that the clone has this commit. Git looks only at refs, and would
+/// otherwise fetch and check the commit's whole history again.
+pub(super) fn having(clone: &Git, commit: &str, fetch: impl Fn() -> Result<(), Failure>) -> Result<(), Failure> {
+    clone.run(&["update-ref", BRANCH, commit])?;
+    let fetched = fetch();
+    clone.run(&["update-ref", "-d", BRANCH])?;
+    fetched
 }
 
 /// Copies a folder, file by file. Hard links will not do inside a clone: the user account that runs a command becomes
@@ -215,6 +223,25 @@ mod tests {
         let clone = source.clone_with(runner.path(), &unrelated);
         assert!(clone.commit(&landed, ObjectFormat::Sha1).is_ok());
         assert!(clone.commit(&first, ObjectFormat::Sha1).is_err());
+        assert_eq!(clone.line(&["for-each-ref"]).expect("a list"), "");
+    }
+
+    #[test]
+    fn a_second_fetch_needs_no_history_that_the_clone_has() {
+        let source = Source::new();
+        let runner = tempfile::tempdir().expect("a folder");
+        let branch = source.git.line(&["symbolic-ref", "HEAD"]).expect("a branch");
+        let [oldest, ..] = [(); 3].map(|()| source.commit(&branch).to_string());
+        let first = source.commit("refs/first");
+        let clone = source.clone_with(runner.path(), &first);
+        let second = source.commit("refs/second");
+        let (folder, name) = oldest.split_at(2);
+        fs::remove_file(source.folder.path().join(".git/objects").join(folder).join(name)).expect("removed");
+
+        let address = source.folder.path().to_string_lossy();
+        assert!(checkout::fetch(clone.folder(), &address, &second, &Reporter::default()).is_err());
+        checkout::fetch_beside(&clone, &first, &address, &second).expect("fetched");
+        assert!(clone.commit(&second, ObjectFormat::Sha1).is_ok());
         assert_eq!(clone.line(&["for-each-ref"]).expect("a list"), "");
     }
 

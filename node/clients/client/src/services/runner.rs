@@ -45,11 +45,10 @@ pub use redlatch_journal::evidence::EvidenceJob;
 pub use release::ProvenRelease;
 pub use review::{Material, ProvenLanding};
 
-use crate::checkout::{self, source};
+use crate::checkout::source;
 use crate::checks::cause::{SETUP_OUTAGE, has_finding};
 use crate::client::Client;
 use crate::failure::{Culprit, Failure, refused};
-use crate::progress::Reporter;
 use crate::services::attest::isolated::{Ran, Workspace};
 use crate::services::attest::{Attest, Cache, CiReader, Sandbox, ci};
 use crate::services::duty::through_outage;
@@ -136,7 +135,7 @@ impl ProvenJob {
             return Ok(None);
         };
         if request.head != land.new {
-            checkout::fetch(git.folder(), &self.address, &hex::encode(&request.head.0), &Reporter::default())?;
+            workspace.fetch_also(&hex::encode(&request.head.0))?;
         }
         match Rebuild::new(git, request, &land.old).check(&land.new).await {
             Err(fault @ BuildError::Git(_)) => Err(Failure::new(ExitCode::Error, fault.to_string())),

@@ -276,6 +276,14 @@ impl<'a> Workspace<'a> {
         &self.commit.0
     }
 
+    /// Fetches a further commit into the clone.
+    pub(crate) fn fetch_also(&self, id: &str) -> Result<(), Failure> {
+        match self.unfetched {
+            None => checkout::fetch_beside(&self.git, self.commit(), &self.attest.repo, &id),
+            Some(_) => checkout::fetch(self.git.folder(), &self.attest.repo, &id, &Reporter::default()),
+        }
+    }
+
     /// The paths in which the commit differs from `base`. If `base` is not a commit id, compares with the empty tree.
     ///
     /// # Errors
@@ -289,7 +297,7 @@ impl<'a> Workspace<'a> {
         let listed = match (self.list(&arguments).await, &base) {
             // The base is usually an ancestor, which the clone already has. Otherwise fetch the base, and try again.
             (Err(_), Some(base)) if self.git.resolve(base, *format).is_err() => {
-                checkout::fetch(self.git.folder(), &self.attest.repo, base, &Reporter::default())?;
+                self.fetch_also(base)?;
                 self.list(&arguments).await?
             }
             (listed, _) => listed?,
@@ -309,7 +317,7 @@ impl<'a> Workspace<'a> {
         let Some((_, head)) = listed.iter().find(|(name, _)| name == reference) else {
             return Ok(false);
         };
-        checkout::fetch(self.git.folder(), repo, head, &Reporter::default())?;
+        self.fetch_also(head)?;
         let head = Bytes(self.git.resolve(head, *format)?.bytes().to_vec());
         let commit = Bytes(id.bytes().to_vec());
         if !self.git.has_landed(&commit, &head)? {

@@ -98,7 +98,7 @@ impl<'a> Checkout<'a> {
     /// [`Failure`] if the commit cannot be fetched.
     pub fn add(&self, commit: &Bytes) -> Result<(), Failure> {
         let (id, format) = object_id(commit)?;
-        checkout::fetch(self.tree(), &self.remote.address, &id, &Reporter::default())?;
+        checkout::fetch_beside(&self.git, &self.base, &self.remote.address, &id)?;
         self.git.commit(&id, format)?;
         Ok(checkout::keep_added_lfs(&self.git, &self.remote.address, &self.base.to_string(), &id.to_string())?)
     }

@@ -64,7 +64,7 @@ impl Material {
         let git = checkout::fetched(folder.path(), address, &id, format, Some(&history), &reporter)?;
         if !base.0.is_empty() {
             let (base, _) = object_id(base)?;
-            checkout::fetch(git.folder(), address, &base, &reporter)?;
+            checkout::fetch_beside(&git, &id, address, &base)?;
             tags::add(&git, address, &base, |it| protection.covers(it))?;
             checkout::check_out(&git, &base, format)?;
             checkout::make_editable(&git, address, &base.to_string())?;
