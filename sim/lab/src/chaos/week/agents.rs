@@ -183,7 +183,8 @@ impl Week {
         let commits = self.office.commits(&branch, &head).await?;
         let request_id = match self.below(20) {
             0 | 1 => self.interrupt(agent, &land).await?,
-            2 => self.detach(agent, &format!("{land} --event-id {REUSED_KEY}")).await?,
+            // The tool takes no event id for a rebase.
+            2 if method != " --rebase" => self.detach(agent, &format!("{land} --event-id {REUSED_KEY}")).await?,
             _ => self.detach(agent, &land).await?,
         };
         if let Some(id) = &request_id {
