@@ -3,7 +3,7 @@
 # --chaos it also checks for the programs that inject faults. With --tests it checks for these too, and for Chromium,
 # git-lfs, curl, OpenSSH, pytest, npm, pdftotext and systemd-analyze,
 # and jq and openssl for `make interop`. With --interop it also checks for Go, Maven, Gradle, Ansible, a token and
-# a TPM in software, and what boots a Debian server.
+# a TPM in software, what boots a Debian server, and Node.js 26.
 #
 # If nothing is missing, it prints nothing and exits with 0. If packages are missing, root installs them with apt-get;
 # other users get the command to run, and exit code 2. The script never installs Rust: it names the version to install,
@@ -122,10 +122,21 @@ check_rust() {
     fi
 }
 
+# The suites' scripts are TypeScript, which Node.js runs as it is.
+check_node() {
+    local version
+    version="$(node --print 'parseInt(process.versions.node)')"
+    if [ "$version" -lt 26 ]; then
+        echo "prerequisites: Node.js $version is too old: install Node.js 26 from https://nodejs.org" >&2
+        exit 2
+    fi
+}
+
 if [ -n "$(missing_packages)" ]; then
     install_packages
 fi
 check_rust
+if [ "${1:-}" = --interop ]; then check_node; fi
 if [ "$needs_tests" = true ] && [ "$(id -u)" -eq 0 ]; then
     # As root, sshd needs this folder. Only its service creates it.
     mkdir -p /run/sshd

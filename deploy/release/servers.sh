@@ -107,7 +107,7 @@ raises_the_level_under_landings() {
     same "$(ask '[.state, (.unlisted_builds | length)] | tostring' status)" '["green",0]' 'the state and the unlisted builds'
 }
 
-compile_person "$here/servers/person.mts"
+install_person "$here/servers/person.mts"
 create_network
 start_forge 10.77.0.40 443 https://git.example.com
 power_on a b c d e f g

@@ -18,9 +18,9 @@ tofu=1.11.5
 opentofu="$CARGO_TARGET_DIR/interop/opentofu-$tofu"
 if [ ! -x "$opentofu/bin/tofu" ]; then redlatch_conda "$opentofu" "opentofu=$tofu"; fi
 
-of_pypi=(mcp==2.4.1 schemathesis==4.32.5 mypy==2.5.0 ruff==0.17.8)
-of_npm=(@modelcontextprotocol/sdk@1.32.3 typescript@7.1.2 @types/node@20.19.43 prettier@3.10.3
-    verdaccio@6.8.0 @modelcontextprotocol/server-filesystem@2026.8.31 playwright-core@1.66.1 axe-core@4.14.1)
+of_pypi=(mcp==2.4.1 schemathesis==4.32.5 mypy==2.5.0 ruff==0.17.9)
+of_npm=(@modelcontextprotocol/sdk@1.32.3 typescript@7.1.2 @types/node@26.6.13 prettier@3.10.3
+    verdaccio@6.10.4 @modelcontextprotocol/server-filesystem@2026.8.31 playwright-core@1.66.1 axe-core@4.14.2)
 export AGENT_CLIENTS="$CARGO_TARGET_DIR/interop/agents"
 if [ "$(cat "$AGENT_CLIENTS/installed" 2>/dev/null)" != "${of_pypi[*]} ${of_npm[*]}" ]; then
     rm -rf "$AGENT_CLIENTS"
@@ -30,7 +30,7 @@ if [ "$(cat "$AGENT_CLIENTS/installed" 2>/dev/null)" != "${of_pypi[*]} ${of_npm[
     echo "${of_pypi[*]} ${of_npm[*]}" >"$AGENT_CLIENTS/installed"
 fi
 
-agents=(@anthropic-ai/claude-code@2.1.358 @openai/codex@0.177.3 @google/gemini-cli@0.72.0)
+agents=(@anthropic-ai/claude-code@2.1.361 @openai/codex@0.182.0 @google/gemini-cli@0.72.0)
 providers="$CARGO_TARGET_DIR/interop/providers"
 if [ "$(cat "$providers/installed" 2>/dev/null)" != "${agents[*]}" ]; then
     rm -rf "$providers"
@@ -59,7 +59,7 @@ python_tool() {
 }
 # This package contains the schemas of Kubernetes, so the validation needs no network.
 python_tool KUBERNETES_VALIDATE kubernetes-validate 1.37.0
-python_tool ANSIBLE_LINT ansible-lint 26.11.0
+python_tool ANSIBLE_LINT ansible-lint 27.1.0
 
 # The files of an empty server. The test's servers reach no mirror, so they have the packages' dependencies.
 of_debian=systemd-sysv,dbus,openssh-server,python3,git,bubblewrap,ca-certificates,nftables,procps,make,faketime

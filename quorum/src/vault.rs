@@ -12,8 +12,8 @@
 use std::sync::{Mutex, PoisonError};
 
 use argon2::{Algorithm, Argon2, Block, Params, Version};
+use chacha20poly1305::XChaCha20Poly1305;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
-use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use minicbor::{Decode, Encode};
 use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
@@ -176,16 +176,15 @@ fn seal(
     let mut nonce = [0; NONCE_LEN];
     rng.fill_bytes(&mut nonce);
     let payload = Payload { msg: plain, aad: associated_data };
-    let sealed = XChaCha20Poly1305::new(key.into())
-        .encrypt(XNonce::from_slice(&nonce), payload)
-        .map_err(|_| VaultError::Unreadable)?;
+    let sealed =
+        XChaCha20Poly1305::new(key.into()).encrypt(&nonce.into(), payload).map_err(|_| VaultError::Unreadable)?;
     Ok([&nonce[..], &sealed].concat())
 }
 
 fn open(key: &[u8; KEY_LEN], associated_data: &[u8], bytes: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     let (nonce, sealed) = bytes.split_first_chunk::<NONCE_LEN>()?;
     let payload = Payload { msg: sealed, aad: associated_data };
-    let opened = XChaCha20Poly1305::new(key.into()).decrypt(XNonce::from_slice(nonce), payload);
+    let opened = XChaCha20Poly1305::new(key.into()).decrypt(nonce.into(), payload);
     opened.ok().map(Zeroizing::new)
 }
 

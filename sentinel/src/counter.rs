@@ -103,7 +103,7 @@ async fn synchronize<S: Store>(
     context: &Arc<SentinelContext<S>>,
     counter: &Counter,
     condition: &Condition,
-) -> Result<std::convert::Infallible, Stopping> {
+) -> Result<!, Stopping> {
     let mut known = read(context, counter, condition).await?;
     loop {
         context.compare_remembered(Memory::Counter, known).await?;

@@ -23,9 +23,9 @@ await() {
 "$python" -m ruff format --check --quiet --no-cache --line-length 120 "$scripts"
 "$python" -m mypy --strict --no-error-summary --cache-dir "$AGENT_CLIENTS/mypy" "$scripts/agent.py"
 prettier --check --log-level warn --print-width 120 "$scripts/client.mts"
-cp "$scripts/client.mts" .
+cp "$scripts"/{client.mts,../shared/tsconfig.json} .
 ln -s "$AGENT_CLIENTS/node_modules" .
-tsc --strict --noUnusedLocals --skipLibCheck --module nodenext --target es2022 --types node client.mts
+tsc
 
 git config --global user.name agent
 git config --global user.email agent@example.com
@@ -46,7 +46,7 @@ await ../dev.log 'ready; commit'
 redlatch --dir ../organism attach claude
 until grep -q calls/count <<<"$(redlatch --dir ../organism effect actions)"; do kill -0 $!; done
 
-timeout 600 node ../client.mjs
+timeout 600 node ../client.mts
 echo "agents: the TypeScript client has called every tool ($SECONDS s)"
 
 # The trial gets a clone without commits, so that it lands nothing.

@@ -26,9 +26,9 @@ free_port() {
 }
 
 prettier --check --log-level warn --print-width 120 "$here/console" "$here"/../../node/clients/console/src/assets/*.js
-cp "$here"/console/*.mts .
+cp "$here"/{console/*.mts,shared/tsconfig.json} .
 ln -s "$AGENT_CLIENTS/node_modules" .
-tsc --strict --noUnusedLocals --skipLibCheck --module nodenext --target es2022 --types node tour.mts
+tsc
 
 git config --global user.name agent
 git config --global user.email agent@example.com
@@ -84,5 +84,5 @@ timeout 60 sh -c 'until grep -q "refused a connection from 127.0.0.1: TLS" ../sh
 
 redlatch console --port 0 >../console.log 2>&1 &
 await ../console.log Ctrl-C
-timeout 1500 node ../tour.mjs "$(grep -o 'http://.*/start.*' ../console.log)" "https://$shared" "$(cat ../token)"
+timeout 1500 node ../tour.mts "$(grep -o 'http://.*/start.*' ../console.log)" "https://$shared" "$(cat ../token)"
 echo "console: axe-core has found no serious fault on any page ($SECONDS s)"

@@ -18,8 +18,7 @@ trap 'rm -rf "$work"' EXIT
 
 # The command `person` does what a page asks its reader to do in the browser.
 cp "$here/servers/person.mts" "$work" && ln -s "$AGENT_CLIENTS/node_modules" "$work"
-(cd "$work" && node_modules/.bin/tsc --skipLibCheck --module nodenext --target es2022 --types node person.mts)
-printf '#!/bin/sh\nexec node %q "$@"\n' "$work/person.mjs" | install /dev/stdin "$work/person"
+printf '#!/bin/sh\nexec node %q "$@"\n' "$work/person.mts" | install /dev/stdin "$work/person"
 PATH="$work:$scripts:$PATH:$(dirname "$(command -v redlatch)")/examples"
 
 # laptop.md needs a second computer, and one-server.md has a suite of its own.

@@ -7,7 +7,7 @@ here="$(realpath "$(dirname "${BASH_SOURCE[0]}")")"
 . "$here/shared/namespaces.sh"
 for file in "$here"/servers/{machines,people}.sh "$here"/one-server/*.sh; do . "$file"; done
 
-compile_person "$here/one-server/phone.mts"
+install_person "$here/one-server/phone.mts"
 create_network
 start_forge 10.77.0.40 443 https://git.example.com
 start_chat

@@ -7,7 +7,7 @@ here="$(realpath "$(dirname "${BASH_SOURCE[0]}")")"
 . "$here/shared/namespaces.sh"
 for file in "$here"/servers/*.sh; do . "$file"; done
 
-compile_person "$here/servers/person.mts"
+install_person "$here/servers/person.mts"
 create_network
 start_forge 10.77.0.40 443 https://git.example.com
 power_on a b c d e f g

@@ -38,7 +38,7 @@ impl<'a> Evaluator<'a> {
                 Definition::new(None, &it.attrs).ok()?.has("derive.Default").then_some(None)
             }
             Item::Impl(it) if Type::read(&it.self_ty).name == name => match (&it.trait_, it.items.first()) {
-                (Some((_, path, _)), Some(ImplItem::Fn(it))) if path.is_ident("Default") => Some(Some(&it.block)),
+                (Some((path, _)), Some(ImplItem::Fn(it))) if path.is_ident("Default") => Some(Some(&it.block)),
                 _ => None,
             },
             _ => None,

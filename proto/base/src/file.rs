@@ -16,6 +16,7 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
+use digest_io::IoWrapper;
 use redlatch_types::Digest;
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
@@ -361,9 +362,9 @@ fn read_into(bytes: &mut Vec<u8>, file: File, path: &Path, bytes_max: u64) -> Re
 /// Returns the SHA-256 of a file of any size, without holding the file in memory.
 pub fn digest_file(path: &Path) -> Result<Digest, FileError> {
     let _notice = notice_for_slow_input(path);
-    let mut hash = Sha256::new();
+    let mut hash = IoWrapper(Sha256::new());
     File::open(path).and_then(|mut file| io::copy(&mut file, &mut hash)).map_err(FileError::io("read", path))?;
-    Ok(Digest(hash.finalize().into()))
+    Ok(Digest(hash.0.finalize().into()))
 }
 
 /// Reads a file that redlatch has stored. `None` if it does not exist.

@@ -9,7 +9,6 @@
 //! a loop that hangs or has panicked shows too. Routines only inform persons: no decision depends on them.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::fmt::Display;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
@@ -147,7 +146,7 @@ impl Routine {
     }
 
     /// Runs rounds for ever, with the `usual` pause after each success.
-    pub async fn repeat<E: Display, F>(&self, usual: Duration, mut round: impl FnMut() -> F) -> Infallible
+    pub async fn repeat<E: Display, F>(&self, usual: Duration, mut round: impl FnMut() -> F) -> !
     where
         F: Future<Output = Result<(), E>>,
     {

@@ -58,7 +58,7 @@ pub async fn between(objects: &dyn Objects, old: &Bytes, new: &Bytes) -> Result<
     if fields.len() / 2 > CHANGED_FILES_MAX {
         return Ok(None);
     }
-    let changes: Option<Vec<_>> = fields.chunks_exact(2).map(|it| Change::parse(it[0], it[1])).collect();
+    let changes: Option<Vec<_>> = fields.as_chunks::<2>().0.iter().map(|it| Change::parse(it[0], it[1])).collect();
     let mut changes = changes.ok_or("cannot parse the output of git diff-tree")?;
     skip_moved_blobs(&mut changes);
     let blobs = BTreeSet::from_iter(changes.iter().flat_map(|it| [it.old, it.new]).flatten());

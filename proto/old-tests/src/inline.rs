@@ -97,7 +97,7 @@ impl<'a> InlineTests<'a> {
 
 /// Whether an item has an attribute such as `#[cfg(test)]`, `#[test]` or `#[tokio::test]`.
 fn is_test(item: &[Node<'_>]) -> bool {
-    let mut attributes = item.chunks_exact(2).take_while(|it| it[0].text == "#" && it[1].text == "[");
+    let mut attributes = item.as_chunks::<2>().0.iter().take_while(|it| it[0].text == "#" && it[1].text == "[");
     attributes.any(|attribute| {
         let words = flat(&attribute[1].inner, None);
         match words.split_first() {

@@ -118,7 +118,7 @@ fn child() {
     let code = match shell::run::<Toy>(arguments.map(OsString::from)) {
         Ok(()) => ExitCode::Ok,
         Err(failure) => {
-            let _ = failure.report();
+            assert_ne!(failure.report(), std::process::ExitCode::SUCCESS);
             failure.code
         }
     };

@@ -421,8 +421,8 @@ fn one_lying_verifier_cannot_stop_a_ballot() {
         let sheet = coordinator.sheet().unwrap().clone();
         lie(&mut quorum, &mut coordinator, &sheet);
         let mut steps = Vec::new();
-        for at in 1..4 {
-            let vote = quorum.voters[at].open(&sheet).unwrap();
+        for (at, voter) in quorum.voters.iter_mut().enumerate().skip(1) {
+            let vote = voter.open(&sheet).unwrap();
             let opened = coordinator.handle_opened(&name(at), sheet.digest(), &vote, 0);
             steps = opened.unwrap();
         }

@@ -346,8 +346,8 @@ fn two_approvals_get_no_share() {
     let frozen = quorum.freeze(1);
     let dissent = |i: usize| if i >= 2 { reject(i) } else { approve(i) };
     let package = quorum.package(&frozen, first_three(), dissent);
-    for at in 0..2 {
-        let refused = quorum.voters[at].sign(&package);
+    for voter in &mut quorum.voters[..2] {
+        let refused = voter.sign(&package);
         let few = Refused::Tally(TallyFault::InsufficientQuorum);
         assert_eq!(refused, Err(few));
     }

@@ -312,11 +312,11 @@ impl<E: Engine> LogStore<E> {
     /// The last membership in a range of the log.
     pub(crate) fn membership_in(&self, range: Range<u64>) -> Result<Option<Membership>, StorageFault> {
         let entries = self.read(range.start, range.end, usize::MAX)?;
-        let memberships = entries.into_iter().filter_map(|entry| match entry.payload {
+        let last = entries.into_iter().rev().find_map(|entry| match entry.payload {
             EntryPayload::Membership(membership) => Some(membership),
             _ => None,
         });
-        Ok(memberships.last())
+        Ok(last)
     }
 
     /// Returns the entries of `[from, to)`. Stops after the entry with which their size reaches `bytes_max`, so the

@@ -240,7 +240,7 @@ impl PeerTable {
             return Err(NotAPeerTable("bad length"));
         }
         let mut table = PeerTable::default();
-        for row in bytes.chunks_exact(ROW_LEN) {
+        for row in bytes.as_chunks::<ROW_LEN>().0 {
             let row = row_from(row).ok_or(NotAPeerTable("bad row"))?;
             table.0.insert(row.node, row);
         }

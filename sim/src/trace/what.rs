@@ -22,7 +22,7 @@ impl fmt::Display for Word {
 }
 
 impl FromStr for Word {
-    type Err = std::convert::Infallible;
+    type Err = !;
 
     fn from_str(text: &str) -> Result<Word, Self::Err> {
         Ok(Word(text.to_owned()))

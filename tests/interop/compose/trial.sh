@@ -13,7 +13,7 @@ give() { install -o "${OWNER%:*}" -m 600 -t "trial/organism/$1/etc" "${@:2}"; }
 # browse PERSON LOG [INTENT]: opens the address that a console has printed.
 browse() {
     await /start? cat "$2"
-    HOME="$work/$1" node person.mjs "$(grep -om 1 'http://\S*/start\S*' "$2")" "${@:3}"
+    HOME="$work/$1" node person.mts "$(grep -om 1 'http://\S*/start\S*' "$2")" "${@:3}"
 }
 
 approve() {
@@ -33,7 +33,6 @@ enrols() {
         passes redlatch enrol "${name%/*}" "${name#*/}" --folder "${name#*/}"
     done
     cp "$here/servers/person.mts" . && ln -s "$AGENT_CLIENTS/node_modules" .
-    tsc --noCheck --module nodenext --target es2022 person.mts
     for name in anna ben; do
         redlatch console enrol --person "$name" --out passkeys >"$name.log" 2>&1 &
         browse "$name" "$name.log"

@@ -21,7 +21,7 @@ import {
   shared,
   start,
   use,
-} from "./reader.mjs";
+} from "./reader.mts";
 
 const ended = new AbortController();
 

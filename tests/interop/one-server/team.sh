@@ -51,7 +51,7 @@ operator() { on ci redlatch --config /etc/redlatch/operator/client.toml "${@@Q}"
 ask() { operator -o json "${@:2}" 2>/dev/null | jq -r "$1" || true; }
 sam() { redlatch --config "$work/sam/redlatch/sam/client.toml" "$@"; }
 # phone PERSON ACT URL [TEXT]...
-phone() { as "$1" node "$work/phone.mjs" "$work/fullchain.pem" "${@:2}" || fail "$1 cannot $2 at $3"; }
+phone() { as "$1" node "$work/phone.mts" "$work/fullchain.pem" "${@:2}" || fail "$1 cannot $2 at $3"; }
 
 # printed JOB FILE PATTERN: waits until a background job has written a match, and prints the last one.
 printed() {

@@ -48,7 +48,7 @@ visit_the_root() {
 # browse PERSON LOG [INTENT]: opens the address that a console has printed.
 browse() {
     await /start? cat "$work/$2"
-    as "$1" node "$work/person.mjs" "$(grep -om 1 'http://\S*/start\S*' "$work/$2")" "${@:3}"
+    as "$1" node "$work/person.mts" "$(grep -om 1 'http://\S*/start\S*' "$work/$2")" "${@:3}"
 }
 
 enrol_person() {

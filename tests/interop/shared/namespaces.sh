@@ -33,9 +33,9 @@ fail() {
 }
 . "$here/shared/forge.sh"
 
-# compile_person FILE: compiles a browser's script into this folder.
-compile_person() {
+# install_person FILE: copies a browser's script into this folder, and checks it.
+install_person() {
     prettier --check --log-level warn --print-width 120 "$1"
-    cp "$1" . && ln -sf "$AGENT_CLIENTS/node_modules" .
-    tsc --strict --noUnusedLocals --skipLibCheck --module nodenext --target es2022 --types node "${1##*/}"
+    cp "$1" "$here/shared/tsconfig.json" . && ln -sf "$AGENT_CLIENTS/node_modules" .
+    tsc
 }

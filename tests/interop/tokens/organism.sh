@@ -64,7 +64,7 @@ start() {
 # browse PERSON [INTENT]: opens the address that the person's console has printed.
 browse() {
     await /start? cat "$1/log"
-    HOME="$work/$1" node person.mjs "$(grep -om 1 'http://\S*/start\S*' "$1/log")" "${@:2}"
+    HOME="$work/$1" node person.mts "$(grep -om 1 'http://\S*/start\S*' "$1/log")" "${@:2}"
 }
 
 enrol_all() {
@@ -80,7 +80,6 @@ enrol_all() {
         passes redlatch enrol "${name%/*}" "${name#*/}" --folder "${name#*/}"
     done
     cp "$here/servers/person.mts" . && ln -s "$AGENT_CLIENTS/node_modules" .
-    tsc --noCheck --module nodenext --target es2022 person.mts
     for name in anna ben; do
         redlatch console enrol --person $name --out passkeys >$name/log 2>&1 &
         browse $name

@@ -5,7 +5,6 @@
 //! expiry ends the invitation, even while the console is down.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -33,7 +32,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Looks for used links, and advances each one step by step, with at most one running step for each link. Never
 /// returns. `open` returns the console's own client.
-pub async fn propose_claims(store: &Invitations, open: impl Fn() -> Result<Client, Failure>) -> Infallible {
+pub async fn propose_claims(store: &Invitations, open: impl Fn() -> Result<Client, Failure>) -> ! {
     let mut running_ids = BTreeSet::new();
     let mut running = FuturesUnordered::new();
     loop {

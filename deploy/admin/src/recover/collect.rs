@@ -325,7 +325,7 @@ impl Backup {
         let heads = answers.heads.iter().filter_map(|head| accepted(head, &policies));
         // Use the earlier run's `last_seen` only if that run found lost leaves. Otherwise it is not a signed head, but
         // only the end of the leaves that the run kept.
-        let earlier_head = Some(findings.last_seen).filter(|_| findings.lost() > 0);
+        let earlier_head = (findings.lost() > 0).then_some(findings.last_seen);
         let heads = by_size(heads.chain(receipt_heads).chain(earlier_head).chain([backup]))?;
         let (tail, state) = self.decide(tail, &heads)?;
         for event in tail.events() {

@@ -276,7 +276,7 @@ fn recover_roster(
 fn outbox(state: &State, kept: &Governance, findings: &FindingsV1, sentinel: &PublicKey) -> (OutboxEpoch, Digest) {
     let journal = &state.authority.outbox;
     let latched = (journal.number, journal.root.unwrap_or(Digest::ZERO));
-    let latched = Some(latched).filter(|_| kept.roster.sentinel.key == *sentinel);
+    let latched = (kept.roster.sentinel.key == *sentinel).then_some(latched);
     let last = latched.max(findings.outboxes.get(sentinel).copied());
     last.unwrap_or((OutboxEpoch(0), Digest::ZERO))
 }

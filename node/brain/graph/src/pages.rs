@@ -115,7 +115,7 @@ impl Pages {
         let entries = source.read(HEADER_BYTES..end)?;
         let digest: Digest = Sha256::digest(&entries).into();
         let mut directory = Vec::with_capacity(entries.len() / ENTRY_BYTES);
-        for entry in entries.chunks_exact(ENTRY_BYTES) {
+        for entry in entries.as_chunks::<ENTRY_BYTES>().0 {
             let start = end;
             end = end_of(start, number(entry)?)?;
             directory.push((start..end, *entry.last_chunk().ok_or(Error::Corrupt)?));

@@ -19,6 +19,7 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use digest_io::IoWrapper;
 use redlatch_brain_model::{Answer, FILE_BYTES_MAX, HitKind, Limit, LimitKind, Request, Verdict};
 use sha2::{Digest, Sha256};
 use tempfile::TempDir;
@@ -263,13 +264,13 @@ impl Scanner<'_> {
             return false;
         };
         let file = self.file(path);
-        let mut hash = Sha256::new();
+        let mut hash = IoWrapper(Sha256::new());
         let Some(size) = file.symlink_metadata().ok().filter(fs::Metadata::is_file).map(|it| it.len()) else {
             return false;
         };
         pointer.ends_with(format!("\nsize {size}\n").as_bytes())
             && fs::File::open(file).and_then(|mut it| io::copy(&mut it, &mut hash)).is_ok()
-            && pointer.ends_with(format!("\noid sha256:{}\nsize {size}\n", hex::encode(hash.finalize())).as_bytes())
+            && pointer.ends_with(format!("\noid sha256:{}\nsize {size}\n", hex::encode(hash.0.finalize())).as_bytes())
     }
 
     /// Adds the untracked files to `status.files`, except for the top-level folders that exceed the limits. Returns a

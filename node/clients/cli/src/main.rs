@@ -429,7 +429,7 @@ mod tests {
     #[test]
     fn accepts_pasted_ids_in_every_command() {
         let id = "0a1b".repeat(16);
-        let pasted = format!(" {} {}\n", &id[..32].to_uppercase(), &id[32..]);
+        let pasted = format!(" {} {}\n", id[..32].to_uppercase(), &id[32..]);
         let lines: [&[&str]; 4] = [
             &["receipt", "get", "--intent", &pasted],
             &["approve", &pasted],

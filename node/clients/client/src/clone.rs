@@ -81,7 +81,7 @@ pub(crate) fn remote_of(git: &Git) -> Option<String> {
 pub(crate) fn address_to_read(client: &Client, in_force: &InForce, repository: &str) -> Option<String> {
     let added = in_force.repositories.iter().find(|it| it.name.as_str() == repository).map(|it| it.url.as_str());
     let git = Git::in_folder(std::path::Path::new("."));
-    let of_clone = || Some(url(&git, &remote_of(&git)?)).filter(|_| is_clone_of(&git, repository, in_force));
+    let of_clone = || remote_of(&git).filter(|_| is_clone_of(&git, repository, in_force)).map(|it| url(&git, &it));
     client.config().address_of(repository).or(added).map(str::to_owned).or_else(of_clone)
 }
 

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::routing::get;
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::brain::model::Answer;
 use redlatch_client::{Failure, escape};
@@ -99,7 +99,7 @@ impl Answers {
 }
 
 /// A part of a page with the id `id`. While the outcome is pending, the page's script polls the address `poll`.
-fn part(id: &str, poll: &str, outcome: &Outcome, show: impl FnOnce(&Answer) -> Markup) -> Markup {
+fn part(id: &str, poll: &str, outcome: &Outcome, show: impl FnOnce(&Answer) -> Html) -> Html {
     html! {
         div.brain id=(id) data-pending=[outcome.is_none().then_some(poll)] {
             @match outcome {
@@ -122,7 +122,7 @@ fn missing_program(context: &ConsoleContext) -> Outcome {
 }
 
 /// Shows the limits of an answer: what the brain could not take into account.
-fn limits(answer: &Answer) -> Markup {
+fn limits(answer: &Answer) -> Html {
     html! { @for limit in &answer.limits { p.quiet { "Limit: " (quoted(&limit.text)) } } }
 }
 
@@ -146,7 +146,7 @@ mod tests {
         while get("a", Visit::Poll).is_none() {
             tokio::task::yield_now().await;
         }
-        let shown = part("x", "/poll", &get("a", Visit::Poll), |_| html! {}).0;
+        let shown = part("x", "/poll", &get("a", Visit::Poll), |_| html! {}).into_string();
         assert!(shown.contains("Not known: &lt;b&gt;; install it"), "{shown}");
         assert!(!shown.contains("data-pending"), "{shown}");
         assert_eq!(get("a", Visit::Load), None);

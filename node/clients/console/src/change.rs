@@ -23,7 +23,7 @@ use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use http::Uri;
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::git::ObjectFormat;
 use redlatch_client::{Failure, logs};
 use redlatch_types::{Digest, Name};
@@ -79,7 +79,7 @@ async fn load(context: &ConsoleContext, part: &str, query: &Query) -> Result<Res
 
 /// Shows a log as *steps*: its lines, with sentences in place of a coding agent's JSON events. The steps leave details
 /// out, so the whole log follows in a fold (a collapsed section) if it differs from them.
-fn stored_log(log: &str) -> Markup {
+fn stored_log(log: &str) -> Html {
     let steps = logs::steps(log);
     let whole = logs::without_colours(log);
     html! {
@@ -89,7 +89,7 @@ fn stored_log(log: &str) -> Markup {
 }
 
 /// A fold that loads the log of a check or a run when it is opened.
-pub(crate) fn log(repository: &Name, commit: &str, digest: &Digest, summary: Markup) -> Markup {
+pub(crate) fn log(repository: &Name, commit: &str, digest: &Digest, summary: Html) -> Html {
     let format = if commit.len() == ObjectFormat::Sha256.digits() { "sha256" } else { "sha1" };
     let url =
         Query::default().with("repository", repository).with("format", format).with("digest", digest).at("/git/log");

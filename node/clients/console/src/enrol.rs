@@ -23,7 +23,7 @@ use axum::extract::State;
 use axum::response::Response;
 use axum::routing::{get, post};
 use clap::Args;
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world;
 use redlatch_client::answer::EnrolledPasskeys;
@@ -148,7 +148,7 @@ async fn show(State(enrolment): State<Arc<Enrolment>>) -> Response {
     bare_page(enrolment.token.as_deref(), "Create your passkeys", body)
 }
 
-fn main_part(session: &Session) -> Markup {
+fn main_part(session: &Session) -> Html {
     let needs_second = session.folder.keys.len() == 1;
     html! {
         h1 { "Create your passkeys" }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_base::world;
 pub(crate) use redlatch_client::health::span as duration;
 use redlatch_client::{Failure, escape};
@@ -37,7 +37,7 @@ impl Tone {
 }
 
 /// A state in a few words.
-pub(crate) fn badge(tone: Tone, text: &str) -> Markup {
+pub(crate) fn badge(tone: Tone, text: &str) -> Html {
     html! { span.badge.(tone.class()) { (escape::value(text)) } }
 }
 
@@ -71,13 +71,13 @@ pub(crate) fn counted(count: usize, noun: &str) -> String {
 }
 
 /// The beginning of an id. The tooltip shows the whole id.
-pub(crate) fn short_id(id: impl ToString) -> Markup {
+pub(crate) fn short_id(id: impl ToString) -> Html {
     let id = plain(id);
     html! { code.id title=(id) { (id.get(..ID_DIGITS).unwrap_or(&id)) } }
 }
 
 /// Shows a sentence that redlatch has written, with shortened ids, and with times in the reader's time zone.
-pub(crate) fn sentence(text: &str) -> Markup {
+pub(crate) fn sentence(text: &str) -> Html {
     abridged(&escape::value(text))
 }
 
@@ -87,7 +87,7 @@ pub(crate) fn is_time(word: &str) -> bool {
 }
 
 /// Shortens the ids in an escaped text, and marks its timestamps for the script that converts them to local time.
-fn abridged(escaped: &str) -> Markup {
+fn abridged(escaped: &str) -> Html {
     let is_id = |word: &str| matches!(word.len(), 40 | 64) && word.bytes().all(|it| it.is_ascii_hexdigit());
     html! {
         @for piece in escaped.split_inclusive(' ') {
@@ -101,7 +101,7 @@ fn abridged(escaped: &str) -> Markup {
 }
 
 /// A time. The page's script shows it in the reader's zone.
-pub(crate) fn time(ms: u64) -> Markup {
+pub(crate) fn time(ms: u64) -> Html {
     html! { time datetime=(rfc3339(ms)) { (rfc3339(ms)) } }
 }
 
@@ -117,28 +117,33 @@ pub(crate) fn time_left(until_ms: u64) -> String {
 }
 
 /// A name with its exact value, as an entry of a `<dl>` list.
-pub(crate) fn fact(name: &str, value: &str) -> Markup {
+pub(crate) fn fact(name: &str, value: &str) -> Html {
     row(name, html! { (escape::field(name, value)) })
 }
 
 /// A name with any content, as an entry of a `<dl>` list.
-pub(crate) fn row(name: &str, content: Markup) -> Markup {
+pub(crate) fn row(name: &str, content: Html) -> Html {
     html! { div.fact { dt { (name) } dd { (content) } } }
 }
 
+/// The HTML as text.
+pub(crate) fn source(html: &Html) -> String {
+    html.clone().into_string()
+}
+
 /// One line by a person, an agent or a program, marked as such.
-pub(crate) fn quoted(text: &str) -> Markup {
+pub(crate) fn quoted(text: &str) -> Html {
     html! { q title="Text by others. redlatch did not check it." { (abridged(&escape::field("message", text))) } }
 }
 
 /// Like [`quoted`], but only the beginning.
-pub(crate) fn quoted_title(text: &str) -> Markup {
+pub(crate) fn quoted_title(text: &str) -> Html {
     quoted(&shorten(text.to_owned(), TITLE_CHARS_MAX))
 }
 
 /// Texts by people or agents, in a frame with their author. The frame keeps readers from mistaking them for facts. Each
 /// entry of `texts` is a label and its text.
-pub(crate) fn free_text(author: &str, texts: &[(&str, &str)]) -> Markup {
+pub(crate) fn free_text(author: &str, texts: &[(&str, &str)]) -> Html {
     let escaped = |name: &str, text: &str| {
         if escape::holds_prose(name) {
             escape::lines(text)
@@ -150,7 +155,7 @@ pub(crate) fn free_text(author: &str, texts: &[(&str, &str)]) -> Markup {
 }
 
 /// A file or a log, in a frame with its author.
-pub(crate) fn listing(author: &str, text: &str) -> Markup {
+pub(crate) fn listing(author: &str, text: &str) -> Html {
     framed(
         author,
         html! {
@@ -159,7 +164,7 @@ pub(crate) fn listing(author: &str, text: &str) -> Markup {
     )
 }
 
-fn framed(author: &str, content: Markup) -> Markup {
+fn framed(author: &str, content: Html) -> Html {
     html! {
         figure.free-text {
             figcaption { "Text by " strong { (escape::value(author)) } ". redlatch did not check it." }
@@ -169,7 +174,7 @@ fn framed(author: &str, content: Markup) -> Markup {
 }
 
 /// Why a part of a page is missing.
-pub(crate) fn problem(failure: &Failure) -> Markup {
+pub(crate) fn problem(failure: &Failure) -> Html {
     let capitalised = |text: &str| {
         let mut text = escape::lines(text);
         if !text.starts_with("redlatch")
@@ -186,17 +191,17 @@ pub(crate) fn problem(failure: &Failure) -> Markup {
 
 /// A button that replaces itself by the content at `url`. If `is_required` is set, the page counts as not fully read
 /// until the content is loaded.
-pub(crate) fn loader(url: &str, text: &str, is_required: bool) -> Markup {
+pub(crate) fn loader(url: &str, text: &str, is_required: bool) -> Html {
     html! { div.loader data-unread[is_required] { button type="button" data-load=(url) { (text) } } }
 }
 
 /// Shows the risk class, unless it is the lowest. A reader would mistake "low risk" for a judgement of the change.
-pub(crate) fn raised_risk(class: &str) -> Markup {
+pub(crate) fn raised_risk(class: &str) -> Html {
     html! { @if class != RiskClass::Low.word() { " · " (plain(class)) " risk" } }
 }
 
 /// A table whose rows become cards on a narrow screen.
-pub(crate) fn table<const N: usize>(headings: [&str; N], rows: impl IntoIterator<Item = [Markup; N]>) -> Markup {
+pub(crate) fn table<const N: usize>(headings: [&str; N], rows: impl IntoIterator<Item = [Html; N]>) -> Html {
     html! {
         table.list {
             thead { tr { @for heading in headings { th scope="col" { (heading) } } } }
@@ -215,8 +220,8 @@ mod tests {
 
     #[test]
     fn calls_no_change_low_risk() {
-        assert_eq!(raised_risk("low").0, "");
-        assert!(raised_risk("high").0.contains("high"));
+        assert_eq!(raised_risk("low").into_string(), "");
+        assert!(raised_risk("high").into_string().contains("high"));
     }
 
     #[test]
@@ -236,13 +241,13 @@ mod tests {
             assert!(shown.is_ascii() && !shown.contains("<b>"), "{shown}");
         }
         for line in [fact("resource", "main\nrisk: low"), quoted("main\nrisk: low")] {
-            assert!(line.0.contains(r"main\u{a}risk: low"), "{line:?}");
+            assert!(source(&line).contains(r"main\u{a}risk: low"), "{line:?}");
         }
     }
 
     #[test]
     fn shortens_ids_and_marks_times_in_a_sentence() {
-        let shown = sentence(&format!("at {}; until {}", "ab".repeat(20), rfc3339(0))).0;
+        let shown = sentence(&format!("at {}; until {}", "ab".repeat(20), rfc3339(0))).into_string();
         assert!(shown.contains(">abababab</code>; until <time"), "{shown}");
     }
 }

@@ -312,15 +312,12 @@ async fn run_own(port: u16, repositories: Vec<(String, String)>, mut notify: Not
     let url = guard.start_url().unwrap_or_default();
     announce(common, url, "only you should open this address")?;
     let routes = guard::protect(own_routes(Arc::clone(&context)), guard);
-    let background = async {
-        let reading = live::follow(common.clone(), views);
-        let warning = warn_unlisted_origin(live.clone(), &context.origin);
-        // `reading` never ends. `.0` selects its result type, `Infallible`, as the type of this block.
-        futures::join!(reading, notify::run(notify, live.clone(), &context.routines), warning).0
-    };
+    let notifying = notify::run(notify, live.clone(), &context.routines);
+    let warning = warn_unlisted_origin(live.clone(), &context.origin);
     tokio::select! {
         () = serve(listeners, routes) => Ok(0),
-        never = background => match never {},
+        never = live::follow(common.clone(), views) => never,
+        never = routines::then_rest(futures::future::join(notifying, warning)) => never,
     }
 }
 

@@ -14,7 +14,6 @@
 pub(crate) mod missions;
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -205,7 +204,7 @@ pub(crate) fn is_approved_landing(intent: &v1::LiveIntent) -> bool {
 }
 
 /// Reads the organism until the process ends.
-pub(super) async fn follow(common: Common, views: Sender<Arc<LiveView>>) -> Infallible {
+pub(super) async fn follow(common: Common, views: Sender<Arc<LiveView>>) -> ! {
     let common = Common { deadline: ANSWER_SECONDS, ..common };
     let (sender, work) = watch::channel(Arc::default());
     tokio::select! {
@@ -215,7 +214,7 @@ pub(super) async fn follow(common: Common, views: Sender<Arc<LiveView>>) -> Infa
 }
 
 /// Only this loop asks the brain, so a slow brain delays no view and no notification.
-async fn follow_work(common: &Common, sender: Sender<Arc<Work>>) -> Infallible {
+async fn follow_work(common: &Common, sender: Sender<Arc<Work>>) -> ! {
     loop {
         let work = match common.current_client("approver").await {
             Ok(client) => Work::read(&client).await,
@@ -226,7 +225,7 @@ async fn follow_work(common: &Common, sender: Sender<Arc<Work>>) -> Infallible {
     }
 }
 
-async fn follow_organism(common: &Common, views: Sender<Arc<LiveView>>, work: Receiver<Arc<Work>>) -> Infallible {
+async fn follow_organism(common: &Common, views: Sender<Arc<LiveView>>, work: Receiver<Arc<Work>>) -> ! {
     let mut reader = None;
     loop {
         let mut view = LiveView::clone(&views.borrow());

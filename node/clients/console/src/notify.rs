@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file;
 use redlatch_base::routine::{Routine, Routines};

@@ -11,7 +11,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
 use http::{StatusCode, header};
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 use redlatch_base::exit::ExitCode;
 use redlatch_client::{Failure, escape};
 use redlatch_journal::development::WEBAUTHN_ORIGIN;
@@ -48,7 +48,7 @@ const NAVIGATION: [(&str, &str); 8] = [
 ];
 
 /// A whole page with navigation. `live` is the page's live address, which returns the parts that change.
-pub(super) fn page(context: &ConsoleContext, title: &str, live: &str, body: Markup) -> Response {
+pub(super) fn page(context: &ConsoleContext, title: &str, live: &str, body: Html) -> Response {
     let view = context.live();
     let has_blocks = view.rules.iter().any(|it| !it.constitution.blocks.is_empty());
     let navigation = NAVIGATION.into_iter().filter(|(_, path)| has_blocks || *path != "/blocks");
@@ -98,19 +98,19 @@ pub(super) fn or_failure(context: &ConsoleContext, page: Result<Response, Failur
 }
 
 /// The answer to a poll: the strip, and the `parts` of the page that change. `live` is the address to poll next.
-pub(super) fn update(context: &ConsoleContext, live: &str, parts: Markup) -> Response {
+pub(super) fn update(context: &ConsoleContext, live: &str, parts: Html) -> Response {
     let view = context.live();
     html! { (strip(&view, live)) (questions(context, &view)) (parts) }.into_response()
 }
 
 /// The number beside "Inbox": how many intents and missions wait for the person.
-fn questions(context: &ConsoleContext, view: &LiveView) -> Markup {
+fn questions(context: &ConsoleContext, view: &LiveView) -> Html {
     let count = view.questions();
     html! { span #questions { @if count > 0 && !context.shows_only { (count) } } }
 }
 
 /// The state of the organism, its mode, and the age of both. A missing answer is never shown as running.
-fn strip(view: &LiveView, live: &str) -> Markup {
+fn strip(view: &LiveView, live: &str) -> Html {
     let problems = view.problems();
     // The worst problem is listed first. Show all problems that have the same effect.
     let worst = problems.iter().filter(|it| it.effect == problems[0].effect);
@@ -144,7 +144,7 @@ fn strip(view: &LiveView, live: &str) -> Markup {
 }
 
 /// A page without navigation, for example for enrolment. `token` is for the scripts of the page.
-pub(super) fn bare_page(token: Option<&str>, title: &str, body: Markup) -> Response {
+pub(super) fn bare_page(token: Option<&str>, title: &str, body: Html) -> Response {
     let frame = html! {
         main.narrow #main {
             (outcome_lines())
@@ -226,7 +226,7 @@ async fn asset(Path(name): Path<String>) -> Response {
     }
 }
 
-fn document(token: Option<&str>, title: &str, frame: Markup) -> Markup {
+fn document(token: Option<&str>, title: &str, frame: Html) -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -249,7 +249,7 @@ fn document(token: Option<&str>, title: &str, frame: Markup) -> Markup {
 }
 
 /// Where scripts put the latest outcome, and the latest failure.
-pub(super) fn outcome_lines() -> Markup {
+pub(super) fn outcome_lines() -> Html {
     html! {
         p #outcome role="status" {}
         p #problem role="alert" {}
@@ -257,7 +257,7 @@ pub(super) fn outcome_lines() -> Markup {
 }
 
 /// The name of the organism, and the person who owns the console's key.
-fn organism(context: &ConsoleContext, view: &LiveView) -> Markup {
+fn organism(context: &ConsoleContext, view: &LiveView) -> Html {
     let person = view.person.as_ref().filter(|_| !context.shows_only);
     let name = &view.status.organism_name;
     html! {
@@ -274,7 +274,7 @@ fn organism(context: &ConsoleContext, view: &LiveView) -> Markup {
 }
 
 /// Warns on each page if the constitution does not list this address, so that no passkey works here.
-fn origin_warning(context: &ConsoleContext, view: &LiveView) -> Markup {
+fn origin_warning(context: &ConsoleContext, view: &LiveView) -> Html {
     let problem = unlisted_origin(view, &context.origin).filter(|_| !context.shows_only);
     html! {
         @if let Some(problem) = problem {
@@ -308,7 +308,7 @@ fn status(failure: &Failure) -> StatusCode {
 
 /// The stop button, with a form for the stop's scope and reason. Each choice says what it stops. While the nodes do not
 /// answer, any choice would stop everything, so there is no other.
-fn stop_button(context: &ConsoleContext, view: &LiveView) -> Markup {
+fn stop_button(context: &ConsoleContext, view: &LiveView) -> Html {
     let subjects = view.rules.iter().filter(|_| view.is_current()).flat_map(|it| &it.subjects);
     let agents = subjects.filter(|it| it.actor_kind == ActorKind::Agent && it.revoked_at_optional.is_none());
     let is_unambiguous = |name: &str| context.client().is_ok_and(|it| it.other_meanings_of(name).is_empty());
@@ -349,7 +349,7 @@ fn stop_button(context: &ConsoleContext, view: &LiveView) -> Markup {
 /// A console that only shows (`shows_only`) has no detail pages. Its links lead to another console whose origin the
 /// constitution lists: the reader's own console on localhost, or else the served console. If neither is listed, the
 /// text appears without a link.
-pub(super) fn console_link(context: &ConsoleContext, path: &str, text: Markup) -> Markup {
+pub(super) fn console_link(context: &ConsoleContext, path: &str, text: Html) -> Html {
     if !context.shows_only {
         return html! { a href=(path) { (text) } };
     }
@@ -375,11 +375,11 @@ mod tests {
     fn the_strip_says_at_once_that_the_state_is_unknown() {
         let mut view = crate::live::tests::running();
         view.status.mode = "HUMAN_GATED".to_owned();
-        let shown = strip(&view, STRIP).0;
+        let shown = strip(&view, STRIP).into_string();
         assert!(["Running", "HUMAN_GATED", "read "].iter().all(|it| shown.contains(it)), "{shown}");
         view.problem = Some("no node answers".to_owned());
         for view in [view, LiveView::default()] {
-            let shown = strip(&view, STRIP).0;
+            let shown = strip(&view, STRIP).into_string();
             assert!(shown.contains("Unknown") && !shown.contains("Running"), "{shown}");
         }
     }
@@ -387,9 +387,9 @@ mod tests {
     #[test]
     fn the_strip_names_the_class_one_server() {
         let mut view = crate::live::tests::running();
-        assert!(!strip(&view, STRIP).0.contains("one server"));
+        assert!(!strip(&view, STRIP).into_string().contains("one server"));
         view.status.one_server = true;
-        assert!(strip(&view, STRIP).0.contains("one server"));
+        assert!(strip(&view, STRIP).into_string().contains("one server"));
     }
 
     #[test]

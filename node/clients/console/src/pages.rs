@@ -26,7 +26,7 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::middleware::{self, Next};
 use axum::routing::get;
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_base::world;
 use redlatch_client::{ExitCode, Failure};
 use tokio::sync::Semaphore;
@@ -89,7 +89,7 @@ fn limited(routes: Routes, context: Arc<ConsoleContext>) -> Routes {
 }
 
 /// The two routes of a simple list page: `path` returns the whole page, and `live` returns only its `parts`.
-fn list(title: &'static str, path: &str, live: &'static str, parts: fn(&ConsoleContext) -> Markup) -> Routes {
+fn list(title: &'static str, path: &str, live: &'static str, parts: fn(&ConsoleContext) -> Html) -> Routes {
     let whole = move |State(context): Context| async move {
         context.wait_for_first_view().await;
         page(&context, title, live, html! { h1 { (title) } (parts(&context)) })

@@ -1,6 +1,5 @@
 //! The background routines of a console. Its metrics show them, and a served console also reports them to the nodes.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use redlatch_base::routine::{Plan, Routines};
@@ -19,8 +18,14 @@ pub(crate) const fn on_demand(name: &'static str, task: &'static str) -> Plan {
     Plan { silence_max: Some(Duration::MAX), ..Plan::new(name, task) }
 }
 
+/// Runs work whose end must not end the console.
+pub(crate) async fn then_rest(work: impl Future) -> ! {
+    work.await;
+    std::future::pending().await
+}
+
 /// Watches the certificate that browsers get, and reports the overdue routines. Only an operator's report counts.
-pub(crate) async fn report(common: Common, routines: Routines, served: Option<Validity>) -> Infallible {
+pub(crate) async fn report(common: Common, routines: Routines, served: Option<Validity>) -> ! {
     let certificate = routines.add(Plan { patience: Duration::ZERO, ..Plan::new("site", "") }, "");
     loop {
         certificate.note(served.as_ref().map_or(Ok(()), |it| check_certificate(it, world::now_unix_ms())));

@@ -95,7 +95,7 @@ impl ServedConsole {
             move |mut request, peer| {
                 request.extensions_mut().insert(peer.ip());
                 let answer = routes.clone().oneshot(request);
-                async move { answer.await.unwrap_or_else(|never| match never {}) }
+                async move { answer.await.unwrap_or_else(|never| never) }
             },
         );
         let settings = self.notify;
@@ -109,12 +109,18 @@ impl ServedConsole {
             let proposing = propose_claims(&store, || common.client("operator"));
             let announcing = backup_due::announce(&self.folder, views.subscribe(), &context.routines);
             let reporting = crate::routines::report(common.clone(), context.routines.clone(), served);
-            futures::join!(live::follow(common.clone(), views), notifying, warning, proposing, announcing, reporting).0
+            tokio::select! {
+                never = live::follow(common.clone(), views) => never,
+                never = crate::routines::then_rest(futures::future::join(notifying, warning)) => never,
+                never = proposing => never,
+                never = announcing => never,
+                never = reporting => never,
+            }
         };
-        let background = async { futures::join!(accepting, Box::pin(reading)).0 };
         tokio::select! {
             () = world::stop_signal() => Ok(0),
-            never = background => match never {},
+            never = accepting => never,
+            never = Box::pin(reading) => never,
         }
     }
 }

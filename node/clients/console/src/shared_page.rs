@@ -82,12 +82,13 @@ impl SharedPage {
         let accepting = serving::accept(listener, tls, CONNECTION_LIFETIME, move |mut request, peer| {
             request.extensions_mut().insert(peer.ip());
             let answer = routes.clone().oneshot(request);
-            async move { answer.await.unwrap_or_else(|never| match never {}) }
+            async move { answer.await.unwrap_or_else(|never| never) }
         });
-        let background = async { futures::join!(accepting, live::follow(common.clone(), views), notifying).0 };
         tokio::select! {
             () = world::stop_signal() => Ok(0),
-            never = background => match never {},
+            never = accepting => never,
+            never = live::follow(common.clone(), views) => never,
+            never = crate::routines::then_rest(notifying) => never,
         }
     }
 }

@@ -3,7 +3,6 @@
 //! The door also keeps up the agent's *presence*. While the server runs, it regularly announces itself and its latest
 //! activity to the nodes, so that the organism's manifest lists the agent as connected.
 
-use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -110,7 +109,7 @@ impl Door {
     pub(crate) async fn present_during<T>(&self, server: impl Future<Output = T>) -> T {
         let ended = tokio::select! {
             ended = server => ended,
-            never = self.announce() => match never {},
+            never = self.announce() => never,
         };
         // `None` tells the nodes that this connection has ended.
         world::timeout(START_TIMEOUT, self.client.announce(self.instance, self.ingress, None))
@@ -119,7 +118,7 @@ impl Door {
         ended
     }
 
-    async fn announce(&self) -> Infallible {
+    async fn announce(&self) -> ! {
         let mut changes = self.activity.subscribe();
         loop {
             let activity = changes.borrow_and_update().clone();

@@ -90,7 +90,7 @@ impl Serve {
         let serving = async {
             tokio::select! {
                 () = world::stop_signal() => {}
-                never = accepting => match never {},
+                never = accepting => never,
             }
         };
         door.present_during(serving).await;

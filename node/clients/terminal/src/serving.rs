@@ -6,7 +6,6 @@ pub mod refusals;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -74,7 +73,7 @@ impl TlsFiles {
         let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&file::read_file(chain)?).collect();
         let certificates = certificates.map_err(|it| invalid(chain, &it))?;
         let secret = PrivateKeyDer::from_pem_slice(&file::read_private(key)?).map_err(|it| invalid(key, &it))?;
-        let config = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        let config = rustls::ServerConfig::builder_with_provider(redlatch_base::transport::tls_provider())
             .with_safe_default_protocol_versions()
             .and_then(|it| it.with_no_client_auth().with_single_cert(certificates, secret));
         Ok(Some(TlsAcceptor::from(Arc::new(config.map_err(|it| invalid(chain, &it))?))))
@@ -111,7 +110,7 @@ pub async fn accept<F: Future<Output = Response> + Send>(
     tls: Option<TlsAcceptor>,
     lifetime: Duration,
     answer: impl Fn(Request, SocketAddr) -> F + Clone + Send + Sync + 'static,
-) -> Infallible {
+) -> ! {
     let never_evict = usize::MAX;
     accept_fairly(listener, tls, lifetime, never_evict, answer).await
 }
@@ -126,7 +125,7 @@ pub async fn accept_fairly<F: Future<Output = Response> + Send>(
     lifetime: Duration,
     open_max: usize,
     answer: impl Fn(Request, SocketAddr) -> F + Clone + Send + Sync + 'static,
-) -> Infallible {
+) -> ! {
     let mut callers = Callers::default();
     let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let log = Arc::new(RefusalLog::default());
@@ -207,7 +206,7 @@ async fn serve<F: Future<Output = Response>>(
 ) -> Option<String> {
     let service = service_fn(move |request: Request<_>| {
         let response = answer(request.map(Body::new));
-        async move { Ok::<_, Infallible>(response.await) }
+        async move { Ok::<_, !>(response.await) }
     });
     let mut server = http1::Builder::new();
     server.keep_alive(false).max_buf_size(HEADER_BYTES_MAX);

@@ -12,7 +12,6 @@
 //!
 //! The checks run beside the rollbacks of `gate watch`, so a git process that hangs does not delay a rollback.
 
-use std::convert::Infallible;
 use std::path::Path;
 use std::time::Duration;
 
@@ -81,7 +80,7 @@ impl Guard {
     }
 
     /// Probes every minute, and after each SIGHUP.
-    pub(super) async fn rounds(&mut self, config: &Path, repository: &Path, mut shell: ShellHandle) -> Infallible {
+    pub(super) async fn rounds(&mut self, config: &Path, repository: &Path, mut shell: ShellHandle) -> ! {
         loop {
             let fault = probe_repository(repository).await.err();
             self.show_fault(fault.as_ref());

@@ -19,7 +19,7 @@ use redlatch_base::world::Monotonic;
 use redlatch_client::git::{self, ObjectFormat};
 use redlatch_executor::config::LoadedGate;
 use redlatch_gate::{GateError, Refused};
-use sha1_checked::Sha1;
+use sha1_checked::{Digest as _, Sha1};
 use sha2::{Digest as _, Sha256};
 
 use super::account::Account;

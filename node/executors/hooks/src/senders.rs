@@ -8,7 +8,6 @@
 //! The hook's message is called the *question*. The service either confirms the push, or closes the connection without
 //! an answer. It never refuses a push: without a confirmation, the hook makes all checks itself.
 
-use std::convert::Infallible;
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsRawFd;
@@ -132,7 +131,7 @@ async fn answer_hooks(config: &Path, state: &Path, format: ObjectFormat) -> io::
         kept = tokio::select! {
             biased;
             gate = answer => gate.ok().flatten(),
-            never = turn_away(&listener) => match never {},
+            never = turn_away(&listener) => never,
         };
     }
 }
@@ -161,7 +160,7 @@ async fn answer(
 }
 
 /// Closes each connection at once, so that its hook asks the nodes and does not wait for the busy service.
-async fn turn_away(listener: &UnixListener) -> Infallible {
+async fn turn_away(listener: &UnixListener) -> ! {
     loop {
         drop(next_hook(listener).await);
     }

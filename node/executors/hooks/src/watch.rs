@@ -129,7 +129,7 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
             () = queue => {}
             () = rounds => {}
             () = hook_server => {}
-            never = probes => match never {},
+            never = probes => never,
         }
         supervisor::notify(Notification::Stopping).ignore("fails only if there is no supervisor");
         Ok(())

@@ -18,7 +18,7 @@ pub(crate) async fn run(client: &Client, routines: &Routines, job_failed: &Notif
     tokio::select! {
         biased;
         () = probe(client, Probes::new(routines), job_failed) => {}
-        never = reports => match never {},
+        never = reports => never,
     }
 }
 

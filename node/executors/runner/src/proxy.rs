@@ -30,7 +30,6 @@ mod upstream;
 mod variables;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::sync::Arc;
 use std::time::Duration;
@@ -112,7 +111,7 @@ impl Proxy {
     }
 
     /// Serves until the future is dropped, which closes all connections.
-    pub(crate) async fn serve(self: &Arc<Self>, listener: TcpListener) -> Infallible {
+    pub(crate) async fn serve(self: &Arc<Self>, listener: TcpListener) -> ! {
         let mut connections = JoinSet::new();
         loop {
             if connections.len() >= CONNECTIONS_MAX {
@@ -133,11 +132,7 @@ impl Proxy {
     }
 
     /// Answers one request. A request for another host is passed on, and one for the proxy itself is a model call.
-    async fn answer(
-        self: Arc<Self>,
-        request: Request<Incoming>,
-        background: Background,
-    ) -> Result<Response<Body>, Infallible> {
+    async fn answer(self: Arc<Self>, request: Request<Incoming>, background: Background) -> Result<Response<Body>, !> {
         let is_for_proxy = request.uri().authority().is_none_or(|it| it.as_str() == ADDRESS.to_string());
         if !is_for_proxy {
             return Ok(self.connect(request, &background).await.unwrap_or_else(|it| self.refuse(&it)));
@@ -159,7 +154,7 @@ impl Proxy {
         Ok(Response::default())
     }
 
-    async fn call_model(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
+    async fn call_model(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Body>, !> {
         // Only a POST is a model call. Programs probe their base URL with other methods, so this refusal is not logged.
         let Some(upstream) = self.upstream.as_ref().filter(|_| request.method() == Method::POST) else {
             return Ok(Denial::Route(request.uri().path().to_owned()).response());

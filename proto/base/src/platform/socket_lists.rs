@@ -42,7 +42,7 @@ fn find_user(list: &str, peer: SocketAddr, own: SocketAddr) -> Option<u32> {
 fn address(text: &str) -> Option<(IpAddr, u16)> {
     let (ip, port) = text.split_once(':')?;
     let mut bytes = hex::decode(ip).ok()?;
-    for number in bytes.chunks_exact_mut(4) {
+    for number in bytes.as_chunks_mut::<4>().0 {
         number.reverse();
     }
     let ip = match <[u8; 4]>::try_from(bytes.as_slice()) {

@@ -69,7 +69,7 @@ impl Credentials {
     /// # Errors
     /// [`TransportError`] that names the key or file at fault.
     pub fn load(config: &Tls) -> Result<Credentials, TransportError> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = super::tls_provider();
         let current = ArcSwap::from_pointee(Material::load(config, &provider, OutOfValidity::OpensTheRedLine)?);
         Ok(Credentials(Arc::new(Shared {
             config: config.clone(),

@@ -52,7 +52,7 @@ impl ExternalConnector {
         own: Option<(&Path, &Path)>,
         protocol: &str,
     ) -> Result<ExternalConnector, TransportError> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = super::tls_provider();
         let pair = |(certificate, key)| credentials::pair(certificate, key, &provider);
         let own = own.map(pair).transpose()?;
         let builder = ClientConfig::builder_with_provider(provider)

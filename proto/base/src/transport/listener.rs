@@ -13,7 +13,6 @@
 //! No byte of HTTP/2 is read from a peer that has not proved its identity. The accept loop runs inside the future that
 //! [`serve`] returns, so it cannot stop unnoticed.
 
-use std::convert::Infallible;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
@@ -115,12 +114,7 @@ impl Routes {
     #[must_use]
     pub fn service<S>(self, service: S) -> Routes
     where
-        S: tower::Service<http::Request<tonic::body::Body>, Error = Infallible>
-            + NamedService
-            + Clone
-            + Send
-            + Sync
-            + 'static,
+        S: tower::Service<http::Request<tonic::body::Body>, Error = !> + NamedService + Clone + Send + Sync + 'static,
         S::Response: axum::response::IntoResponse,
         S::Future: Send + 'static,
     {
@@ -179,7 +173,7 @@ pub async fn serve(
                 Ok(()) => TransportError::Stopped("it ended early".to_owned()),
                 Err(error) => error,
             }),
-            never = accepting => match never {},
+            never = accepting => never,
         }
     }
     drop(tcp);
@@ -208,7 +202,7 @@ impl Services {
         server: Server,
         connections: impl Stream<Item = Connection> + Send + 'static,
     ) -> impl Future<Output = Result<(), tonic::transport::Error>> + Send + 'static {
-        let connections = connections.map(Ok::<Connection, Infallible>);
+        let connections = connections.map(Ok::<Connection, !>);
         server.layer(self.limiter).add_routes(self.routes.0).serve_with_incoming_shutdown(connections, self.draining)
     }
 }
@@ -260,7 +254,7 @@ async fn accept(tcp: &TcpListener, low_priority: bool) -> io::Result<(TcpStream,
 }
 
 /// Accepts connections forever. Skips errors of single connections, and slows down if resources are short.
-async fn accept_forever<S, A>(mut accept: impl FnMut() -> A, mut opened: impl FnMut(S, SocketAddr)) -> Infallible
+async fn accept_forever<S, A>(mut accept: impl FnMut() -> A, mut opened: impl FnMut(S, SocketAddr)) -> !
 where
     A: Future<Output = io::Result<(S, SocketAddr)>>,
 {
@@ -529,7 +523,7 @@ mod tests {
         let accepting = accept_forever(accept, |stream, _| report.send(stream).expect("heard"));
         tokio::select! {
             biased;
-            never = accepting => match never {},
+            never = accepting => never,
             both = async { [reported.recv().await, reported.recv().await] } => assert_eq!(both, [Some(1), Some(2)]),
         }
     }

@@ -46,6 +46,8 @@ mod own_threads;
 #[cfg(not(madsim))]
 mod pending;
 #[cfg(not(madsim))]
+mod provider;
+#[cfg(not(madsim))]
 mod verify;
 #[cfg(not(madsim))]
 mod world {
@@ -67,6 +69,8 @@ pub use external::ExternalConnector;
 pub use failure::{Failed, NotTrusted, Rejection, failed, status_text};
 #[cfg(all(feature = "outside-http", not(madsim)))]
 pub use https::{HttpError, HttpService};
+#[cfg(not(madsim))]
+pub use provider::tls_provider;
 #[cfg(madsim)]
 pub use world::{Arrival, Fate, delay, watch};
 pub use world::{

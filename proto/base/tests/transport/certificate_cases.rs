@@ -212,7 +212,7 @@ impl CertificateCases {
 }
 
 pub(crate) fn provider() -> Arc<rustls::crypto::CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
+    redlatch_base::transport::tls_provider()
 }
 
 impl Case {
@@ -406,7 +406,9 @@ async fn the_listener_announces_its_limits() {
         .expect("the certificate must be admitted");
     assert_eq!(frame[3], 4, "a SETTINGS frame");
     let settings: Vec<(u16, u32)> = frame[9..]
-        .chunks_exact(6)
+        .as_chunks::<6>()
+        .0
+        .iter()
         .map(|s| (u16::from_be_bytes([s[0], s[1]]), u32::from_be_bytes([s[2], s[3], s[4], s[5]])))
         .collect();
     assert!(settings.contains(&(3, 64)), "SETTINGS_MAX_CONCURRENT_STREAMS: {settings:?}");

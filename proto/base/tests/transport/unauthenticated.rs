@@ -48,7 +48,7 @@ fn limits_without_deadline() -> Limits {
 }
 
 fn client_hello() -> Vec<u8> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = redlatch_base::transport::tls_provider();
     let config = rustls::ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
         .expect("a version")

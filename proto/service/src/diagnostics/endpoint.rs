@@ -95,12 +95,7 @@ fn router(diagnostics: Diagnostics) -> Result<Router, TransportError> {
 
 fn add_grpc_service<S>(router: Router, service: S) -> Router
 where
-    S: tower::Service<http::Request<tonic::body::Body>, Error = std::convert::Infallible>
-        + NamedService
-        + Clone
-        + Send
-        + Sync
-        + 'static,
+    S: tower::Service<http::Request<tonic::body::Body>, Error = !> + NamedService + Clone + Send + Sync + 'static,
     S::Response: axum::response::IntoResponse,
     S::Future: Send + 'static,
 {

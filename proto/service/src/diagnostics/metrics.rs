@@ -83,7 +83,7 @@ impl Histogram {
         self.0.counts[at].fetch_add(1, Ordering::Relaxed);
         self.0
             .sum
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |bits| Some((f64::from_bits(bits) + value).to_bits()))
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |bits| Some((f64::from_bits(bits) + value).to_bits()))
             .ignore("the update always returns a value");
     }
 

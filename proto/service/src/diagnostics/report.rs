@@ -1,6 +1,5 @@
 //! What every service says about its process, for `redlatch status`.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use redlatch_base::build_id::build_id;
@@ -27,7 +26,7 @@ pub fn report(routines: &Routines) -> v1::PartyReport {
 pub async fn keep_reporting<F: Future<Output = ()>>(
     routines: &Routines,
     mut send: impl FnMut(v1::PartyReport) -> F,
-) -> Infallible {
+) -> ! {
     loop {
         let sent = report(routines);
         let faults = sent.faults.len();

@@ -144,8 +144,8 @@ fn range_in(
         return Ok(Vec::new());
     }
     let found = match to {
-        Some(to) => table.range::<&[u8]>(from..to),
-        None => table.range::<&[u8]>(from..),
+        Some(to) => table.range(from..to),
+        None => table.range(from..),
     };
     found
         .map_err(failed)?

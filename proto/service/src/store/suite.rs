@@ -273,7 +273,7 @@ mod disk {
 
     use rand_chacha::ChaCha20Rng;
     use rand_core::{RngCore, SeedableRng};
-    use redb::{Database, StorageBackend};
+    use redb::{BackendError, Database, StorageBackend};
 
     use super::super::{DataFolder, RedbStore};
     use super::*;
@@ -368,43 +368,43 @@ mod disk {
     }
 
     impl StorageBackend for Boot {
-        fn len(&self) -> io::Result<u64> {
+        fn len(&self) -> Result<u64, BackendError> {
             Ok(self.state()?.volatile.len() as u64)
         }
 
-        fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
             let state = self.state()?;
-            let found = state.volatile.get(span(offset, out.len())).ok_or(io::ErrorKind::UnexpectedEof)?;
+            let found = state.volatile.get(span(offset, out.len())).ok_or(io::Error::other("past the end"))?;
             out.copy_from_slice(found);
             Ok(())
         }
 
-        fn set_len(&self, len: u64) -> io::Result<()> {
+        fn set_len(&self, len: u64) -> Result<(), BackendError> {
             let mut state = self.state()?;
             let len = span(len, 0).start;
             if state.is_full && len > state.volatile.len() {
-                return Err(io::ErrorKind::StorageFull.into());
+                return Err(io::Error::from(io::ErrorKind::StorageFull).into());
             }
             state.volatile.resize(len, 0);
             Ok(())
         }
 
-        fn sync_data(&self) -> io::Result<()> {
+        fn sync_data(&self) -> Result<(), BackendError> {
             let mut state = self.state()?;
             if std::mem::take(&mut state.fail_next_sync) {
-                return Err(io::Error::other("fsync: input/output error"));
+                return Err(io::Error::other("fsync: input/output error").into());
             }
             if let Some(seed) = state.tear_next_sync.take() {
                 state.tear(ChaCha20Rng::seed_from_u64(seed));
-                return Err(io::Error::other("no power"));
+                return Err(io::Error::other("no power").into());
             }
             state.durable = state.volatile.clone();
             Ok(())
         }
 
-        fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
             let mut state = self.state()?;
-            let place = state.volatile.get_mut(span(offset, data.len())).ok_or(io::ErrorKind::UnexpectedEof)?;
+            let place = state.volatile.get_mut(span(offset, data.len())).ok_or(io::Error::other("past the end"))?;
             place.copy_from_slice(data);
             Ok(())
         }

@@ -87,7 +87,7 @@ impl Authority {
     /// Starts a judge at `host`. It requires a client certificate if `mutual`, and responds with `answer`.
     async fn judge(&self, host: &str, mutual: bool, answer: Answer) -> Judge {
         let (certificate, key) = self.issue(host);
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = redlatch_base::transport::tls_provider();
         let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&[self.version])
             .expect("a supported version");

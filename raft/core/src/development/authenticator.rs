@@ -129,7 +129,7 @@ impl SoftAuthenticator {
     /// constructors.
     pub fn public_key(&self) -> Result<CredentialKey, BadCredentialKey> {
         match &self.secret {
-            Secret::Es256(key) => CredentialKey::es256(key.verifying_key().to_encoded_point(false).as_bytes()),
+            Secret::Es256(key) => CredentialKey::es256(key.verifying_key().to_sec1_point(false).as_bytes()),
             Secret::EdDsa(key) => CredentialKey::ed_dsa(key.public_key()),
         }
     }

@@ -140,7 +140,7 @@ impl CredentialKey {
     pub fn to_cose(&self) -> Vec<u8> {
         match &self.0 {
             Kind::Es256(key) => {
-                let point = key.to_encoded_point(false);
+                let point = key.to_sec1_point(false);
                 // The bytes are tag, x and y. A verifying key is never the identity, which would
                 // have one byte.
                 let (x, y) = point.as_bytes()[1..].split_at(32);

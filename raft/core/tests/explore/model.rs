@@ -271,8 +271,8 @@ impl Exploration {
             }
             debug_assert!(live.intent.digest() == intent);
         }
-        for other in 0..past.goals.len() {
-            if past.goals[other].capability.is_some() {
+        for (other, its_history) in past.goals.iter().enumerate() {
+            if its_history.capability.is_some() {
                 steps.push(Move::Prepare(goal, other));
             }
         }

@@ -253,7 +253,7 @@ fn no_leader() -> Failure {
 /// A folder and free ports for each member.
 fn places(organism: OrganismId, folder: &Path) -> Result<Vec<Place>, Failure> {
     let addresses = configs::free_addresses(2 * MEMBERS)?;
-    let place = |(number, ports): (usize, &[SocketAddr])| -> Result<Place, Failure> {
+    let place = |(number, ports): (usize, &[SocketAddr; 2])| -> Result<Place, Failure> {
         let name = format!("{PROGRAM}-{}", number + 1);
         let identity = PeerIdentity::new(organism, Role::Node, name.as_str());
         Ok(Place {
@@ -263,7 +263,7 @@ fn places(organism: OrganismId, folder: &Path) -> Result<Vec<Place>, Failure> {
             peers: ports[1],
         })
     };
-    addresses.chunks_exact(2).enumerate().map(place).collect()
+    addresses.as_chunks::<2>().0.iter().enumerate().map(place).collect()
 }
 
 /// The command that starts one member. Members and clients must show certificates, as in redlatch.

@@ -6,7 +6,7 @@
 
 mod timeline;
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use redlatch_client::answer::{ChaosFault, ChaosGap, ChaosReport, Decimal};
 use redlatch_types::records::ActionClass;
 
@@ -14,7 +14,7 @@ use super::summary::{BROKEN, HELD};
 
 const STYLE: &str = include_str!("page/page.css");
 
-pub(super) fn page(report: &ChaosReport) -> Markup {
+pub(super) fn page(report: &ChaosReport) -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -22,7 +22,7 @@ pub(super) fn page(report: &ChaosReport) -> Markup {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { "redlatch chaos: " (verdict(report)) }
-                style { (PreEscaped(STYLE)) }
+                style { (Html::from_already_escaped_const(STYLE)) }
             }
             body {
                 header class=(report.verdict) {
@@ -97,7 +97,7 @@ pub(super) fn totals(report: &ChaosReport) -> String {
     text
 }
 
-fn promises(report: &ChaosReport) -> Markup {
+fn promises(report: &ChaosReport) -> Html {
     html! {
         h2 { "Promises" }
         table {
@@ -118,7 +118,7 @@ fn promises(report: &ChaosReport) -> Markup {
     }
 }
 
-fn gaps(report: &ChaosReport) -> Markup {
+fn gaps(report: &ChaosReport) -> Html {
     html! {
         h2 { "RED against landing, call and promotion" }
         p {
@@ -151,7 +151,7 @@ pub(super) fn gap_cells(gap: &ChaosGap) -> Vec<String> {
     vec![name, gap.red_won.to_string(), gap.landing_won.to_string(), hits]
 }
 
-fn faults(report: &ChaosReport) -> Markup {
+fn faults(report: &ChaosReport) -> Html {
     html! {
         @if !report.faults.is_empty() {
             h2 { "Faults" }
@@ -171,7 +171,7 @@ fn faults(report: &ChaosReport) -> Markup {
     }
 }
 
-fn fault_row(number: u32, fault: &ChaosFault) -> Markup {
+fn fault_row(number: u32, fault: &ChaosFault) -> Html {
     let lasted = Some(Decimal(fault.ended_at_ms.0 - fault.begun_at_ms.0));
     let expected = match fault.expected.as_str() {
         "goes_on" => "go on",

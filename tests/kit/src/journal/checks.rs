@@ -1,7 +1,6 @@
 //! A named check, its requests and its results.
 
 use redlatch_types::command::RawCommand;
-use redlatch_types::records::*;
 use redlatch_types::{Bytes, Canonical, Envelope};
 
 use super::*;

@@ -4,8 +4,6 @@ use redlatch_journal::replay::decide_again;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::mandate::covers;
-use redlatch_types::records::*;
-use redlatch_types::*;
 
 use super::*;
 

@@ -4,8 +4,6 @@ use redlatch_journal::development::{Subject, WEBAUTHN_ORIGIN, WEBAUTHN_RP_ID};
 use redlatch_journal::mission::Mission;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
-use redlatch_types::records::*;
-use redlatch_types::*;
 
 use super::persons::sign;
 use super::*;

@@ -1,8 +1,6 @@
 //! Changes of the organism: clauses with gate receipts, acts of the root, subjects and resets.
 
 use redlatch_types::command::{PolicyAuthorization, RawCommand};
-use redlatch_types::records::*;
-use redlatch_types::*;
 
 use super::*;
 

@@ -3,8 +3,6 @@
 use redlatch_journal::development::{WEBAUTHN_ORIGIN, WEBAUTHN_RP_ID};
 use redlatch_types::command::{HumanAuthorization, RawCommand};
 use redlatch_types::event::Accepted;
-use redlatch_types::records::*;
-use redlatch_types::*;
 
 use super::*;
 

@@ -2,8 +2,6 @@
 
 use redlatch_journal::founding::on_one_server;
 use redlatch_journal::{Applied, State};
-use redlatch_types::records::*;
-use redlatch_types::*;
 
 use super::*;
 

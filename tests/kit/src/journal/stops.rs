@@ -3,8 +3,6 @@
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 use redlatch_types::mandate::NegativeVerb;
-use redlatch_types::records::*;
-use redlatch_types::*;
 
 use super::*;
 

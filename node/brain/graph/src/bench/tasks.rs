@@ -45,7 +45,7 @@ pub fn newest(repository: &Repository, head: ObjectId, count: usize) -> Result<V
     let log = String::from_utf8_lossy(&log);
     let fields: Vec<&str> = log.split('\0').skip(1).collect();
     // Each commit gives three fields: its id with that of its parent, its subject, and filler up to the next commit.
-    let commits = fields.chunks_exact(3).filter_map(|it| {
+    let commits = fields.as_chunks::<3>().0.iter().filter_map(|it| {
         let (commit, parent) = it[0].split_once(' ')?;
         let subject = it[1];
         is_question(subject).then_some((ObjectId::parse(parent)?, ObjectId::parse(commit)?, subject))

@@ -86,7 +86,7 @@ pub(crate) fn list(repository: &Repository, start: ObjectId, count: usize) -> Re
     let log = repository.run(&["rev-list", &count, "--encoding=UTF-8", format, &start], &[])?;
     let log = String::from_utf8_lossy(&log);
     let fields: Vec<&str> = log.split('\0').skip(1).collect();
-    let listed = fields.chunks_exact(3).filter_map(|it| {
+    let listed = fields.as_chunks::<3>().0.iter().filter_map(|it| {
         let mut ids = it[0].split(' ').filter_map(ObjectId::parse);
         Some(Listed { id: ids.next()?, parents: ids.collect(), subject: it[1].to_owned() })
     });

@@ -2,7 +2,6 @@
 //! history does, so it is not killed. But work waits for it, so a service reports it.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -50,7 +49,7 @@ impl OpenCalls {
 
 /// Runs the routine that is overdue while a git call takes unusually long. It needs a task of its own, because a call
 /// blocks the task that makes it.
-pub async fn report_slow_calls(routines: Routines) -> Infallible {
+pub async fn report_slow_calls(routines: Routines) -> ! {
     routines.add(PLAN, "").repeat(INTERVAL, || std::future::ready(OPEN_CALLS.check(Monotonic::now()))).await
 }
 

@@ -16,7 +16,6 @@ pub mod decline;
 pub mod person;
 pub(crate) mod reason;
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use redlatch_base::Ignore;
@@ -245,11 +244,11 @@ impl<'a> Decider<'a> {
         tokio::select! {
             biased;
             completion = completed => completion,
-            never = self.resend(approval) => match never {},
+            never = self.resend(approval) => never,
         }
     }
 
-    async fn resend(&self, approval: &Support) -> Infallible {
+    async fn resend(&self, approval: &Support) -> ! {
         loop {
             world::sleep(RESEND_INTERVAL).await;
             // Ignore the reply. The leader refuses the approval once a decision exists, and `wait` then finds the

@@ -447,7 +447,7 @@ impl Client {
             let (signer, _) = client.signer().await?;
             let scope = *client.signed_status().await?.scope();
             let envelope = signer.seal(scope, &receipt);
-            let passed = Some(&envelope).filter(|_| verdict == GateVerdict::Passed);
+            let passed = (verdict == GateVerdict::Passed).then_some(&envelope);
             workspace.push_all(&Vec::from_iter(logs.iter().map(Vec::as_slice)), passed, (&signer, scope))?;
             match client.submit(&RawCommand::ReportCheck(envelope)).await?.accepted() {
                 // Another runner was faster.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::Uri;
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::brain::Brain;
 use redlatch_client::brain::model::report::{Blocks, DriftKind};
 use redlatch_client::brain::model::{Answer, LimitKind, Request};
@@ -44,7 +44,7 @@ pub(super) async fn poll(State(context): Context, uri: Uri) -> Response {
 
 /// A section for each branch that has blocks. The shared page (`console watch`) gets no sections, because that page
 /// shows no code.
-pub(crate) fn sections(context: &Arc<ConsoleContext>) -> Markup {
+pub(crate) fn sections(context: &Arc<ConsoleContext>) -> Html {
     let view = context.live();
     let blocks = view.rules.iter().flat_map(|it| &it.constitution.blocks);
     let mut seen_branches = BTreeSet::new();
@@ -61,7 +61,7 @@ pub(crate) fn sections(context: &Arc<ConsoleContext>) -> Markup {
 }
 
 /// The drift of one branch, as far as it is known. Starts the brain in the background if necessary.
-fn drift_of(context: &Arc<ConsoleContext>, branch: &GitRef, visit: Visit) -> Markup {
+fn drift_of(context: &Arc<ConsoleContext>, branch: &GitRef, visit: Visit) -> Html {
     let query = Query::default().with("repository", &branch.repository);
     let poll_url = query.with("ref", &branch.reference).at(POLL);
     // All sessions share the stored answers, so check this person's scopes before looking an answer up.
@@ -97,7 +97,7 @@ async fn ask(context: Arc<ConsoleContext>, branch: GitRef) -> Result<Answer, Fai
     brain.ask(&Request::Blocks(Blocks::default()), TIME_LIMIT).await
 }
 
-fn show(answer: &Answer) -> Markup {
+fn show(answer: &Answer) -> Html {
     // The answer has the limit `Lag` if `redlatch-brain` could not read the blocks. The drift is then unknown.
     let is_current = answer.limits.iter().all(|it| it.kind != LimitKind::Lag);
     let drift = answer.xray.as_ref().filter(|_| is_current).map(|it| &it.drift);
@@ -142,12 +142,12 @@ mod tests {
             reason: "<i>".into(),
         }];
         let mut answer = Answer { xray: Some(Xray { drift, suggestions: Vec::new() }), ..Answer::default() };
-        let page = show(&answer).0;
+        let page = show(&answer).into_string();
         for part in ["&lt;b&gt;", "&lt;i&gt;", "moved member", "An estimate"] {
             assert!(page.contains(part), "no {part:?} in {page}");
         }
         let (kind, text) = (LimitKind::Lag, "no blocks".to_owned());
         answer.limits.push(Limit { kind, text });
-        assert!(show(&answer).0.contains("not known"));
+        assert!(show(&answer).into_string().contains("not known"));
     }
 }

@@ -7,7 +7,7 @@
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::Uri;
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::Failure;
 use redlatch_client::brain::Brain;
 use redlatch_client::brain::model::{Answer, Hit, HitKind, Impact, LimitKind, Request, Verdict};
@@ -43,7 +43,7 @@ pub(super) async fn poll(State(context): Context, uri: Uri) -> Response {
 }
 
 /// The impact of a change, as far as it is known now.
-pub(crate) fn of(context: &ConsoleContext, range: &Range, visit: Visit) -> Markup {
+pub(crate) fn of(context: &ConsoleContext, range: &Range, visit: Visit) -> Html {
     let poll = range.query().at(POLL);
     let outcome = missing_program(context).or_else(|| match question(context, range) {
         Ok(work) => context.brain.get(poll.clone(), visit, work),
@@ -74,7 +74,7 @@ fn question(
     })
 }
 
-fn show<'a>(answer: &Answer, blocks: impl Iterator<Item = &'a BlockV1>) -> Markup {
+fn show<'a>(answer: &Answer, blocks: impl Iterator<Item = &'a BlockV1>) -> Html {
     let hits_of_kind = |kind| answer.hits.iter().filter(move |it| it.kind == kind);
     // The blocks that the change touches or reaches, each with one of its files as the example.
     let blocks = Vec::from_iter(blocks.filter_map(|it| Some((it, first_member(answer, it)?))));
@@ -114,7 +114,7 @@ fn show<'a>(answer: &Answer, blocks: impl Iterator<Item = &'a BlockV1>) -> Marku
 }
 
 /// The summary line: how many files of each kind the change reaches. The line never says that a change is safe.
-fn headline(answer: &Answer) -> Markup {
+fn headline(answer: &Answer) -> Html {
     let count_of = |kind: HitKind| answer.hits.iter().filter(|hit| hit.kind == kind).count();
     let counts = KINDS.iter().filter_map(|(kind, word)| match count_of(*kind) {
         0 => None,
@@ -166,7 +166,7 @@ mod tests {
             risk_optional: None,
         };
         let blocks = ["pay", "shop"].map(block);
-        show(&serde_json::from_value(answer).unwrap(), blocks.iter()).0
+        show(&serde_json::from_value(answer).unwrap(), blocks.iter()).into_string()
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! A sign before each line says what is added and what is removed, so the page is readable without colours.
 //! Characters that could mislead the reader, such as control characters, appear as highlighted escapes.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::escape;
 use similar::{Algorithm, DiffTag, capture_diff_slices};
 
@@ -14,7 +14,7 @@ use super::syntax::Syntax;
 const COMPARED_BYTES_MAX: usize = 500;
 
 /// The table of a patch, with a row for each line: its old and new number, its sign and its text.
-pub(super) fn table(hunks: &[Vec<Line>], syntax: &mut Syntax) -> Markup {
+pub(super) fn table(hunks: &[Vec<Line>], syntax: &mut Syntax) -> Html {
     html! {
         @if !hunks.is_empty() {
             table.lines {
@@ -30,7 +30,7 @@ pub(super) fn table(hunks: &[Vec<Line>], syntax: &mut Syntax) -> Markup {
     }
 }
 
-fn row(line: &Line, looks: &[Look]) -> Markup {
+fn row(line: &Line, looks: &[Look]) -> Html {
     let (class, sign) = match line.sign {
         Sign::Same => ("same", " "),
         Sign::Added => ("added", "+"),
@@ -93,13 +93,13 @@ fn compare(old: &[u8], new: &[u8]) -> [Vec<bool>; 2] {
 }
 
 /// Two values, each with its changed words marked.
-pub(crate) fn before_and_after(old: &str, new: &str) -> [Markup; 2] {
+pub(crate) fn before_and_after(old: &str, new: &str) -> [Html; 2] {
     let [in_old, in_new] = compare(old.as_bytes(), new.as_bytes());
     [text(old.as_bytes(), false, &looks(&in_old, &[])), text(new.as_bytes(), false, &looks(&in_new, &[]))]
 }
 
 /// Shows the path of a file, with unusual characters escaped.
-pub(crate) fn name(path: &[u8]) -> Markup {
+pub(crate) fn name(path: &[u8]) -> Html {
     text(path, false, &[])
 }
 
@@ -126,7 +126,7 @@ fn looks(changed: &[bool], classes: &[Option<&'static str>]) -> Vec<Look> {
 }
 
 /// Bytes as text, with each unusual character as a marked escape.
-fn text(bytes: &[u8], keeps_tabs: bool, looks: &[Look]) -> Markup {
+fn text(bytes: &[u8], keeps_tabs: bool, looks: &[Look]) -> Html {
     html! {
         @for (text, look) in pieces(bytes, keeps_tabs, looks) {
             @match look {
@@ -193,7 +193,7 @@ mod tests {
 
     #[test]
     fn marks_changed_words_only_in_similar_lines() {
-        let shown = |old, new| before_and_after(old, new).map(Markup::into_string);
+        let shown = |old, new| before_and_after(old, new).map(Html::into_string);
         assert_eq!(shown("é = max(a, 1)", "é = min(a, 1)"), ["é = <b>max</b>(a, 1)", "é = <b>min</b>(a, 1)"]);
         assert_eq!(shown("return pay()", "return p\u{430}y()")[1], r"return <b>p</b><mark>\u{430}</mark><b>y</b>()");
         assert_eq!(shown("one thing", "another matter"), ["one thing", "another matter"]);

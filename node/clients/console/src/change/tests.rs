@@ -54,7 +54,7 @@ impl Source {
 
     async fn page(&self) -> String {
         let change = Change::of(&self.context, &self.range, &[]).await;
-        html! { (change.size) @for it in change.concerns { (it) } (change.body) }.0
+        html! { (change.size) @for it in change.concerns { (it) } (change.body) }.into_string()
     }
 
     /// The page, and everything that its buttons load.
@@ -99,7 +99,7 @@ async fn shows_all_commits_changed_words_modes_and_renames() {
         assert!(!page.contains("data-unread"), "{page}");
         let judged =
             Change::of(&source.context, &source.range, &[redlatch_types::records::Text::lossy("*_test.py")]).await;
-        assert!(judged.concerns.iter().all(|it| !it.0.contains("existing tests")));
+        assert!(judged.concerns.iter().all(|it| !crate::html::source(it).contains("existing tests")));
         source.range.old.0.clear();
         let first = source.page().await;
         assert!(first.contains("3 commits, 4 files") && !first.contains(">test<"), "{first}");
@@ -182,7 +182,7 @@ fn a_path_cannot_add_a_command() {
 async fn points_to_content_that_the_diff_does_not_have() {
     let mut source = Source::new("sha1");
     source.commit("two", &[("secret", "a key\n")]);
-    let own_diff = html! { (source.range.query().at("/git/files")) }.0;
+    let own_diff = html! { (source.range.query().at("/git/files")) }.into_string();
     source.git(&["rm", "secret"]);
     source.commit("three", &[("film", "version https://git-lfs.github.com/spec/v1\n")]);
     assert_shows(
@@ -254,7 +254,7 @@ async fn a_second_review_shows_what_differs_in_the_touched_files_only() {
     source.commit("change", &[("link", "file\nown\n"), ("steady", "same\n")]);
     let earlier = source.range.clone();
     let since = async |it: &Source| {
-        view::since(&it.context, &earlier, &it.range.open(&it.context).await.unwrap()).await.unwrap().0
+        view::since(&it.context, &earlier, &it.range.open(&it.context).await.unwrap()).await.unwrap().into_string()
     };
     assert_shows(&since(&source).await, &["are the same"]);
     source.git(&["reset", "-q", "--hard", "HEAD~"]);

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::{Failure, escape};
 use redlatch_types::records::{Text, path_matcher};
 
@@ -36,10 +36,10 @@ pub(crate) struct Change {
     /// The latest commit.
     pub(crate) head: Option<Commit>,
     /// The numbers of commits, files, and added and removed lines.
-    pub(crate) size: Markup,
+    pub(crate) size: Html,
     /// What deserves a closer look, each in one line.
-    pub(crate) concerns: Vec<Markup>,
-    pub(crate) body: Markup,
+    pub(crate) concerns: Vec<Html>,
+    pub(crate) body: Html,
 }
 
 impl Change {
@@ -99,7 +99,7 @@ impl Change {
 
 /// A line for each kind of file that deserves a closer look. Each line links to the first file of its kind, or to the
 /// button for more files if that file is not shown yet.
-fn concerns(comparison: &Comparison, files: &[FileChange], judged: &[Text]) -> Vec<Markup> {
+fn concerns(comparison: &Comparison, files: &[FileChange], judged: &[Text]) -> Vec<Html> {
     let is_judged = path_matcher(judged);
     let is_unjudged_test = |it: &FileChange| is_test(it) && !is_judged(&String::from_utf8_lossy(&it.old_path));
     let concern = |what: &str, applies: &dyn Fn(&FileChange) -> bool| {
@@ -138,7 +138,7 @@ fn anchor(comparison: &Comparison, number: usize) -> String {
     format!("file-{:.8}-{:.8}-{number}", hex::encode(&comparison.range.old.0), hex::encode(&comparison.range.new.0))
 }
 
-fn size(files: &[FileChange]) -> Markup {
+fn size(files: &[FileChange]) -> Html {
     let counts = || files.iter().filter_map(|it| it.counts);
     let added: u64 = counts().map(|(added, _)| added).sum();
     let removed: u64 = counts().map(|(_, removed)| removed).sum();
@@ -146,7 +146,7 @@ fn size(files: &[FileChange]) -> Markup {
 }
 
 /// The commits that follow the first `skip`.
-pub(super) fn commits(range: &Range, commits: &[Commit], skip: usize) -> Markup {
+pub(super) fn commits(range: &Range, commits: &[Commit], skip: usize) -> Html {
     html! {
         @for it in commits.iter().take(COMMITS_MAX) {
             details.commit {
@@ -164,7 +164,7 @@ pub(super) fn commits(range: &Range, commits: &[Commit], skip: usize) -> Markup 
 }
 
 /// Shows up to `FILES_MAX` files after the first `skip`, and a button that loads more files if any remain.
-pub(super) async fn files(comparison: &Comparison, all: &[FileChange], skip: usize) -> Result<Markup, Failure> {
+pub(super) async fn files(comparison: &Comparison, all: &[FileChange], skip: usize) -> Result<Html, Failure> {
     let shown = Vec::from_iter(all.iter().enumerate().skip(skip).take(FILES_MAX));
     let next = skip + shown.len();
     let listed = numbered_files(comparison, &shown).await?;
@@ -183,7 +183,7 @@ pub(super) async fn files(comparison: &Comparison, all: &[FileChange], skip: usi
 ///
 /// # Errors
 /// [`Failure`] if the repository does not deliver the earlier build.
-pub(crate) async fn since(context: &ConsoleContext, earlier: &Range, now: &Comparison) -> Result<Markup, Failure> {
+pub(crate) async fn since(context: &ConsoleContext, earlier: &Range, now: &Comparison) -> Result<Html, Failure> {
     let before = earlier.open(context).await?;
     let between = Range { old: earlier.new.clone(), ..now.range.clone() }.open(context).await?;
     let (old_files, new_files, all, old_commits, new_commits) =
@@ -203,7 +203,7 @@ pub(crate) async fn since(context: &ConsoleContext, earlier: &Range, now: &Compa
 
 /// Shows a list of the files, and then a fold for each file. `shown` pairs each file with its index among all files of
 /// the comparison. Only small patches are included at once.
-async fn numbered_files(comparison: &Comparison, shown: &[(usize, &FileChange)]) -> Result<Markup, Failure> {
+async fn numbered_files(comparison: &Comparison, shown: &[(usize, &FileChange)]) -> Result<Html, Failure> {
     let mut folds = Vec::new();
     let mut rows = 0;
     let mut syntax = Syntax::default();
@@ -232,7 +232,7 @@ async fn numbered_files(comparison: &Comparison, shown: &[(usize, &FileChange)])
 }
 
 /// The badges and the line counts that follow the name of a file.
-fn labels(comparison: &Comparison, file: &FileChange) -> Markup {
+fn labels(comparison: &Comparison, file: &FileChange) -> Html {
     html! {
         @if defines_check(comparison, file) { " " (badge(Tone::Bad, "defines a check")) }
         @if is_test(file) { " " (badge(Tone::Doubt, "test")) }
@@ -241,13 +241,7 @@ fn labels(comparison: &Comparison, file: &FileChange) -> Markup {
 }
 
 /// One file. Without a patch, its lines load on demand.
-fn fold(
-    comparison: &Comparison,
-    number: usize,
-    file: &FileChange,
-    patch: Option<&Patch>,
-    syntax: &mut Syntax,
-) -> Markup {
+fn fold(comparison: &Comparison, number: usize, file: &FileChange, patch: Option<&Patch>, syntax: &mut Syntax) -> Html {
     let query = comparison.range.query().with("file", number);
     let [old, new] = file.blobs();
     html! {
@@ -281,7 +275,7 @@ fn fold(
     }
 }
 
-fn rows(file: &FileChange, patch: &Patch, syntax: &mut Syntax) -> Markup {
+fn rows(file: &FileChange, patch: &Patch, syntax: &mut Syntax) -> Html {
     syntax.begin_file(&file.path);
     let is_lfs_pointer =
         patch.hunks.iter().flatten().any(|it| it.new == Some(1) && it.text.starts_with(b"version https://git-lfs."));
@@ -292,7 +286,7 @@ fn rows(file: &FileChange, patch: &Patch, syntax: &mut Syntax) -> Markup {
 }
 
 /// The rows that follow the first `skip`, and a button that loads the next rows if any remain.
-pub(super) fn window(query: &Query, file: &FileChange, patch: &Patch, skip: usize) -> Markup {
+pub(super) fn window(query: &Query, file: &FileChange, patch: &Patch, skip: usize) -> Html {
     html! {
         (rows(file, patch, &mut Syntax::default()))
         @match patch.rest {

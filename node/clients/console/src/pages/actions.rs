@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_base::world;
 
 use crate::ConsoleContext;
@@ -47,13 +47,13 @@ impl Subjects {
     }
 
     /// The subject of a commit, or else its id.
-    pub(super) fn commit(&self, id: &str) -> Markup {
+    pub(super) fn commit(&self, id: &str) -> Html {
         let subject = self.0.get(id).filter(|it| !it.is_empty());
         subject.map_or_else(|| html! { "Commit " (short_id(id)) }, |it| quoted_title(it))
     }
 
     /// The link to an action, and below it what it is about.
-    pub(super) fn title(&self, context: &ConsoleContext, action: &Action) -> Markup {
+    pub(super) fn title(&self, context: &ConsoleContext, action: &Action) -> Html {
         let commit = action.commit.as_ref().map(|it| hex::encode(&it.0));
         let text = match &commit {
             Some(id) => self.commit(id),
@@ -72,13 +72,13 @@ impl Subjects {
 }
 
 /// A ref as people name it. A branch whose name could pass for another kind of ref keeps its full name.
-pub(super) fn branch(reference: &str) -> Markup {
+pub(super) fn branch(reference: &str) -> Html {
     let short = reference.strip_prefix("refs/heads/").filter(|it| !it.starts_with("refs/"));
     html! { code { (plain(short.unwrap_or(reference))) } }
 }
 
 /// A coloured badge for the state of an intent, a mission, a step or a check.
-pub(super) fn state(word: &str) -> Markup {
+pub(super) fn state(word: &str) -> Html {
     let word = word.to_lowercase();
     let tone = match &*word {
         "done" | "in_force" | "complete" | "proven" | "passed" | "landed" | "approved" => Tone::Good,
@@ -91,7 +91,7 @@ pub(super) fn state(word: &str) -> Markup {
 }
 
 /// A link to the receipt of a leaf.
-pub(super) fn receipt(context: &ConsoleContext, position: u64) -> Markup {
+pub(super) fn receipt(context: &ConsoleContext, position: u64) -> Html {
     console_link(
         context,
         &format!("/receipts/{position}"),
@@ -99,7 +99,7 @@ pub(super) fn receipt(context: &ConsoleContext, position: u64) -> Markup {
     )
 }
 
-pub(super) fn table(context: &ConsoleContext, subjects: &Subjects, actions: &[Action]) -> Markup {
+pub(super) fn table(context: &ConsoleContext, subjects: &Subjects, actions: &[Action]) -> Html {
     let rows = actions.iter().map(|it| {
         [
             subjects.title(context, it),
@@ -113,7 +113,7 @@ pub(super) fn table(context: &ConsoleContext, subjects: &Subjects, actions: &[Ac
 }
 
 /// Warns if the index of the history is incomplete, so that lists may lack entries.
-pub(super) fn gaps(context: &ConsoleContext, history: &History) -> Markup {
+pub(super) fn gaps(context: &ConsoleContext, history: &History) -> Html {
     let journal_size = context.live().status.nodes.iter().map(|it| it.tree_size.0).fold(history.size, u64::max);
     html! {
         @if !history.is_caught_up {

@@ -3,7 +3,7 @@
 
 use axum::extract::State;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::answer::{Autonomy, EvidenceRule, MetricSpec, Standing};
 use redlatch_client::propose::parse::duration_text;
 use redlatch_journal::evidence::percent;
@@ -32,13 +32,13 @@ pub(super) async fn live(State(context): Context) -> Response {
 
 /// Shows the stops that are in force. A demotion resets an agent's numbers to zero, so only the stop that comes with
 /// the demotion tells the reader what has happened.
-fn banner(context: &ConsoleContext) -> Markup {
+fn banner(context: &ConsoleContext) -> Html {
     html! { div #stops { (stops::banner(&context.live())) } }
 }
 
 /// The parts of the page that change. The number of counted leaves is a separate element, because it changes all the
 /// time, and replacing an element clears the text that the reader has selected in it.
-fn parts(count: Option<&Count>) -> Markup {
+fn parts(count: Option<&Count>) -> Html {
     html! {
         div #live {
             @match count {
@@ -55,7 +55,7 @@ fn parts(count: Option<&Count>) -> Markup {
     }
 }
 
-fn standings(report: &Autonomy) -> Markup {
+fn standings(report: &Autonomy) -> Html {
     let Some(rule) = &report.rule else {
         return html! {
             p.empty {
@@ -87,7 +87,7 @@ fn standings(report: &Autonomy) -> Markup {
 }
 
 /// The card of one agent or reviewer.
-fn card(it: &Standing, rule: &EvidenceRule) -> Markup {
+fn card(it: &Standing, rule: &EvidenceRule) -> Html {
     let is_agent = it.role == CaseRole::Agent.word();
     // Not meeting the rule is worse if the subject already acts alone.
     let (tone, verdict) = match (it.proven, it.acts_alone) {
@@ -114,7 +114,7 @@ fn card(it: &Standing, rule: &EvidenceRule) -> Markup {
 }
 
 /// The counts of one agent or reviewer, each with what the rule's `spec` requires.
-fn numbers(it: &Standing, spec: &MetricSpec) -> Markup {
+fn numbers(it: &Standing, spec: &MetricSpec) -> Html {
     let number = |name: &str, value: String, note: String| html! { div { dt { (name) } dd { strong { (plain(value)) } span.about { (note) } } } };
     let needs = |least| format!("needs {least}");
     html! {
@@ -144,7 +144,7 @@ mod tests {
         let governance = ledger.state.authority.governance.as_mut().unwrap();
         governance.constitution.evidence_optional = Some(Box::new(EvidenceRuleV1::new(Vec::new())));
         let report = autonomy::report(&ledger).unwrap();
-        let page = standings(&report).0;
+        let page = standings(&report).into_string();
         for part in ["not proven", "A3", "100%", "60 more cases", "no runner"] {
             assert!(page.contains(part), "no {part:?} in {page}");
         }
@@ -153,7 +153,7 @@ mod tests {
             (Some(Err(Failure::new(ExitCode::Unavailable, "no node"))), "No node"),
             (Some(Ok(Autonomy { rule: None, ..report })), "Not measured"),
         ] {
-            let page = parts(count.as_ref()).0;
+            let page = parts(count.as_ref()).into_string();
             assert!(page.contains(part) && !page.contains("Cases"), "{page}");
         }
     }

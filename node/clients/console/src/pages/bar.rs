@@ -1,14 +1,14 @@
 //! The decision bar on the page of an intent or a mission, with the buttons by which a person answers. The bar stays in
 //! view while the page scrolls, and shows the result of the answer.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_types::Digest;
 
 use crate::page::outcome_lines;
 
 /// The whole bar. `text` is the text that the person is asked to sign. The script sends its digest back with each
 /// click, so that no other text is signed. `standing` says what an approval would do.
-pub(super) fn bar(text: &str, standing: Markup, controls: Markup) -> Markup {
+pub(super) fn bar(text: &str, standing: Html, controls: Html) -> Html {
     html! {
         section #decision tabindex="-1" aria-label="Your decision" data-summary=(Digest::of(text.as_bytes())) {
             div.standing { (outcome_lines()) (standing) }
@@ -29,23 +29,23 @@ pub(super) fn bar(text: &str, standing: Markup, controls: Markup) -> Markup {
 
 /// A button for a positive answer. All buttons start disabled, and the script enables them, because a click before the
 /// script runs would do nothing.
-pub(super) fn yes(answer: &str, text: &str) -> Markup {
+pub(super) fn yes(answer: &str, text: &str) -> Html {
     html! { button.yes id=(answer) type="button" disabled data-answer=(answer) { (text) } }
 }
 
 /// A button for an answer that needs a [`reason`].
-pub(super) fn no(answer: &str, text: &str) -> Markup {
+pub(super) fn no(answer: &str, text: &str) -> Html {
     html! { button id=(answer) type="button" disabled data-answer=(answer) data-needs-reason { (text) } }
 }
 
 /// The button that ends a landing request with the [`reason`] and the comments on lines.
-pub(super) fn send_back(request: Digest) -> Markup {
+pub(super) fn send_back(request: Digest) -> Html {
     html! { button #send-back type="button" disabled data-path={ "/queue/" (request) "/send-back" } data-needs-reason { "Send back" } }
 }
 
 /// The field for the first two groups of a newcomer's code. Until they are typed, the script hides them on the page, and
 /// allows no approval.
-pub(super) fn heard_code(code: &str) -> Markup {
+pub(super) fn heard_code(code: &str) -> Html {
     let start = Vec::from_iter(code.split(' ').take(2)).join(" ");
     html! {
         label #heard {
@@ -56,6 +56,6 @@ pub(super) fn heard_code(code: &str) -> Markup {
 }
 
 /// The text field in which the person gives a reason.
-pub(super) fn reason(id: &str, label: &str) -> Markup {
+pub(super) fn reason(id: &str, label: &str) -> Html {
     html! { input id=(id) type="text" aria-label=(label) placeholder=(label) maxlength="500" autocomplete="off"; }
 }

@@ -3,7 +3,7 @@
 
 use axum::extract::State;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::answer::{Blocks, ListedBlock};
 
 use crate::ConsoleContext;
@@ -24,13 +24,13 @@ pub(super) async fn live(State(context): Context) -> Response {
     update(&context, LIVE, parts(&context))
 }
 
-fn parts(context: &ConsoleContext) -> Markup {
+fn parts(context: &ConsoleContext) -> Html {
     let view = context.live();
     map(view.blocks.as_ref().filter(|_| view.is_current()))
 }
 
 /// A card for each block, or a warning if the console has no current list of the blocks.
-fn map(answer: Option<&Blocks>) -> Markup {
+fn map(answer: Option<&Blocks>) -> Html {
     html! {
         div #live {
             @if let Some(answer) = answer {
@@ -43,7 +43,7 @@ fn map(answer: Option<&Blocks>) -> Markup {
     }
 }
 
-fn card(block: &ListedBlock) -> Markup {
+fn card(block: &ListedBlock) -> Html {
     let is_fresh = block.checks.iter().all(|it| it.receipt.is_some());
     let tone = if is_fresh { Tone::Good } else { Tone::Doubt };
     let checks = block.checks.iter().map(|it| {

@@ -3,7 +3,7 @@
 use axum::extract::{Path, State};
 use axum::response::Response;
 use http::Uri;
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::receipt::LeafOf;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_types::receipt::Receipt;
@@ -57,7 +57,7 @@ async fn search(context: &ConsoleContext, query: Query) -> Result<Response, Fail
 
 /// The search form. The script converts the chosen days to milliseconds, because only the browser knows the reader's
 /// time zone.
-fn form(index: &Index, search: &Search) -> Markup {
+fn form(index: &Index, search: &Search) -> Html {
     html! {
         form #search role="search" {
             (choice("Repository", index.realms.iter().map(String::as_str), search.realm.as_deref()))
@@ -71,7 +71,7 @@ fn form(index: &Index, search: &Search) -> Markup {
 }
 
 /// A drop-down list of the `known` values. The `chosen` value is listed even if it is not among them.
-fn choice<'a>(label: &str, known: impl Iterator<Item = &'a str> + Clone, chosen: Option<&'a str>) -> Markup {
+fn choice<'a>(label: &str, known: impl Iterator<Item = &'a str> + Clone, chosen: Option<&'a str>) -> Html {
     let unknown = chosen.filter(|chosen| known.clone().all(|it| it != *chosen));
     html! {
         label {

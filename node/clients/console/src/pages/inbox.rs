@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_model::view::{INTENTS_MAX, VOID_STAGE};
 use redlatch_proto::v1;
 use redlatch_terminal::screen::split_cause;
@@ -30,7 +30,7 @@ pub(super) async fn live(State(context): Context) -> Response {
     update(&context, LIVE, parts(&context).await)
 }
 
-async fn parts(context: &ConsoleContext) -> Markup {
+async fn parts(context: &ConsoleContext) -> Html {
     let view = context.live();
     let recent = {
         let history = context.history.read();
@@ -117,7 +117,7 @@ fn intent(
     subjects: &Subjects,
     intent: &v1::LiveIntent,
     is_mine: bool,
-) -> Markup {
+) -> Html {
     let digest = hex::encode(&intent.intent_digest);
     let action = view.waiting.get(&intent.intent_digest);
     let (change, cause) = split_cause(&intent.change);

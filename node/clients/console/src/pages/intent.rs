@@ -19,7 +19,7 @@ mod standing;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use http::Uri;
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::Failure;
 use redlatch_client::approve::amendment::short_summary;
 use redlatch_journal::summary::summary;
@@ -43,14 +43,14 @@ use standing::Standing;
 #[derive(Default)]
 struct Content {
     /// The heading, such as the first line of a commit message. If it is `None`, the page uses `headline`.
-    title: Option<Markup>,
+    title: Option<Html>,
     /// What is proposed. It completes the line "NAME proposes …" below the heading.
-    about: Markup,
+    about: Html,
     /// What speaks against it, each in one line.
-    concerns: Vec<Markup>,
-    checks: Option<Markup>,
-    impact: Option<Markup>,
-    body: Markup,
+    concerns: Vec<Html>,
+    checks: Option<Html>,
+    impact: Option<Html>,
+    body: Html,
 }
 
 pub(super) async fn show(State(context): Context, Path(digest): Path<String>) -> Response {
@@ -115,7 +115,7 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
     let short_text = short_summary(intent, &in_force.constitution);
     let has_concerns = !content.concerns.is_empty();
     let next = standing.live_address(has_concerns);
-    let controls = if standing.is_open() { controls(intent) } else { Markup::default() };
+    let controls = if standing.is_open() { controls(intent) } else { Html::default() };
     let body = html! {
         h1 { (content.title.unwrap_or_else(|| sentence(&headline(&intent.payload)))) }
         p.byline {
@@ -145,7 +145,7 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
 }
 
 /// The reason field and the buttons of the decision bar. Only a landing request can be sent back.
-fn controls(intent: &SovereignActionIntentV1) -> Markup {
+fn controls(intent: &SovereignActionIntentV1) -> Html {
     html! {
         @if let Some(code) = rules::codes(&intent.payload).first() { (bar::heard_code(code)) }
         @match &intent.request_optional {
@@ -191,7 +191,7 @@ fn landing(intent: &SovereignActionIntentV1, range: &Range, change: Change, mut 
 
 /// Shows every line of the signed text, exactly. An amendment may have a `short_text`, which leaves out the unchanged
 /// rules. Then the short text comes first, and the whole text is in a collapsed section below it.
-fn signed_terms(intent: &SovereignActionIntentV1, text: &str, short_text: Option<&str>) -> Markup {
+fn signed_terms(intent: &SovereignActionIntentV1, text: &str, short_text: Option<&str>) -> Html {
     let lines = |text: &str| {
         let (deciding_facts, other_facts, texts) = screen::sorted(text);
         html! {
@@ -244,9 +244,9 @@ mod tests {
                 continue;
             };
             let text = summary(&intent, &digest);
-            let shown = signed_terms(&intent, &text, None).0;
+            let shown = signed_terms(&intent, &text, None).into_string();
             for (name, value) in text.replace("; cause: ", "\ncause: ").lines().filter_map(|it| it.split_once(": ")) {
-                assert!(shown.contains(&fact(name, value).0), "no {name} in {shown}");
+                assert!(shown.contains(&fact(name, value).into_string()), "no {name} in {shown}");
                 terms += 1;
             }
         }

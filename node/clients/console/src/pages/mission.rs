@@ -10,7 +10,7 @@ mod timeline;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use http::Uri;
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::answer::{MissionReport, NextStep, ReleaseReport};
 use redlatch_client::mission::facts::{MissionFacts, fetch_state};
 use redlatch_client::mission::question::current_branch;
@@ -159,7 +159,7 @@ async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure
     Ok(page(context, &format!("Mission {id}"), &live_address(report, head), body))
 }
 
-fn byline(report: &MissionReport) -> Markup {
+fn byline(report: &MissionReport) -> Html {
     html! {
         p.byline #state {
             (state(&report.state)) " Mission " (report.mission) " of " strong { (plain(&report.agent)) }
@@ -171,7 +171,7 @@ fn byline(report: &MissionReport) -> Markup {
 }
 
 /// The concerns from the mission's own course: refuted claims, a person's no, a stop, and unfinished branches.
-fn setbacks(timeline: &Timeline, next: Option<&NextStep>) -> Vec<Markup> {
+fn setbacks(timeline: &Timeline, next: Option<&NextStep>) -> Vec<Html> {
     let failures = timeline.entries.iter().filter(|it| matches!(it.change, MissionChange::Failed(_))).count();
     let unproven = timeline.report.branches.iter().filter(|it| matches!(&*it.state, "open" | "parked"));
     let unproven = unproven.map(|it| html! { "A branch is " (it.state) ": " (quoted(&it.claim)) });
@@ -190,7 +190,7 @@ fn setbacks(timeline: &Timeline, next: Option<&NextStep>) -> Vec<Markup> {
 }
 
 /// The claim that a person is asked to judge, with the findings and the agent's note.
-fn question(next: &NextStep) -> Markup {
+fn question(next: &NextStep) -> Html {
     html! {
         dl #question {
             @if let Some(it) = &next.contract { (row("Is this true?", quoted(&it.claim))) (row("Judge by", quoted(&it.target))) }
@@ -207,7 +207,7 @@ async fn delivery(
     number: MissionNumber,
     timeline: &Timeline,
     is_release: bool,
-) -> (Markup, Vec<Markup>) {
+) -> (Html, Vec<Html>) {
     let mut parts = Vec::new();
     let mut concerns = Vec::new();
     for (range, is_voided) in timeline::ranges(timeline::landings(timeline)) {
@@ -245,7 +245,7 @@ async fn delivery(
 
 /// The text in the decision bar: what a yes does, and for a stalled mission also what the other answers do. `amount` is
 /// what a yes adds to the budget, or 0 if the question is not about the budget.
-fn prospect(next: &NextStep, amount: u64, stall: Option<Stall>, is_release: bool) -> Markup {
+fn prospect(next: &NextStep, amount: u64, stall: Option<Stall>, is_release: bool) -> Html {
     html! {
         div #prospect {
             @match &*next.next {
@@ -261,7 +261,7 @@ fn prospect(next: &NextStep, amount: u64, stall: Option<Stall>, is_release: bool
 }
 
 /// The buttons for the answers that are possible now.
-fn buttons(next: &str, is_blocked: bool, stall: Option<Stall>, is_closing: bool) -> Markup {
+fn buttons(next: &str, is_blocked: bool, stall: Option<Stall>, is_closing: bool) -> Html {
     let is_stalled = stall.is_some();
     let ends = if is_closing { vec![WAIVE_CLEANUP] } else { ENDS.to_vec() };
     // The button for yes, and the label of the button for no.
@@ -302,7 +302,7 @@ mod tests {
     #[test]
     fn only_a_stall_asks_for_advice() {
         for is_stalled in [false, true] {
-            let page = buttons("judge", true, is_stalled.then_some(Stall::Attempts), false).0;
+            let page = buttons("judge", true, is_stalled.then_some(Stall::Attempts), false).into_string();
             assert_eq!(page.contains(r#"id="guidance""#), is_stalled);
         }
     }
@@ -318,7 +318,7 @@ mod tests {
             ("advance", true, "ENDS"),
             ("clean", false, "waive-cleanup"),
         ] {
-            let page = buttons(next, is_blocked, None, next == "clean").0;
+            let page = buttons(next, is_blocked, None, next == "clean").into_string();
             let answers =
                 Vec::from_iter(page.split(r#"disabled data-answer=""#).skip(1).filter_map(|it| it.split('"').next()));
             assert_eq!(answers.join(" "), expected.replace("ENDS", "failed cancelled superseded"));

@@ -3,7 +3,7 @@
 //! One mission at a time holds the *slot*, the right to work. Other confirmed missions wait in a queue. A mission that
 //! is not in the slot or the queue yet is a *draft*.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_proto::v1;
 use redlatch_types::MissionNumber;
 
@@ -36,7 +36,7 @@ fn place(mission: &v1::LiveMission) -> String {
     }
 }
 
-pub(super) fn parts(context: &ConsoleContext) -> Markup {
+pub(super) fn parts(context: &ConsoleContext) -> Html {
     let view = context.live();
     let live = Vec::from_iter(view.missions.iter().flatten().map(|it| listed(context, &view, it)));
     let history = context.history.read();
@@ -66,11 +66,11 @@ pub(super) fn parts(context: &ConsoleContext) -> Markup {
 
 /// Warns if no node has listed the live missions. Shows nothing if the whole view is stale, because the status strip
 /// reports that.
-pub(super) fn unknown(view: &LiveView) -> Markup {
+pub(super) fn unknown(view: &LiveView) -> Html {
     html! { @if view.missions.is_none() && view.is_current() { p.warning { "Unknown: no node has listed the missions." } } }
 }
 
-fn title(context: &ConsoleContext, number: u64, goal: &str) -> Markup {
+fn title(context: &ConsoleContext, number: u64, goal: &str) -> Html {
     let id = MissionNumber(number).id();
     let text = if goal.is_empty() {
         html! { "Mission " (id) }
@@ -81,7 +81,7 @@ fn title(context: &ConsoleContext, number: u64, goal: &str) -> Markup {
 }
 
 /// A live mission, as a row of a list.
-pub(super) fn listed(context: &ConsoleContext, view: &LiveView, mission: &ListedMission) -> Markup {
+pub(super) fn listed(context: &ConsoleContext, view: &LiveView, mission: &ListedMission) -> Html {
     let summary = &mission.summary;
     let id = MissionNumber(summary.mission).id();
     let question = mission.is_waiting(context, view).then(|| format!("{id}.{}", mission.question_head()));

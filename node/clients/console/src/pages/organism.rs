@@ -1,6 +1,6 @@
 //! The organism page: every party with its health, the agents with their grants, the persons, and the manifest.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::health::{self, Condition};
 use redlatch_client::in_force::InForce;
 use redlatch_client::manifest::RepositoryGarden;
@@ -11,7 +11,7 @@ use crate::html::{Tone, badge, counted, list, plain, quoted, sentence, short_id,
 use crate::live::LiveView;
 use crate::request::Query;
 
-pub(super) fn parts(context: &ConsoleContext) -> Markup {
+pub(super) fn parts(context: &ConsoleContext) -> Html {
     let view = context.live();
     let parties = health::parties(&view.status, view.rules.as_deref(), &view.observed);
     let parties = parties.into_iter().map(|it| {
@@ -51,7 +51,7 @@ pub(super) fn parts(context: &ConsoleContext) -> Markup {
 }
 
 /// The table of each repository's *garden*: the brain's counts of stale notes, broken citations and drift of blocks.
-fn gardens(all: &[RepositoryGarden]) -> Markup {
+fn gardens(all: &[RepositoryGarden]) -> Html {
     if all.is_empty() {
         return html! { p.quiet { "Not known." } };
     }
@@ -73,7 +73,7 @@ fn enrolled(rules: &InForce) -> impl Iterator<Item = &ClientIdentityV1> {
     rules.subjects.iter().filter(|it| it.revoked_at_optional.is_none())
 }
 
-fn name(subject: &ClientIdentityV1) -> Markup {
+fn name(subject: &ClientIdentityV1) -> Html {
     html! {
         span.title { a href=(Query::default().with("agent", &subject.subject_id).at("/history")) { (plain(&subject.subject_id)) } }
         @if let Some(it) = &subject.admission_optional { span.about { "admitted until " (time(it.expires_at)) } }
@@ -82,7 +82,7 @@ fn name(subject: &ClientIdentityV1) -> Markup {
 
 /// One row for each grant, and for each agent that has no grant. The last column shows the agent's connected tool
 /// servers.
-fn agents(view: &LiveView, rules: &InForce) -> Markup {
+fn agents(view: &LiveView, rules: &InForce) -> Html {
     let mut rows = Vec::new();
     for subject in enrolled(rules) {
         let subject_grants = rules.grants.iter().filter(|(it, _)| it.subject_id == subject.subject_id);
@@ -105,7 +105,7 @@ fn agents(view: &LiveView, rules: &InForce) -> Markup {
 }
 
 /// What a grant allows, what is left of it, and when it ends.
-fn grant(grant: &AutonomyGrantV1, used: u64, rules: &InForce, now: u64) -> [Markup; 3] {
+fn grant(grant: &AutonomyGrantV1, used: u64, rules: &InForce, now: u64) -> [Html; 3] {
     let scopes = grant.resource_environment_scope.iter().map(|it| format!("{}:{}", it.repository, it.ref_prefix));
     let today = rules.committed_today.get(&grant.id()).copied().unwrap_or(0);
     [
@@ -127,7 +127,7 @@ fn grant(grant: &AutonomyGrantV1, used: u64, rules: &InForce, now: u64) -> [Mark
     ]
 }
 
-fn owners(rules: &InForce) -> Markup {
+fn owners(rules: &InForce) -> Html {
     let all = rules.constitution.owner_rules();
     let rows = all
         .iter()
@@ -136,7 +136,7 @@ fn owners(rules: &InForce) -> Markup {
 }
 
 /// The table of persons and operators. A single key is marked as doubtful, because losing it locks the person out.
-fn persons(rules: &InForce) -> Markup {
+fn persons(rules: &InForce) -> Html {
     let persons = enrolled(rules).filter(|it| matches!(it.actor_kind, ActorKind::Human | ActorKind::Operator));
     let rows = persons.map(|person| {
         let keys = rules.human_keys.iter().filter(|it| it.subject_id == person.subject_id && rules.is_usable(it));

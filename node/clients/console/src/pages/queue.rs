@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use axum::response::Response;
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::answer::QueueEntry;
 
 use super::actions::{Subjects, branch};
@@ -25,7 +25,7 @@ pub(super) async fn live(State(context): Context) -> Response {
     update(&context, LIVE, parts(&context).await)
 }
 
-async fn parts(context: &ConsoleContext) -> Markup {
+async fn parts(context: &ConsoleContext) -> Html {
     let view = context.live();
     let queue = view.queue.as_ref().filter(|_| view.is_current());
     let entries = queue.map_or(&[][..], |it| &it.entries);
@@ -50,7 +50,7 @@ async fn parts(context: &ConsoleContext) -> Markup {
     }
 }
 
-fn cells(context: &ConsoleContext, subjects: &Subjects, entry: &QueueEntry) -> [Markup; 4] {
+fn cells(context: &ConsoleContext, subjects: &Subjects, entry: &QueueEntry) -> [Html; 4] {
     let id = &entry.request;
     let title = subjects.commit(&entry.head);
     [
@@ -91,11 +91,11 @@ mod tests {
         }] });
         let mut view = running();
         view.queue = Some(Arc::new(serde_json::from_value(queue).unwrap()));
-        let page = parts(&context(true, view.clone())).await.0;
+        let page = parts(&context(true, view.clone())).await.into_string();
         assert!(page.contains("&lt;b&gt;") && page.contains("persons: bob") && !page.contains("<form"), "{page}");
         view.problem = Some("no node answers".to_owned());
         for view in [view, running()] {
-            assert!(parts(&context(true, view)).await.0.contains("does not know"));
+            assert!(parts(&context(true, view)).await.into_string().contains("does not know"));
         }
     }
 }

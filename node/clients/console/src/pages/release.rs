@@ -1,7 +1,7 @@
 //! The gates, the review and the files of a release, for the pages of its mission and of its promotions. A *gate* here
 //! is a named test of the release's files, and not the git gate.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::Failure;
 use redlatch_client::answer::{ReleaseManifest, ReleaseReport, ReleaseResult};
 use redlatch_journal::evidence::GateState;
@@ -12,7 +12,7 @@ use crate::html::{Tone, badge, list, plain, problem, quoted, short_id, spaced, t
 
 /// The section with all results, as a node reports them. Empty if `report` is `None`, which means that there is no
 /// release.
-pub(super) fn results(report: Option<&Result<ReleaseReport, Failure>>) -> Markup {
+pub(super) fn results(report: Option<&Result<ReleaseReport, Failure>>) -> Html {
     html! {
         @if let Some(report) = report {
             section #release {
@@ -28,7 +28,7 @@ pub(super) fn results(report: Option<&Result<ReleaseReport, Failure>>) -> Markup
 
 /// What speaks against the release: each gate or review that has failed, and those that are not required and so never
 /// run.
-pub(super) fn concerns(report: &ReleaseReport) -> Vec<Markup> {
+pub(super) fn concerns(report: &ReleaseReport) -> Vec<Html> {
     let results = || report.gates.iter().chain([&report.review]);
     let failed = results().filter(|it| it.state == GateState::Failed.word());
     let failed =
@@ -38,7 +38,7 @@ pub(super) fn concerns(report: &ReleaseReport) -> Vec<Markup> {
     failed.chain(skipped).collect()
 }
 
-fn gates(report: &ReleaseReport) -> Markup {
+fn gates(report: &ReleaseReport) -> Html {
     let results = report.gates.iter().chain([&report.review]);
     let rows = results.map(|it| result(it, &report.manifest));
     let final_gate_row = [
@@ -50,7 +50,7 @@ fn gates(report: &ReleaseReport) -> Markup {
 }
 
 /// The table row of one gate or of the review: its name, its state, and its log and findings.
-fn result(it: &ReleaseResult, manifest: &ReleaseManifest) -> [Markup; 3] {
+fn result(it: &ReleaseResult, manifest: &ReleaseManifest) -> [Html; 3] {
     let by = html! { @if it.by.is_some() { "by " (plain(it.signer())) } };
     let log = it.log_digest.as_ref().and_then(|it| it.parse().ok());
     [
@@ -66,7 +66,7 @@ fn result(it: &ReleaseResult, manifest: &ReleaseManifest) -> [Markup; 3] {
     ]
 }
 
-fn files(manifest: &ReleaseManifest) -> Markup {
+fn files(manifest: &ReleaseManifest) -> Html {
     let rows = manifest.files.iter().map(|it| {
         [html! { code { (plain(&it.name)) } }, html! { (spaced(&it.kind)) }, html! { (it.bytes) }, short_id(&it.sha256)]
     });
@@ -92,10 +92,10 @@ mod tests {
             "gates": [gate("g1", "passed"), gate("g2", "failed"), gate("g3", "not_run")], "review": gate("review", "not_run"),
         });
         let report = serde_json::from_value(report).unwrap();
-        let page = gates(&report).0;
+        let page = gates(&report).into_string();
         let parts = [">passed<", ">failed<", ">not run<", ">not claimed<", "<b>"];
         assert_eq!(parts.map(|it| page.matches(it).count()), [1, 1, 2, 1, 0]);
         let [failed, skipped] = concerns(&report).try_into().unwrap();
-        assert!(failed.0.contains(">g2<") && skipped.0.contains(">g3<"));
+        assert!(failed.into_string().contains(">g2<") && skipped.into_string().contains(">g3<"));
     }
 }

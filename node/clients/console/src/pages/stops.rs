@@ -4,7 +4,7 @@
 //! carried it out. The *way back* is two proposals: the reset, which ends the stop and lowers the grants that it
 //! covers, and then the return of those grants.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::answer::View;
 use redlatch_client::in_force::InForce;
 use redlatch_types::SubjectId;
@@ -24,7 +24,7 @@ const ENDED_MAX: usize = 50;
 /// How many actions of one stop are listed.
 const ACTIONS_MAX: usize = 100;
 
-pub(super) fn parts(context: &ConsoleContext) -> Markup {
+pub(super) fn parts(context: &ConsoleContext) -> Html {
     let view = context.live();
     let way_back = way_back(context, &view);
     let history = context.history.read();
@@ -57,7 +57,7 @@ pub(super) fn parts(context: &ConsoleContext) -> Markup {
 }
 
 /// Each stop in one line, and the grants that wait for their return.
-pub(super) fn banner(view: &LiveView) -> Markup {
+pub(super) fn banner(view: &LiveView) -> Html {
     html! {
         @for stop in &view.stops {
             p.alarm {
@@ -77,7 +77,7 @@ pub(super) fn banner(view: &LiveView) -> Markup {
 
 /// Shows what nodes, sentinel and actuator report about stops in progress: a stop that is not complete or not in the
 /// journal yet, what the actuator blocks, and unfinished rollbacks.
-fn progress(view: &LiveView) -> Markup {
+fn progress(view: &LiveView) -> Html {
     let lines = view.status.stops.iter().filter(|it| view.stops.is_empty() || is_pending(it));
     html! {
         @for line in lines { p.alarm { (sentence(line)) } }
@@ -90,7 +90,7 @@ fn progress(view: &LiveView) -> Markup {
 }
 
 /// What the sentinel and the actuator know. They answer while the nodes are down.
-fn of_stop_path(view: &LiveView) -> Markup {
+fn of_stop_path(view: &LiveView) -> Html {
     html! {
         @if let Some(View::Seen(outbox)) = &view.observed.outbox {
             @for red in outbox.open.iter().filter(|it| it.latch.is_none()) {
@@ -121,7 +121,7 @@ fn are_stops_complete(view: &LiveView, rules: &InForce) -> bool {
 }
 
 /// One line for each rollback that is not done.
-pub(super) fn open_rollbacks(view: &LiveView) -> impl Iterator<Item = Markup> {
+pub(super) fn open_rollbacks(view: &LiveView) -> impl Iterator<Item = Html> {
     let open = view.status.rollbacks.iter().filter(|it| it.state != "done");
     open.map(|it| {
         html! {
@@ -146,7 +146,7 @@ fn ordered_at(view: &LiveView, stop: &Stop) -> Option<u64> {
 }
 
 /// Who has ordered the stop: a person or operator, the root, or the sentinel by itself.
-fn author(view: &LiveView, stop: &Stop) -> Markup {
+fn author(view: &LiveView, stop: &Stop) -> Html {
     html! {
         @match (officer(view, stop), &stop.ground.cause) {
             (Some(officer), _) => strong { (plain(officer)) },
@@ -157,7 +157,7 @@ fn author(view: &LiveView, stop: &Stop) -> Markup {
 }
 
 /// Everything about one stop.
-pub(super) fn card(context: &ConsoleContext, view: &LiveView, index: &Index, stop: &Stop) -> Markup {
+pub(super) fn card(context: &ConsoleContext, view: &LiveView, index: &Index, stop: &Stop) -> Html {
     let mut affected = Vec::from_iter(index.actions.iter().rev().filter(|it| it.ground == Some(stop.ground.number.0)));
     // The actions that the stop has only prevented come last.
     affected.sort_by_key(|it| it.outcome == Outcome::Stopped);
@@ -199,7 +199,7 @@ pub(super) fn card(context: &ConsoleContext, view: &LiveView, index: &Index, sto
 
 /// For each landing whose rollback has failed, the command that reverts it, or the landing that has closed the order.
 /// This uses the index of the history, because the nodes list such a rollback only until the reset.
-fn reverts(affected: &[Action], all: &[Action]) -> Markup {
+fn reverts(affected: &[Action], all: &[Action]) -> Html {
     let closing = |intent| all.iter().find(|it| it.closes == Some(intent) && it.outcome == Outcome::Done);
     let not_undone = affected.iter().filter(|it| it.class == ActionClass::Land && it.outcome == Outcome::NotUndone);
     html! {
@@ -216,7 +216,7 @@ fn reverts(affected: &[Action], all: &[Action]) -> Markup {
     }
 }
 
-fn scope(context: &ConsoleContext, scope: &RedScope) -> Markup {
+fn scope(context: &ConsoleContext, scope: &RedScope) -> Html {
     match scope {
         RedScope::Everything => html! { "everything" },
         RedScope::Intent(it) => console_link(context, &format!("/intents/{it}"), html! { "intent " (short_id(it)) }),
@@ -229,7 +229,7 @@ fn scope(context: &ConsoleContext, scope: &RedScope) -> Markup {
 
 /// The form for the next proposal: the reset while a stop is in force, and afterwards the return of the grants. Empty
 /// on the shared page.
-fn way_back(context: &ConsoleContext, view: &LiveView) -> Markup {
+fn way_back(context: &ConsoleContext, view: &LiveView) -> Html {
     let Some(rules) = view.rules.as_ref().filter(|_| !context.shows_only) else {
         return html! {};
     };
@@ -255,13 +255,13 @@ fn way_back(context: &ConsoleContext, view: &LiveView) -> Markup {
     }
 }
 
-fn choice(value: impl ToString, text: Markup) -> Markup {
+fn choice(value: impl ToString, text: Html) -> Html {
     let value = value.to_string();
     html! { label.tick { input id={ "choice-" (value) } type="checkbox" value=(value) checked; span { (text) } } }
 }
 
 /// The button, the persons who could approve, and the proposals that wait already.
-fn submit(context: &ConsoleContext, view: &LiveView, rules: &InForce, class: ActionClass, text: &str) -> Markup {
+fn submit(context: &ConsoleContext, view: &LiveView, rules: &InForce, class: ActionClass, text: &str) -> Html {
     let required = rules.constitution.human_approvals_required.max(1);
     let command = if class == ActionClass::ResetFrozen { "reset --cause TEXT" } else { "grant restore" };
     html! {

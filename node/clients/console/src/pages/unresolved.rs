@@ -1,6 +1,6 @@
 //! Asks persons how an action has ended if its executor does not know. Its resource stays blocked until they say.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::answer::Unresolved;
 
 use crate::ConsoleContext;
@@ -8,7 +8,7 @@ use crate::html::plain;
 use crate::page::console_link;
 
 /// The row of the inbox.
-pub(super) fn row(context: &ConsoleContext, it: &Unresolved) -> Markup {
+pub(super) fn row(context: &ConsoleContext, it: &Unresolved) -> Html {
     html! {
         li {
             div {
@@ -20,7 +20,7 @@ pub(super) fn row(context: &ConsoleContext, it: &Unresolved) -> Markup {
 }
 
 /// The form on the action's own page.
-pub(super) fn form(context: &ConsoleContext, it: &Unresolved) -> Markup {
+pub(super) fn form(context: &ConsoleContext, it: &Unresolved) -> Html {
     let choice = |outcome: &str, text: &str| {
         html! { label.tick { input id={ "choice-" (outcome) } type="radio" name="outcome" required value={ (it.transaction) " " (outcome) }; span { (text) } } }
     };

@@ -1,7 +1,6 @@
 //! Tells the host when a backup is due. A restore forgets everything after its backup, so it would undo a stop or a
 //! revocation that no backup has. On one server, systemd starts the backup as soon as the file [`DUE`] exists.
 
-use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -17,7 +16,7 @@ const DUE: &str = "backup-due";
 const SEEN: &str = "last-change";
 
 /// Follows the views for ever.
-pub(super) async fn announce(folder: &Path, mut views: Receiver<Arc<LiveView>>, routines: &Routines) -> Infallible {
+pub(super) async fn announce(folder: &Path, mut views: Receiver<Arc<LiveView>>, routines: &Routines) -> ! {
     let routine = routines.add(crate::routines::on_demand("backup", "ask for a backup"), "");
     let mut noted = None;
     while views.changed().await.is_ok() {

@@ -158,7 +158,7 @@ async fn in_session(State(login): State<Arc<Login>>, request: Request) -> Respon
         login.sessions().close(&session);
         return set_cookie("", 0);
     }
-    let mut response = session.pages.oneshot(request).await.unwrap_or_else(|never| match never {});
+    let mut response = session.pages.oneshot(request).await.unwrap_or_else(|never| never);
     response.extensions_mut().insert(LoggedIn);
     response
 }

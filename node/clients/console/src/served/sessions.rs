@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use axum::Router;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use redlatch_client::client::random;
 use redlatch_client::in_force::InForce;
 use redlatch_client::{ExitCode, Failure};

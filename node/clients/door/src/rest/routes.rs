@@ -3,7 +3,6 @@
 //! `POST /v1/NAME` calls the tool (the *operation*) with that name. `GET /v1/events` streams the journal's events, and
 //! `GET /v1/openapi.json` returns the OpenAPI description.
 
-use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -143,7 +142,7 @@ impl Routes {
             Some((":\n\n".to_owned(), ()))
         });
         let stream = stream::select(events, comments).take_until(world::sleep(STREAM_TIME));
-        Ok(response(StatusCode::OK, "text/event-stream", Body::from_stream(stream.map(Ok::<_, Infallible>))))
+        Ok(response(StatusCode::OK, "text/event-stream", Body::from_stream(stream.map(Ok::<_, !>))))
     }
 }
 

@@ -56,7 +56,7 @@ impl Deferred {
         let line = short_line(progress);
         match progress {
             Progress::EventId(id) => {
-                self.event_id = Some(*id).filter(|_| self.accepts_event_id);
+                self.event_id = self.accepts_event_id.then_some(*id);
                 self.steps.clear();
             }
             Progress::Withdrawn(_) => self.event_id = None,

@@ -6,7 +6,6 @@
 //! The brain reads the worker's own checkout. The journal has no field for the answers, so the run's log records their
 //! digests.
 
-use std::convert::Infallible;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -56,10 +55,10 @@ pub(super) async fn before<T, F: Future<Output = T>>(
         Err(_) => tracing::info!("the brain's service is slow, and the run goes on without notes"),
     }
     // Keep polling a slow brain, but let only `run` end the `select!`.
-    let rest = asking.then(|_| std::future::pending::<Infallible>());
+    let rest = asking.then(|_| std::future::pending::<!>());
     tokio::select! {
         ended = run(advice) => ended,
-        never = rest => match never {},
+        never = rest => never,
     }
 }
 

@@ -28,7 +28,7 @@ type Acts = Arc<Mutex<Vec<RunActV1>>>;
 struct Served {
     proxy: Arc<Proxy>,
     address: SocketAddr,
-    task: world::JoinHandle<Infallible>,
+    task: world::JoinHandle<!>,
 }
 
 async fn server() -> (TcpListener, String) {
@@ -39,7 +39,7 @@ async fn server() -> (TcpListener, String) {
 
 fn dialer(private: &str, parent: &str) -> Arc<Dialer> {
     let mut dialer = Dialer::new(&[private.to_owned()]).unwrap();
-    dialer.parent = Matcher::builder().all(parent).build();
+    dialer.parent = Matcher::builder().all(parent).build_strict().unwrap();
     Arc::new(dialer)
 }
 
@@ -170,7 +170,10 @@ async fn passes_tls_unchanged_unless_it_asks_for_another_site() {
     let host = host.replace("127.0.0.1", "localhost");
     let served = Served::new(proxy_to(&host)).await;
     for (name, passes) in [("localhost", true), ("other.example", false)] {
-        let config = rustls::ClientConfig::builder().with_root_certificates(rustls::RootCertStore::empty());
+        let config = rustls::ClientConfig::builder_with_provider(redlatch_base::transport::tls_provider())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_root_certificates(rustls::RootCertStore::empty());
         let client = rustls::ClientConnection::new(Arc::new(config.with_no_client_auth()), name.try_into().unwrap());
         let mut hello = Vec::new();
         client.unwrap().write_tls(&mut hello).unwrap();

@@ -4,7 +4,6 @@
 //! Unix socket whose other end the runner holds. It opens the listening socket, sends the descriptor through the
 //! channel, and exits. So no process has to relay bytes, and no other account of the host can reach the proxy.
 
-use std::convert::Infallible;
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
 use std::os::fd::AsFd;
@@ -50,10 +49,10 @@ fn receive(channel: &UnixStream) -> io::Result<Option<std::net::TcpListener>> {
 }
 
 /// Serves the sandbox that has the other end of the channel, until the future is dropped.
-pub(super) async fn serve(proxy: &Arc<Proxy>, channel: UnixStream) -> io::Result<Infallible> {
+pub(super) async fn serve(proxy: &Arc<Proxy>, channel: UnixStream) -> io::Result<!> {
     let Some(listener) = world::blocking(move || receive(&channel)).await? else {
         return std::future::pending().await;
     };
     listener.set_nonblocking(true)?;
-    Ok(proxy.serve(tokio::net::TcpListener::from_std(listener)?).await)
+    proxy.serve(tokio::net::TcpListener::from_std(listener)?).await
 }

@@ -26,7 +26,12 @@ pub(super) fn changes(git: &Git, old: &str, new: &str) -> Result<Vec<Change>, Gi
     let listed = String::from_utf8_lossy(&listed);
     // Git prints a status and a path for each change.
     let fields = Vec::from_iter(listed.split('\0'));
-    Ok(fields.chunks_exact(2).map(|it| Change { path: it[1].to_owned(), is_added_or_removed: it[0] != "M" }).collect())
+    Ok(fields
+        .as_chunks::<2>()
+        .0
+        .iter()
+        .map(|it| Change { path: it[1].to_owned(), is_added_or_removed: it[0] != "M" })
+        .collect())
 }
 
 /// The facts that `setup.sh` has printed.

@@ -1,7 +1,7 @@
 //! Draws the timeline of a chaos report as SVG. Time runs from left to right. Three lanes show the faults, the leaders
 //! and the REDs. Below them, each landing is a dot whose height shows how long the landing took.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::answer::{ChaosReport, Decimal};
 
 use super::{clock, span};
@@ -20,7 +20,7 @@ const DECADE: f64 = 46.0;
 /// A narrower bar has no room for its label.
 const LABEL_WIDTH: f64 = 13.0;
 
-pub(super) fn draw(report: &ChaosReport) -> Markup {
+pub(super) fn draw(report: &ChaosReport) -> Html {
     let duration = report.duration_ms.0.max(1);
     let x = |ms: Decimal| round(LEFT + (RIGHT - LEFT) * ms.0 as f64 / duration as f64);
     // The time axis has at most 12 steps: of 15 seconds, or of whole minutes.
@@ -65,7 +65,7 @@ pub(super) fn draw(report: &ChaosReport) -> Markup {
     }
 }
 
-fn bar(class: &str, (from, to): (f64, f64), top: f64, label: &str, title: &str) -> Markup {
+fn bar(class: &str, (from, to): (f64, f64), top: f64, label: &str, title: &str) -> Html {
     let width = round(to - from).max(2.0);
     html! {
         g {

@@ -5,7 +5,6 @@
 //! refused, depending on the boot policy.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::path::PathBuf;
 use std::str::FromStr;
 
@@ -50,9 +49,9 @@ pub enum Build {
 }
 
 impl FromStr for Build {
-    type Err = Infallible;
+    type Err = !;
 
-    fn from_str(text: &str) -> Result<Build, Infallible> {
+    fn from_str(text: &str) -> Result<Build, !> {
         Ok(match pasted_id(text).and_then(|it| it.parse().ok()) {
             Some(digest) => Build::Known(digest),
             None if text == "any" => Build::Any,

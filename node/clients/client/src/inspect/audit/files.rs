@@ -114,7 +114,7 @@ pub(super) async fn changes(git: &Git, old: &str, new: &str) -> Result<Option<Ve
     // Each change has two fields: `:OLD_MODE NEW_MODE OLD_ID NEW_ID STATUS`, and the path.
     let fields = Vec::from_iter(listed.split_terminator('\0'));
     let mut changes = Vec::new();
-    for pair in fields.chunks_exact(2) {
+    for pair in fields.as_chunks::<2>().0 {
         let [_, mode, _, blob, status] = Vec::from_iter(pair[0].split(' '))[..] else {
             return Err(GitError::Unreadable("diff-tree"));
         };

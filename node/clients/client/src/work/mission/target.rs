@@ -425,7 +425,7 @@ mod tests {
         let authority = folder.path().join("ca.pem");
         std::fs::write(&authority, made.cert.pem()).expect("written");
         let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = redlatch_base::transport::tls_provider();
         let config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .expect("versions")

@@ -1,7 +1,7 @@
 //! The content of an intent's page for a guarded call, which is a command that an effector runs once it is approved.
 //! Shows the call's program, arguments and inputs, and the *definition* in which the effector's operator describes it.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::Client;
 use redlatch_client::call::preview::InputPreview;
 use redlatch_types::SubjectId;
@@ -50,7 +50,7 @@ pub(super) async fn content(client: &Client, payload: &CallPayload, proposer: &S
 }
 
 /// One input of the call: its name, size and digest, and its text if the preview has it.
-fn input(input: &CallInputV1, preview: Option<&InputPreview>, proposer: &SubjectId) -> Markup {
+fn input(input: &CallInputV1, preview: Option<&InputPreview>, proposer: &SubjectId) -> Html {
     html! {
         code { (plain(&input.name)) } ", " (input.bytes) " bytes, SHA-256 " (short_id(input.digest))
         @match preview {

@@ -5,7 +5,7 @@
 //! verdict by recording only a hash before any person answers, and reveals the verdict after the decision. So the
 //! verdict cannot influence the persons with whose decision it is compared.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_types::SubjectId;
 use redlatch_types::records::ReviewVerdict;
 
@@ -14,7 +14,7 @@ use crate::html::{Tone, badge, plain, quoted, row, short_id};
 
 /// The row with the reviewers' verdicts, or nothing if there is nothing to show. `expected` are the reviewers that can
 /// still seal a verdict. A sealed verdict stays hidden while the intent is undecided, even if a node has sent it.
-pub(super) fn verdicts(action: &Action, expected: &[&SubjectId], is_undecided: bool) -> Markup {
+pub(super) fn verdicts(action: &Action, expected: &[&SubjectId], is_undecided: bool) -> Html {
     let verdict_badge =
         |it: ReviewVerdict| badge(if it == ReviewVerdict::Approve { Tone::Good } else { Tone::Bad }, it.word());
     let lines = html! {
@@ -39,11 +39,11 @@ pub(super) fn verdicts(action: &Action, expected: &[&SubjectId], is_undecided: b
             div { strong { (plain(reviewer)) } " has sealed no verdict yet. If you answer now, this landing is no case for that reviewer." }
         }
     };
-    html! { @if !lines.0.is_empty() { (row("Reviewers", lines)) } }
+    html! { @if !crate::html::source(&lines).is_empty() { (row("Reviewers", lines)) } }
 }
 
 /// The form with which a person records an error of `agent`.
-pub(super) fn form(action: &Action, agent: &SubjectId) -> Markup {
+pub(super) fn form(action: &Action, agent: &SubjectId) -> Html {
     row(
         "An error?",
         html! {
@@ -77,7 +77,7 @@ mod tests {
         let shown = |verdict: Option<ReviewVerdict>, is_undecided| {
             let mut action = Action::new(digest, 0, &world.intent(digest), 0);
             action.verdicts.insert(id("rita"), verdict.map(|it| (it, "<b>".to_owned())));
-            verdicts(&action, &[], is_undecided).0
+            verdicts(&action, &[], is_undecided).into_string()
         };
         for &verdict in ReviewVerdict::ALL {
             assert_eq!(shown(Some(verdict), true), shown(None, true));
@@ -92,7 +92,7 @@ mod tests {
         world.run_until(RunPhase::MergeWait);
         let landing = world.freeze_run().unwrap();
         (0..).zip(&world.events).for_each(|(position, event)| index.apply(position, event));
-        let shown = verdicts(index.action(&landing).unwrap(), &[], true).0;
+        let shown = verdicts(index.action(&landing).unwrap(), &[], true).into_string();
         assert!([">reviewer<", "APPROVE", "read it", "a finding"].iter().all(|it| shown.contains(it)), "{shown}");
     }
 }

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::Client;
 use redlatch_client::describe::quote_item;
 use redlatch_client::in_force::InForce;
@@ -53,7 +53,7 @@ impl Run {
 
     /// The line for the check's second run, which uses the base's test files. `None` if there was no such run or it has
     /// no log, or if no current runner has signed the receipt.
-    fn old_tests_line(&self, land: &LandPayload) -> Option<Markup> {
+    fn old_tests_line(&self, land: &LandPayload) -> Option<Html> {
         let checked = self.receipt.check_optional.as_ref().filter(|_| self.runner.is_some())?;
         let tests = checked.old_tests_optional.as_ref()?;
         let word = if tests.failure_optional.is_some() { "failed" } else { "passed" };
@@ -64,7 +64,7 @@ impl Run {
 
     /// The line for this try: its verdict, command, duration and runner. For a named check, the line unfolds to the
     /// log.
-    fn line(&self, land: &LandPayload) -> Markup {
+    fn line(&self, land: &LandPayload) -> Html {
         let receipt = &self.receipt;
         let found = &self.receipt.verdict_and_findings;
         let summary = html! {
@@ -124,7 +124,7 @@ pub(super) fn judged_tests(intent: &SovereignActionIntentV1, rules: &InForce) ->
 
 /// One concern for each check and kind of note, for the kinds that `is_shown` accepts. A warning also quotes the texts
 /// of its notes.
-fn notes(intent: &SovereignActionIntentV1, is_shown: fn(NoteKind) -> bool) -> Vec<Markup> {
+fn notes(intent: &SovereignActionIntentV1, is_shown: fn(NoteKind) -> bool) -> Vec<Html> {
     let mut grouped =
         BTreeMap::from_iter(intent.redefined_checks.iter().map(|it| ((NoteKind::Redefined, it.clone()), Vec::new())));
     for (name, note) in intent.notes() {
@@ -150,7 +150,7 @@ fn notes(intent: &SovereignActionIntentV1, is_shown: fn(NoteKind) -> bool) -> Ve
 }
 
 /// The concern that a call is a repeat.
-pub(super) fn repeats(intent: &SovereignActionIntentV1) -> Vec<Markup> {
+pub(super) fn repeats(intent: &SovereignActionIntentV1) -> Vec<Html> {
     notes(intent, |it| it == NoteKind::Repeat)
 }
 
@@ -202,7 +202,10 @@ mod tests {
             let file = gate_receipt(&world, commit, |_| {}, signer).to_canonical();
             let intent = SovereignActionIntentV1 { evidence: vec![Digest::of(&file)], ..world.intent(digest) };
             let shown = of_files(&intent, intent.payload.land().unwrap(), &rules, &[file]);
-            assert_eq!((shown.checks.unwrap().0.contains(">passed<"), shown.concerns.is_empty()), (counts, counts));
+            assert_eq!(
+                (shown.checks.unwrap().into_string().contains(">passed<"), shown.concerns.is_empty()),
+                (counts, counts)
+            );
         }
     }
 
@@ -232,7 +235,11 @@ mod tests {
         let note = redlatch_types::records::NoteV1::OldTests("unit".parse().unwrap(), tests);
         intent.set_notes(vec![note], rules.feature_level);
         let shown = of_files(&intent, intent.payload.land().unwrap(), &rules, &[file]);
-        assert!(["test_adds", "changes `equal` in line 13"].iter().all(|it| shown.concerns[0].0.contains(it)));
-        assert!(shown.checks.unwrap().0.contains(&log.to_string()));
+        assert!(
+            ["test_adds", "changes `equal` in line 13"]
+                .iter()
+                .all(|it| crate::html::source(&shown.concerns[0]).contains(it))
+        );
+        assert!(shown.checks.unwrap().into_string().contains(&log.to_string()));
     }
 }

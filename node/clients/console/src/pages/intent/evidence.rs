@@ -5,7 +5,7 @@
 //! `verdict` and `add_to` show that evidence. For an intent that changes the rule itself, `concerns` lists where the
 //! new rule is weaker.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_journal::evidence::{percent, upper_bound_ppm};
 use redlatch_types::SubjectId;
 use redlatch_types::records::{CaseRole, EvidenceRuleV1, MeasuredV1, MetricSpecV1, ReleaseTermsV1};
@@ -14,7 +14,7 @@ use super::Content;
 use crate::html::{Tone, badge, plain, sentence, spaced, table, time};
 
 /// The evidence in one line.
-pub(super) fn verdict(it: &MeasuredV1) -> Markup {
+pub(super) fn verdict(it: &MeasuredV1) -> Html {
     html! {
         div #evidence {
             @if !it.has_rule { (badge(Tone::Doubt, "not measured")) " The constitution has no evidence rule." }
@@ -62,7 +62,7 @@ pub(super) fn add_to(content: &mut Content, measured: &MeasuredV1) {
 }
 
 /// What speaks against replacing the rule `old` by `new`. `None` means that there is no rule.
-pub(super) fn concerns(old: Option<&EvidenceRuleV1>, new: Option<&EvidenceRuleV1>) -> Vec<Markup> {
+pub(super) fn concerns(old: Option<&EvidenceRuleV1>, new: Option<&EvidenceRuleV1>) -> Vec<Html> {
     let Some(new) = new else {
         return vec![
             html! { strong { "Nothing is measured any more." } " Any file passes as evidence, and errors stop no agent." },
@@ -168,7 +168,8 @@ mod tests {
         weak.mode_delay_seconds -= 1;
         weak.canary_actions += 1;
         weak.runners.push(id("c"));
-        let count = |old, new, part| concerns(old, new).iter().filter(|it| it.0.contains(part)).count();
+        let count =
+            |old, new, part| concerns(old, new).iter().filter(|it| crate::html::source(it).contains(part)).count();
         assert_eq!(count(Some(&strict), Some(&weak), "Weaker"), 5);
         assert_eq!(count(Some(&weak), Some(&strict), "Weaker"), 0);
         assert_eq!(count(Some(&weak), Some(&strict), "begin again"), 2);
@@ -181,7 +182,7 @@ mod tests {
         for has_rule in [false, true] {
             let (measured, mut content) = (MeasuredV1 { has_rule, ..MeasuredV1::default() }, Content::default());
             add_to(&mut content, &measured);
-            assert!(verdict(&measured).0.contains("not measured"));
+            assert!(verdict(&measured).into_string().contains("not measured"));
             assert_eq!(content.concerns.is_empty(), has_rule);
         }
     }

@@ -1,7 +1,7 @@
 //! The content of an intent's page for a *promotion*, which publishes a release in a channel. Shows what the candidate
 //! (the release's built files) has passed, the program that publishes it, and the rollback plan.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::call::call_of;
 use redlatch_client::call::preview::InputPreview;
 use redlatch_client::{Client, ExitCode, Failure};
@@ -54,7 +54,7 @@ async fn publication(
     client: &Client,
     intent: &SovereignActionIntentV1,
     manifest: &ManifestV1,
-) -> Result<Markup, Failure> {
+) -> Result<Html, Failure> {
     let proposer = &intent.proposer_subject_id;
     let payload = call_of(intent).ok_or_else(|| Failure::new(ExitCode::Error, "the promotion names no channel"))?;
     let preview = client.call_preview(&payload, proposer).await?;

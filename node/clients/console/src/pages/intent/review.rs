@@ -3,7 +3,7 @@
 //!
 //! The page says what a review covers, what is new since an earlier review, and which review decides a landing.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_types::records::{ChangeApprovalV1, SovereignActionIntentV1};
 
 use crate::ConsoleContext;
@@ -12,7 +12,7 @@ use crate::change::view;
 use crate::html::{problem, short_id};
 
 /// For a review, says what an approval covers. For a final landing, links to the review that persons have approved.
-pub(super) fn approval(change: &ChangeApprovalV1) -> Markup {
+pub(super) fn approval(change: &ChangeApprovalV1) -> Html {
     html! {
         div #approval {
             @match change {
@@ -35,9 +35,9 @@ pub(super) async fn since(
     context: &ConsoleContext,
     intent: &SovereignActionIntentV1,
     now: Option<&Comparison>,
-) -> Markup {
+) -> Html {
     let (Some(ChangeApprovalV1::Review(_, Some(earlier))), Some(now)) = (intent.change_optional.as_deref(), now) else {
-        return Markup::default();
+        return Html::default();
     };
     let land = earlier.land.clone();
     let shown = view::since(context, &Range { branch: land.resource, old: land.old, new: land.new }, now).await;

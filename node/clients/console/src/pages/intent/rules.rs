@@ -3,7 +3,7 @@
 //! A *term* is one name with its value in the text that a person signs. The page shows a table of the terms that
 //! change, with their values before and after. The values before come from a node's report of the rules in force.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::in_force::InForce;
 use redlatch_journal::summary::{head, terms_of};
 use redlatch_types::records::{
@@ -78,7 +78,7 @@ pub(super) fn codes(payload: &ActionPayload) -> Vec<String> {
 }
 
 /// The body for a reset: its cause, the agents whose grants will be at tier A0, and a card for each stop that it ends.
-fn reset(context: &ConsoleContext, intent: &SovereignActionIntentV1, reset: &ResetPayload, rules: &InForce) -> Markup {
+fn reset(context: &ConsoleContext, intent: &SovereignActionIntentV1, reset: &ResetPayload, rules: &InForce) -> Html {
     let lowered = rules.subjects_to_restore(reset);
     let view = context.live();
     let history = context.history.read();
@@ -99,7 +99,7 @@ fn reset(context: &ConsoleContext, intent: &SovereignActionIntentV1, reset: &Res
 
 /// Explains the two digests in a restoration of grants. If a console has proposed the restoration (see `reopen.rs`),
 /// they are the digests of the reset's intent and of a fixed rollback plan. Empty for any other intent.
-fn evidence(context: &ConsoleContext, payload: &ActionPayload) -> Markup {
+fn evidence(context: &ConsoleContext, payload: &ActionPayload) -> Html {
     let history = context.history.read();
     if let ActionPayload::GrantChange(change) = payload
         && let GrantPayload::Restore(it) = &**change
@@ -115,7 +115,7 @@ fn evidence(context: &ConsoleContext, payload: &ActionPayload) -> Markup {
 }
 
 /// One row of the table: a term's name, and its values before and after with the changed words marked.
-fn cells((name, before, after): (&str, Option<&str>, Option<&str>)) -> [Markup; 3] {
+fn cells((name, before, after): (&str, Option<&str>, Option<&str>)) -> [Html; 3] {
     let [old, new] = before_and_after(before.unwrap_or_default(), after.unwrap_or_default());
     let cell = |value: Option<&str>, class, text| match value {
         Some(value) if is_time(value) => html! { span.(class) { (sentence(value)) } },

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::answer::{EventView, Finding, IntentReport};
 use redlatch_client::approve::fetch_intent;
 use redlatch_client::{Client, Failure, describe};
@@ -154,7 +154,7 @@ impl<'a> Standing<'a> {
         }
     }
 
-    pub(super) fn state(&self) -> Markup {
+    pub(super) fn state(&self) -> Html {
         html! { span #state { (actions::state(if self.is_approved_change() { "approved" } else { &self.report.state })) } }
     }
 
@@ -189,10 +189,10 @@ impl<'a> Standing<'a> {
 
     /// The heading "What speaks against it", and the objections of verifiers, sentinel and persons. `has_concerns` says
     /// that the page lists concerns of its own below, which need the heading too.
-    pub(super) fn objections(&self, has_concerns: bool) -> Markup {
+    pub(super) fn objections(&self, has_concerns: bool) -> Html {
         let opinions = self.opinions();
         let items = self.objection_items(&opinions);
-        let has_items = !items.0.is_empty();
+        let has_items = !crate::html::source(&items).is_empty();
         let judged = opinions.iter().filter(|it| !it.verdict.is_missing()).count();
         html! {
             div #objections {
@@ -207,7 +207,7 @@ impl<'a> Standing<'a> {
     }
 
     /// One list item for each objection, and for each answer that is missing.
-    fn objection_items(&self, opinions: &[Opinion<'_>]) -> Markup {
+    fn objection_items(&self, opinions: &[Opinion<'_>]) -> Html {
         let sentinel = &self.report.decision.sentinel;
         let rejecting = Vec::from_iter(opinions.iter().filter(|it| matches!(it.verdict, Verdict::Rejects)));
         let silent = Vec::from_iter(opinions.iter().filter(|it| it.verdict.is_missing() && self.expects_advice()));
@@ -229,7 +229,7 @@ impl<'a> Standing<'a> {
     }
 
     /// All verifiers in one row, and what they have found in a fold.
-    pub(super) fn verifiers(&self) -> Markup {
+    pub(super) fn verifiers(&self) -> Html {
         let opinions = self.opinions();
         let decision = &self.report.decision;
         let proof = match (decision.votes.is_empty(), decision.proven) {
@@ -260,7 +260,7 @@ impl<'a> Standing<'a> {
     }
 
     /// The reviewers' verdicts, and the form with which a person marks the action as wrong.
-    pub(super) fn case(&self) -> Markup {
+    pub(super) fn case(&self) -> Html {
         let view = self.context.live();
         let history = self.context.history.read();
         let intent = &self.intent;
@@ -292,7 +292,7 @@ impl<'a> Standing<'a> {
     }
 
     /// The text in the decision bar: what an approval would do, or what has happened if there is nothing to decide.
-    pub(super) fn prospect(&self) -> Markup {
+    pub(super) fn prospect(&self) -> Html {
         let intent = &self.intent;
         let report = &self.report;
         let consequence = screen::consequence(&intent.payload, report.executor.as_deref().unwrap_or("the executor"));
@@ -348,7 +348,7 @@ impl<'a> Standing<'a> {
     }
 
     /// The leaves about the intent, each with its receipt.
-    pub(super) fn steps(&self) -> Markup {
+    pub(super) fn steps(&self) -> Html {
         let decision = &self.report.decision;
         let deciders = list([&decision.approvers, &decision.signers, &decision.clauses].into_iter().flatten());
         html! {
@@ -379,7 +379,7 @@ fn step_name(event: &EventView) -> String {
 }
 
 /// What the verifiers have examined. Most evaluators only apply rules, so their approval is not a code review.
-fn examined(opinions: &[Opinion<'_>]) -> Markup {
+fn examined(opinions: &[Opinion<'_>]) -> Html {
     let mut evaluators: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for opinion in opinions {
         // An evaluator that fails also rejects, so only an approval shows that it has examined something.
@@ -412,15 +412,15 @@ fn examined(opinions: &[Opinion<'_>]) -> Markup {
 fn grouped<'a>(
     opinions: impl IntoIterator<Item = &'a Opinion<'a>>,
     is_chosen: fn(&&Finding) -> bool,
-) -> Vec<(Vec<&'a str>, Markup)> {
-    let mut groups: Vec<(Vec<&str>, Markup)> = Vec::new();
+) -> Vec<(Vec<&'a str>, Html)> {
+    let mut groups: Vec<(Vec<&str>, Html)> = Vec::new();
     for opinion in opinions {
         let found = html! {
             @for it in opinion.findings.iter().filter(is_chosen) {
                 @for text in &it.sentences { div.finding { (plain(&it.evaluator)) ": " (quoted(text)) } }
             }
         };
-        match groups.iter_mut().find(|(_, other)| other.0 == found.0) {
+        match groups.iter_mut().find(|(_, other)| crate::html::source(other) == crate::html::source(&found)) {
             Some((verifiers, _)) => verifiers.push(opinion.verifier),
             None => groups.push((vec![opinion.verifier], found)),
         }
@@ -443,7 +443,7 @@ mod tests {
                 |name: &&str| Finding { evaluator: name.to_string(), verdict: APPROVE.into(), sentences: Vec::new() };
             let findings = [&["git"][..], second].map(|it| Vec::from_iter(it.iter().map(finding)));
             let opinion = |verifier, findings| Opinion { verifier, verdict: Verdict::Approves, findings };
-            examined(&[opinion("v1", &findings[0][..]), opinion("v2", &findings[1][..])]).0
+            examined(&[opinion("v1", &findings[0][..]), opinion("v2", &findings[1][..])]).into_string()
         };
         assert!(shown(&["git"]).contains("They examined: paths, sizes and history. This is not a code review."));
         for (second, part) in
@@ -453,7 +453,8 @@ mod tests {
             assert!(text.contains(part) && !text.contains("code review"), "{text}");
         }
         let findings = [Finding { evaluator: "git".into(), verdict: APPROVE.into(), sentences: Vec::new() }];
-        let text = examined(&[Opinion { verifier: "v1", verdict: Verdict::Rejects, findings: &findings }]).0;
+        let text =
+            examined(&[Opinion { verifier: "v1", verdict: Verdict::Rejects, findings: &findings }]).into_string();
         assert!(text.contains("Despite the rejection, these parts passed: paths"), "{text}");
     }
 
@@ -493,17 +494,17 @@ mod tests {
         let context = crate::tests::context(false, Default::default());
         let mut standing = undecided(&context);
         standing.intent.change_optional = Some(Box::new(ChangeApprovalV1::Review(Digest::ZERO, None)));
-        assert!(standing.is_open() && standing.prospect().0.contains("or a later one"));
+        assert!(standing.is_open() && standing.prospect().into_string().contains("or a later one"));
         standing.live =
             Some(v1::LiveIntent { action: "land".into(), approvers: vec!["bob".into()], ..Default::default() });
-        assert!(!standing.is_open() && standing.state().0.contains("approved"));
+        assert!(!standing.is_open() && standing.state().into_string().contains("approved"));
         let review = ReviewedV1 {
             intent_digest: standing.intent.digest(),
             land: standing.intent.payload.land().unwrap().clone(),
         };
         standing.intent.change_optional = Some(Box::new(ChangeApprovalV1::Approved(Digest::ZERO, review)));
         standing.live = None;
-        assert!(!standing.is_open() && !standing.objections(false).0.contains("No advice"));
+        assert!(!standing.is_open() && !standing.objections(false).into_string().contains("No advice"));
     }
 
     #[test]
@@ -513,21 +514,21 @@ mod tests {
         view.rules = redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).map(Into::into);
         let context = crate::tests::context(false, view);
         let standing = undecided(&context);
-        assert!(!standing.is_open() && standing.prospect().0.contains("outside your scopes"));
+        assert!(!standing.is_open() && standing.prospect().into_string().contains("outside your scopes"));
     }
 
     #[test]
     fn a_dissent_is_open_and_silence_is_no_approval() {
         let context = crate::tests::context(false, Default::default());
         let mut standing = undecided(&context);
-        let shown = standing.objections(false).0;
+        let shown = standing.objections(false).into_string();
         for part in ["Rejected by v2", r"&lt;b&gt;a key&lt;/b&gt;\u{202e}</q>", "No advice yet from v3."] {
             assert!(shown.contains(part) && !shown.contains("<details"), "no {part:?} in {shown}");
         }
-        assert!(standing.verifiers().0.contains("advice, as a node reports it"));
+        assert!(standing.verifiers().into_string().contains("advice, as a node reports it"));
         standing.report.advice.truncate(1);
         standing.seats.truncate(1);
-        assert!(standing.objections(false).0.contains("has objected"));
-        assert!(!standing.objections(true).0.contains("has objected"));
+        assert!(standing.objections(false).into_string().contains("has objected"));
+        assert!(!standing.objections(true).into_string().contains("has objected"));
     }
 }

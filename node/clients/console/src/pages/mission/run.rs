@@ -1,7 +1,7 @@
 //! The parts of a mission's page about the work in progress: what the mission waits for, its last *run* (one attempt of
 //! a worker at a step), and the output and usage of its programs.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::answer::{MissionRun, MissionUsage, MissionWait, RunLog};
 use redlatch_types::MissionNumber;
 
@@ -12,7 +12,7 @@ use crate::pages::actions::state;
 /// How many lines of each live log are shown. The timeline has the stored logs.
 const LOG_LINES_MAX: usize = 30;
 
-pub(super) fn waiting(wait: Option<&MissionWait>) -> Markup {
+pub(super) fn waiting(wait: Option<&MissionWait>) -> Html {
     html! {
         div #awaited {
             @if let Some(wait) = wait {
@@ -23,13 +23,13 @@ pub(super) fn waiting(wait: Option<&MissionWait>) -> Markup {
     }
 }
 
-pub(super) fn usage(usage: Option<&MissionUsage>) -> Markup {
+pub(super) fn usage(usage: Option<&MissionUsage>) -> Html {
     let rows = usage.map(MissionUsage::rows).unwrap_or_default();
     html! { section #usage hidden[rows.is_empty()] { h2 { "Usage" } dl { @for (name, it) in &rows { (fact(name, it)) } } } }
 }
 
 /// The section on the last run. Without a run, the section is hidden but present, so that an update can replace it.
-pub(super) fn summary(run: Option<&MissionRun>) -> Markup {
+pub(super) fn summary(run: Option<&MissionRun>) -> Html {
     html! {
         section #run hidden[run.is_none()] {
             @if let Some(run) = run {
@@ -46,7 +46,7 @@ pub(super) fn summary(run: Option<&MissionRun>) -> Markup {
 }
 
 /// The end of each program's output, while the mission waits for a run.
-pub(super) async fn live_logs(context: &ConsoleContext, number: MissionNumber) -> Markup {
+pub(super) async fn live_logs(context: &ConsoleContext, number: MissionNumber) -> Html {
     let is_running =
         context.live().missions.iter().flatten().any(|it| it.summary.mission == number.0 && it.summary.next == "run");
     match is_running.then(|| context.common.client("approver")) {
@@ -67,7 +67,7 @@ fn may_read(context: &ConsoleContext, log: &RunLog) -> bool {
     writers.flat_map(|it| &it.scopes).all(|it| context.check_may_read(it.as_str()).is_ok())
 }
 
-fn logs(logs: &[RunLog]) -> Markup {
+fn logs(logs: &[RunLog]) -> Html {
     html! { div #run-log { @for log in logs { (listing(&log.by, &log.steps.join("\n"))) } } }
 }
 
@@ -77,13 +77,13 @@ mod tests {
 
     #[test]
     fn a_page_without_a_run_has_the_elements_that_updates_fill_with_text() {
-        assert!(summary(None).0.contains(r#"id="run""#));
-        assert_eq!(logs(&[]).0, r#"<div id="run-log"></div>"#);
+        assert!(summary(None).into_string().contains(r#"id="run""#));
+        assert_eq!(logs(&[]).into_string(), r#"<div id="run-log"></div>"#);
         let log = RunLog { by: "zed".to_owned(), steps: vec!["<script>".to_owned()], ..RunLog::default() };
         let wait = MissionWait { reasons: log.steps.clone(), ..MissionWait::default() };
-        assert!(waiting(Some(&wait)).0.contains("&lt;script&gt;</q>"));
+        assert!(waiting(Some(&wait)).into_string().contains("&lt;script&gt;</q>"));
         let used = MissionUsage { refused: log.steps.clone(), ..MissionUsage::default() };
-        assert!(usage(Some(&used)).0.contains("refused hosts</dt><dd>&lt;script&gt;"));
-        assert!(logs(&[log]).0.contains("&lt;script&gt;"));
+        assert!(usage(Some(&used)).into_string().contains("refused hosts</dt><dd>&lt;script&gt;"));
+        assert!(logs(&[log]).into_string().contains("&lt;script&gt;"));
     }
 }

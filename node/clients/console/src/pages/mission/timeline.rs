@@ -1,7 +1,7 @@
 //! The table of steps and the timeline of events on a mission's page, each with its evidence. Also finds the ranges of
 //! commits that the mission has landed, for the page's diff.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use redlatch_client::mission::show::position;
 use redlatch_client::mission::timeline::{Evidence, Timeline};
 use redlatch_types::MissionNumber;
@@ -14,7 +14,7 @@ use crate::pages::actions::{branch, state};
 
 /// The table of the mission's steps, followed by its branches (extra steps). Each row shows the step's latest evidence,
 /// or how the step must be proven if it has no evidence.
-pub(super) fn steps(timeline: &Timeline) -> Markup {
+pub(super) fn steps(timeline: &Timeline) -> Html {
     let report = &timeline.report;
     let rows = (1..).zip(report.steps.iter().chain(&report.branches)).map(|(number, step)| {
         let latest = timeline.entries.iter().rfind(|entry| entry.step == Some(number));
@@ -41,7 +41,7 @@ pub(super) fn steps(timeline: &Timeline) -> Markup {
     }
 }
 
-pub(super) fn events(context: &ConsoleContext, number: MissionNumber, timeline: &Timeline) -> Markup {
+pub(super) fn events(context: &ConsoleContext, number: MissionNumber, timeline: &Timeline) -> Html {
     let history = context.history.read();
     let times = history.index.missions.get(&number.0).map_or(&[][..], |it| &it.times);
     // Number the events before filtering them, because `times` has an element for every event.
@@ -76,7 +76,7 @@ pub(super) fn events(context: &ConsoleContext, number: MissionNumber, timeline: 
     }
 }
 
-fn evidence(evidence: &Evidence) -> Markup {
+fn evidence(evidence: &Evidence) -> Html {
     match evidence {
         Evidence::Landing(digest, intent) => html! {
             @if let Some(land) = intent.payload.land() {

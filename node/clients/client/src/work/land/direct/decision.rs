@@ -1,6 +1,5 @@
 //! Freezes the intent of a landing, and waits for its COMMIT. Withdraws the intent if the command gives up.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use redlatch_base::Ignore;
@@ -172,7 +171,7 @@ impl<'a> Proposer<'a> {
         tokio::select! {
             biased;
             wait = watch.await_commit(until) => wait,
-            never = resend_receipts(&self.caller.client, receipts.as_ref()) => match never {},
+            never = resend_receipts(&self.caller.client, receipts.as_ref()) => never,
         }
     }
 
@@ -346,10 +345,8 @@ async fn send_receipts(client: &Client, receipts: Support) -> Result<(), Failure
 }
 
 /// Sends the receipts again until COMMIT. A leader keeps them only in memory, so a new leader does not have them.
-async fn resend_receipts(client: &Client, receipts: Option<&Support>) -> Infallible {
-    let Some(receipts) = receipts else {
-        return std::future::pending().await;
-    };
+async fn resend_receipts(client: &Client, receipts: Option<&Support>) -> ! {
+    let Some(receipts) = receipts else { std::future::pending().await };
     loop {
         world::sleep(RECEIPTS_RESEND_INTERVAL).await;
         client
