@@ -17,14 +17,14 @@ pub fn repository() -> PathBuf {
     root.expect("a test must run in a checkout").to_path_buf()
 }
 
-/// Returns the path of a product binary, from the folder above the running test executable.
+/// Returns the path of a product binary, from a folder above the running test executable.
 ///
 /// # Panics
 /// If the binary is missing or [`Stale`]. The message says how to build it.
 pub fn binary(name: &str) -> PathBuf {
     let executable = std::env::current_exe().expect("a running test has a path");
-    let profile =
-        executable.parent().and_then(Path::parent).expect("a test executable lies in <target>/<profile>/deps");
+    let builds = executable.ancestors().find(|it| it.ends_with("build"));
+    let profile = builds.and_then(Path::parent).expect("a test executable lies below <target>/<profile>/build");
     let path = profile.join(name);
     let dep_info = std::fs::read_to_string(profile.join(format!("{name}.d"))).ok();
     if let Err(stale) = freshness(&path, dep_info.as_deref(), &repository(), &modified) {
