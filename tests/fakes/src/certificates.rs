@@ -27,7 +27,7 @@ pub fn peer(role: Role, name: &str) -> PeerIdentity {
 
 /// Generates a TLS key.
 pub fn key() -> KeyPair {
-    KeyPair::generate().expect("a key")
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key")
 }
 
 /// The pin of a key, as a configuration has it.

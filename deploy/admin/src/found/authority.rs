@@ -32,7 +32,7 @@ pub struct AuthorityFiles {
 impl AuthorityFiles {
     /// Generates the key of an authority, and makes its certificate.
     pub(crate) fn draw(name: &str) -> Result<AuthorityFiles, Failure> {
-        let key = KeyPair::generate().map_err(|error| failed(&error))?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(|error| failed(&error))?;
         let certificate = authority_params(name).self_signed(&key);
         Ok(AuthorityFiles {
             certificate: certificate.map_err(|error| failed(&error))?.pem(),
@@ -69,7 +69,7 @@ impl Authority {
         let mut params = params_of(identity)?;
         let address = SanType::IpAddress(Ipv4Addr::LOCALHOST.into());
         params.subject_alt_names.push(address);
-        let key = KeyPair::generate().map_err(|error| failed(&error))?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(|error| failed(&error))?;
         let certificate = params.signed_by(&key, &self.0);
         let certificate = certificate.map_err(|error| failed(&error))?;
         let leaf = Leaf::parse(certificate.der()).map_err(|error| failed(&error))?;

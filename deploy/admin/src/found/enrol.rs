@@ -299,7 +299,7 @@ fn passphrase(path: &Path) -> Result<(), Failure> {
 pub(super) fn tls_key(path: &Path) -> Result<KeyPair, Failure> {
     Ok(match file::read_private(path) {
         Err(FileError::Missing { .. }) => {
-            let key = KeyPair::generate().map_err(|error| {
+            let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(|error| {
                 let text = format!("cannot create a TLS key: {error}");
                 Failure::new(ExitCode::Error, text)
             })?;

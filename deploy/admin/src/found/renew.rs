@@ -214,7 +214,11 @@ mod tests {
         fn new() -> Host {
             let folder = tempfile::tempdir().expect("a temporary folder");
 
-            let host = Host { folder, authority: FakeAuthority::root(), key: KeyPair::generate().expect("a key") };
+            let host = Host {
+                folder,
+                authority: FakeAuthority::root(),
+                key: KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key"),
+            };
             host.write("ca.pem", &host.authority.pem);
             host.write("tls.key", &host.key.serialize_pem());
             host.write("tls.pem", &host.issue("anna", 2090));
@@ -305,7 +309,7 @@ mod tests {
         refused(&host, &host.issue("anna", 2090), "expires no later");
         refused(&host, &host.issue("anna", 2020), "expired");
         refused(&host, &host.issue("bob", 2095), "no configuration");
-        host.key = KeyPair::generate().expect("a key");
+        host.key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
         refused(&host, &host.issue("anna", 2095), "does not belong");
     }
 }

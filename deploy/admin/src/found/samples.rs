@@ -36,7 +36,7 @@ pub(crate) fn party(number: u8, role: PartyRole, name: &str) -> Enrolment {
         ((*purpose).to_owned(), key.to_string())
     });
     let only_for_seat = |text: String| if role.has_seat() { text } else { String::new() };
-    let tls = KeyPair::generate().expect("a key");
+    let tls = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
     Enrolment {
         version: enrolment::VERSION,
         role,

@@ -44,7 +44,7 @@ impl Host {
         }
         let mut parties = plan.parties.iter_mut().zip(1..);
         let (party, number) = parties.find(|(party, _)| party.role == role).expect("a party with this role");
-        let tls = KeyPair::generate().expect("a key");
+        let tls = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
         party.tls_key = BASE64_STANDARD.encode(tls.subject_public_key_info());
         if role.has_seat() {
             party.address = "192.0.2.1".to_owned();
@@ -364,7 +364,7 @@ fn refuses_keys_that_are_open_or_not_enrolled() {
     host.write_private("keys/vote.key", &other);
     host.assert_refused(&host.arguments(), "vote.key is not the key");
     let host = Host::new(PartyRole::Node);
-    let other = KeyPair::generate().expect("a key");
+    let other = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
     host.write_private("tls/tls.key", &other.serialize_pem());
     host.assert_refused(&host.arguments(), "tls.key is not the key");
 }
