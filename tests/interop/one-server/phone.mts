@@ -34,6 +34,8 @@ async function sees(selector: string, hasText: string | RegExp = /./) {
   const shown = page.locator(selector, { hasText }).or(page.locator("#problem:not(:empty)"));
   const first = shown.filter({ visible: true }).first();
   assert.notEqual(await first.getAttribute("id"), "problem");
+  // The element can be there before the style sheet is.
+  await page.waitForLoadState();
   assert.equal(await page.evaluate("document.documentElement.scrollWidth"), WIDTH, "the page scrolls sideways");
 }
 
@@ -43,7 +45,6 @@ async function logIn() {
   await sees("#login");
   await page.tap("#login");
   await sees("#strip");
-  await page.waitForLoadState();
 }
 
 const acts: Record<string, () => Promise<void>> = {
