@@ -23,14 +23,12 @@ fn a_program_reads_the_intent_and_decides() {
 }
 
 #[test]
-fn rejects_if_the_program_fails_and_shows_the_end_of_its_standard_error() {
+fn rejects_an_invalid_answer_and_shows_the_end_of_its_standard_error() {
     with_fixture(async |fixture| {
         let cases = [
             ("exit 0", "wrote no answer"),
             ("echo yes", "not one JSON object"),
             (&format!("{APPROVE}; {APPROVE}"), "trailing characters"),
-            (&format!("{APPROVE}; exit 1"), "exit status: 1"),
-            (&format!("{APPROVE}; kill -9 $$"), "exit status: 1"),
             ("yes", "more than 131072 bytes to standard output"),
             (&format!("{APPROVE}; yes >&2"), "more than 1048576 bytes to standard error"),
         ];
@@ -39,10 +37,26 @@ fn rejects_if_the_program_fails_and_shows_the_end_of_its_standard_error() {
             assert_eq!(report.against.len(), 1, "{script}");
             assert!(report.against[0].contains(why), "{script}: {report:?}");
         }
-        let last = "for n in 1 2 3 4 5 6; do echo \"line $n\" >&2; done; exit 3";
+        let last = "for n in 1 2 3 4 5 6; do echo \"line $n\" >&2; done";
         let report = fixture.run(last).await;
         assert_eq!(report.seen[0], "standard error: line 3");
         assert_eq!(report.seen[3], "standard error: line 6");
+    });
+}
+
+#[test]
+fn a_program_that_fails_gives_no_verdict_unless_it_has_rejected() {
+    with_fixture(async |fixture| {
+        for (script, why) in [
+            ("echo 'No space left on device' >&2; exit 3", "exit status: 3; standard error: No space left on device"),
+            (&format!("{APPROVE}; exit 1"), "exit status: 1"),
+            (&format!("{APPROVE}; kill -9 $$"), "ended by signal 9"),
+        ] {
+            let trouble = fixture.trouble_with(script).await;
+            assert!(trouble.contains(why), "{script}: {trouble}");
+        }
+        let report = fixture.run(r#"echo '{"verdict":"reject","reasons":["GPL"]}'; exit 1"#).await;
+        assert_eq!(report.against, ["GPL"]);
     });
 }
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 use redlatch_base::setup::SetupFailure;
 use redlatch_verifier::evaluate::command::{CommandConfig, CommandEvaluator, Host};
 use redlatch_verifier::evaluate::git::{Quarantine, QuarantineConfig};
-use redlatch_verifier::evaluate::{Evaluator, Report};
+use redlatch_verifier::evaluate::{Evaluator, NoReport, Report};
 use rustix::process::{Gid, Uid, getuid};
 use rustix::thread::{
     CapabilitySet, CapabilitySets, configure_capability_in_ambient_set, set_capabilities, set_keep_capabilities,
@@ -134,12 +134,24 @@ impl Fixture {
         hex::decode(id).unwrap()
     }
 
-    /// Runs a script in the sandbox.
-    pub(crate) async fn run(&self, script: &str) -> Report {
+    async fn evaluate(&self, script: &str) -> Result<Report, NoReport> {
         let mut config = self.config.clone();
         config.arguments = vec!["-c".into(), script.into()];
         let evaluator = self.evaluator(&config).unwrap();
-        evaluator.evaluate(&crate::case()).await.unwrap()
+        evaluator.evaluate(&crate::case()).await
+    }
+
+    /// Runs a script in the sandbox.
+    pub(crate) async fn run(&self, script: &str) -> Report {
+        self.evaluate(script).await.unwrap()
+    }
+
+    /// Runs a script that must fail, and returns the verifier's trouble.
+    pub(crate) async fn trouble_with(&self, script: &str) -> String {
+        match self.evaluate(script).await {
+            Err(NoReport::Trouble(trouble)) => trouble,
+            other => panic!("{script} must fail without a verdict: {other:?}"),
+        }
     }
 
     /// Whether the script succeeds outside the sandbox.
@@ -151,9 +163,7 @@ impl Fixture {
 
     /// Checks that the sandbox refuses a script that succeeds outside.
     pub(crate) async fn refuses(&self, script: &str, says: &str) {
-        let report = self.run(&format!("{script} && {APPROVE}")).await;
-        assert!(!report.against.is_empty(), "{script} must fail in the sandbox");
-        let errors = report.seen.join("\n");
+        let errors = self.trouble_with(&format!("{script} && {APPROVE}")).await;
         assert!(errors.contains(says), "{script}: {errors}");
         assert!(self.succeeds_outside(script), "{script} must succeed outside the sandbox");
     }

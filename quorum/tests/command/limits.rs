@@ -11,9 +11,8 @@ async fn fails_only_with(mut fixture: Fixture, set: fn(&mut Fixture), script: &s
     let report = fixture.run(&script).await;
     assert_eq!(report.seen, ["looked"], "{report:?}");
     set(&mut fixture);
-    let report = fixture.run(&script).await;
-    assert!(!report.against.is_empty(), "{report:?}");
-    assert!(report.seen.join("\n").contains(says), "{report:?}");
+    let trouble = fixture.trouble_with(&script).await;
+    assert!(trouble.contains(says), "{trouble}");
 }
 
 #[test]
@@ -57,9 +56,9 @@ fn limits_memory_file_size_and_processor_time() {
     });
     with_fixture(async |mut fixture| {
         fixture.config.cpu_seconds_max = 1;
-        let report = fixture.run("while :; do :; done").await;
+        let trouble = fixture.trouble_with("while :; do :; done").await;
         let why = "standard error: ended by signal 24: it used more processor time than it may";
-        assert_eq!(report.seen, [why], "{report:?}");
+        assert!(trouble.ends_with(why), "{trouble}");
     });
 }
 

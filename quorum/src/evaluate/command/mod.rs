@@ -6,10 +6,8 @@
 //!                                       └ writes: a folder that is deleted afterwards
 //! ```
 //!
-//! The program approves only by a valid answer with exit code 0. If it is killed, or writes nothing or too much, the
-//! evaluator rejects the intent. If it is late, the evaluator gives no verdict. The finding, which is the evaluator's
-//! stored result, then shows the end of the program's standard error. `docs/operate/evaluators.md` explains how to
-//! write a program.
+//! The program approves only by a valid answer with exit code 0. An invalid answer rejects the intent. A program that is
+//! late, or fails without a rejection, gives no verdict. `docs/operate/evaluators.md` explains how to write a program.
 
 mod answer;
 mod run;
@@ -78,12 +76,10 @@ impl CommandEvaluator {
             input: Value::Object(document).to_string().into_bytes(),
             answer_bytes_max: ANSWER_BYTES_MAX,
         };
-        let judge = |status: ExitStatus, output: &[u8]| {
-            if status.success() {
-                answer::read(output).map_err(|error| NoReport::Unfit(error.to_string()))
-            } else {
-                Err(NoReport::Unfit(format!("it failed: {status}")))
-            }
+        let judge = |status: ExitStatus, output: &[u8]| match answer::read(output) {
+            answer if status.success() => answer.map_err(|error| NoReport::Unfit(error.to_string())),
+            Ok(rejection) if !rejection.against.is_empty() => Ok(rejection),
+            _ => Err(NoReport::Trouble(format!("the program has failed: {status}"))),
         };
         self.run(started, job, judge).await
     }

@@ -37,8 +37,8 @@ enum Fault {
 }
 
 /// Runs a program for at most `time_left`, and lets `judge` convert its exit status and output to a report. An unfit
-/// answer becomes the report's objection, which shows the end of standard error. Returns after all processes of the
-/// program have ended.
+/// answer becomes the report's objection. That report and a trouble both show the end of standard error. Returns after
+/// all processes of the program have ended.
 pub(super) async fn run(
     binary: &Path,
     plan: &Plan,
@@ -48,15 +48,13 @@ pub(super) async fn run(
 ) -> Result<Report, NoReport> {
     let mut tail = ErrorTail::default();
     let report = match attempt(binary, plan, job, time_left, &mut tail).await {
-        Ok((status, _)) if status.code() == Some(sandbox::OWN_FAULT.into()) => {
-            Err(NoReport::Trouble(format!("the program has not run: {}", tail.lines().join("; "))))
-        }
         Ok((status, answer)) => judge(status, &answer),
         Err(fault @ (Fault::Start(_) | Fault::Unreadable(_))) => Err(NoReport::Trouble(fault.to_string())),
         Err(fault) => Err(NoReport::Unfit(fault.to_string())),
     };
     match report {
         Err(NoReport::Unfit(reason)) => Ok(Report { seen: tail.lines(), against: vec![reason], ..Report::default() }),
+        Err(NoReport::Trouble(reason)) => Err(NoReport::Trouble([vec![reason], tail.lines()].concat().join("; "))),
         report => report,
     }
 }

@@ -32,7 +32,7 @@ const SUBCOMMAND: &str = "sandbox";
 /// The binary of this process, even if an upgrade has replaced the file.
 pub const OWN_BINARY: &str = "/proc/self/exe";
 /// The exit code for a [`Fault`] of the sandbox itself, as with `env` and `timeout`.
-pub(super) const OWN_FAULT: u8 = 125;
+const OWN_FAULT: u8 = 125;
 
 /// The restrictions of one run. The verifier passes them to the sandbox's processes on the command line.
 #[derive(Clone, Debug, Deserialize, Serialize)]
