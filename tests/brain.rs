@@ -176,6 +176,19 @@ impl Served {
         self.ask("agent", &[], json!({"remember": {"text": "a".repeat(8_000)}})).says(REFUSED, &["quota_bytes"]);
     }
 
+    fn status_names_a_failing_backup(&self) {
+        let is_named = || self.organism.status()["problems"].to_string().contains("cannot back up its records");
+        // A file takes the place of the backup's folder. The service may create that folder again meanwhile.
+        let folder = self.organism.path("backup/demo");
+        eventually("the backup is blocked", STEP_TIMEOUT, || {
+            fs::remove_dir_all(&folder).and_then(|()| fs::write(&folder, "")).ok()
+        });
+        eventually("status names the backup", STEP_TIMEOUT, || is_named().then_some(()));
+        assert_eq!(page(self.addresses[1], "/readyz").expect("an answer").0, 200);
+        fs::remove_file(&folder).expect("its own file");
+        eventually("the backup heals", STEP_TIMEOUT, || (!is_named()).then_some(()));
+    }
+
     fn keeps_a_second_repository_apart(&self) {
         let bare = self.organism.bare();
         let web = bare.with_file_name("web.git");
@@ -235,6 +248,8 @@ fn the_brain_follows_its_organism_and_no_landing_needs_it() {
     eventually("the note is in the backup", STEP_TIMEOUT, || {
         fs::read_dir(served.organism.path("backup/demo")).ok()?.find_map(Result::ok)
     });
+
+    served.status_names_a_failing_backup();
 
     brain.kill();
     served.seek("agent", &[]).says(UNAVAILABLE, &["--local"]);

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use redlatch_base::routine::Plan;
 use redlatch_base::world;
 use redlatch_journal::decide::roster_after_step;
 use redlatch_journal::{Authority, majority};
@@ -73,6 +74,7 @@ pub(crate) async fn complete_joinings<E: Engine>(context: Arc<NodeContext<E>>) {
     let mut pending = Vec::new();
     let mut pending_since_size = 0;
     let mut waiting = WaitingChange::default();
+    let routine = context.routines.add(Plan::new("joining", "complete the joining of a node"), "");
     loop {
         world::sleep(world::poll_pause(POLL_INTERVAL)).await;
         let (steps, size) = context.raft.read(|state| (pending_steps(&state.authority), state.head().size));
@@ -82,6 +84,7 @@ pub(crate) async fn complete_joinings<E: Engine>(context: Arc<NodeContext<E>>) {
         }
         let Some((node, next)) = pending.iter().find(|(node, _)| context.raft.is_ready_with(*node)) else {
             waiting = WaitingChange::default();
+            routine.succeeded();
             continue;
         };
         // Readers accept a roster only after the witnesses have cosigned it. So propose the next roster only once the
@@ -93,6 +96,10 @@ pub(crate) async fn complete_joinings<E: Engine>(context: Arc<NodeContext<E>>) {
             let command = RawCommand::AdvanceRoster(Box::new(next.clone())).to_canonical();
             let proposed = context.raft.propose(Class::Client, command, STEP_DEADLINE).await;
             tracing::info!(roster = %next.roster_epoch, sent = proposed.is_ok(), "proposed a step of a joining");
+            let reply = proposed.map(|it| it.outcome.reply).map_err(|it| it.to_string());
+            routine.note(reply.and_then(|it| it.map(drop).map_err(|refusal| refusal.to_string())));
+        } else {
+            routine.succeeded();
         }
     }
 }

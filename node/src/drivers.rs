@@ -20,13 +20,14 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use redlatch_base::Ignore;
+use redlatch_base::routine::Plan;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::{Authority, Command, State, admit, decide};
 use redlatch_model::deadlines::{is_tick_due, ticks_on_demand};
 use redlatch_model::view;
 use redlatch_raft::cosign::CosignHold;
 use redlatch_raft::depose::STATE_TIME_STALL_MAX;
-use redlatch_raft::proposal_queues::{Class, QueueLengths};
+use redlatch_raft::proposal_queues::{Class, ProposeError, QueueLengths};
 use redlatch_service::running::Running;
 use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
@@ -107,8 +108,10 @@ async fn withhold_cosignatures<E: Engine>(context: Arc<NodeContext<E>>) {
 /// Latches the pending REDs while this node leads. Otherwise forwards them to the peers. So it is
 /// enough if the sentinel reaches any one node.
 async fn latch_or_forward_reds<E: Engine>(context: Arc<NodeContext<E>>) {
+    let routine = context.routines.add(Plan::new("latching", "record a RED"), "");
     loop {
         let Some(command) = context.pending_reds.command() else {
+            routine.succeeded();
             world::timeout(world::poll_pause(POLL_INTERVAL), context.pending_reds.changed_for_latching())
                 .await
                 .ignore("the timeout only ends the wait");
@@ -117,6 +120,7 @@ async fn latch_or_forward_reds<E: Engine>(context: Arc<NodeContext<E>>) {
         if context.raft.leads() {
             let proposed = context.raft.propose(Class::Red, command, STEP_DEADLINE).await;
             tracing::info!(latched = proposed.is_ok(), "proposed the pending REDs");
+            routine.note(proposed.map(drop));
             world::sleep(RED_RETRY_PAUSE).await;
         } else {
             // Wait before forwarding. Usually the leader has received the REDs as well and latches them meanwhile, so
@@ -127,6 +131,7 @@ async fn latch_or_forward_reds<E: Engine>(context: Arc<NodeContext<E>>) {
             {
                 context.raft.forward_reds(&command).await;
             }
+            routine.succeeded();
         }
     }
 }
@@ -194,6 +199,7 @@ async fn request_ticks<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted: Arc
     let mut last_tick = None;
     let mut changed_at = Monotonic::now();
     let mut is_wanted = false;
+    let routine = context.routines.add(Plan::new("ticks", "advance the journal's time"), "");
     loop {
         let is_asked = world::timeout(POLL_INTERVAL, tick_wanted.notified()).await.is_ok();
         // Watch the tick's number rather than state time, which can stand still despite ticks, for example after the
@@ -207,18 +213,13 @@ async fn request_ticks<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted: Arc
         let is_idle_too_long = changed_at.elapsed() + POLL_INTERVAL >= TICK_IDLE_MAX;
         // A peer asks only once, so remember a justified request until the next tick.
         is_wanted |= is_asked && (is_idle_too_long || should_propose_tick(&context));
-        if !context.raft.leads() {
-            continue;
-        }
-        if is_wanted || (is_idle_too_long && needs_tick(&context)) {
+        if context.raft.leads() && (is_wanted || (is_idle_too_long && needs_tick(&context))) {
             // The leader adds a tick to every batch of client commands. So send a command that
             // changes nothing: the journal refuses to abort a transaction that does not exist.
             let no_op = RawCommand::Abort(TransactionId(Digest::ZERO), AbortReason::Expired);
-            context
-                .raft
-                .propose(Class::Client, no_op.to_canonical(), STEP_DEADLINE)
-                .await
-                .ignore("the next round proposes it again");
+            routine.note(context.raft.propose(Class::Client, no_op.to_canonical(), STEP_DEADLINE).await.map(drop));
+        } else {
+            routine.succeeded();
         }
     }
 }
@@ -250,20 +251,22 @@ fn ends_with_work<E: Engine>(context: &NodeContext<E>) -> bool {
 
 /// Aborts prepared transactions that can no longer commit. That frees their resources.
 async fn abort_void_transactions<E: Engine>(context: Arc<NodeContext<E>>) {
+    let routine = context.routines.add(Plan::new("aborts", "abort a void transaction"), "");
     loop {
         world::sleep(world::poll_pause(POLL_INTERVAL)).await;
-        if !context.raft.leads() {
-            continue;
-        }
-        for (id, reason) in context.raft.read(|state| void_transactions(&state.authority)) {
-            tracing::info!(transaction = %id, ?reason, "aborting a transaction that can no longer commit");
-            let command = RawCommand::Abort(id, reason).to_canonical();
-            let proposed = context.raft.propose(Class::Client, command, STEP_DEADLINE).await;
-            if proposed.is_err() {
-                break;
-            }
-        }
+        routine.note(propose_aborts(&context).await);
     }
+}
+
+async fn propose_aborts<E: Engine>(context: &NodeContext<E>) -> Result<(), ProposeError> {
+    if !context.raft.leads() {
+        return Ok(());
+    }
+    for (id, reason) in context.raft.read(|state| void_transactions(&state.authority)) {
+        tracing::info!(transaction = %id, ?reason, "aborting a transaction that can no longer commit");
+        context.raft.propose(Class::Client, RawCommand::Abort(id, reason).to_canonical(), STEP_DEADLINE).await?;
+    }
+    Ok(())
 }
 
 /// Prepared transactions whose abort the journal would accept, each with the valid reason.

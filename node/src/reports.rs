@@ -44,8 +44,9 @@ impl Reports {
         self.lock().entry(caller.clone()).or_default().expires_at_ms = expires_at_ms;
     }
 
-    /// Stores a subject's report. Every subject can report a backup and its binary, but only runners, git gates and
-    /// operators can report faults. Reports of nodes, verifiers, sentinel and actuator are ignored, because they are not subjects.
+    /// Stores a subject's report. Every subject can report a backup and its binary, but only runners, git gates,
+    /// brains and operators can report faults. Reports of nodes, verifiers, sentinel and actuator are ignored, because
+    /// they are not subjects.
     pub(crate) fn note(&self, caller: &PeerIdentity, report: v1::PartyReport, now: Monotonic) {
         if caller.role.is_fixed() {
             return;
@@ -60,7 +61,7 @@ impl Reports {
             subject.backup_at_ms = report.backup_at_ms;
         }
         let is_console = caller.role == Role::Operator && !report.faults.is_empty();
-        if is_console || matches!(caller.role, Role::Runner | Role::Gate) {
+        if is_console || matches!(caller.role, Role::Runner | Role::Gate | Role::Brain) {
             subject.report = Some((bounded(report), now));
         } else if report.binary.is_some() {
             subject.report = Some((bounded(v1::PartyReport { binary: report.binary, ..Default::default() }), now));
@@ -140,9 +141,12 @@ mod tests {
             binary: Some(v1::Binary::default()),
             ..Default::default()
         };
-        for (role, at, faults) in
-            [(Role::Runner, now, FAULTS_MAX), (Role::Runner, now.plus(REPORT_AGE_MAX), 0), (Role::Client, now, 0)]
-        {
+        for (role, at, faults) in [
+            (Role::Runner, now, FAULTS_MAX),
+            (Role::Brain, now, FAULTS_MAX),
+            (Role::Runner, now.plus(REPORT_AGE_MAX), 0),
+            (Role::Client, now, 0),
+        ] {
             let reports = Reports::default();
             let caller = PeerIdentity::new(OrganismId(Digest::ZERO), role, "zed").unwrap();
             reports.note_certificate(&caller, Some(7));

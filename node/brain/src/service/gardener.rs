@@ -8,10 +8,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::Duration;
 
+use redlatch_base::routine::Plan;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_brain_memory::{Brain, Caller, Error};
 use redlatch_brain_model::garden::{Garden, Survey};
 use redlatch_brain_model::{Answer, Block, Request, Verdict};
+use redlatch_service::diagnostics::Readiness;
 
 use super::backend::{Disk, Question};
 use super::runtime::Runtime;
@@ -22,6 +24,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a cached answer is repeated. After this time a question takes the usual way again, which retries a count
 /// that has failed, and loads and fetches an evicted repository.
 const REPEAT_TIME: Duration = Duration::from_secs(10 * 60);
+
+/// Counting in large repositories takes long.
+const PLAN: Plan =
+    Plan { silence_max: Some(Duration::from_hours(2)), ..Plan::new("gardening", "count what has gone stale") };
 
 /// What the counts depend on.
 #[derive(Clone, Default, PartialEq)]
@@ -108,11 +114,20 @@ impl Gardener {
 
 /// Counts once for each published snapshot, until the future is dropped. If a snapshot is evicted before this loop
 /// reaches it, the next `garden` request does the counting.
-pub(super) async fn run(runtime: &Arc<Runtime<Disk>>, asker: &Asker) {
+pub(super) async fn run(runtime: &Arc<Runtime<Disk>>, asker: &Asker, readiness: &Readiness) {
+    let condition = readiness.condition_of(readiness.routines().add(PLAN, ""), "");
+    // For each repository whose last count has failed, the error.
+    let mut errors = BTreeMap::<String, String>::new();
     // For each repository, the generation of the last snapshot that was counted.
     let mut counted = BTreeMap::<String, u64>::new();
     loop {
-        for name in runtime.backend().fetched() {
+        let fetched = runtime.backend().fetched();
+        errors.retain(|name, _| fetched.contains(name));
+        match errors.first_key_value() {
+            Some((name, error)) => condition.failing(format!("{name}: {error}")),
+            None => condition.met(),
+        }
+        for name in fetched {
             let published = runtime.published(&name).ok();
             let Some(published) = published.filter(|it| counted.get(&name) != Some(&it.generation)) else { continue };
             let Some(current) = asker.current().await else { break };
@@ -129,10 +144,10 @@ pub(super) async fn run(runtime: &Arc<Runtime<Disk>>, asker: &Asker) {
             match world::spawn(world::blocking(move || runtime.backend().answer(&published, &question))).await {
                 // A caller's request is counting, possibly for an earlier snapshot. Try again in the next round.
                 Ok(Ok((answer, _))) if answer.verdict == Verdict::Abstain => continue,
-                Ok(Ok(_)) => {}
-                Ok(Err(failure)) => tracing::warn!(repository = name, error = failure.text, "the gardener has failed"),
-                Err(error) => tracing::warn!(repository = name, %error, "the gardener has failed"),
-            }
+                Ok(Ok(_)) => errors.remove(&name),
+                Ok(Err(failure)) => errors.insert(name.clone(), failure.text),
+                Err(error) => errors.insert(name.clone(), error.to_string()),
+            };
             counted.insert(name, generation);
         }
         world::sleep(POLL_INTERVAL).await;

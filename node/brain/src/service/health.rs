@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use redlatch_base::routine::Plan;
 use redlatch_base::world::Monotonic;
 use redlatch_service::diagnostics::{
     Condition, CounterName, Diagnostics, Gauge, GaugeName, Histogram, HistogramName, Registry,
@@ -25,6 +26,9 @@ const WAITS: HistogramName = HistogramName::new("redlatch_brain_wait_seconds");
 /// Age of the oldest job that has not started, or 0. See docs/operate/brain.md#jobs.
 const OLDEST_WAIT: GaugeName = GaugeName::new("redlatch_brain_oldest_wait_milliseconds");
 const WAIT_BUCKETS: &[f64] = &[0.01, 0.1, 1.0, 5.0, 15.0, 60.0, 300.0, 900.0];
+
+/// An idle service ends no rounds.
+const PLAN: Plan = Plan { silence_max: Some(Duration::MAX), ..Plan::new("brains", "keep its snapshots current") };
 
 /// The name of a troubled state, and the test whether a brain is in that state.
 type Trouble = (&'static str, fn(&Status) -> bool);
@@ -65,8 +69,9 @@ impl Health {
     pub(super) fn new(diagnostics: &Diagnostics) -> Health {
         let metrics = diagnostics.metrics.clone();
         let waits = |kind: &str| metrics.histogram(WAITS, "Time before the start.", WAIT_BUCKETS, &[("kind", kind)]);
+        let routine = diagnostics.readiness.routines().add(PLAN, "");
         Health {
-            condition: diagnostics.readiness.condition("brains", "not started yet"),
+            condition: diagnostics.readiness.condition_of(routine, "not started yet"),
             loaded: metrics.gauge(LOADED, "Brains in memory.", &[]),
             writes: metrics.gauge(WRITES, "Waiting and running writes.", &[]),
             troubled: TROUBLES.map(|it| metrics.gauge(TROUBLED, "Brains in this state.", &[("state", it.0)])),
@@ -112,7 +117,7 @@ impl Health {
                 _ => format!("{name}: {word}"),
             }));
         }
-        if remarks.is_empty() { self.condition.met() } else { self.condition.noted(remarks.join(", ")) }
+        if remarks.is_empty() { self.condition.met() } else { self.condition.failing(remarks.join(", ")) }
     }
 }
 

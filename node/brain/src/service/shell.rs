@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::flaw::{Addresses, Flaw};
+use redlatch_base::routine::Plan;
 use redlatch_base::transport::{self, Credentials};
 use redlatch_base::{Role, setup, world};
 use redlatch_brain_memory::BACKUP_BYTES_MAX;
 use redlatch_client::Client;
 use redlatch_client::config::is_unset;
 use redlatch_service::build_alarm::BuildAlarm;
-use redlatch_service::diagnostics::{Condition, Diagnostics, Gauge, GaugeName};
+use redlatch_service::diagnostics::{Condition, Diagnostics, Gauge, GaugeName, Readiness, keep_reporting};
 use redlatch_service::shell::{self, HostResources, Service, Settings};
 use redlatch_service::store::DataFolder;
 use redlatch_types::records::GenesisV1;
@@ -29,6 +30,7 @@ use super::watch::Watch;
 
 /// How often changed records are copied to the backup.
 const BACKUP_INTERVAL: Duration = Duration::from_secs(10);
+const BACKUP_PLAN: Plan = Plan::new("backup", "back up its records");
 /// The most calls that one subject may have open at the same time.
 const CALLS_PER_CALLER_MAX: usize = 32;
 
@@ -49,10 +51,12 @@ struct Process {
     socket: transport::Listener,
     listener: Listener,
     backup: Backup,
+    client: Client,
+    readiness: Readiness,
     _data: DataFolder,
 }
 
-/// Copies the records to the backup folder, and reports a failure in a metric and in `/readyz`.
+/// Copies the records to the backup folder, and reports a failure.
 struct Backup {
     folder: PathBuf,
     condition: Condition,
@@ -70,7 +74,7 @@ impl Backup {
         self.failing.set(u8::from(copied.is_err()));
         match copied {
             Ok(()) => self.condition.met(),
-            Err(failure) => self.condition.noted(failure.text),
+            Err(failure) => self.condition.failing(failure.text),
         }
     }
 
@@ -158,26 +162,28 @@ impl Service for BrainService {
             text: it.text,
             hint: it.hint,
         })?;
-        let organism = diagnostics.readiness.condition("organism", "not asked yet");
+        let readiness = diagnostics.readiness.clone();
+        let organism = readiness.condition("organism", "not asked yet");
         let (watch, asker) = Watch::new(&client, Arc::clone(&runtime), organism, BuildAlarm::new(&diagnostics));
         let backup = Backup {
             folder: config.backup,
-            condition: diagnostics.readiness.condition("backup", "not copied yet"),
+            condition: readiness.condition_of(readiness.routines().add(BACKUP_PLAN, ""), "not copied yet"),
             failing: diagnostics.metrics.gauge(BACKUP_FAILING, "1 if the last backup has failed.", &[]),
         };
         let listener = Listener { runtime: Arc::clone(&runtime), asker, metrics: diagnostics.metrics };
         tracing::info!(address = %config.listen.clients, "running");
-        Ok(Process { runtime, watch, socket, listener, backup, _data: data })
+        Ok(Process { runtime, watch, socket, listener, backup, client, readiness, _data: data })
     }
 
     async fn run(process: Process, stop: impl Future<Output = ()> + Send) -> Result<(), Failure> {
-        let Process { runtime, watch, socket, listener, backup, _data } = process;
+        let Process { runtime, watch, socket, listener, backup, client, readiness, _data } = process;
         let asker = listener.asker.clone();
         let ended = tokio::select! {
             biased;
             ended = transport::serve(socket, listener.routes(), stop) => ended,
-            () = gardener::run(&runtime, &asker) => Ok(()),
-            _ = async { futures::join!(Arc::clone(&runtime).run(), watch.run(), backup.run(&runtime)) } => Ok(()),
+            () = gardener::run(&runtime, &asker, &readiness) => Ok(()),
+            never = Box::pin(keep_reporting(readiness.routines(), |it| client.send_report(it))) => never,
+            _ = async { futures::join!(Arc::clone(&runtime).run(), Box::pin(watch.run()), backup.run(&runtime)) } => Ok(()),
         };
         runtime.drain().await;
         backup.update(&runtime).await;

@@ -99,12 +99,7 @@ impl Watch {
         )
     }
 
-    pub(super) async fn run(self) {
-        let client = self.client.clone();
-        futures::join!(Box::pin(self.keep_reading()), Box::pin(client.keep_reporting_build()));
-    }
-
-    async fn keep_reading(mut self) {
+    pub(super) async fn run(mut self) {
         let mut replies: Vec<Reply> = Vec::new();
         loop {
             match self.read().await {

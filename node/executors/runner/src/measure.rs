@@ -11,6 +11,7 @@ use std::sync::Once;
 use std::time::Duration;
 
 use redlatch_base::Ignore;
+use redlatch_base::routine::Plan;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::in_force::InForce;
 use redlatch_client::runner::Measurer;
@@ -28,6 +29,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// How often the sentinel is asked whether it would accept a report.
 const PROBE_INTERVAL: Duration = Duration::from_secs(60);
 
+/// A runner that the evidence rule does not list ends no rounds.
+const PLAN: Plan = Plan { silence_max: Some(Duration::MAX), ..Plan::new("measuring", "measure agents") };
+
 /// 1 while the runner cannot measure, or cannot report to the sentinel. See docs/operate/runner.md#measurements.
 const FAILING: GaugeName = GaugeName::new("redlatch_runner_is_measuring_failed");
 
@@ -43,7 +47,7 @@ pub struct Measuring {
 impl Measuring {
     /// Registers the readiness condition and the gauge. Does not read the journal yet.
     pub fn new(client: Client, diagnostics: &Diagnostics) -> Result<Measuring, Failure> {
-        let condition = diagnostics.readiness.condition("measuring", "");
+        let condition = diagnostics.readiness.condition_of(diagnostics.readiness.routines().add(PLAN, ""), "");
         condition.met();
         Ok(Measuring {
             runner: client.credentials().identity().name.clone(),
@@ -74,23 +78,19 @@ impl Measuring {
 
     /// Reports agents with too many errors and answers requests, round after round. Never returns.
     ///
-    /// A failed round only adds a note to the readiness condition, so the runner stays ready for its checks.
+    /// After a failed round, the runner stays ready for its checks.
     pub(crate) async fn follow(&self, mut rules: watch::Receiver<Option<InForce>>) {
         let mut probed_at = None;
-        let mut has_failed = false;
         loop {
             let round = self.round(&mut probed_at).await;
             match &round {
                 Ok(_) => self.condition.met(),
                 Err(failure) => {
-                    if !has_failed {
-                        tracing::warn!(%failure, "cannot measure agents, or cannot report their errors");
-                    }
-                    self.condition.noted(format!("agents with too many errors may keep their tier: {}", failure.text));
+                    self.condition
+                        .failing(format!("agents with too many errors may keep their tier: {}", failure.text));
                 }
             }
-            has_failed = round.is_err();
-            self.failing.set(usize::from(has_failed));
+            self.failing.set(usize::from(round.is_err()));
             if round.is_ok_and(|is_listed| !is_listed) {
                 world::sleep(UNLISTED_INTERVAL).await;
                 // Sleep until the rule lists this runner. The wait fails only while the runner shuts down.

@@ -39,6 +39,8 @@ enum ConditionState {
     Met,
     /// Met, but operators must act to keep it met.
     Noted(String),
+    /// Met, but the last round of its routine has failed.
+    Failing(String),
     Unmet(String),
 }
 
@@ -95,13 +97,14 @@ impl Readiness {
         let mut states = Vec::from_iter(conditions.iter().map(|named| {
             let (unmet, note) = match &**named.state.load() {
                 ConditionState::Met => (None, None),
-                ConditionState::Noted(note) => (None, Some(note.clone())),
+                ConditionState::Noted(note) | ConditionState::Failing(note) => (None, Some(note.clone())),
                 ConditionState::Unmet(reason) => (Some(reason.clone()), None),
             };
             State { name: named.name, unmet, note }
         }));
-        let unmet_names = Vec::from_iter(states.iter().filter(|it| it.unmet.is_some()).map(|it| it.name));
-        for standing in self.routines().standings().into_iter().filter(|it| !unmet_names.contains(&it.plan.name)) {
+        let explained =
+            Vec::from_iter(states.iter().filter(|it| it.unmet.is_some() || it.note.is_some()).map(|it| it.name));
+        for standing in self.routines().standings().into_iter().filter(|it| !explained.contains(&it.plan.name)) {
             let Some(trouble) = standing.trouble else { continue };
             let name = standing.plan.name;
             let seconds = standing.idle.as_secs();
@@ -143,6 +146,11 @@ impl Condition {
         self.set(ConditionState::Noted(note.into()));
     }
 
+    /// Records a failed round of work that the process can do without. It stays ready, but the routine becomes overdue.
+    pub fn failing(&self, note: impl Into<String>) {
+        self.set(ConditionState::Failing(note.into()));
+    }
+
     /// Marks the condition as unmet for this reason.
     pub fn unmet(&self, reason: impl Into<String>) {
         self.set(ConditionState::Unmet(reason.into()));
@@ -167,7 +175,7 @@ impl Condition {
 
     fn set(&self, state: ConditionState) {
         match &state {
-            ConditionState::Unmet(reason) => self.routine.note(Err(reason)),
+            ConditionState::Unmet(reason) | ConditionState::Failing(reason) => self.routine.note(Err(reason)),
             ConditionState::Met | ConditionState::Noted(_) => self.routine.succeeded(),
         }
         self.state.store(Arc::new(state));
@@ -223,6 +231,18 @@ mod tests {
         assert!(unmet.starts_with("demo cannot compare the refs yet: locked"), "{unmet}");
         survey.succeeded();
         assert!(readiness.is_ready());
+    }
+
+    #[test]
+    fn failing_side_work_is_reported_and_leaves_the_process_ready() {
+        let readiness = Readiness::new();
+        let plan = Plan { patience: Duration::ZERO, ..Plan::new("backup", "copy the records") };
+        let backup = readiness.condition_of(readiness.routines().add(plan, ""), "not copied yet");
+        backup.failing("no space");
+        assert_eq!(readiness.states(), [State { name: "backup", unmet: None, note: Some("no space".to_owned()) }]);
+        assert_eq!(readiness.routines().faults()[0].text, "cannot copy the records yet: no space");
+        backup.met();
+        assert_eq!(readiness.routines().faults(), []);
     }
 
     #[tokio::test]
