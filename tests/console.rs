@@ -340,6 +340,27 @@ pub(crate) fn resolve_from_the_inbox(organism: &Organism) {
     console.stop();
 }
 
+/// Finds the moved branch in the inbox, reads its foreign commit, and proposes the adoption. Another person approves.
+pub(crate) fn adopt_from_the_inbox(organism: &Organism, subject: &str) {
+    let folder = StateFolder::new("console-adopt");
+    let dir = organism.organism_folder().display().to_string();
+    let repository = format!("demo={}", organism.bare().display());
+    let arguments = ["--dir", &dir, "--as", "approver", "console", "--repository", &repository];
+    let console = Console::start(&folder, &arguments, free_port());
+    let browser = Browser::start();
+    let page = browser.page();
+    page.open(&console.start_url);
+    page.wait_for_text("main", "Moved without a decision");
+    page.click_and_leave("#propose");
+    page.wait_for_text("main", subject);
+    page.open(&console.origin);
+    page.wait_for_text("main", "Waits for other persons");
+    assert!(!page.text("main").contains("Moved without a decision"));
+    organism.approve("deputy", &organism.waiting_intent()).assert_exit(0, &[]);
+    eventually("it is adopted", STEP_TIMEOUT, || organism.status()["drifts"][0].is_null().then_some(()));
+    console.stop();
+}
+
 /// Proposes the reset under Stops, and checks its proposer. Returns the intent, with its page open.
 #[track_caller]
 fn propose_reset(page: &Page<'_>, console: &Console, proposer: &str) -> String {

@@ -148,6 +148,26 @@ fn a_moved_branch_stops_once_and_persons_adopt_it_after_the_reset() {
 }
 
 #[test]
+fn with_only_the_gates_key_one_command_ends_an_emergency_and_the_inbox_asks_for_the_adoption() {
+    let project = Project::new();
+    let bare = project.organism.bare();
+    git::run(&bare, &["config", "core.hooksPath", "/dev/null"]);
+    git::run(&bare, &["config", "--unset", "receive.procReceiveRefs"]);
+    project.git("commit -q --allow-empty -m hotfix").assert_exit(0, &[]);
+    project.git("push -q origin HEAD:main").assert_exit(0, &[]);
+
+    let config = project.organism.organism_folder().join("clients/gate/gate.toml");
+    let mut repair = command(&binary("redlatch"));
+    repair.arg("--config").arg(config).args(["gate", "repair", "--repo"]).arg(&bare);
+    Answer::of(&mut repair).assert_exit(0, &["hotfix", "their inbox"]);
+    crate::console::adopt_from_the_inbox(&project.organism, "hotfix");
+
+    project.git("commit -q --allow-empty -m later").assert_exit(0, &[]);
+    project.git("push -q origin HEAD:main").assert_exit(1, &[]);
+    project.land("").assert_exit(0, &[]);
+}
+
+#[test]
 fn a_landing_keeps_its_evidence_and_a_ref_for_a_commit_that_nothing_else_keeps() {
     let project = Project::new();
     project.configure_gate("unused_refs_ms", 0.into());

@@ -225,24 +225,30 @@ pub fn drifts(authority: &Authority) -> Vec<v1::Drift> {
     let with_moves = authority.gates.values().filter(|it| !it.moved.is_empty());
     let moves_per_repository = (LISTED_MAX / with_moves.count().max(1)).max(2);
     let of_gate = |report: &GateReportV1| {
-        let moved = report.moved.iter().filter(|it| authority.head_of(&it.resource) == Some(&it.old));
-        let moved = moved.map(|it| {
-            format!(
-                "{} has moved without its gate, from {} to {}",
-                it.resource.reference,
-                commit(&it.old),
-                commit(&it.new)
-            )
-        });
-        let mut moved = cut_list(moved, moves_per_repository);
-        if report.moved.len() >= MOVED_REFS_MAX {
-            moved.push(format!("more refs may have moved: a gate reports only the first {MOVED_REFS_MAX}"));
+        let drift = |kind: &str, text: String| v1::Drift {
+            repository: report.repository.to_string(),
+            kind: kind.to_owned(),
+            text,
+            moved: None,
+        };
+        let moves = report.moved.iter().filter(|it| authority.head_of(&it.resource) == Some(&it.old));
+        let mut drifts = Vec::from_iter(moves.map(|it| {
+            let reference = it.resource.reference.to_string();
+            let text =
+                format!("{reference} has moved without its gate, from {} to {}", commit(&it.old), commit(&it.new));
+            let moved = v1::MovedRef { reference, recorded_head: it.old.0.clone(), head: it.new.0.clone() };
+            v1::Drift { moved: Some(moved), ..drift("moved", text) }
+        }));
+        if drifts.len() > moves_per_repository {
+            let left_out = drifts.split_off(moves_per_repository - 1).len();
+            drifts.push(drift("moved", format!("and {left_out} more")));
         }
-        let moved = moved.into_iter().map(|text| ("moved", text));
-        let others = [("weakened", report.weakness.to_string()), ("unknown", report.unknown.to_string())];
-        let all = moved.chain(others).filter(|(_, text)| !text.is_empty());
-        all.map(|(kind, text)| v1::Drift { repository: report.repository.to_string(), kind: kind.to_owned(), text })
-            .collect::<Vec<_>>()
+        if report.moved.len() >= MOVED_REFS_MAX {
+            let text = format!("more refs may have moved: a gate reports only the first {MOVED_REFS_MAX}");
+            drifts.push(drift("moved", text));
+        }
+        drifts.extend([drift("weakened", report.weakness.to_string()), drift("unknown", report.unknown.to_string())]);
+        drifts.into_iter().filter(|it| !it.text.is_empty())
     };
     let mut drifts: Vec<_> = authority.gates.values().flat_map(of_gate).collect();
     // Drifts of the kind "unknown" come last.

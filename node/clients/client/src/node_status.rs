@@ -15,7 +15,7 @@ use redlatch_proto::v1::{self, ClusterResponse};
 use redlatch_types::checkpoint::Stage;
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
 
-use crate::answer::{Decimal, Drift, Node, PendingRollback, Status, UnlistedBuild, Unresolved};
+use crate::answer::{Decimal, Drift, MovedRef, Node, PendingRollback, Status, UnlistedBuild, Unresolved};
 use crate::client::Client;
 use crate::failure::Failure;
 
@@ -278,7 +278,12 @@ fn unresolved(it: v1::Unresolved) -> Unresolved {
 }
 
 fn drift(it: v1::Drift) -> Drift {
-    Drift { repository: it.repository, kind: it.kind, text: it.text }
+    let moved = it.moved.map(|it| MovedRef {
+        r#ref: it.reference,
+        from: hex::encode(it.recorded_head),
+        to: hex::encode(it.head),
+    });
+    Drift { repository: it.repository, kind: it.kind, text: it.text, moved }
 }
 
 /// Merges the unlisted builds that the nodes report. Drops duplicates, which occur if two nodes believe that they lead.

@@ -1,5 +1,5 @@
 //! After a stop, a person proposes the reset, and then the return of the grants. Other persons decide both. A
-//! person also proposes here how an action with an unknown outcome has ended.
+//! person also proposes here how an action with an unknown outcome has ended, and the adoption of a moved ref.
 //!
 //! The forms on the stops page post to these routes. A form lists the grounds (the numbers of the stops) or the grants
 //! that the page has shown. So a proposal never covers a stop that came later.
@@ -19,8 +19,8 @@ use redlatch_client::propose::propose_once;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_journal::decide::names_every_ground;
 use redlatch_types::records::{
-    ActionClass, ActionPayload, GrantPayload, ORGANISM_REALM, ResetPayload, ResolvePayload, RestorationPayload,
-    RestoredGrant, Text,
+    ActionClass, ActionPayload, GitRef, GrantPayload, LandPayload, ORGANISM_REALM, ResetPayload, ResolvePayload,
+    RestorationPayload, RestoredGrant, Text,
 };
 use redlatch_types::{Digest, IntentDigest};
 use serde::Deserialize;
@@ -28,6 +28,7 @@ use serde_json::json;
 
 use crate::live::LiveView;
 use crate::page::{json_answer, read_json};
+use crate::pages::moved;
 use crate::request::{Context, complete};
 use crate::{ConsoleContext, Routes};
 
@@ -49,6 +50,12 @@ pub(crate) fn routes() -> Routes {
     Router::new()
         .route("/stops/reset", post(async |State(context): Context, body: Bytes| propose(&context, &body, reset)))
         .route("/resolve", post(async |State(context): Context, body: Bytes| propose(&context, &body, resolution)))
+        .route(
+            "/adopt",
+            post(async |State(context): Context, body: Bytes| {
+                propose(&context, &body, |form, _| adoption(form, &context.live()))
+            }),
+        )
         .route(
             "/stops/restore",
             post(async |State(context): Context, body: Bytes| {
@@ -107,6 +114,20 @@ fn resolution(form: &Form, _: &InForce) -> Result<ActionPayload, Failure> {
     let parsed = chosen.and_then(|(id, outcome)| Some((id.parse().ok()?, outcome.parse().ok()?)));
     let (transaction_id, outcome) = parsed.ok_or_else(|| usage("say whether the action has happened"))?;
     Ok(ActionPayload::ResolveEffect(ResolvePayload { transaction_id, outcome, observed_head: Default::default() }))
+}
+
+/// The adoption of exactly the head that the page has shown.
+fn adoption(form: &Form, view: &LiveView) -> Result<ActionPayload, Failure> {
+    let (drift, moved) = form.select(moved::all(view), |(drift, it)| moved::choice(drift, it))?[0];
+    let parse = || {
+        let resource = GitRef { repository: drift.repository.parse().ok()?, reference: Text::new(&moved.r#ref).ok()? };
+        Some(LandPayload {
+            resource,
+            old: hex::decode(&moved.from).ok()?.into(),
+            new: hex::decode(&moved.to).ok()?.into(),
+        })
+    };
+    parse().map(ActionPayload::AdoptHead).ok_or_else(|| usage("the nodes have named an invalid ref"))
 }
 
 fn usage(text: impl Into<String>) -> Failure {
@@ -174,6 +195,7 @@ pub(crate) fn last_reset(context: &ConsoleContext) -> Result<IntentDigest, Failu
 
 #[cfg(test)]
 mod tests {
+    use redlatch_client::answer::{Drift, MovedRef};
     use redlatch_types::event::{Ground, GroundCause};
     use redlatch_types::records::RedScope;
     use redlatch_types::{GroundNumber, LatchNumber};
@@ -203,6 +225,24 @@ mod tests {
             subject.scopes.retain(|it| it.as_str() != ORGANISM_REALM);
         }
         assert!(!may_propose_as_operator(&served, &rules));
+    }
+
+    #[test]
+    fn an_adoption_names_no_head_that_the_person_has_not_seen() {
+        let mut view = LiveView::default();
+        let moved = MovedRef { r#ref: "refs/heads/main".to_owned(), from: "0a".to_owned(), to: "0b".to_owned() };
+        view.status.drifts = vec![Drift {
+            repository: "demo".to_owned(),
+            kind: "moved".to_owned(),
+            text: String::new(),
+            moved: Some(moved),
+        }];
+        let propose = |head: &str| {
+            let form = Form { chosen: vec![format!("demo refs/heads/main 0a {head}")], cause: String::new() };
+            adoption(&form, &view).map_err(|it| it.text)
+        };
+        assert!(matches!(propose("0b"), Ok(ActionPayload::AdoptHead(it)) if it.old.0 == [10] && it.new.0 == [11]));
+        assert_eq!(propose("0c"), Err("the list has changed meanwhile".to_owned()));
     }
 
     #[test]

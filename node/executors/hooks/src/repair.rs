@@ -1,7 +1,7 @@
 //! `redlatch gate repair`: ends an emergency in which persons have pushed past the git gate.
 //!
-//! It restores the protection, and shows the commits that came without a decision. A git gate may propose nothing, so
-//! only where this command also has an operator's key does it ask persons to adopt those commits.
+//! It restores the protection, and shows the commits that came without a decision. Its report to the journal puts
+//! the adoption of those commits into the persons' inboxes. With an operator's key, it also proposes the adoption.
 
 use std::path::{Path, PathBuf};
 
@@ -53,7 +53,10 @@ impl Repair {
             gated.describe(&moved)?.iter().for_each(|it| note(&format!("  {it}")));
             // With `--config` this process has only the gate's key.
             let next = if common.config.is_some() {
-                format!("an operator runs redlatch propose adopt {} in a clone", shell_word(&reference))
+                format!(
+                    "their inbox asks for that, or run redlatch propose adopt {} in a clone",
+                    shell_word(&reference)
+                )
             } else {
                 let operator = common.current_client("operator").await?;
                 let intent = propose_once(&operator, ActionPayload::AdoptHead(moved)).await?;

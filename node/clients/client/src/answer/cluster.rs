@@ -392,6 +392,20 @@ pub struct Drift {
     pub kind: String,
     /// The difference in words.
     pub text: String,
+    /// The ref, if the drift is the move of one ref.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moved: Option<MovedRef>,
+}
+
+/// A ref that has moved without its git gate.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct MovedRef {
+    /// Its full name.
+    pub r#ref: String,
+    /// The head that the journal has recorded. Empty if the ref did not exist.
+    pub from: String,
+    /// The head that the git gate has seen. Empty if the ref is deleted.
+    pub to: String,
 }
 
 /// An action whose executor does not know whether it has happened.

@@ -56,8 +56,9 @@ pub use chaos::{
 };
 pub use check::{CheckLog, CheckTry, CommitChecks};
 pub use cluster::{
-    AskedVerifier, Certificate, CreatedOrganism, Drift, Effect, FoundingAnswer, NewNode, Node, PendingRollback, Pinned,
-    Pins, Problem, Process, RejoinedNode, Running, Serving, State, Status, UnlistedBuild, Unresolved,
+    AskedVerifier, Certificate, CreatedOrganism, Drift, Effect, FoundingAnswer, MovedRef, NewNode, Node,
+    PendingRollback, Pinned, Pins, Problem, Process, RejoinedNode, Running, Serving, State, Status, UnlistedBuild,
+    Unresolved,
 };
 pub use event::{EventView, Leaf};
 pub use failure::{Failed, FailureView};

@@ -379,7 +379,8 @@ structures! {
     Certificate { holder, expires_at_ms, note }
     Unresolved { transaction, intent, action, moves_ref }
     Stop { outbox, latches, hold, unsettled, open }
-    Drift { repository, kind, text }
+    Drift { repository, kind, text, moved }
+    MovedRef { r#ref, from, to }
     PendingRollback { latch, intent, resource, state }
     Submitted { result, intent, event_id, position, term, index }
     Proposed { intent, decided_by, event_id }

@@ -133,7 +133,11 @@ impl Status {
 
     /// One problem for each repository in which others can push past the git gate.
     pub fn open_repositories(&self) -> Vec<Problem> {
-        let next = if self.one_server { "Run redlatch server repair" } else { "Run redlatch gate repair on its host" };
+        let next = if self.one_server {
+            "Run redlatch server repair, or redlatch gate repair if the repository was added after the founding"
+        } else {
+            "Run redlatch gate repair on its host"
+        };
         let open = self.drifts.iter().filter(|it| it.is_open()).map(|drift| {
             let text = format!("{} is open, and no stop holds a push back: {}", drift.repository, drift.text);
             Problem::unavailable(text, next).at(&drift.repository)

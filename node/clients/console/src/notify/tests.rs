@@ -219,6 +219,7 @@ fn tells_once_of_a_drift_and_not_of_what_is_unknown() {
         repository: "demo".to_owned(),
         kind: kind.to_owned(),
         text: format!("<{kind}>"),
+        moved: None,
     };
     let mut shown = LiveView::default();
     shown.status.drifts = ["unknown", "moved"].map(drift).into();

@@ -73,11 +73,12 @@ async fn parts(context: &ConsoleContext) -> Html {
         group.push(missions::listed(context, &view, it));
     }
     let own_heading = if context.shows_only { "Waits for persons" } else { "Waits for you" };
+    let adoption = super::moved::form(&view).filter(|_| !context.shows_only);
     html! {
         div #live {
             (stops::banner(&view))
             (missions::unknown(&view))
-            @if for_me.is_empty() { p.empty { (nothing_waits(context, &view)) } }
+            @if let Some(form) = adoption { (form) } @else if for_me.is_empty() { p.empty { (nothing_waits(context, &view)) } }
             @if view.intents.len() >= INTENTS_MAX {
                 p.warning { "Only the latest " (INTENTS_MAX) " intents are shown. Older ones may wait too: " code { "redlatch intent list" } " has all." }
             }

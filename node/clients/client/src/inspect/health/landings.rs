@@ -50,11 +50,7 @@ pub(super) fn problems(status: &Status, rules: &InForce, observed: &Observed, pa
         let is_moved = |it: &&Drift| it.kind == "moved" && it.text.starts_with(BRANCHES);
         let moved = status.drifts.iter().filter(is_moved).find(|it| it.repository == repository.as_str());
         problems.extend(moved.map(|it| {
-            let next = if status.one_server {
-                "Run redlatch server repair, which shows the commits"
-            } else {
-                "Examine the commits, then run redlatch propose adopt in a clone"
-            };
+            let next = "Adopt it in the console's inbox, or run redlatch propose adopt in a clone";
             Problem::unavailable(format!("in {repository}, {}", it.text), next).at(repository.as_str())
         }));
         for check in checks.iter().filter(|it| it.repository == *repository) {

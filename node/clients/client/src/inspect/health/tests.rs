@@ -70,7 +70,12 @@ impl Facts {
     }
 
     fn drift(&mut self, kind: &str, text: &str) {
-        self.status.drifts.push(Drift { repository: "demo".to_owned(), kind: kind.to_owned(), text: text.to_owned() });
+        self.status.drifts.push(Drift {
+            repository: "demo".to_owned(),
+            kind: kind.to_owned(),
+            text: text.to_owned(),
+            moved: None,
+        });
     }
 
     fn hold(&mut self, held: &[&str], sentinel: &str) {
