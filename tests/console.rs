@@ -354,8 +354,7 @@ pub(crate) fn adopt_from_the_inbox(organism: &Organism, subject: &str) {
     page.click_and_leave("#propose");
     page.wait_for_text("main", subject);
     page.open(&console.origin);
-    page.wait_for_text("main", "Waits for other persons");
-    assert!(!page.text("main").contains("Moved without a decision"));
+    page.wait_for_text("main form", "waits already");
     organism.approve("deputy", &organism.waiting_intent()).assert_exit(0, &[]);
     eventually("it is adopted", STEP_TIMEOUT, || organism.status()["drifts"][0].is_null().then_some(()));
     console.stop();

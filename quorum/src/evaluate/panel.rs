@@ -272,6 +272,9 @@ impl Panel {
                 let (report, objection) = evaluation.await;
                 metrics.record_evaluation(&it.name(), started.elapsed());
                 let trouble = report.against.first().filter(|_| objection.prevents_vote()).cloned();
+                if let Some(trouble) = &trouble {
+                    tracing::warn!(evaluator = %it.name(), trouble, "an evaluator has given no verdict");
+                }
                 let finding = report.finding(it.name(), case);
                 let objection = (finding.verdict != VoteVerdict::Approve).then_some(objection);
                 ((finding, objection), trouble)

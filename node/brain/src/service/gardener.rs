@@ -113,21 +113,17 @@ impl Gardener {
 }
 
 /// Counts once for each published snapshot, until the future is dropped. If a snapshot is evicted before this loop
-/// reaches it, the next `garden` request does the counting.
+/// reaches it, the next `garden` request does the counting. A failed count is tried again.
 pub(super) async fn run(runtime: &Arc<Runtime<Disk>>, asker: &Asker, readiness: &Readiness) {
-    let condition = readiness.condition_of(readiness.routines().add(PLAN, ""), "");
-    // For each repository whose last count has failed, the error.
-    let mut errors = BTreeMap::<String, String>::new();
+    let routine = readiness.routines().add(PLAN, "");
+    let condition = readiness.condition_of(routine.clone(), "");
+    // The first count may take long, and no question waits for it.
+    condition.met();
     // For each repository, the generation of the last snapshot that was counted.
     let mut counted = BTreeMap::<String, u64>::new();
     loop {
-        let fetched = runtime.backend().fetched();
-        errors.retain(|name, _| fetched.contains(name));
-        match errors.first_key_value() {
-            Some((name, error)) => condition.failing(format!("{name}: {error}")),
-            None => condition.met(),
-        }
-        for name in fetched {
+        let mut errors = Vec::new();
+        for name in runtime.backend().fetched() {
             let published = runtime.published(&name).ok();
             let Some(published) = published.filter(|it| counted.get(&name) != Some(&it.generation)) else { continue };
             let Some(current) = asker.current().await else { break };
@@ -143,14 +139,20 @@ pub(super) async fn run(runtime: &Arc<Runtime<Disk>>, asker: &Asker, readiness: 
             // Count in a separate task, so that a panic does not end the service.
             match world::spawn(world::blocking(move || runtime.backend().answer(&published, &question))).await {
                 // A caller's request is counting, possibly for an earlier snapshot. Try again in the next round.
-                Ok(Ok((answer, _))) if answer.verdict == Verdict::Abstain => continue,
-                Ok(Ok(_)) => errors.remove(&name),
-                Ok(Err(failure)) => errors.insert(name.clone(), failure.text),
-                Err(error) => errors.insert(name.clone(), error.to_string()),
-            };
-            counted.insert(name, generation);
+                Ok(Ok((answer, _))) if answer.verdict == Verdict::Abstain => {}
+                Ok(Ok(_)) => {
+                    counted.insert(name, generation);
+                }
+                Ok(Err(failure)) => errors.push(format!("{name}: {}", failure.text)),
+                Err(error) => errors.push(format!("{name}: {error}")),
+            }
         }
-        world::sleep(POLL_INTERVAL).await;
+        if errors.is_empty() {
+            condition.met();
+        } else {
+            condition.failing(errors.join(", "));
+        }
+        world::sleep(routine.pause(POLL_INTERVAL)).await;
     }
 }
 

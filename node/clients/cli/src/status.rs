@@ -161,7 +161,7 @@ fn warnings(report: &Status, is_verbose: bool) -> String {
         let name = &drift.repository;
         let what = escape::line(&drift.text);
         text.push_str(&match drift.kind.as_str() {
-            "moved" => format!("DRIFT in {name}: {what}; to accept that, run redlatch propose adopt REF in a clone\n"),
+            "moved" => format!("DRIFT in {name}: {what}; adopt it in the inbox, or with redlatch propose adopt REF\n"),
             "weakened" => format!("DRIFT in {name}: {what}\n"),
             _ => format!("{name}: {what}\n"),
         });

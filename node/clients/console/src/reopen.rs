@@ -238,7 +238,7 @@ mod tests {
             moved: Some(moved),
         }];
         let propose = |head: &str| {
-            let form = Form { chosen: vec![format!("demo refs/heads/main 0a {head}")], cause: String::new() };
+            let form = Form { chosen: vec![format!("demo:refs/heads/main:0a:{head}")], cause: String::new() };
             adoption(&form, &view).map_err(|it| it.text)
         };
         assert!(matches!(propose("0b"), Ok(ActionPayload::AdoptHead(it)) if it.old.0 == [10] && it.new.0 == [11]));

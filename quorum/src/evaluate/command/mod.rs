@@ -6,8 +6,8 @@
 //!                                       └ writes: a folder that is deleted afterwards
 //! ```
 //!
-//! The program approves only by a valid answer with exit code 0. An invalid answer rejects the intent. A program that is
-//! late, or fails without a rejection, gives no verdict. `docs/operate/evaluators.md` explains how to write a program.
+//! The program approves only by a valid answer with exit code 0. An invalid answer rejects the intent. A program that
+//! is late, or fails without a rejection, gives no verdict. `docs/operate/evaluators.md` explains how to write one.
 
 mod answer;
 mod run;
@@ -76,10 +76,11 @@ impl CommandEvaluator {
             input: Value::Object(document).to_string().into_bytes(),
             answer_bytes_max: ANSWER_BYTES_MAX,
         };
-        let judge = |status: ExitStatus, output: &[u8]| match answer::read(output) {
+        let name = self.name.clone();
+        let judge = move |status: ExitStatus, output: &[u8]| match answer::read(output) {
             answer if status.success() => answer.map_err(|error| NoReport::Unfit(error.to_string())),
             Ok(rejection) if !rejection.against.is_empty() => Ok(rejection),
-            _ => Err(NoReport::Trouble(format!("the program has failed: {status}"))),
+            _ => Err(NoReport::Trouble(format!("the program of {name} has failed: {status}"))),
         };
         self.run(started, job, judge).await
     }

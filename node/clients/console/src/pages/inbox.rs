@@ -73,7 +73,7 @@ async fn parts(context: &ConsoleContext) -> Html {
         group.push(missions::listed(context, &view, it));
     }
     let own_heading = if context.shows_only { "Waits for persons" } else { "Waits for you" };
-    let adoption = super::moved::form(&view).filter(|_| !context.shows_only);
+    let adoption = super::moved::form(context, &view);
     html! {
         div #live {
             (stops::banner(&view))

@@ -261,9 +261,19 @@ fn choice(value: impl ToString, text: Html) -> Html {
 }
 
 /// The button, the persons who could approve, and the proposals that wait already.
-fn submit(context: &ConsoleContext, view: &LiveView, rules: &InForce, class: ActionClass, text: &str) -> Html {
+pub(super) fn submit(
+    context: &ConsoleContext,
+    view: &LiveView,
+    rules: &InForce,
+    class: ActionClass,
+    text: &str,
+) -> Html {
     let required = rules.constitution.human_approvals_required.max(1);
-    let command = if class == ActionClass::ResetFrozen { "reset --cause TEXT" } else { "grant restore" };
+    let command = match class {
+        ActionClass::ResetFrozen => "reset --cause TEXT",
+        ActionClass::ResolveEffect => "adopt",
+        _ => "grant restore",
+    };
     html! {
         @for it in view.intents.iter().filter(|it| waits_for_people(it) && it.action == class.word()) {
             p.warning { a href={ "/intents/" (hex::encode(&it.intent_digest)) } { "A proposal by " (plain(&it.proposer)) } " waits already." }
