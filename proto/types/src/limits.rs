@@ -95,6 +95,11 @@ pub const NOTE_LEVEL: u64 = 12;
 /// From this feature level on, a stop or revocation covers all that acts for its subject, and a waiting revocation
 /// outlives its intent.
 pub const STOP_LEVEL: u64 = 12;
+/// From this feature level on, the margin of a recovery stops growing at [`RECOVERY_MARGIN_MAX`].
+pub const FIXED_MARGIN_LEVEL: u64 = 12;
+/// The most numbers that a recovery must skip for lost leaves that no party has reported. A busy team needs centuries
+/// for so many leaves. A margin that grew with the numbers would use them all up within a few dozen recoveries.
+pub const RECOVERY_MARGIN_MAX: u64 = 1_000_000_000;
 /// The highest feature level of this build. New organisms begin at this level.
 pub const LATEST_LEVEL: u64 = NOTE_LEVEL;
 /// Lifetime of an admission.

@@ -241,11 +241,11 @@ impl Witness {
             return Err(NotEntered::OtherLeaves { history, size });
         }
         // The new history must not repeat a number, such as a marker, that a lost leaf has issued. The act reserves
-        // at least half of `last_number` for lost leaves that it does not know, and each leaf raises a counter by at
-        // most one. So this witness must not know of more such leaves than that half.
+        // a margin for lost leaves that it does not know, and each leaf raises a counter by at most one. So this
+        // witness must not know of more such leaves than the margin.
         let last_seen = recovery.last_seen.size;
         let unreported = size.saturating_sub(last_seen);
-        if unreported > recovery.last_number / 2 && !Bug::LostLeavesIgnored.planted() {
+        if unreported > recovery.margin() && !Bug::LostLeavesIgnored.planted() {
             return Err(NotEntered::TooManyLost { history, last_seen, size });
         }
         // If this witness's head is larger than the kept head, it covers lost leaves, and the new history cannot extend

@@ -167,6 +167,25 @@ pub(super) fn a_key_that_was_revoked_in_lost_leaves_stays_revoked() {
 }
 
 #[test]
+fn the_margin_of_a_recovery_stops_growing_from_level_12_on() {
+    const FIRST: u64 = 10 * limits::RECOVERY_MARGIN_MAX;
+    for (level, margin) in [(11, FIRST + 1), (12, limits::RECOVERY_MARGIN_MAX)] {
+        let mut world = World::at_level(level);
+        recover(&mut world, |it| it.last_number = FIRST).expect("the first recovery");
+        assert_eq!(world.state.highest_number(), FIRST + 1);
+        let again = |last_number| {
+            let act = recovery_act(&world, |it| {
+                it.history = 2;
+                it.last_number = last_number;
+            });
+            world.state.clone().begin_history(&act).err()
+        };
+        assert_eq!(again(FIRST + margin), Some(Refusal::WrongState), "level {level}");
+        assert_eq!(again(FIRST + margin + 1), None, "level {level}");
+    }
+}
+
+#[test]
 fn the_root_sees_every_term_of_a_recovery() {
     let world = World::new();
     let text = |change: fn(&mut RecoveryV1)| root_act_text(recovery_act(&world, change).record());

@@ -212,7 +212,7 @@ fn draft_with(
     let persons = persons.transpose()?;
     recover_roster(&mut in_force.roster, kept, findings, nodes)?;
     let sentinel_before = in_force.roster.sentinel.key;
-    let last = last_number(findings)?;
+    let last = last_number(kept, findings)?;
     // The lost journal never reached the number `last`. So the new act and its roster come after every act and roster
     // that any party may know.
     in_force.root_acts = last;

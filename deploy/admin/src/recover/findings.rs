@@ -15,15 +15,16 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
 use redlatch_client::Failure;
 use redlatch_tiles::TileFolder;
-use redlatch_types::records::{ClientIdentityV1, JournalHeadV1, RootActV1, RosterV1};
+use redlatch_types::limits::RECOVERY_MARGIN_MAX;
+use redlatch_types::records::{ClientIdentityV1, JournalHeadV1, RecoveryV1, RootActV1, RosterV1};
 use redlatch_types::{Canonical, Digest, Envelope, HumanKeyId, OutboxEpoch, PublicKey, Signed, SubjectId};
 
 /// The file, in the folder of a backup. Beside it are the leaves of survivors.
 const FILE: &str = "recovery/findings";
 
-/// The lowest result of `last_number`. The counters of a new history continue after that result. At least half of the
-/// numbers up to it are a margin for lost leaves that no party has reported. A verifier that knows of more leaves than
-/// the margin covers refuses the act for ever.
+/// The lowest result of `last_number`. The counters of a new history continue after that result. Half of these numbers
+/// are a margin for lost leaves that no party has reported. A verifier that knows of more leaves than the margin covers
+/// refuses the act for ever.
 const LAST_NUMBER_MIN: u64 = 1_000_000;
 
 /// What the survivors and people know about a journal that its nodes have lost.
@@ -134,16 +135,15 @@ impl FindingsV1 {
 
     /// Returns a number that the lost journal has never reached, or `None` on overflow.
     ///
-    /// No leaf raises a number by more than one, so the known leaves have reached at most `highest + lost()`. That
-    /// value is doubled, as a margin for unreported leaves. The result is the next higher power of ten, and at least
-    /// `LAST_NUMBER_MIN`.
-    pub(super) fn last_number(&self) -> Option<u64> {
-        let reached = self.highest.checked_add(self.lost())?.checked_mul(2)?;
-        let mut number = LAST_NUMBER_MIN;
-        while number <= reached {
-            number = number.checked_mul(10)?;
+    /// No leaf raises a number by more than one, so the known leaves have reached at most `highest + lost()`. The result
+    /// adds the margin that the journal requires, and is a round number: a power of ten, or a multiple of a billion.
+    pub(super) fn last_number(&self, feature_level: u64) -> Option<u64> {
+        let lowest = RecoveryV1::last_number_min(self.highest.checked_add(self.lost())?, feature_level)?;
+        let mut step = LAST_NUMBER_MIN;
+        while step <= lowest && step < RECOVERY_MARGIN_MAX {
+            step *= 10;
         }
-        Some(number)
+        lowest.checked_add(1)?.checked_next_multiple_of(step)
     }
 
     /// Adds a subject that was revoked or got a new key. A revocation is final. Otherwise the newer record of a subject
@@ -237,6 +237,7 @@ fn path(folder: &TileFolder) -> PathBuf {
 
 #[cfg(test)]
 mod tests {
+    use redlatch_types::limits::FIXED_MARGIN_LEVEL;
     use redlatch_types::records::{ActorKind, Text};
 
     use super::*;
@@ -268,14 +269,16 @@ mod tests {
             let mut findings = FindingsV1::new(0, head(5));
             findings.highest = highest;
             findings.last_seen = head(5 + lost);
-            findings.last_number()
+            findings.last_number(FIXED_MARGIN_LEVEL)
         };
         assert_eq!(last_number(0, 0), Some(1_000_000));
         assert_eq!(last_number(499_999, 0), Some(1_000_000));
         assert_eq!(last_number(499_999, 1), Some(10_000_000));
         assert_eq!(last_number(1_206_009, 7), Some(10_000_000));
         assert_eq!(last_number(u64::MAX, 1), None);
-        assert_eq!(last_number(u64::MAX / 2, 0), None);
+        assert_eq!(last_number(u64::MAX - 5, 0), None);
+        let after_a_thousand = (0..1_000).try_fold(0, |last, _| last_number(last + 5_000, 100));
+        assert!(after_a_thousand.is_some_and(|it| it < 1 << 53), "{after_a_thousand:?}");
     }
 
     #[test]

@@ -22,7 +22,7 @@ use super::findings::FindingsV1;
 pub(super) fn earlier_acts(state: &State, findings: &FindingsV1) -> Result<Vec<Signed<RootActV1>>, Failure> {
     let kept = governance(state)?;
     let acts = findings.signed_acts();
-    let recovery = recovery(kept, findings, &acts, last_number(findings)?);
+    let recovery = recovery(kept, findings, &acts, last_number(kept, findings)?);
     kept.root_in_force().before(&recovery).map_err(|why| {
         let text = format!("the acts of the root do not follow the kept leaves: {why}");
         Failure::new(ExitCode::Refused, text)
@@ -78,8 +78,8 @@ pub(super) fn recovery(
     }
 }
 
-pub(super) fn last_number(findings: &FindingsV1) -> Result<u64, Failure> {
-    findings.last_number().ok_or_else(|| {
+pub(super) fn last_number(kept: &Governance, findings: &FindingsV1) -> Result<u64, Failure> {
+    findings.last_number(kept.feature_level).ok_or_else(|| {
         let text = format!("a party knows the number {}, which leaves no room", findings.highest);
         Failure::new(ExitCode::Error, text)
             .hint("no journal reaches it: find out which party reports it, and leave that party out")

@@ -10,6 +10,7 @@ use super::human::HumanKeyV1;
 use super::roster::RosterV1;
 use crate::bytes::{Bytes, Digest, PublicKey};
 use crate::ids::{HumanKeyId, Name, NodeId, OutboxEpoch, RosterEpoch};
+use crate::limits::{FIXED_MARGIN_LEVEL, RECOVERY_MARGIN_MAX};
 use crate::sign::Envelope;
 
 /// An act by which the root replaces what the safety kernel pins: a lost sentinel, actuator or root
@@ -91,8 +92,8 @@ pub struct RecoveryV1 {
     /// `kept`, leaves are lost.
     #[n(2)]
     pub last_seen: JournalHeadV1,
-    /// A number that no counter of the earlier history has reached. At least half of the numbers up to it are a margin
-    /// for lost leaves that no party has reported. The act and its roster both get the number `last_number + 1`.
+    /// A number that no counter of the earlier history has reached. It includes a margin for lost leaves that no party
+    /// has reported: half of it, or a billion if that is less. The act and its roster both get the number `last_number + 1`.
     #[n(3)]
     pub last_number: u64,
     /// Number of the last known entry in the outbox of the roster's sentinel. 0 for a new sentinel.
@@ -116,6 +117,19 @@ pub struct RecoveryV1 {
     /// Approval keys that were revoked after the kept leaves.
     #[n(9)]
     pub revoked_keys: Vec<HumanKeyId>,
+}
+
+impl RecoveryV1 {
+    /// The lowest `last_number` after known leaves whose counters have `reached` this value. `None` on overflow.
+    pub fn last_number_min(reached: u64, feature_level: u64) -> Option<u64> {
+        let margin_max = if feature_level >= FIXED_MARGIN_LEVEL { RECOVERY_MARGIN_MAX } else { u64::MAX };
+        reached.checked_add(reached.min(margin_max))
+    }
+
+    /// How many unreported lost leaves an act that the journal has accepted allows for, at every feature level.
+    pub fn margin(&self) -> u64 {
+        (self.last_number / 2).min(RECOVERY_MARGIN_MAX)
+    }
 }
 
 /// A longer list of builds, or a policy that allows more repositories. The roster has only the

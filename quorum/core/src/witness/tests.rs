@@ -190,6 +190,11 @@ fn refuses_an_act_whose_numbers_lost_leaves_may_have_used() {
 }
 
 #[test]
+fn the_margin_of_a_late_recovery_is_a_billion_leaves() {
+    assert_eq!(RecoveryV1 { last_number: u64::MAX, ..recovery(10, 12) }.margin(), 1_000_000_000);
+}
+
+#[test]
 fn enters_several_histories_in_order() {
     let mut witness = witness_at(12);
     enter(&mut witness, &recovery(10, 12));

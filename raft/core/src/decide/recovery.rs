@@ -40,11 +40,11 @@ pub(crate) fn begin(state: &Authority, kept: JournalHeadV1, act: &Signed<RootAct
     require(recovery.kept == kept, Refusal::StaleHead, Bug::OtherLeavesKept)?;
     require(recovery.history > before.history, Refusal::WrongState, Bug::HistoryRepeated)?;
     // No leaf raises a counter by more than one, so `reached` is the highest value that the known leaves can have
-    // issued. Some party may know more lost leaves than the act does. As a margin for those, `last_number` must be at
-    // least twice as high.
+    // issued. Some party may know more lost leaves than the act does, so `last_number` needs a margin.
     let lost_leaves = recovery.last_seen.size.saturating_sub(kept.size);
     let reached = highest_number(state, before).saturating_add(lost_leaves);
-    require(recovery.last_number / 2 >= reached, Refusal::WrongState, Bug::NumbersRepeated)?;
+    let lowest = RecoveryV1::last_number_min(reached, before.feature_level);
+    require(lowest.is_some_and(|it| recovery.last_number >= it), Refusal::WrongState, Bug::NumbersRepeated)?;
     // The roster may list builds only from `EVIDENCE_LEVEL` on, but lost leaves may have raised the level that far.
     let may_list_builds = before.feature_level >= EVIDENCE_LEVEL || lost_leaves > 0;
     let is_sound = (lost_leaves > 0 || recovery.last_seen == kept)
