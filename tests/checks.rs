@@ -270,6 +270,30 @@ fn two_commands_lead_from_a_clone_to_its_first_landing() {
     names::a_command_reports_that_the_organism_is_gone(&clone);
 }
 
+#[test]
+fn a_killed_dev_leaves_no_service_and_starts_again() {
+    let folder = StateFolder::new("killed-dev");
+    let start = |log: &str| {
+        let mut dev = command(&binary("redlatch"));
+        dev.current_dir(folder.path()).args(["dev", "organism", "--ready-within", "600"]);
+        let mut dev = Landing(Process::start(&mut dev, &folder.path().join(log)));
+        dev.wait_for("ready; ");
+        dev
+    };
+    let mut dev = start("first.log");
+    let pid_files = std::fs::read_dir(folder.path().join("organism/run")).expect("a folder").flatten();
+    let pids = Vec::from_iter(pid_files.map(|it| std::fs::read_to_string(it.path()).expect("a process id")));
+    assert!(pids.len() >= 9, "{pids:?}");
+    dev.0.kill();
+    // A process that has ended keeps its folder until it is collected, but no longer names its program.
+    let runs = |pid: &String| std::fs::read(format!("/proc/{}/cmdline", pid.trim())).is_ok_and(|it| !it.is_empty());
+    eventually("all services have ended", STEP_TIMEOUT, || (!pids.iter().any(runs)).then_some(()));
+
+    let mut dev = start("second.log");
+    dev.0.signal(Signal::TERM);
+    dev.assert_exit(0, &["stopped"]);
+}
+
 fn a_failure_names_its_test_and_counts_the_tries(clone: &Checkout) {
     let landed = clone.landed("main");
     clone.commit("broken.test", "printf 'it \\033[31mbroke\\033[2J\\n'; false\n");

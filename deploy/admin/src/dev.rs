@@ -23,6 +23,7 @@ mod processes;
 mod project;
 mod record;
 pub(crate) mod survey;
+mod tether;
 mod toolchains;
 pub mod trial;
 

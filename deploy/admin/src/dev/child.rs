@@ -22,6 +22,8 @@ use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task;
 
+use super::tether::Tether;
+
 /// How long a process may take to stop before it is killed.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
 /// How many lines of the log are shown if a process does not start.
@@ -35,6 +37,7 @@ pub struct Child {
     process: std::process::Child,
     log: PathBuf,
     pid_file: Option<PathBuf>,
+    tether: Option<Tether>,
     /// Its exit status, once it has ended.
     ended: Option<ExitStatus>,
     has_ignored_stop: bool,
@@ -45,10 +48,11 @@ impl Child {
     pub fn spawn(command: &mut std::process::Command, log: &Path) -> io::Result<Child> {
         let output = File::options().create(true).append(true).open(log)?;
         let process = command.stdout(output.try_clone()?).stderr(output).spawn()?;
-        Ok(Child { process, log: log.to_owned(), pid_file: None, ended: None, has_ignored_stop: false })
+        Ok(Child { process, log: log.to_owned(), pid_file: None, tether: None, ended: None, has_ignored_stop: false })
     }
 
-    /// Starts a service. Its output goes to `logs/NAME.log`, and its pid to `run/NAME.pid`, both in `folder`.
+    /// Starts a service. Its output goes to `logs/NAME.log`, and its pid to `run/NAME.pid`, both in `folder`. It does
+    /// not outlive this process.
     pub fn start(name: &str, mut command: Command, folder: &Path) -> Result<Child, Failure> {
         for subfolder in ["logs", "run"] {
             file::create_private_folder(&folder.join(subfolder))?;
@@ -62,8 +66,9 @@ impl Child {
             command.env_remove(variable);
         }
         let log = folder.join("logs").join(format!("{name}.log"));
-        let mut child = Child::spawn(command.stdin(Stdio::null()).as_std_mut(), &log)
-            .map_err(|error| Failure::new(ExitCode::Error, format!("cannot start {name}: {error}")))?;
+        let not_started = |error| Failure::new(ExitCode::Error, format!("cannot start {name}: {error}"));
+        let mut child = Child::spawn(command.stdin(Stdio::null()).as_std_mut(), &log).map_err(not_started)?;
+        child.tether = Some(Tether::to(child.pid()).map_err(not_started)?);
         let pid_file = folder.join("run").join(format!("{name}.pid"));
         file::replace_file(&pid_file, format!("{}\n", child.pid()).as_bytes(), Access::Public)?;
         child.pid_file = Some(pid_file);
@@ -96,6 +101,7 @@ impl Child {
             && let Some(pid_file) = self.pid_file.take()
         {
             // The system may give this pid to another process.
+            self.tether = None;
             std::fs::remove_file(pid_file).ignore("the file may be gone already");
         }
         Ok(self.ended)

@@ -120,7 +120,9 @@ pub(super) async fn restore(office: &mut Office, wrapper: &[OsString]) -> Result
     office.answer(&format!("snapshot save {BACKUP}")).await?;
     office.stop().await;
     let restore = format!("restore {BACKUP} --yes");
-    if !system::output(&mut office.wrapped(SHARED, wrapper, &restore)).await?.status.success() {
+    // Strace ends only after all children of the command.
+    let troubled = world::timeout(PATIENCE, system::output(&mut office.wrapped(SHARED, wrapper, &restore))).await;
+    if !troubled.map_err(|_| failed("the restore hangs, or has left a process running"))??.status.success() {
         system::succeed(&mut office.command(SHARED, &restore)).await?;
     }
     office.spawn()?;
