@@ -318,7 +318,9 @@ impl Folder<'_> {
         let run = ".venv/bin/tox -e py --develop";
         let setup = format!("python3 -m venv .venv && .venv/bin/pip install -q tox && {run} --notest");
         let is_used = self.text("tox.ini").contains("[testenv]") || self.has("tox.toml");
-        if is_used { commands(setup, format!("{run} --skip-pkg-install")) } else { None }
+        // The check has no network, so it must keep the environment of the setup.
+        let keep = if self.text("tox.ini").contains("recreate") { " -x testenv.recreate=false" } else { "" };
+        if is_used { commands(setup, format!("{run} --skip-pkg-install{keep}")) } else { None }
     }
 
     /// The commands for nox, which are used under the same condition as those for tox.
@@ -495,6 +497,7 @@ mod tests {
             (&["package.json={}", "bun.lock"], "bun install", "bun test"),
             (&[tested, "bun.lockb"], "bun install", "bun run test"),
             (&["test_a.py", "setup.py", "tox.ini=[testenv]"], "--notest", "--skip-pkg-install"),
+            (&["test_a.py", "tox.ini=[testenv]\nrecreate = true"], "--notest", "-x testenv.recreate=false"),
             (&["test_a.py", "noxfile.py=def tests(s):"], "-s tests", " -R"),
             (&["test_a.py", "tox.ini=[testenv]", "requirements-dev.txt"], "-r requirements-dev.txt", "-m pytest"),
             (&["Makefile=test:", "site/go.mod"], "(cd site && go mod download)", "make test"),
