@@ -289,7 +289,7 @@ fn a_killed_dev_leaves_no_service_and_starts_again() {
     let runs = |pid: &String| std::fs::read(format!("/proc/{}/cmdline", pid.trim())).is_ok_and(|it| !it.is_empty());
     eventually("all services have ended", STEP_TIMEOUT, || (!pids.iter().any(runs)).then_some(()));
 
-    let mut dev = start("second.log");
+    let dev = start("second.log");
     dev.0.signal(Signal::TERM);
     dev.assert_exit(0, &["stopped"]);
 }
