@@ -6,7 +6,7 @@
 # Real receipts of that number would take days. So the old ones are placeholders, in a commit that the gate's state calls
 # verified. A program that read one would fail. The journal really has that many leaves.
 set -euo pipefail
-many="${1:-1000000}" landings=20
+many="${1:-1000000}" landings=20 restarts=10
 work="$(mktemp -d)"
 trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$work"' EXIT
 cd "$work"
@@ -70,14 +70,20 @@ END
 }
 
 measure() {
-    local first all begun
+    local restarts_ms=0 first all begun
+    for _ in $(seq "$restarts"); do
+        start_gate
+        land
+        restarts_ms=$((restarts_ms + $(gate_ms)))
+        stop_gate
+    done
     start_gate
     land
     first="$(gate_ms)"
     for _ in $(seq "$landings"); do land; done
     all="$(gate_ms)" begun="$(date +%s%N)"
     for _ in $(seq "$landings"); do audit; done
-    printf '%9d %14d %26d %11d %17d\n' "$1" $(((all - first) / landings)) "$first" \
+    printf '%9d %14d %26d %11d %17d\n' "$1" $(((all - first) / landings)) $((restarts_ms / restarts)) \
         "$(awk '/VmHWM/ { print int($2 / 1024) }' "/proc/$gate/status")" $((($(date +%s%N) - begun) / 1000000 / landings))
     stop_gate
 }
