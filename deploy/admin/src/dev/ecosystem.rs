@@ -461,7 +461,7 @@ mod tests {
     #[test]
     fn proposes_the_commands_of_each_ecosystem() {
         let tested = r#"package.json={"scripts": {"test": "jest"}}"#;
-        let table: [(&[&str], &str, &str); 24] = [
+        let table: [(&[&str], &str, &str); 25] = [
             (
                 &["test_a.py", "pyproject.toml=\u{feff}[project.optional-dependencies]\r\ntests = []"],
                 "pytest -e '.[tests]'",
