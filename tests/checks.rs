@@ -18,6 +18,7 @@ pub(crate) mod unlisted;
 
 use std::io::Write;
 use std::net::TcpListener;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::mpsc;
@@ -31,7 +32,7 @@ use redlatch_tests::cluster::{STEP_TIMEOUT, free_port};
 use redlatch_tests::organism::Organism;
 use redlatch_tests::process::{Answer, Process, command, page};
 use redlatch_tests::{StateFolder, binary, eventually};
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::{Value, json};
 
 const REFUSED: i32 = 3;
@@ -275,7 +276,7 @@ fn a_killed_dev_leaves_no_service_and_starts_again() {
     let folder = StateFolder::new("killed-dev");
     let start = |log: &str| {
         let mut dev = command(&binary("redlatch"));
-        dev.current_dir(folder.path()).args(["dev", "organism", "--ready-within", "600"]);
+        dev.current_dir(folder.path()).args(["dev", "organism", "--ready-within", "600"]).process_group(0);
         let mut dev = Landing(Process::start(&mut dev, &folder.path().join(log)));
         dev.wait_for("ready; ");
         dev
@@ -284,6 +285,7 @@ fn a_killed_dev_leaves_no_service_and_starts_again() {
     let pid_files = std::fs::read_dir(folder.path().join("organism/run")).expect("a folder").flatten();
     let pids = Vec::from_iter(pid_files.map(|it| std::fs::read_to_string(it.path()).expect("a process id")));
     assert!(pids.len() >= 9, "{pids:?}");
+    kill_process_group(Pid::from_raw(dev.0.id().cast_signed()).expect("a process id"), Signal::HUP).expect("a group");
     dev.0.kill();
     // A process that has ended keeps its folder until it is collected, but no longer names its program.
     let runs = |pid: &String| std::fs::read(format!("/proc/{}/cmdline", pid.trim())).is_ok_and(|it| !it.is_empty());

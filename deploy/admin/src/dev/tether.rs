@@ -15,7 +15,8 @@ pub(super) struct Tether(Child);
 impl Tether {
     pub(super) fn to(pid: u32) -> io::Result<Tether> {
         let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", &format!("read -r _; kill -KILL {pid}")]);
+        // A closed terminal signals the whole process group. Services survive that, so the shell must too.
+        shell.args(["-c", &format!("trap '' HUP INT QUIT TERM; read -r _; kill -KILL {pid}")]);
         shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().map(Tether)
     }
 }
