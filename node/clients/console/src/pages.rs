@@ -13,7 +13,7 @@ mod inbox;
 mod intent;
 mod mission;
 pub(crate) mod missions;
-pub(crate) mod moved;
+mod moved;
 mod organism;
 mod queue;
 mod release;

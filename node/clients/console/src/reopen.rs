@@ -14,6 +14,7 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::Response;
 use axum::routing::post;
+use redlatch_client::answer::{Drift, MovedRef};
 use redlatch_client::in_force::InForce;
 use redlatch_client::propose::propose_once;
 use redlatch_client::{ExitCode, Failure};
@@ -28,7 +29,6 @@ use serde_json::json;
 
 use crate::live::LiveView;
 use crate::page::{json_answer, read_json};
-use crate::pages::moved;
 use crate::request::{Context, complete};
 use crate::{ConsoleContext, Routes};
 
@@ -116,9 +116,19 @@ fn resolution(form: &Form, _: &InForce) -> Result<ActionPayload, Failure> {
     Ok(ActionPayload::ResolveEffect(ResolvePayload { transaction_id, outcome, observed_head: Default::default() }))
 }
 
+/// The value by which a form names a move.
+pub(crate) fn name_of_move(drift: &Drift, moved: &MovedRef) -> String {
+    format!("{}:{}:{}:{}", drift.repository, moved.r#ref, moved.from, moved.to)
+}
+
+/// Each moved ref with its drift.
+pub(crate) fn moves(view: &LiveView) -> impl Iterator<Item = (&Drift, &MovedRef)> {
+    view.status.drifts.iter().filter_map(|it| Some((it, it.moved.as_ref()?)))
+}
+
 /// The adoption of exactly the head that the page has shown.
 fn adoption(form: &Form, view: &LiveView) -> Result<ActionPayload, Failure> {
-    let (drift, moved) = form.select(moved::all(view), |(drift, it)| moved::choice(drift, it))?[0];
+    let (drift, moved) = form.select(moves(view), |(drift, it)| name_of_move(drift, it))?[0];
     let parse = || {
         let resource = GitRef { repository: drift.repository.parse().ok()?, reference: Text::new(&moved.r#ref).ok()? };
         Some(LandPayload {
@@ -195,7 +205,6 @@ pub(crate) fn last_reset(context: &ConsoleContext) -> Result<IntentDigest, Failu
 
 #[cfg(test)]
 mod tests {
-    use redlatch_client::answer::{Drift, MovedRef};
     use redlatch_types::event::{Ground, GroundCause};
     use redlatch_types::records::RedScope;
     use redlatch_types::{GroundNumber, LatchNumber};

@@ -1,7 +1,6 @@
 //! Asks persons to adopt a ref that has moved without a decision. Nothing lands on it until they do.
 
 use maud::{Html, html};
-use redlatch_client::answer::{Drift, MovedRef};
 use redlatch_types::records::ActionClass;
 
 use super::actions::branch;
@@ -9,26 +8,17 @@ use super::stops::submit;
 use crate::ConsoleContext;
 use crate::html::{plain, short_id};
 use crate::live::LiveView;
-
-/// The value by which the form names a move.
-pub(crate) fn choice(drift: &Drift, moved: &MovedRef) -> String {
-    format!("{}:{}:{}:{}", drift.repository, moved.r#ref, moved.from, moved.to)
-}
-
-/// Each moved ref with its drift.
-pub(crate) fn all(view: &LiveView) -> impl Iterator<Item = (&Drift, &MovedRef)> {
-    view.status.drifts.iter().filter_map(|it| Some((it, it.moved.as_ref()?)))
-}
+use crate::reopen::{moves, name_of_move};
 
 /// The form of the inbox. `None` if no ref has moved, and on the shared page.
 pub(super) fn form(context: &ConsoleContext, view: &LiveView) -> Option<Html> {
-    let rules = view.rules.as_ref().filter(|_| !context.shows_only && all(view).next().is_some())?;
+    let rules = view.rules.as_ref().filter(|_| !context.shows_only && moves(view).next().is_some())?;
     Some(html! {
         form.card data-propose="/adopt" {
             h2 { "Moved without a decision" }
             p { "Nothing lands there until persons adopt the new head. They read its commits before they approve." }
-            @for (position, (drift, moved)) in all(view).enumerate() {
-                @let value = choice(drift, moved);
+            @for (position, (drift, moved)) in moves(view).enumerate() {
+                @let value = name_of_move(drift, moved);
                 label.tick {
                     input id={ "choice-" (value) } type="radio" name="moved" required checked[position == 0] value=(value);
                     span {
