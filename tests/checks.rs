@@ -283,6 +283,7 @@ fn a_killed_dev_leaves_no_service_and_starts_again() {
     };
     let mut dev = start("first.log");
     let pid_files = std::fs::read_dir(folder.path().join("organism/run")).expect("a folder").flatten();
+    let pid_files = pid_files.filter(|it| it.path().extension().is_some_and(|it| it == "pid"));
     let pids = Vec::from_iter(pid_files.map(|it| std::fs::read_to_string(it.path()).expect("a process id")));
     assert!(pids.len() >= 9, "{pids:?}");
     kill_process_group(Pid::from_raw(dev.0.id().cast_signed()).expect("a process id"), Signal::HUP).expect("a group");
