@@ -286,6 +286,8 @@ fn a_killed_dev_leaves_no_service_and_starts_again() {
     let pid_files = pid_files.filter(|it| it.path().extension().is_some_and(|it| it == "pid"));
     let pids = Vec::from_iter(pid_files.map(|it| std::fs::read_to_string(it.path()).expect("a process id")));
     assert!(pids.len() >= 9, "{pids:?}");
+    // Paused, `dev` cannot stop its services when the terminal closes.
+    dev.0.signal(Signal::STOP);
     kill_process_group(Pid::from_raw(dev.0.id().cast_signed()).expect("a process id"), Signal::HUP).expect("a group");
     dev.0.kill();
     // A process that has ended keeps its folder until it is collected, but no longer names its program.
