@@ -130,17 +130,8 @@ impl Project {
             return Err(usage(format!("cannot tell how the tests of the repository {repo:?} run"))
                 .hint("name the command that runs them, such as --check \"sh test.sh\""));
         }
-        if self.check.is_none() && !survey.commands.left_out.is_empty() {
-            output::note(&format!(
-                "WARNING: the check may not test the projects in {}; --check can name them",
-                survey.commands.left_out.join(", ")
-            ));
-        }
-        if self.check.is_none() && !survey.commands.passed_over.is_empty() {
-            output::note(&format!(
-                "WARNING: the project also has {}, which is not used; if its tests need that, give --check and --setup",
-                survey.commands.passed_over.join(", ")
-            ));
+        if self.check.is_none() {
+            survey.notes().iter().for_each(|it| output::note(it));
         }
         let check = requested.clone().with_defaults();
         shape.more_runners = self.runner_names().skip(1).collect();

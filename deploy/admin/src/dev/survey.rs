@@ -61,15 +61,25 @@ impl Survey {
         // branch, the usual names, and HEAD. The first candidate that exists is read.
         let branches =
             [&[tracked.replacen("remotes/origin", "heads", 1), tracked][..], &usual, &["HEAD".to_owned()]].concat();
-        let listed = branches.iter().find_map(|it| {
-            Some((it.as_str(), git.run(&["ls-tree", "-r", "-z", "--full-tree", "--name-only", it]).ok()?))
-        });
-        let (branch, listed) = listed.unwrap_or_default();
+        let branch = branches.iter().find(|it| git.run(&["cat-file", "-e", &format!("{it}^{{tree}}")]).is_ok());
+        // Fall back to HEAD, because a partial clone has file contents only for the branch that is checked out.
+        branch.map(|it| Survey::of_files(git, it, "HEAD")).unwrap_or_default()
+    }
+
+    /// Surveys one commit of a clone. Accepts the guess for a project without a build file.
+    pub(crate) fn of_commit(git: &Git, commit: &str) -> Survey {
+        let mut survey = Survey { trees: work_trees(git), ..Survey::of_files(git, commit, commit) };
+        survey.accept_guess();
+        survey
+    }
+
+    /// Surveys the files of `commit`. If the clone lacks the content of a file, reads the file in `fallback`.
+    fn of_files(git: &Git, commit: &str, fallback: &str) -> Survey {
+        let listed = git.run(&["ls-tree", "-r", "-z", "--full-tree", "--name-only", commit]).unwrap_or_default();
         let listed = String::from_utf8_lossy(&listed);
         let read = |path: &str| {
-            // Fall back to HEAD, because a partial clone has file contents only for the branch that is checked out.
             let content =
-                [branch, "HEAD"].iter().find_map(|it| git.run(&["cat-file", "blob", &format!("{it}:{path}")]).ok());
+                [commit, fallback].iter().find_map(|it| git.run(&["cat-file", "blob", &format!("{it}:{path}")]).ok());
             String::from_utf8_lossy(&content.unwrap_or_default()).into_owned()
         };
         let folders = environment::variable("PATH").unwrap_or_default();
@@ -91,6 +101,22 @@ impl Survey {
     /// The usual check and its setup. Each may be empty.
     pub(crate) fn usual_commands(&self) -> (String, String) {
         (self.commands.check.clone(), self.commands.setup.clone())
+    }
+
+    /// Sentences that say where the usual commands come from, and what they leave out.
+    pub(crate) fn notes(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        if !self.commands.left_out.is_empty() {
+            let folders = self.commands.left_out.join(", ");
+            notes.push(format!("WARNING: the check may not test the projects in {folders}; --check can name them"));
+        }
+        if !self.commands.passed_over.is_empty() {
+            notes.push(format!(
+                "WARNING: the project also has {}, which is not used; if its tests need that, give --check and --setup",
+                self.commands.passed_over.join(", ")
+            ));
+        }
+        notes
     }
 
     /// The sandbox for a runner service, which has only the system's programs.
