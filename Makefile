@@ -49,7 +49,7 @@ macos: ## type-checks the tool without RocksDB for macOS
 	@deploy/macos.sh
 
 demo: ## shows the product's main job on real processes (ARGS="...": options of the demo)
-	@deploy/prerequisites.sh
+	@deploy/prerequisites.sh --demo
 	@deploy/programs/build.sh
 	@deploy/programs/demo.sh $(ARGS)
 

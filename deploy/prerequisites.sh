@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Checks that everything for a build is installed. `make demo`, `make test` and `.ci/run` begin with this script. With
-# --chaos it also checks for the programs that inject faults. With --tests it checks for these too, and for Chromium,
-# git-lfs, curl, OpenSSH, pytest, npm, pdftotext and systemd-analyze,
+# --demo it also checks for bubblewrap, and with --chaos for the programs that inject faults as well. With --tests it
+# checks for these too, and for Chromium, git-lfs, curl, OpenSSH, pytest, npm, pdftotext and systemd-analyze,
 # and jq and openssl for `make interop`. With --interop it also checks for Go, Maven, Gradle, Ansible, a token and
 # a TPM in software, what boots a Debian server, and Node.js 26.
 #
@@ -12,7 +12,7 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/env.sh"
 
 packages="build-essential git libclang-dev"
-needs_tests=false needs_faults=false for_projects=()
+needs_tests=false needs_faults=false needs_sandbox=false for_projects=()
 if [ "${1:-}" = --interop ]; then
     for_projects=(cmake meson redis-server postgresql
         python3-venv golang-go default-jdk-headless maven gradle junit4 libsurefire-java libmaven-compiler-plugin-java
@@ -29,7 +29,11 @@ if [ "${1:-}" = --tests ] || [ "${1:-}" = --interop ]; then
 fi
 if [ "$needs_tests" = true ] || [ "${1:-}" = --chaos ]; then
     needs_faults=true
-    packages="$packages iproute2 nftables xz-utils libfaketime strace vde-wirefilter vdeplug bubblewrap"
+    packages="$packages iproute2 nftables xz-utils libfaketime strace vde-wirefilter vdeplug"
+fi
+if [ "$needs_faults" = true ] || [ "${1:-}" = --demo ]; then
+    needs_sandbox=true
+    packages="$packages bubblewrap"
 fi
 install_line="apt-get install -y $packages"
 
@@ -65,6 +69,7 @@ missing_packages() {
         command -v "$tool" >/dev/null 2>&1 || echo "$tool"
     done
     has_libclang || echo libclang
+    [ "$needs_sandbox" = false ] || command -v bwrap >/dev/null 2>&1 || echo bwrap
     for tool in "${for_projects[@]}"; do
         dpkg-query --show --showformat '${Status}' "$tool" 2>/dev/null | grep -q 'ok installed' || echo "$tool"
     done
@@ -72,7 +77,7 @@ missing_packages() {
         has_chromium || echo chromium
         /usr/bin/python3 -c 'import pytest' 2>/dev/null || echo pytest
         [ -x /usr/bin/npm ] || [ -x /usr/local/bin/npm ] || echo npm
-        for tool in git-lfs curl jq openssl update-ca-certificates ssh sshd bwrap pdftotext dnsmasq systemd-analyze; do
+        for tool in git-lfs curl jq openssl update-ca-certificates ssh sshd pdftotext dnsmasq systemd-analyze; do
             PATH="$PATH:/usr/sbin" command -v "$tool" >/dev/null 2>&1 || echo "$tool"
         done
     fi

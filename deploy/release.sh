@@ -86,8 +86,6 @@ while read -r url commit; do
 done < <(grep -v '^#' deploy/release/clones.txt)
 needs g0-static cargo-fmt cargo-clippy
 needs g0-tests cargo cc
-needs g7 chromium node openssl schemathesis
-needs g8-agents node openssl schemathesis
 
 echo "== the installed build $(sha256sum <"$installed" | cut -c-12) starts an organism"
 # No landing happens here, so any check will do. Without a setup, the sandbox shows the crates that cargo has fetched.
@@ -98,7 +96,6 @@ until grep -qs '^ready' "$out/logs/dev.log"; do
     kill -0 $! 2>/dev/null || { cat "$out/logs/dev.log" >&2 && exit 1; }
     sleep 0.2
 done
-if grep 'WITHOUT isolation' "$out/logs/dev.log" >&2; then usage "the gates need the sandbox"; fi
 
 echo "== the brief becomes the evidence rule"
 intent="$(tool -o json propose evidence --release "$out/brief.toml" | jq -r .intent)"
@@ -121,6 +118,25 @@ tool -o json release show | jq -r '.gates[]? | select(.log_digest) | "\(.name) \
     tool check log "$log" >"$out/logs/$gate.log" </dev/null
 done
 [ "$status" -eq 0 ] || { echo "release: the logs are in $out/logs" >&2 && exit "$status"; }
+
+# unsigned GATE 'ARGUMENTS' PROGRAM...: runs a test that starts a runner. No sandbox starts inside another, so the test
+# runs here, and the proof does not have its result.
+unsigned() {
+    local program
+    for program in "${@:3}"; do
+        PATH="$path" command -v "$program" >/dev/null || { echo "== $1 does NOT run, because $program is missing" && return; }
+    done
+    echo "== $1 runs outside the sandbox"
+    # shellcheck disable=SC2086 # The arguments are several words.
+    PATH="$path" XDG_STATE_HOME="$work/state" REDLATCH_ARTIFACTS="$out/proof/files" deploy/release/gate.sh $2 \
+        >"$out/logs/$1.log" 2>&1 </dev/null ||
+        { echo "release: $1 has failed, so do not publish $out; see $out/logs/$1.log" >&2 && exit 1; }
+}
+unsigned g2 demo
+unsigned g3 'demo --mission'
+unsigned g5 'demo --worker'
+unsigned g7 'interop console' chromium node openssl schemathesis
+unsigned g8-agents 'interop agents' node openssl schemathesis
 
 echo "== redlatch release verify"
 cp ../organism/trust-policy.txt "$out"

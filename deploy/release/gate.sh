@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # The gates of brief.toml. `static` and `tests` build the commit. The others put the packages of $REDLATCH_ARTIFACTS into
-# a temporary folder, and run only their programs, on a development organism of their own.
+# a temporary folder, and run only their programs, on a development organism of their own. `demo` and `interop` start
+# a runner, whose sandbox cannot start inside another, so deploy/release.sh runs these two itself.
 #
 #   deploy/release/gate.sh baseline | static | tests | truth | demo [OPTION] | chaos | brain | interop TEST | units | rehearsal
 set -Eeuo pipefail
@@ -78,7 +79,7 @@ gate_brain() {
     holds 'length > 0 and all(.met)' losses.json
 }
 
-# Runs a test of tests/interop. The runner's PATH must lead to the clients that deploy/testing/interop.sh installs.
+# Runs a test of tests/interop. PATH must lead to the clients that deploy/testing/interop.sh installs.
 gate_interop() {
     unpack "$candidate"
     local program

@@ -76,7 +76,7 @@ fn only_the_pinned_result_of_the_forge_passes_a_check() {
     let team = Team { forge: Forge::start(false, &organism.bare(), "reads"), organism, clone };
     let _runner = team.runner();
     only_the_pinned_writer_counts(&team);
-    team.define(&format!("{WORKFLOW} --test-path *.test --future"));
+    team.define(&format!("{WORKFLOW} --test-path *.test --future --time-limit 1800"));
     only_the_workflow_of_the_push_counts(&team);
     the_ci_runs_the_old_tests_too(&team);
     a_changed_workflow_does_not_start(&team);

@@ -132,7 +132,7 @@ run propose check silent --try --command "$get/$unlisted/ 2>/dev/null || java --
 has run 'the command prints nothing'
 has servers "connection to $unlisted_port" && false
 own="$python -m http.server 8123 >/dev/null 2>&1 & curl -fsS --retry 60 --retry-delay 1 --retry-connrefused localhost:8123"
-run propose check others --try --setup 'sh others/install.sh' --setup-host "$mirror" --host "$mirror" \
+run propose check others --try --no-report --setup 'sh others/install.sh' --setup-host "$mirror" --host "$mirror" \
     --command "$own 0.0.0.0:8123 127.0.0.2:8123 build-7:8123 && node others/node_modules/answer"
 has run 'passes on main'
 echo "hosts: Maven, Gradle and Yarn install from a host of ${#long_name} characters, and a test reaches its own server ($SECONDS s)"

@@ -61,6 +61,7 @@ pub async fn run(arguments: &DemoArguments, common: &Common) -> Done {
         return Err(Failure::new(ExitCode::Usage, "the demo has no JSON output")
             .hint("redlatch -o json journal tail prints a journal as JSON"));
     }
+    dev::check_sandbox().await?;
     let folder = tempfile::Builder::new()
         .prefix("redlatch-demo-")
         .tempdir()

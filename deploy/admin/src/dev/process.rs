@@ -15,8 +15,8 @@ use tokio::process::Command;
 use super::child::Child;
 use crate::found::configs::{BRAIN_FILE, EFFECTOR_FILE, FORGE_FILE};
 use crate::found::provider::{REVIEWER, WORKER};
-use crate::kinds::{self, EFFECTOR, GATE_FILE, ProcessKind, repository};
-use crate::services::{binary, page};
+use crate::kinds::{self, EFFECTOR, GATE_FILE, ProcessKind, RUNNER, repository};
+use crate::services::{binary, page, stdout_of};
 
 /// Pause between two readiness checks.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -100,9 +100,6 @@ impl Process {
                 Err(error) => (false, error.to_string()),
             };
             if ready {
-                page.lines()
-                    .filter(|it| it.contains("WITHOUT isolation"))
-                    .for_each(|it| output::note(&format!("WARNING: {it}")));
                 return Ok(());
             }
             if let Some(failure) = self.child.failure(&self.name) {
@@ -182,6 +179,22 @@ fn listen(config: &serde_json::Value) -> BTreeMap<String, SocketAddr> {
     let address = |(key, value): (&String, &serde_json::Value)| Some((key.clone(), value.as_str()?.parse().ok()?));
     let gate_diagnostics = config.as_object().and_then(|it| it.get_key_value("diagnostics"));
     section.chain(gate_diagnostics).filter_map(address).collect()
+}
+
+/// Checks that a runner can start its sandbox on this machine. Call it before anything is created or started.
+///
+/// # Errors
+/// [`Failure`] with the remedy.
+pub async fn check_sandbox() -> Result<(), Failure> {
+    let failed =
+        |what: &dyn std::fmt::Display| Failure::new(ExitCode::Error, format!("cannot try the sandbox: {what}"));
+    let mut runner = Command::new(binary(RUNNER.binary)?);
+    let output = runner.arg("probe").kill_on_drop(true).output().await.map_err(|it| failed(&it))?;
+    let printed = stdout_of(&output).map_err(|it| failed(&it))?;
+    match serde_json::from_str::<Option<(String, String)>>(&printed).map_err(|it| failed(&it))? {
+        Some((reason, remedy)) => Err(Failure::usage(reason).hint(remedy)),
+        None => Ok(()),
+    }
 }
 
 /// Runs `redlatch --dir FOLDER` with these arguments, and returns its standard output. If the command fails, the

@@ -16,7 +16,7 @@ use crate::{Arguments, Command, command};
 const FILE: &str = "Cargo.toml";
 
 /// `ID` stands for 64 digits, and `FILE` for a file.
-const LINES: [&str; 28] = [
+const LINES: [&str; 30] = [
     "intent freeze --repo demo --ref main --new HEAD --ttl 5",
     "intent freeze --repo demo --ref main --old a --new b --executor gate",
     "mission new FILE --renew m7",
@@ -42,6 +42,8 @@ const LINES: [&str; 28] = [
     "propose subject enrol a --key ID --kind runner --scope demo --person b",
     "propose subject revoke a",
     "propose key rotate ID FILE",
+    "propose check test --command make --ref a --time-limit 5 --runner b --path c --setup d --host e --tries 2 --lfs",
+    "propose check test --setup= --setup-host= --test-path a --old-tests-may-change --report",
     "propose constitution FILE",
     "propose reset --cause a --ground 1 --ground 2",
     "propose resolve ID done --head 0a",

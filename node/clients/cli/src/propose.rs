@@ -337,23 +337,22 @@ pub(crate) async fn run(arguments: Propose, common: &Common) -> Done {
     ) {
         common.check_not_guessed()?;
     }
-    let check = match &change {
-        Change::Check(check) if is_tried => check,
+    let edit = match &change {
+        Change::EditCheck(edit) if is_tried => edit,
         _ => return proposal.submit(&change, common).await,
     };
     // Only `propose check --try` gets here. Try the check on this machine, which also decides whether runners may use
     // an overlay. Then propose the check together with the trial's verdict.
     let client = common.client("operator")?;
     let try_check = async |check: &_| trial::try_check(&client, check, common.dir.as_deref()).await;
-    let (check, result) = client.choose_checkout(check, try_check).await?;
+    let (edit, result) = client.choose_checkout(edit, try_check).await?;
     trial::report(&result);
-    let answer = client.propose_tried(&check, async |it: &_| result.verdict_on(it), proposal.terms()).await?;
+    let answer = client.propose_tried(&edit, async |it: &_| result.verdict_on(it), proposal.terms()).await?;
     common.print_answered(&answer, redlatch_terminal::proposal::text)
 }
 
 impl Propose {
-    /// Converts the options into the change to propose. This calls the nodes only to look something up: a shortened id,
-    /// or an existing check whose options change.
+    /// Converts the options into the change to propose. This calls the nodes only to look up a shortened id.
     pub(crate) async fn change(self, common: &Common) -> Result<Change, Failure> {
         Ok(match self.change {
             Kind::Mode(it) => Change::Mode { mode: it.mode, evidence: it.evidence, rollback_plan: it.rollback_plan },
@@ -366,7 +365,7 @@ impl Propose {
             Kind::Key(KeyChange::Enrol { file }) => Change::EnrolKey(file),
             Kind::Key(KeyChange::Rotate { key, file }) => Change::RotateKey(key_id(&key, common).await?, file),
             Kind::Key(KeyChange::Revoke { key }) => Change::RevokeKey(key_id(&key, common).await?),
-            Kind::Check(it) => Change::Check(it.check(common).await?),
+            Kind::Check(it) => it.change()?,
             Kind::Protect { refs, free, repository, submodules } => {
                 let repository = repository.map(|it| it.to_string()).unwrap_or_default();
                 Change::Protect { protection: propose::Protection { repository, refs, submodules }, free }

@@ -59,6 +59,13 @@ impl Masker {
         Masker { forms: forms(secrets), pending: Vec::new() }
     }
 
+    /// The same masker, for these credentials too.
+    #[must_use]
+    pub fn with<'a>(mut self, secrets: impl Iterator<Item = &'a str>) -> Masker {
+        self.forms.extend(forms(secrets));
+        self
+    }
+
     /// Takes the next bytes of the output, and returns the masked bytes that can be shown now. If `is_last` is set, the
     /// output ends here, and nothing is held back.
     pub fn push(&mut self, bytes: &[u8], is_last: bool) -> Vec<u8> {

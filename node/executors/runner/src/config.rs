@@ -297,7 +297,8 @@ pub struct SandboxConfig {
     pub processes_max: u64,
     /// Output of a command, in bytes.
     pub output_bytes_max: u64,
-    /// Variables of a command, in addition to `HOME`, `LANG`, `PATH`, `TMPDIR` and `CI`, or in their place.
+    /// Variables of a command, in addition to `HOME`, `LANG`, `PATH`, `TMPDIR` and `CI`, or in their place. Only a
+    /// setup gets a login: a variable that is named like a secret, or has a URL with a password or token.
     pub environment: BTreeMap<String, String>,
 }
 

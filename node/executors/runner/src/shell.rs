@@ -4,15 +4,16 @@
 //! This module implements the shell's `Service` for the runner. If a provider is configured, the process becomes a
 //! worker or reviewer. Otherwise it runs checks.
 
+use std::io::Write;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crate::agent::{Agent, Provider, ProviderSetup};
-use crate::config::RunnerConfig;
+use crate::config::{RunnerConfig, SandboxConfig};
 use crate::measure::Measuring;
 use crate::proxy::Dialer;
 use crate::pull::{Pull, Worker};
-use crate::sandbox::{Bubblewrap, Isolation, socket};
+use crate::sandbox::{Bubblewrap, probe, socket};
 use crate::trial::of_client;
 use crate::worker::ClientWorker;
 use futures::future::BoxFuture;
@@ -26,7 +27,7 @@ use redlatch_service::build_alarm::BuildAlarm;
 use redlatch_service::diagnostics::{Condition, Diagnostics};
 use redlatch_service::shell::{HostResources, Service, Settings};
 use redlatch_service::store::DataFolder;
-use redlatch_types::records::{GenesisV1, OrganismKind};
+use redlatch_types::records::GenesisV1;
 
 /// Most jobs at a time.
 const SLOTS_MAX: usize = 256;
@@ -48,8 +49,19 @@ pub fn main() -> std::process::ExitCode {
             Ok(()) => std::process::ExitCode::SUCCESS,
             Err(error) => Failure::new(ExitCode::Error, format!("cannot open the proxy's socket: {error}")).report(),
         },
+        [_, command] if command == "probe" => match print_probe() {
+            Ok(()) => std::process::ExitCode::SUCCESS,
+            Err(error) => Failure::new(ExitCode::Error, format!("cannot print the result: {error}")).report(),
+        },
         _ => redlatch_service::shell::main::<Runner>(),
     }
+}
+
+/// `redlatch-runner probe`, with which `redlatch dev` asks whether a sandbox starts on this host. Prints JSON: `null`
+/// if it does, and otherwise the reason and the remedy.
+fn print_probe() -> std::io::Result<()> {
+    let obstacle = probe(&SandboxConfig::default(), &[]).err().map(|it| (it.text, it.hint.unwrap_or_default()));
+    std::io::stdout().write_all(&serde_json::to_vec(&obstacle)?)
 }
 
 struct Runner;
@@ -58,7 +70,6 @@ struct Runner;
 struct Files {
     genesis: GenesisV1,
     credentials: Credentials,
-    isolation: Isolation,
     provider: Option<ProviderSetup>,
 }
 
@@ -131,16 +142,8 @@ impl Service for Runner {
         hidden.extend(provider.iter().filter_map(ProviderSetup::key_file));
         // This only validates the addresses. The sandbox creates its own dialer later.
         Dialer::new(&config.sandbox.private_addresses)?;
-        let isolation = Isolation::find(&config.sandbox, &hidden)?;
-        // Without isolation, a coding agent could read every key of a development organism, and send it away.
-        let needs_isolation = genesis.kind == OrganismKind::Production
-            || provider.iter().any(|it| it.needs_network() || it.needs_proxy());
-        if needs_isolation && let Isolation::None(reason) = &isolation {
-            return Err(
-                Failure::new(ExitCode::Usage, format!("checks cannot be isolated: {reason}")).hint(Isolation::remedy())
-            );
-        }
-        Ok(Files { genesis, credentials, isolation, provider })
+        probe(&config.sandbox, &hidden)?;
+        Ok(Files { genesis, credentials, provider })
     }
 
     fn flaws(config: &RunnerConfig, files: &Files) -> Vec<Flaw> {
@@ -153,10 +156,6 @@ impl Service for Runner {
         &files.credentials
     }
 
-    fn remarks(files: &Files) -> Vec<String> {
-        files.isolation.warning().into_iter().map(|it| format!("warning: {it}")).collect()
-    }
-
     async fn start(
         config: RunnerConfig,
         files: Files,
@@ -164,14 +163,10 @@ impl Service for Runner {
         _: &Condition,
     ) -> Result<Process, Failure> {
         let data = DataFolder::open(&config.data)?;
-        if let Some(warning) = files.isolation.warning() {
-            tracing::warn!("{warning}");
-            diagnostics.readiness.condition("isolation", "").noted(warning);
-        }
         let mut sandbox = config.sandbox.clone();
         sandbox.network |= files.provider.as_ref().is_some_and(ProviderSetup::needs_network);
         sandbox.network &= !files.provider.as_ref().is_some_and(ProviderSetup::needs_proxy);
-        let sandbox = Bubblewrap::new(sandbox, files.isolation, &config.data)?;
+        let sandbox = Bubblewrap::new(sandbox, &[&config.data], &config.data)?;
         // A worker or reviewer has one slot, because the duties of a run must be done one after the other.
         let slots = if files.provider.is_some() { 1 } else { config.slots };
         let client = Client::of_files(config.client(), files.genesis, files.credentials).map_err(of_client)?;

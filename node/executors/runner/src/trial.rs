@@ -7,7 +7,7 @@ use std::io::Write;
 use std::path::Path;
 
 use crate::config::SandboxConfig;
-use crate::sandbox::{Bubblewrap, Isolation};
+use crate::sandbox::Bubblewrap;
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::file;
 use redlatch_client::trial::{self, Request};
@@ -28,8 +28,7 @@ pub(super) fn run(request: &Path) -> Result<(), Failure> {
     let request: Request<SandboxConfig> = serde_json::from_slice(&file::read_file(request)?).map_err(failed)?;
     let check = CheckV1::from_canonical(&request.check).map_err(failed)?;
     let protection = ProtectionV1::from_canonical(&request.protection).map_err(failed)?;
-    let isolation = Isolation::find(&request.sandbox, &[&request.folder])?;
-    let sandbox = Bubblewrap::new(request.sandbox, isolation, &request.folder)?;
+    let sandbox = Bubblewrap::new(request.sandbox, &[&request.folder], &request.folder)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(failed)?;
     let trial = runtime.block_on(trial::run(&check, protection, &request.repo, &sandbox)).map_err(of_client)?;
     std::io::stdout().write_all(&serde_json::to_vec(&trial).map_err(failed)?).map_err(failed)

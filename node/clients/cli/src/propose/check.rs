@@ -1,21 +1,20 @@
-//! The options of `redlatch propose check`, and their conversion into the check to propose. The command either defines
-//! or removes a whole check, or changes a few options of a check that is already in force.
+//! The options of `redlatch propose check`, and their conversion into the change to propose. The command defines or
+//! removes a check, or changes the named settings of a check that is in force.
 
-use clap::Args;
-use redlatch_client::propose::{self, CHECK_SECONDS, Check};
-use redlatch_client::{ExitCode, Failure};
-use redlatch_terminal::Common;
+use clap::{Args, ValueEnum};
+use redlatch_client::Failure;
+use redlatch_client::propose::{self, Change, Check, CheckEdit};
 use redlatch_types::Name;
 use redlatch_types::limits::CHECK_TRIES_MAX;
-use redlatch_types::records::{CheckOptions, ForgeCiV1, TestProtection};
 
 /// A named check.
 #[derive(Args)]
 pub(super) struct NamedCheck {
-    /// Name of the check, such as test.
+    /// Name of the check, such as test. If that check is in force, it keeps every setting that no option names. An
+    /// option that may be repeated replaces its whole list, and '' returns the list to its default.
     name: Name,
-    /// The command, such as "make test". Without it, --report, --no-report, --tries and --try change the check of this name.
-    #[arg(long, required_unless_present_any = ["remove", "ci", "report", "no_report", "tries", "is_tried"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    /// The command, such as "make test".
+    #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
     command: Option<String>,
     /// Remove the check.
     #[arg(long, conflicts_with = "command")]
@@ -26,33 +25,34 @@ pub(super) struct NamedCheck {
     /// The beginning of the names of its branches, such as main or release/; may be repeated. Default: all branches.
     #[arg(long = "ref", value_name = "PREFIX")]
     refs: Vec<String>,
-    /// How long the command may run.
-    #[arg(long, value_name = "SECONDS", default_value_t = CHECK_SECONDS)]
-    time_limit: u64,
-    /// A runner whose gate receipts count; may be repeated. Default: all runners of the repository.
+    /// How long the command may run. Default: 1800.
+    #[arg(long, value_name = "SECONDS")]
+    time_limit: Option<u64>,
+    /// A runner whose gate receipts count; may be repeated. Default: all runners that the repository has now.
     #[arg(long = "runner", value_name = "NAME")]
     runners: Vec<String>,
     /// A file or folder that defines the check; may be repeated. Persons decide a landing that changes one. Adds to
     /// the default: the scripts in command and setup, and the usual settings of their programs in every folder.
     #[arg(long = "path", value_name = "PATTERN")]
     paths: Vec<String>,
-    /// The command that installs the dependencies, such as "npm ci". It runs before the check, with the network.
+    /// The command that installs the dependencies, such as "npm ci". It runs before the check, with the network. ''
+    /// removes the setup.
     #[arg(long, value_name = "COMMAND")]
     setup: Option<String>,
     /// A file that the setup reads; may be repeated. Runners cache the setup's result by these files. Default: the usual
     /// files of the setup's programs.
-    #[arg(long = "dependency-path", value_name = "PATTERN", requires = "setup")]
+    #[arg(long = "dependency-path", value_name = "PATTERN", conflicts_with = "ci")]
     dependency_paths: Vec<String>,
     /// A host that the setup may reach, such as a package registry; may be repeated. It then has no other network.
-    #[arg(long = "setup-host", value_name = "HOST[:PORT]", requires = "setup")]
+    #[arg(long = "setup-host", value_name = "HOST[:PORT]", conflicts_with = "ci")]
     setup_hosts: Vec<String>,
     /// A host that the command may reach; may be repeated. The default port is 443.
-    #[arg(long = "host", value_name = "HOST[:PORT]", requires = "command")]
+    #[arg(long = "host", value_name = "HOST[:PORT]", conflicts_with = "ci")]
     hosts: Vec<String>,
     #[command(flatten)]
     tests: TestOptions,
-    /// Read which tests have passed. Persons then decide a landing after which one of them no longer does. Default: as
-    /// before, and off for a new check.
+    /// Read which tests have passed. Persons then decide a landing after which one of them no longer does. This is the
+    /// default for a new check.
     #[arg(long, conflicts_with_all = ["remove", "ci"])]
     report: bool,
     /// Read no report of the tests.
@@ -65,12 +65,24 @@ pub(super) struct NamedCheck {
     /// Give the check the content of Git LFS files in place of their pointers.
     #[arg(long)]
     lfs: bool,
+    /// Take this setting from the check in force; may be repeated.
+    #[arg(long, value_name = "SETTING", conflicts_with = "remove")]
+    unset: Vec<Setting>,
     /// Try the check on this machine first: on the default branch, and on a copy with broken source files. Persons see the result.
     /// If the check passes in an overlay of the checkout, runners use one in place of the slower copy.
     #[arg(long = "try", conflicts_with = "remove")]
     pub(super) is_tried: bool,
     #[command(flatten)]
     by_ci: CiOptions,
+}
+
+// The settings that an empty value cannot remove.
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Setting {
+    Tries,
+    Lfs,
+    OldTestsMayChange,
+    Overlay,
 }
 
 // The options of a check that the forge's CI runs.
@@ -121,66 +133,47 @@ pub(crate) struct TestOptions {
 }
 
 impl NamedCheck {
-    /// The check to propose. With `--command`, `--ci` or `--remove`, the options describe the whole check. Otherwise
-    /// this fetches the check that is in force, and changes only its report and its tries.
-    pub(super) async fn check(self, common: &Common) -> Result<Check, Failure> {
-        let is_whole = self.command.is_some() || self.remove || self.by_ci.ci.is_some();
-        let protection = if self.report {
-            Some(TestProtection::Report)
-        } else if self.no_report {
-            Some(TestProtection::Scripts)
-        } else {
-            None
+    /// The change to propose.
+    pub(super) fn change(self) -> Result<Change, Failure> {
+        let repository = self.repository.map(|it| it.to_string()).unwrap_or_default();
+        let name = self.name.to_string();
+        if self.remove {
+            // A check without a command removes the check of its name.
+            return Ok(Change::Check(Check { repository, name, ..Check::default() }));
+        }
+        let switch =
+            |is_set: bool, setting: Setting| match (is_set, self.unset.contains(&setting)) {
+                (true, true) => Err(Failure::usage("--unset removes a setting that another option sets")
+                    .hint("leave out one of the two")),
+                (is_set, is_unset) => Ok((is_set || is_unset).then_some(is_set)),
+            };
+        // Only a trial allows an overlay.
+        let overlay = switch(self.is_tried, Setting::Overlay)?.filter(|_| !self.is_tried);
+        let unchanged = CheckEdit { repository, name, ..CheckEdit::default() };
+        let edit = CheckEdit {
+            command: self.command,
+            ci: self.by_ci.named(),
+            refs: self.refs,
+            time_limit: self.time_limit,
+            runners: self.runners,
+            paths: self.paths,
+            setup: self.setup,
+            dependency_paths: self.dependency_paths,
+            setup_hosts: self.setup_hosts,
+            hosts: self.hosts,
+            test_paths: self.tests.test_paths,
+            no_test_paths: self.tests.no_test_paths,
+            old_tests_may_change: switch(self.tests.old_tests_may_change, Setting::OldTestsMayChange)?,
+            report: (self.report || self.no_report).then_some(self.report),
+            tries: switch(self.tries.is_some(), Setting::Tries)?.map(|_| self.tries),
+            lfs: switch(self.lfs, Setting::Lfs)?,
+            overlay,
+            ..unchanged.clone()
         };
-        let tries = self.tries;
-        let mut check = Check::from(self);
-        if !is_whole {
-            check = check_in_force(&check, common).await?;
+        if edit == unchanged && !self.is_tried {
+            return Err(Failure::usage(format!("no option says what the check {} is to do", edit.name))
+                .hint("define it with --command, or name the settings to change: see redlatch propose check --help"));
         }
-        let current_options = check.options();
-        let options =
-            CheckOptions::new(protection.unwrap_or(current_options.protection), tries.or(current_options.tries));
-        Ok(check.with_options(options.with_overlay(current_options.allows_overlay)))
-    }
-}
-
-/// Fetches the check in force that has the name and repository of `typed`. Fails if `typed` sets any other field,
-/// because that setting would be ignored.
-async fn check_in_force(typed: &Check, common: &Common) -> Result<Check, Failure> {
-    let usage = |text: String| Failure::new(ExitCode::Usage, text);
-    let Check { repository, name, .. } = typed.clone();
-    if *typed != (Check { repository, name, time_limit: CHECK_SECONDS, ..Check::default() }) {
-        return Err(usage("these options need --command, because they replace the whole check".to_owned()));
-    }
-    let rules = common.current_client("operator").await?.in_force().await?;
-    let repository = rules.named_repository(&typed.repository)?;
-    let mut checks = rules.constitution.checks.iter();
-    let found = checks.find(|it| it.repository.as_str() == repository && it.name.as_str() == typed.name);
-    let missing = || usage(format!("{repository} has no check named {}", typed.name)).hint("define it with --command");
-    Ok(Check::with_same_paths(found.ok_or_else(missing)?))
-}
-
-impl From<NamedCheck> for Check {
-    fn from(it: NamedCheck) -> Check {
-        let ci = it.by_ci.named();
-        Check {
-            repository: it.repository.map(|it| it.to_string()).unwrap_or_default(),
-            name: it.name.to_string(),
-            command: if ci.is_some() { ForgeCiV1::COMMAND.to_owned() } else { it.command.unwrap_or_default() },
-            refs: it.refs,
-            time_limit: it.time_limit,
-            runners: it.runners,
-            paths: it.paths,
-            setup: it.setup.unwrap_or_default(),
-            hosts: it.hosts,
-            setup_hosts: it.setup_hosts,
-            dependency_paths: it.dependency_paths,
-            test_paths: it.tests.test_paths,
-            no_test_paths: it.tests.no_test_paths,
-            old_tests_may_change: it.tests.old_tests_may_change,
-            lfs: it.lfs,
-            ci,
-            ..Check::default()
-        }
+        Ok(Change::EditCheck(edit))
     }
 }

@@ -13,6 +13,7 @@ mod block;
 mod builds;
 mod change;
 mod check;
+mod check_edit;
 mod ci;
 mod constitution;
 mod defining_paths;
@@ -69,6 +70,7 @@ pub use block::Block;
 pub use builds::{Build, Builds};
 pub use change::{Change, Promotion, Swap};
 pub use check::{CHECK_SECONDS, Check, Protects};
+pub use check_edit::CheckEdit;
 pub use ci::Ci;
 pub use defining_paths::usual_paths;
 pub use evidence::{Evidence, Spec};
@@ -107,25 +109,24 @@ impl Client {
         self.propose_with(change, Vec::new(), terms).await
     }
 
-    /// Runs a new check once through `trial`, and proposes the check with the verdict of that run. Persons see the
-    /// verdict as a statement of the proposer, not as a proof.
+    /// Runs a new or changed check once through `trial`, and proposes the check with the verdict of that run. Persons
+    /// see the verdict as a statement of the proposer, not as a proof.
     ///
     /// # Errors
     /// The [`Failure`] of the trial, or the errors of [`Client::propose`].
     pub async fn propose_tried(
         &self,
-        check: &Check,
+        edit: &CheckEdit,
         trial: impl AsyncFnOnce(&CheckV1) -> Result<TrialVerdict, Failure>,
         terms: Terms,
     ) -> Result<Answered<Proposed>, Failure> {
         let in_force = self.for_call().await?.in_force().await?;
-        let named = Check { repository: in_force.named_repository(&check.repository)?, ..check.clone() };
-        let record = check::completed(named, &in_force)?;
+        let record = check::completed(edit.applied(&in_force)?, &in_force)?;
         let evidence = trial(&record).await?.evidence(&record);
         if record.terms.is_empty() {
             self.reporter().notice("warning: persons do not see the trial of a check without a setup and test paths");
         }
-        self.propose_with(&Change::Check(check.clone()), vec![evidence], terms).await
+        self.propose_with(&Change::EditCheck(edit.clone()), vec![evidence], terms).await
     }
 
     async fn propose_with(
@@ -329,6 +330,7 @@ async fn payload(client: &Client, change: &Change, in_force: &InForce, now: u64)
         Change::RevokeKey(id) => key(KeyPayload::Revoke(*id)),
         Change::Constitution(file) => amend(constitution::edited(file, in_force, now, reporter)?),
         Change::Check(it) => amend(check::amended(it, in_force, now)?),
+        Change::EditCheck(it) => amend(check::amended(&it.applied(in_force)?, in_force, now)?),
         Change::RatifyBlock(it) => it.ratification(in_force, reporter)?,
         Change::ArchiveBlock(of, name) => block::archival(of.as_ref(), name, in_force)?,
         Change::Forge(it) => amend(it.amended(in_force, now)?),

@@ -1,8 +1,7 @@
 //! Prepares one start of a sandboxed command: its bubblewrap command line, its variables and its files.
 //!
 //! `watch` then starts the resulting `Launch`. The *host* is the runner's machine as seen from outside the sandbox, and
-//! the *tree* is the command's checkout. Without isolation, which only a development organism accepts, the same script
-//! runs directly on the host.
+//! the *tree* is the command's checkout.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -21,6 +20,7 @@ use redlatch_types::{Canonical, Digest};
 use rustix::process::{Resource, getegid, geteuid, getrlimit};
 use tempfile::TempDir;
 
+use super::logins::is_login;
 use super::{Program, socket};
 use crate::config::SandboxConfig;
 
@@ -116,8 +116,7 @@ pub(super) struct Launch {
     pub(super) words: Vec<OsString>,
     pub(super) variables: BTreeMap<String, String>,
     /// The account that the command gets, if this process is root.
-    pub(super) user: Option<u32>,
-    pub(super) is_isolated: bool,
+    user: Option<u32>,
     /// Becomes the standard input of the first process, which sends the proxy's listening socket to the runner through
     /// it.
     pub(super) channel: Option<UnixStream>,
@@ -170,7 +169,6 @@ impl Launch {
     /// is copied to the cache folder `next`.
     pub(super) fn new(
         config: &SandboxConfig,
-        is_isolated: bool,
         program: &Program,
         filled: Option<&Path>,
         next: Option<&Path>,
@@ -182,15 +180,9 @@ impl Launch {
         let own = tempfile::tempdir_in(parent)?;
         // A reused checkout keeps its account, because a new owner would invalidate git's cached hash of every file.
         let owner = fs::metadata(tree).map(|it| it.uid()).ok();
-        let owner = owner.filter(|it| is_isolated && USERS.contains(it));
+        let owner = owner.filter(|it| USERS.contains(it));
         let user = is_host_root().then(|| owner.unwrap_or_else(random_account));
         if let Some(user) = user {
-            if !is_isolated {
-                // Without mounts, the command's account must pass through the two folders above its checkout.
-                for folder in parent.ancestors().take(2) {
-                    fs::set_permissions(folder, Permissions::from_mode(0o711))?;
-                }
-            }
             give_to(user, [tree, own.path()].into_iter().chain(next).chain(output).chain(files))?;
         }
         if program.has_overlay {
@@ -199,22 +191,16 @@ impl Launch {
         }
         let moved = program.has_overlay.then(|| MovedTree::new(tree, &own.path().join(LOWER))).transpose()?;
         let history = Some(parent.join(LINKED_HISTORY)).filter(|it| it.is_dir());
-        let mut launch =
-            Launch { words: Vec::new(), variables: BTreeMap::new(), user, is_isolated, channel: None, moved, own };
+        let mut launch = Launch { words: Vec::new(), variables: BTreeMap::new(), user, channel: None, moved, own };
         let tree = launch.moved.as_ref().map_or(tree, |it| it.path.as_path());
         let [installed, history, watched] = [&program.installed, &history, &program.watched].map(Option::as_deref);
         // `host` has the host's path for each entry of `MOUNTS`, and `inside` the path that the command sees.
         let host = [Some(tree), Some(launch.own.path()), filled, next, output, files, installed, history, watched]
             .map(|it| it.map(Path::to_owned));
-        let mut inside = host.clone();
-        if is_isolated {
-            for (path, name) in inside.iter_mut().zip(MOUNTS) {
-                *path = path.is_some().then(|| name.into());
-            }
-            launch.bubblewrap(config, program, &host)?;
-        }
-        let [source, work, filled, next, output, files, installed, history, watched] =
-            inside.map(Option::unwrap_or_default);
+        launch.bubblewrap(config, program, &host)?;
+        let inside = |index: usize| PathBuf::from(if host[index].is_some() { MOUNTS[index] } else { "" });
+        let [source, work, filled, next, output, files, installed, history, watched]: [PathBuf; 9] =
+            std::array::from_fn(inside);
         // `ENTER` skips an empty path. A setup unpacks the archive by itself.
         let installed = if program.is_setup { PathBuf::new() } else { installed };
         let mut script = if program.is_check {
@@ -249,8 +235,8 @@ impl Launch {
         self.variables.extend(standard.map(|(name, value)| (name.to_owned(), value.to_owned())));
         let checkout = work.join("tree").display().to_string();
         let expanded = |it: &String| it.replace("$HOME", &home).replace("$CHECKOUT", &checkout);
-        let configured = config.environment.iter().map(|(name, value)| (name.clone(), expanded(value)));
-        self.variables.extend(configured);
+        let configured = config.environment.iter().filter(|(name, value)| program.is_setup || !is_login(name, value));
+        self.variables.extend(configured.map(|(name, value)| (name.clone(), expanded(value))));
         self.variables.extend(program.variables.clone());
         if let Some(proxy) = &program.proxy {
             proxy.add_variables(&mut self.variables, machine_name().as_deref());

@@ -20,8 +20,10 @@
 mod cgroup;
 mod launch;
 mod log;
+mod logins;
 mod observe;
 mod overlay;
+mod probe;
 mod setup;
 pub(crate) mod socket;
 #[cfg(test)]
@@ -57,6 +59,7 @@ use launch::Launch;
 pub(crate) use launch::take_back;
 pub(crate) use log::LiveLog;
 use overlay::Checkout;
+pub(crate) use probe::probe;
 
 /// Time limit of the commands that test whether the sandbox and overlays work on this host.
 const TRIAL_TIME_LIMIT: Duration = Duration::from_secs(60);
@@ -65,9 +68,6 @@ const TRIAL_TIME_LIMIT: Duration = Duration::from_secs(60);
 pub(crate) const END_FILE: &str = ".git/redlatch/end";
 /// How long a program may take to end after `END_FILE` was created. Meanwhile its proxy forwards no model calls.
 const END_TIME_LIMIT: Duration = Duration::from_secs(120);
-
-/// This file contains 1 if a program needs an AppArmor profile to use a user namespace.
-const APPARMOR_SETTING: &str = "/proc/sys/kernel/apparmor_restrict_unprivileged_userns";
 
 tokio::task_local! {
     /// Whether the last program that a job has started is a setup.
@@ -107,7 +107,7 @@ pub(crate) struct Program {
     pub(crate) proxy: Option<Arc<Proxy>>,
     /// The archive of what a setup has installed. It is unpacked before the command starts.
     pub(crate) installed: Option<PathBuf>,
-    /// Whether the command is a setup. A setup unpacks `installed` by itself.
+    /// Whether the command is a setup. A setup unpacks `installed` by itself, and only a setup gets the logins.
     pub(crate) is_setup: bool,
     /// Receives the output in one piece, whereas the log may omit the middle. Collecting stops one byte beyond the size
     /// limit of a test report.
@@ -160,89 +160,12 @@ impl Program {
     }
 }
 
-/// How commands are isolated from the host.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Isolation {
-    /// By bubblewrap.
-    Namespaces,
-    /// Not at all, for this reason. Only a development organism accepts that.
-    None(String),
-}
-
-impl Isolation {
-    /// Runs a trial command to find out whether bubblewrap works on this host.
-    ///
-    /// # Errors
-    /// [`Failure`] if a toolchain is missing, or if a command could read one of the `hidden` paths.
-    pub fn find(config: &SandboxConfig, hidden: &[&Path]) -> Result<Isolation, Failure> {
-        let has_network = true;
-        for visible in launch::visible(config, has_network) {
-            let is_toolchain = config.toolchains.contains(&visible);
-            let real = match visible.canonicalize() {
-                Ok(real) => real,
-                Err(error) if is_toolchain => return Err(invalid(&visible, &error.to_string())),
-                Err(_) => continue,
-            };
-            let is_inside = |it: &&&Path| it.canonicalize().unwrap_or(it.to_path_buf()).starts_with(&real);
-            if let Some(secret) = hidden.iter().find(is_inside) {
-                return Err(invalid(&visible, &format!("a check could read {}", secret.display())));
-            }
-        }
-        let trial = || {
-            let folder = tempfile::tempdir()?;
-            let tree = folder.path().join("tree");
-            fs::create_dir(&tree)?;
-            let program = Program::new(&tree, "true", TRIAL_TIME_LIMIT);
-            let is_isolated = true;
-            let launch = Launch::new(config, is_isolated, &program, None, None)?;
-            watch::run(launch, config, None, &program, &AtomicBool::new(false)).map(|it| it.end)
-        };
-        Ok(match trial() {
-            Ok(end) if end.status.as_ref().is_ok_and(|it| it.success()) => Isolation::Namespaces,
-            Ok(end) => Isolation::None(String::from_utf8_lossy(&end.log).trim().replace('\n', "; ")),
-            Err(error) => Isolation::None(error.to_string()),
-        })
-    }
-
-    /// The warning for the operator that commands run without isolation. `None` if commands are isolated.
-    pub fn warning(&self) -> Option<String> {
-        let Isolation::None(reason) = self else {
-            return None;
-        };
-        Some(format!("checks run WITHOUT isolation in this development organism ({reason}); {}", Isolation::remedy()))
-    }
-
-    /// Tells the operator how to make isolation work on this host.
-    pub fn remedy() -> &'static str {
-        remedy_for(&fs::read_to_string(APPARMOR_SETTING).unwrap_or_default())
-    }
-}
-
-/// Chooses the remedy from the content of [`APPARMOR_SETTING`].
-fn remedy_for(apparmor_setting: &str) -> &'static str {
-    match apparmor_setting.trim() {
-        "1" => {
-            "AppArmor denies bubblewrap its namespaces, as on Ubuntu 24.04. To allow them, run: \
-                sudo apt-get install bubblewrap apparmor-profiles && \
-                sudo install -m 644 /usr/share/apparmor/extra-profiles/bwrap-userns-restrict /etc/apparmor.d/ && \
-                sudo apparmor_parser -r /etc/apparmor.d/bwrap-userns-restrict"
-        }
-        _ => "install bubblewrap 0.8 or later, and allow user namespaces; in a container, make /proc/sys/user writable",
-    }
-}
-
-fn invalid(path: &Path, what: &str) -> Failure {
-    Failure::new(ExitCode::Usage, format!("the sandbox shows {}: {what}", path.display()))
-        .hint("correct `sandbox.toolchains`, or move the runner's files")
-}
-
 /// The sandbox of a runner: the state that all commands share, and whether they get a copy or an overlay of their
 /// checkout.
 pub struct Bubblewrap(Arc<Shared>, Checkout);
 
 struct Shared {
     config: SandboxConfig,
-    is_isolated: bool,
     dialer: Arc<Dialer>,
     /// For checkouts and caches.
     folder: TempDir,
@@ -258,26 +181,24 @@ impl Bubblewrap {
     /// have locked `data`.
     ///
     /// # Errors
-    /// [`Failure`] if the folder cannot be used.
-    pub fn new(config: SandboxConfig, isolation: Isolation, data: &Path) -> Result<Bubblewrap, Failure> {
+    /// [`Failure`] with the remedy if no sandbox starts on this host, if a command could read one of the `hidden`
+    /// paths, or if `data` cannot be used.
+    pub fn new(config: SandboxConfig, hidden: &[&Path], data: &Path) -> Result<Bubblewrap, Failure> {
+        probe(&config, hidden)?;
         let work = data.join("work");
-        let is_isolated = isolation == Isolation::Namespaces;
         fs::remove_dir_all(&work).ignore("files that cannot be removed do no harm");
-        let folder = if is_isolated {
-            fs::create_dir_all(&work).and_then(|()| tempfile::tempdir_in(&work))
-        } else {
-            // Use the system's temporary folder, because the command's account must reach the folder without a mount.
-            tempfile::tempdir()
-        };
-        let folder =
-            folder.map_err(|error| Failure::new(ExitCode::Error, format!("cannot use {}: {error}", work.display())))?;
+        let folder = fs::create_dir_all(&work)
+            .and_then(|()| tempfile::tempdir_in(&work))
+            .map_err(|error| Failure::new(ExitCode::Error, format!("cannot use {}: {error}", work.display())))?;
         let cgroups = Cgroups::delegated();
-        tracing::info!(is_isolated, has_cgroup = cgroups.is_some(), "the sandbox is ready");
+        tracing::info!(has_cgroup = cgroups.is_some(), "the sandbox is ready");
+        for (name, _) in config.environment.iter().filter(|(name, value)| logins::is_login(name, value)) {
+            tracing::info!("the variable {name} is a login, so only setups get it");
+        }
         let shared = Shared {
             setups: setup::Store::new(data, &config),
             dialer: Arc::new(Dialer::new(&config.private_addresses)?),
             config,
-            is_isolated,
             folder,
             cgroups,
             caches: Mutex::default(),
@@ -287,7 +208,7 @@ impl Bubblewrap {
 
     /// Whether commands reach only what a proxy permits.
     pub(crate) fn is_confined(&self) -> bool {
-        self.0.is_isolated && !self.0.config.network
+        !self.0.config.network
     }
 
     /// The rules for the connections of proxies.
@@ -310,7 +231,10 @@ impl Bubblewrap {
         // A setup always gets a copy. To observe its reads, the access times of all files are reset, and an overlay
         // would have to copy each file for that.
         let has_overlay = matches!(self.1, Checkout::Overlay) && !program.is_setup;
-        let end = self.supervise(Program { has_overlay, ..program }).await;
+        // Mask the logins in every log, because a setup can leave them in a file for the next command.
+        let secrets = logins::secrets(&self.0.config.environment);
+        let masker = program.masker.clone().with(secrets.iter().map(String::as_str));
+        let end = self.supervise(Program { has_overlay, masker, ..program }).await;
         end.map_err(|error| Failure::new(ExitCode::Error, format!("the sandbox does not work: {error}")).into())
     }
 
@@ -364,10 +288,7 @@ impl Bubblewrap {
                 .and_then(|entries| entries.map(|it| Ok(it?.path())).collect::<io::Result<Vec<_>>>());
             paths.map_err(FileError::io("read", folder))
         };
-        let folders = match self.folder().parent() {
-            Some(work) if self.0.is_isolated => list(work)?,
-            _ => vec![self.folder().to_owned()],
-        };
+        let folders = self.folder().parent().map(list).transpose()?.unwrap_or_default();
         let checkouts = folders.iter().map(|it| list(it)).collect::<Result<Vec<_>, _>>()?;
         let has_prefix =
             |path: &PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(prefix));
@@ -392,7 +313,7 @@ impl Shared {
         };
         let read = filled.as_deref().map(TempDir::path);
         let write = next.as_ref().map(|(_, it)| it.path());
-        let mut launch = Launch::new(&self.config, self.is_isolated, program, read, write)?;
+        let mut launch = Launch::new(&self.config, program, read, write)?;
         launch.channel = channel;
         let cgroup = self.cgroups.as_ref().map(|it| it.create(&self.config)).transpose()?;
         let watch::Watched { end, has_started } =
@@ -438,7 +359,7 @@ impl Sandbox for Bubblewrap {
     }
 
     fn is_isolated(&self) -> bool {
-        self.0.is_isolated
+        true
     }
 
     fn run<'a>(&'a self, task: Task<'a>) -> BoxFuture<'a, Result<TaskEnd, redlatch_client::Failure>> {

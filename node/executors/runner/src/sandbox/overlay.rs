@@ -52,9 +52,6 @@ impl Bubblewrap {
     }
 
     fn probe_overlay(&self) -> io::Result<()> {
-        if !self.0.is_isolated {
-            return Err(io::Error::other("commands run without isolation"));
-        }
         let folder = tempfile::tempdir_in(self.0.folder.path())?;
         let tree = folder.path().join("tree");
         fs::create_dir_all(tree.join("folder"))?;

@@ -19,6 +19,7 @@ use futures::future::BoxFuture;
 use redlatch_base::Ignore;
 use redlatch_client::attest::{Hosts, Setup, SetupEnd, Setups, Task, TaskEnd, self_checking};
 use redlatch_client::git::{Git, ObjectId};
+use redlatch_client::secret::MASK;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_types::{Bytes, Canonical, Digest, Name};
 use tokio::sync::OnceCell;
@@ -226,28 +227,26 @@ impl Bubblewrap {
         command: &str,
         hosts: &[Name],
     ) -> Result<(Program, PathBuf), Failure> {
-        // This needs isolation. Otherwise each command runs at a different path, and an installation breaks when it is
-        // moved.
-        let folder = tree.parent().filter(|_| self.0.is_isolated).ok_or_else(|| failed("that needs isolation"))?;
+        let folder = tree.parent().ok_or_else(|| failed("its checkout is in no folder"))?;
         let (program, archive) = self.setup_program(tree, time_limit, command, folder, false)?;
         Ok((Program { proxy: self.proxy_for(hosts), ..program }, archive))
     }
 
-    /// Runs the setup on `head`, and caches its result if it passes. Does nothing without isolation.
+    /// Runs the setup on `head`, and caches its result if it passes.
     async fn fill_setup(&self, task: Task<'_>, setup: &Setup, head: &Bytes) -> Result<(), Failure> {
-        if !self.0.is_isolated {
-            return Ok(());
-        }
         let folder = tempfile::tempdir_in(self.0.folder.path()).map_err(failed)?;
         let (program, archive) = self.setup_program(task.tree, task.time_limit, &setup.command, folder.path(), true)?;
         let end = self.run_behind_proxy(program, &setup.hosts).await?;
         if !has_passed(&end) {
             return Ok(());
         }
-        match String::from_utf8_lossy(&end.log).rsplit_once(uses::HEADING) {
-            Some((_, uses)) => self.0.setups.insert(&setup.key, head, &archive, uses).map_err(failed),
-            None => Ok(()),
-        }
+        let log = String::from_utf8_lossy(&end.log);
+        let Some((_, uses)) = log.rsplit_once(uses::HEADING) else {
+            return Ok(());
+        };
+        // If a path contains a login's secret, the log does not say which file the setup has used.
+        let uses = if uses.contains(&*String::from_utf8_lossy(MASK)) { "everything\n" } else { uses };
+        self.0.setups.insert(&setup.key, head, &archive, uses).map_err(failed)
     }
 
     /// Runs a check with its dependencies, which come from the cache or from a setup that runs first.
@@ -260,14 +259,6 @@ impl Bubblewrap {
         hosts: &Hosts,
         setup: &Setup,
     ) -> Result<(SetupEnd, TaskEnd), Failure> {
-        if !self.0.is_isolated {
-            // Run the setup and the check as one command. Without isolation each command runs at a different path, and
-            // an installation breaks when it is moved.
-            let command = self_checking(&setup.command, Path::new("../setup-pipes"))?;
-            let lines = format!("{SET_PATH}\n(\n{command}\n) >../setup.log 2>&1 || {{ cat ../setup.log; exit 1; }}\n");
-            check.before.insert_str(0, &lines);
-            return Ok((SetupEnd::Ran, self.run_program(check).await?));
-        }
         check.before.insert_str(0, &format!("{SET_PATH}\n"));
         let folder = tempfile::tempdir_in(self.0.folder.path()).map_err(failed)?;
         let cached = self.0.setups.find(&setup.key).filter(|(_, it)| Some(it) == setup.cached_commit.as_ref());

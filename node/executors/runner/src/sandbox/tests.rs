@@ -17,9 +17,7 @@ fn sandbox(change: impl FnOnce(&mut SandboxConfig)) -> (Bubblewrap, TempDir) {
         ..SandboxConfig::default()
     };
     change(&mut config);
-    let isolation = Isolation::find(&config, &[data.path()]).expect("valid");
-    assert_eq!(isolation, Isolation::Namespaces);
-    (Bubblewrap::new(config, isolation, data.path()).expect("ready"), data)
+    (Bubblewrap::new(config, &[data.path()], data.path()).expect("ready"), data)
 }
 
 /// Runs a command beside the file `a`. Returns its exit code or the reason for its stop, and its log.
@@ -57,14 +55,6 @@ fn the_name_of_the_machine_leads_to_loopback_without_an_entry_on_the_host() {
     let (sandbox, _data) = sandbox(|it| it.hidden = vec!["/etc/hosts".into()]);
     let (status, log) = run_with(&sandbox, "getent ahosts $(uname -n) && wc -l </etc/hosts", 600, Cache::None);
     assert!(status == Ok(0) && log.starts_with("127.0.0.1 ") && log.ends_with("\n2\n"), "{status:?} {log}");
-}
-
-#[test]
-fn refuses_a_toolchain_that_contains_a_key() {
-    let data = tempfile::tempdir().expect("a folder");
-    let config = SandboxConfig { toolchains: vec![data.path().to_owned()], ..SandboxConfig::default() };
-    let failure = Isolation::find(&config, &[&data.path().join("key")]).expect_err("refused");
-    assert!(failure.text.contains("a check could read"), "{}", failure.text);
 }
 
 #[test]
@@ -133,15 +123,6 @@ fn only_a_passed_run_that_fills_the_cache_changes_it() {
     assert_eq!(run("cat ~/kept", Cache::Copy(key)), "landed\n");
     assert_eq!(run("ls ~", Cache::Copy(Digest::of(b"another check"))), "");
     assert_eq!(run("ls ~", Cache::Replace(key)), "");
-}
-
-#[test]
-fn without_isolation_a_command_still_runs_and_is_not_root() {
-    let data = tempfile::tempdir().expect("a folder");
-    let sandbox =
-        Bubblewrap::new(SandboxConfig::default(), Isolation::None("a test".into()), data.path()).expect("ready");
-    assert!(!sandbox.is_isolated());
-    assert_eq!(run_with(&sandbox, "[ $(id -u) != 0 ] && cat a", 600, Cache::None), (Ok(0), "content\n".to_owned()));
 }
 
 #[test]
@@ -220,10 +201,4 @@ fn a_command_has_its_group_and_var_tmp_and_no_hidden_path() {
         tools.path().display()
     );
     assert_eq!(run_with(&sandbox, &command, 600, Cache::None).1, "check\ncontent\ntool\nproject/.venv/pytest\n");
-}
-
-#[test]
-fn names_apparmor_and_its_steps_only_where_it_restricts_namespaces() {
-    assert!(["AppArmor", "apparmor_parser"].iter().all(|it| remedy_for("1\n").contains(it)));
-    assert!(["0\n", ""].iter().all(|it| remedy_for(it).starts_with("install bubblewrap")));
 }

@@ -30,7 +30,7 @@ const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
 const PIPE_BYTES: usize = 64 * 1024;
 /// How often the watchdog adds up the memory.
 const MEMORY_INTERVAL: Duration = Duration::from_millis(200);
-/// How long output is read after the end of the command. Without isolation a daemon can keep the pipe open.
+/// How long output is read after the end of the command, while its killed processes still keep the pipe open.
 const DRAIN_TIME: Duration = Duration::from_secs(2);
 /// A shell script that joins the cgroup whose member file is `$0`, unless `$0` is empty, and then becomes the command.
 const JOIN: &str = r#"{ [ -z "$0" ] || echo $$ >"$0"; } && exec "$@""#;
@@ -116,11 +116,6 @@ fn start(launch: &mut Launch, cgroup: Option<&Cgroup>, stderr: PipeWriter) -> io
     command.env_clear().envs(&launch.variables).current_dir("/").process_group(0);
     command.stdin(launch.channel.take().map_or_else(Stdio::null, |it| OwnedFd::from(it).into()));
     command.stdout(writer).stderr(stderr);
-    if !launch.is_isolated
-        && let Some(user) = launch.user
-    {
-        command.uid(user).gid(user);
-    }
     Ok((output, Process(command.spawn()?)))
 }
 

@@ -10,6 +10,7 @@ use redlatch_types::{Bytes, HumanKeyId, Name, SubjectId};
 use super::block::Block;
 use super::builds::Builds;
 use super::check::Check;
+use super::check_edit::CheckEdit;
 use super::evidence::Evidence;
 use super::grants::{Justification, Renewal, Restoration};
 use super::parse;
@@ -24,7 +25,6 @@ use crate::client::request::Content;
 /// If a change names a file, the proposal depends on the file's content, and not on its path.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-#[expect(clippy::large_enum_variant, reason = "a command builds only one change")]
 pub enum Change {
     /// Activate a mode.
     Mode {
@@ -64,6 +64,8 @@ pub enum Change {
     /// Add a check to the constitution, or replace the check of the same name. If the check has no command and no `ci`,
     /// remove the check of that name.
     Check(Check),
+    /// Add a check, or change only the named settings of the check in force.
+    EditCheck(CheckEdit),
     /// Set or change the evidence rule.
     Evidence(Box<Evidence>),
     /// Remove the evidence rule.
@@ -165,6 +167,7 @@ impl Change {
         matches!(
             self,
             Change::Check(_)
+                | Change::EditCheck(_)
                 | Change::Protect { .. }
                 | Change::Owners(_)
                 | Change::Forge(_)
@@ -202,6 +205,7 @@ impl Change {
             Change::Evidence(it) => it.content(),
             Change::RemoveEvidence => of("propose evidence").text("remove", true),
             Change::Check(it) => it.content(),
+            Change::EditCheck(it) => it.content(),
             Change::RatifyBlock(it) => it.content(),
             Change::ArchiveBlock(repository, name) => {
                 of("block archive").texts("repository", repository.as_slice()).text("name", name)

@@ -1,4 +1,4 @@
-//! A named check, as people write it: in the file of the constitution, and for `redlatch propose check`.
+//! A named check, as people write it in the file of the constitution.
 //!
 //! This module fills in a check's defaults, validates the check, and converts it to and from its record, `CheckV1`.
 //!
@@ -267,7 +267,6 @@ impl Check {
             .texts("refs", &self.refs)
             .text("time_limit", self.time_limit)
             .texts("runners", &self.runners)
-            // A repeat must have the digest that 1.1.0 gives it, which has the options among the paths.
             .texts("paths", [self.patterns(), self.options().as_paths()].concat())
             .unless("setup", &self.setup, "")
             .texts("hosts", &self.hosts)
@@ -330,7 +329,7 @@ pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1,
 }
 
 /// The enrolled runners of a repository.
-fn runners(in_force: &InForce, repository: &str) -> Vec<String> {
+pub(super) fn runners(in_force: &InForce, repository: &str) -> Vec<String> {
     let enrolled =
         in_force.subjects.iter().filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at_optional.is_none());
     let of_repository = enrolled.filter(|runner| runner.scopes.iter().any(|scope| scope.as_str() == repository));

@@ -7,15 +7,16 @@
 use redlatch_journal::summary::TrialVerdict;
 use redlatch_types::records::CheckV1;
 
-use super::check::{Check, completed};
+use super::CheckEdit;
+use super::check::completed;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::progress::Reporter;
 use crate::trial_result::Trial;
 
 impl Client {
-    /// Tries a check, and returns the check with its overlay option set, and the result of the trial. Both are meant
-    /// for [`Client::propose_tried`].
+    /// Tries the check that results from an edit. Returns the edit with its overlay option set, and the result of the
+    /// trial. Both are meant for [`Client::propose_tried`].
     ///
     /// The trial runs a second time, with a copy, only if the default branch fails the check in an overlay.
     ///
@@ -23,17 +24,14 @@ impl Client {
     /// [`Failure`] of the trial, if the check is not valid, or if no node answers.
     pub async fn choose_checkout(
         &self,
-        check: &Check,
+        edit: &CheckEdit,
         trial: impl AsyncFn(&CheckV1) -> Result<Trial, Failure>,
-    ) -> Result<(Check, Trial), Failure> {
+    ) -> Result<(CheckEdit, Trial), Failure> {
         let in_force = self.for_call().await?.in_force().await?;
-        let repository = in_force.named_repository(&check.repository)?;
-        let with_overlay = |allows_overlay| check.clone().with_options(check.options().with_overlay(allows_overlay));
-        let record = |allows_overlay| {
-            completed(Check { repository: repository.clone(), ..with_overlay(allows_overlay) }, &in_force)
-        };
+        let with_overlay = |allows_overlay| CheckEdit { overlay: Some(allows_overlay), ..edit.clone() };
+        let record = |allows_overlay| completed(with_overlay(allows_overlay).applied(&in_force)?, &in_force);
         let try_with = async |allows_overlay| trial(&record(allows_overlay)?).await;
-        let may_use_overlay = check.ci.is_none();
+        let may_use_overlay = edit.applied(&in_force)?.ci.is_none();
         let (allows_overlay, mut result) =
             if may_use_overlay { choose(try_with, self.reporter()).await? } else { (false, try_with(false).await?) };
         // Make the result name the check that is returned. On a machine that cannot mount an overlay, the two differ:

@@ -126,12 +126,3 @@ fn a_check_and_its_setup_read_the_linked_history_and_keep_hard_links() {
     let trial = try_check(&sandbox, setup, command, true);
     assert!(trial.verdict == TrialVerdict::Sound && trial.has_used_overlay(), "{trial:?}");
 }
-
-#[test]
-fn without_isolation_a_check_gets_a_copy() {
-    let data = tempfile::tempdir().expect("a folder");
-    let sandbox =
-        Bubblewrap::new(SandboxConfig::default(), Isolation::None("a test".into()), data.path()).expect("ready");
-    let trial = try_check(&sandbox, "", "sh f*/code.sh", true);
-    assert!(trial.verdict == TrialVerdict::Sound && !trial.has_used_overlay(), "{trial:?}");
-}

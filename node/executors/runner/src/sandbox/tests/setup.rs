@@ -103,7 +103,7 @@ fn each_run_gets_a_copy_of_the_cached_result_also_after_a_restart() {
 
     let config = sandbox.0.config.clone();
     drop(sandbox);
-    let sandbox = Bubblewrap::new(config, Isolation::Namespaces, data.path()).expect("ready");
+    let sandbox = Bubblewrap::new(config, &[], data.path()).expect("ready");
     let mut commit = Commit::new(&sandbox, setup, "later");
     assert_eq!(commit.run("cat modules/a ~/b code"), (SetupEnd::Cached, "v1\nv1\nlater\n".to_owned()));
     commit.setup.cached_commit = None;
@@ -188,12 +188,32 @@ fn the_cache_stays_within_its_limit() {
 }
 
 #[test]
-fn without_isolation_the_setup_runs_before_each_check() {
-    let data = tempfile::tempdir().expect("a folder");
-    let sandbox =
-        Bubblewrap::new(SandboxConfig::default(), Isolation::None("a test".into()), data.path()).expect("ready");
-    assert_eq!(Commit::new(&sandbox, "cp code copy; echo noise", "new").run("cat copy").1, "new\n");
-    assert_eq!(Commit::new(&sandbox, "echo cause; false", "").run("echo check").1, "cause\n");
+fn only_the_setup_gets_the_logins_and_every_log_masks_them() {
+    let variables = [("INDEX", "https://me:k7Qw2ZpX9v@a.example"), ("NPM_TOKEN", "Lm4RtB8sYd"), ("PLAIN", "plain")];
+    let (sandbox, _data) =
+        sandbox(|it| it.environment = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+    let print = "echo $INDEX,$NPM_TOKEN,$PLAIN";
+    let masked = "https://[masked]@a.example,[masked],plain\n";
+    assert_eq!(run_with(&sandbox, print, 600, Cache::None).1, ",,plain\n");
+    let (how, log) = Commit::new(&sandbox, &format!("{print}; false"), "").run("true");
+    assert!(how == SetupEnd::Failed && log.contains(masked), "{how:?} {log}");
+    let (_, log) = Commit::new(&sandbox, &format!("{print} >~/left"), "").run(&format!("{print}; cat ~/left"));
+    assert_eq!(log, format!(",,plain\n{masked}"));
+}
+
+#[test]
+fn a_cached_setup_serves_no_other_commit_if_the_log_masks_a_path_that_it_has_read() {
+    let (sandbox, _data) = sandbox(|it| it.environment = [("PGPASSWORD".to_owned(), "postgres".to_owned())].into());
+    let with_schema = |schema: &str| {
+        let checked = Commit::new(&sandbox, "cp postgres.sql copy", HEAD_CODE);
+        commit(&checked.tree, &[("postgres.sql", "old")]);
+        if schema != "old" {
+            commit(&checked.tree, &[("postgres.sql", schema)]);
+        }
+        checked
+    };
+    with_schema("old").fill();
+    assert_eq!(with_schema("new").run("cat copy").1, "new\n");
 }
 
 #[test]
@@ -211,7 +231,7 @@ fn a_program_of_the_setup_serves_a_worker_but_replaces_no_program_of_the_operato
         assert!(end.status.is_ok_and(|it| it.success()), "{log}");
         log
     };
-    let (program, archive) = sandbox.lone_setup(&commit.tree, time_limit, setup, &[]).expect("isolated");
+    let (program, archive) = sandbox.lone_setup(&commit.tree, time_limit, setup, &[]).expect("a setup");
     log_of(program);
 
     let mut worker = Program::new(&commit.tree, "tac lock; of-project; of-home", time_limit);
