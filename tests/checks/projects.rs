@@ -81,6 +81,44 @@ fn only_a_landed_head_fills_the_cache_of_a_setup_and_other_dependencies_get_thei
 }
 
 #[test]
+fn dev_takes_the_commands_from_the_job_that_tests() {
+    let folder = StateFolder::new("workflow");
+    let clone = project(&folder);
+    let workflow = "
+on: push
+jobs:
+  test:
+    runs-on: ${{ matrix.os }}
+    strategy: {matrix: {os: [windows-latest, ubuntu-latest]}}
+    env: {GREETING: good day}
+    steps:
+      - uses: actions/checkout@v6
+      - run: sudo apt-get install figlet
+      - run: sh install.sh
+      - run: |
+          cp code.sh built.sh
+          sh run-tests.sh
+      - run: ./upload ${{ secrets.TOKEN }}
+";
+    std::fs::create_dir_all(clone.folder.join(".github/workflows")).expect("writable");
+    clone.commit(".github/workflows/ci.yml", workflow);
+    clone.commit("install.sh", SETUP);
+    clone.commit("run-tests.sh", "sh built.sh && test -e .venv/installed && echo \"${GREETING:?}\"\n");
+    let notes = [
+        "from the job \"test\" (os=ubuntu-latest) in .github/workflows/ci.yml",
+        "what the tests need: sudo apt-get install figlet",
+        "export GREETING='good day' && sh install.sh",
+        "cp code.sh built.sh && sh run-tests.sh",
+    ];
+    let running = dev(&clone, &["--repo", "."], &notes);
+    clone.commit("notes.md", "1");
+    clone.run("land").assert_exit(0, &[]);
+    clone.commit("code.sh", "false\n");
+    clone.run("land").assert_exit(REFUSED, &["its base passes"]);
+    stop(running);
+}
+
+#[test]
 fn the_trial_warns_of_a_useless_check_and_each_option_changes_the_organism_or_is_refused() {
     let folder = StateFolder::new("growing");
     let clone = project(&folder);

@@ -11,7 +11,7 @@ use crate::source::{self, Source};
 
 /// The workspace's crates, each with those of our crates that it may depend on. The simulator and
 /// the test crate may use all of them, and no crate may use these two.
-const EDGES: [(&str, &[&str]); 41] = [
+const EDGES: [(&str, &[&str]); 42] = [
     ("redlatch-fakes", &["types", "proto", "base", "journal", "kit"]),
     ("redlatch-kit", &["types", "journal", "ballot", "watch"]),
     ("redlatch-types", &[]),
@@ -22,6 +22,7 @@ const EDGES: [(&str, &[&str]); 41] = [
     ("redlatch-cedar", &["types"]),
     ("redlatch-promises", &["types"]),
     ("redlatch-old-tests", &[]),
+    ("redlatch-project", &[]),
     ("redlatch-test-reports", &[]),
     ("redlatch-reference", &[]),
     ("redlatch-journal", &["types"]),
@@ -93,7 +94,7 @@ const EDGES: [(&str, &[&str]); 41] = [
         "redlatch-admin",
         &[
             "types", "proto", "base", "link", "service", "journal", "tiles", "model", "node", "gate", "client",
-            "terminal",
+            "terminal", "project",
         ],
     ),
     (

@@ -13,7 +13,6 @@ mod brain;
 mod child;
 mod copy;
 mod crew;
-mod ecosystem;
 mod grow;
 mod guests;
 mod level;

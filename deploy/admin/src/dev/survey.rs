@@ -3,20 +3,30 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use redlatch_client::environment;
 use redlatch_client::git::{Git, USUAL_DEFAULTS};
 use redlatch_client::propose::Check;
+use redlatch_project::{Commands, Files, Names, Omission, Origin, Project, Reason};
 use redlatch_terminal::output;
+use redlatch_types::records::TEXT_LEN_MAX;
 
-use super::ecosystem::{Commands, Files, Names};
 use super::toolchains::Host;
 use crate::found::configs::runner::Sandbox;
+
+/// How many omissions a note names for one reason.
+const LISTED_MAX: usize = 6;
+/// How many characters of a command a note shows.
+const SHOWN_CHARS_MAX: usize = 80;
 
 /// What was found on the default branch of a project. A repository that cannot be read gives an empty survey.
 #[derive(Default)]
 pub(crate) struct Survey {
     pub(super) commands: Commands,
+    /// The job of a CI file from which the commands come.
+    origin: Option<Origin>,
+    omissions: Vec<Omission>,
     /// Commands for a project without a build file. They may be wrong, so they need a trial.
     guess: Option<Commands>,
     names: Names,
@@ -87,8 +97,11 @@ impl Survey {
             paths: &BTreeSet::from_iter(listed.split_terminator('\0').map(str::to_owned)),
             read: &read,
             has_program: &|name| std::env::split_paths(&folders).any(|it| it.join(name).is_file()),
+            python_version: &python_version,
+            command_len_max: TEXT_LEN_MAX,
         };
-        Survey { commands: files.commands(), guess: files.loose_python(), names: files.names(), trees: Vec::new() }
+        let Project { commands, origin, omissions } = Project::find(files);
+        Survey { commands, origin, omissions, guess: files.loose_python(), names: files.names(), trees: Vec::new() }
     }
 
     /// Uses the guessed commands if the project's build files have yielded no check.
@@ -106,6 +119,17 @@ impl Survey {
     /// Sentences that say where the usual commands come from, and what they leave out.
     pub(crate) fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
+        match &self.origin {
+            Some(Origin { file, job, row }) => {
+                let row = if row.is_empty() { String::new() } else { format!(" ({})", row.join(", ")) };
+                notes.push(format!("the commands come from the job {job:?}{row} in {file}"));
+            }
+            None if self.omissions.is_empty() => {}
+            None => {
+                notes.push("the CI files give no tests that can run here, so only the build files count".to_owned())
+            }
+        }
+        notes.extend(self.omissions.chunk_by(|a, b| a.reason == b.reason).map(describe));
         if !self.commands.left_out.is_empty() {
             let folders = self.commands.left_out.join(", ");
             notes.push(format!("WARNING: the check may not test the projects in {folders}; --check can name them"));
@@ -149,6 +173,46 @@ impl Survey {
         }
         sandbox
     }
+}
+
+/// The version of the user's Python, such as `3.13`. Empty without Python.
+fn python_version() -> String {
+    let printed = Command::new("python3").arg("--version").output().map(|it| it.stdout).unwrap_or_default();
+    let printed = String::from_utf8_lossy(&printed);
+    Vec::from_iter(printed.trim().trim_start_matches("Python ").split('.').take(2)).join(".")
+}
+
+/// One sentence for omissions with the same reason.
+fn describe(omissions: &[Omission]) -> String {
+    let start = omissions.first().map_or("", |it| match it.reason {
+        Reason::MissingProgram => "WARNING: install these programs, which the job starts and this machine lacks",
+        Reason::MissingService => "WARNING: the check cannot start these services here, so their tests may fail",
+        Reason::Unreadable => "WARNING: not read, because it is too large or no valid YAML",
+        Reason::Remote => "not read, because it lies in another repository",
+        Reason::OtherFiles => "left out, because it needs files of another job or repository",
+        Reason::TooLong => "WARNING: left out, because the command would be too long; move the steps into a script",
+        Reason::NotOneLine => "left out, because it does not fit on one line of a shell",
+        Reason::Secret => "left out, because it needs a secret",
+        Reason::UnknownValue => "left out, because it needs a value that only the forge has",
+        Reason::Root => "left out, because it needs root; install on this machine what the tests need",
+        Reason::OtherToolchain => "left out, because it needs another toolchain",
+        Reason::UnknownAction => "left out, because redlatch does not know the action",
+        Reason::OwnToolchain => "replaced by the programs of this machine",
+        Reason::MayFail => "left out, because the job ignores its failure",
+        Reason::NoTest => "left out, because it runs no tests",
+        Reason::AfterTests => "left out, because it follows the tests and builds nothing",
+        Reason::OtherJob => "other jobs with tests, for which redlatch propose check can add a check",
+    });
+    let shorten = |omission: &Omission| {
+        let first_line = omission.what.lines().next().unwrap_or_default();
+        let shown = String::from_iter(first_line.chars().take(SHOWN_CHARS_MAX));
+        if shown == omission.what { shown } else { format!("{shown}…") }
+    };
+    let mut listed = Vec::from_iter(omissions.iter().take(LISTED_MAX).map(shorten));
+    if omissions.len() > LISTED_MAX {
+        listed.push(format!("and {} more", omissions.len() - LISTED_MAX));
+    }
+    format!("{start}: {}", listed.join("; "))
 }
 
 /// The canonical paths of all work trees of a clone.

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::ecosystem::Names;
+use redlatch_project::Names;
+
 use crate::found::configs::runner::Sandbox;
 
 /// Reads a variable of the user.

@@ -1,12 +1,10 @@
-//! Guesses from the files of a project how to install its dependencies (the *setup*) and how to run its tests
-//! (the *check*). `redlatch dev` uses these commands if the user gives no `--setup` or `--check`.
+//! Guesses the setup and the check of a project from its build files.
 //!
 //! `Folder` has one method for each ecosystem, such as `python` or `cargo`, which returns `None` if it finds no such
 //! project. The *top* is the root folder of the repository.
 
 use std::collections::BTreeSet;
 
-use redlatch_types::records::Text;
 use toml::{Table, Value};
 
 /// Names that projects give to the dependencies of their tests.
@@ -33,6 +31,9 @@ const UNINSTALLED: [&str; 8] = ["test", "tests", "docs", "examples", "scripts", 
 const GRADLE_FETCH: &str = "allprojects { task fetchAll { doLast { configurations.findAll { it.canBeResolved }.each { \
     it.incoming.artifactView { lenient true }.files.files }; tasks.withType(JavaCompile).each { \
     if (it.hasProperty(\"javaCompiler\")) it.javaCompiler.orNull } } } }";
+/// Maven downloads a part of its test plugin only when tests start. So the setup starts the tests, with these options,
+/// which match no test method.
+pub(crate) const MAVEN_NO_TEST: &str = "-Dtest='*#none' -DfailIfNoTests=false -Dsurefire.failIfNoSpecifiedTests=false";
 /// Files that build a project or lock its dependencies. Each comes with a word that appears in any command that uses
 /// the file.
 const BUILD_FILES: [(&str, &str); 22] = [
@@ -66,48 +67,66 @@ const DEPTH_MAX: usize = 2;
 
 /// The files of a commit, and the programs of the user.
 #[derive(Clone, Copy)]
-pub(super) struct Files<'a> {
-    pub(super) paths: &'a BTreeSet<String>,
+pub struct Files<'a> {
+    /// The paths of all files.
+    pub paths: &'a BTreeSet<String>,
     /// Returns the text of a file.
-    pub(super) read: &'a dyn Fn(&str) -> String,
+    pub read: &'a dyn Fn(&str) -> String,
     /// Returns whether the user's `PATH` has a program with this name.
-    pub(super) has_program: &'a dyn Fn(&str) -> bool,
+    pub has_program: &'a dyn Fn(&str) -> bool,
+    /// Returns the version of the user's Python, such as `3.13`. Empty without Python.
+    pub python_version: &'a dyn Fn() -> String,
+    /// The most bytes of a command.
+    pub command_len_max: usize,
 }
 
 /// The commands for a project. Each may be empty.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Commands {
-    pub(super) setup: String,
-    pub(super) check: String,
+pub struct Commands {
+    /// Installs the dependencies, with the network.
+    pub setup: String,
+    /// Runs the tests, without the network.
+    pub check: String,
     /// The folders with a project that lies inside another project and needs a different check. The check does not test
     /// them.
-    pub(super) left_out: Vec<String>,
+    pub left_out: Vec<String>,
     /// The build files and lock files at the top that neither command uses.
-    pub(super) passed_over: Vec<&'static str>,
+    pub passed_over: Vec<&'static str>,
 }
 
 /// The names under which the project would be installed. The sandbox uses them to hide installed copies of the project.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Names {
+pub struct Names {
     /// Top-level packages and modules of Python.
-    pub(super) modules: BTreeSet<String>,
+    pub modules: BTreeSet<String>,
     /// Whether some of them lie below `src`.
-    pub(super) has_src: bool,
+    pub has_src: bool,
     /// Packages and programs.
-    pub(super) packages: BTreeSet<String>,
+    pub packages: BTreeSet<String>,
 }
 
 /// One folder of the repository, which may hold a project.
-struct Folder<'a> {
+pub(crate) struct Folder<'a> {
     files: Files<'a>,
     /// The folder's path with a slash at its end. Empty for the top.
     prefix: &'a str,
 }
 
 impl Files<'_> {
+    /// The text of a file. Empty if the commit has no such file.
+    pub(crate) fn text(self, path: &str) -> String {
+        let text = if self.paths.contains(path) { (self.read)(path) } else { String::new() };
+        text.trim_start_matches('\u{feff}').to_owned()
+    }
+
+    /// Whether a line can be the command of a check.
+    pub(crate) fn fits(self, line: &str) -> bool {
+        line.len() <= self.command_len_max && !line.contains(char::is_control)
+    }
+
     /// Returns the commands for the project at the top. If the top has no project, joins the commands of the projects
     /// in its folders.
-    pub(super) fn commands(self) -> Commands {
+    pub(crate) fn commands(self) -> Commands {
         // A folder's name becomes part of a shell command, so folders with special characters are skipped.
         let is_plain = |it: char| it.is_alphanumeric() || "/._-".contains(it);
         let folders = self.paths.iter().map(|it| it.rfind('/').map_or("", |at| &it[..=at]));
@@ -123,7 +142,12 @@ impl Files<'_> {
                 continue;
             }
             let is_inner = found.iter().any(|(above, _)| prefix.starts_with(above));
-            for commands in (Folder { files: self, prefix }).commands() {
+            let folder = Folder { files: self, prefix };
+            let top = Folder { files: self, prefix: "" };
+            if is_inner && top.workspace_manifests().any(|it| folder.has(it)) {
+                continue;
+            }
+            for commands in folder.commands() {
                 if !is_inner {
                     found.push((prefix, commands));
                 } else if !commands.check.is_empty() && found.iter().all(|(_, it)| it.check != commands.check) {
@@ -139,7 +163,7 @@ impl Files<'_> {
             });
             // A line that is too long for a record cannot be a command, so it is dropped.
             let line = Vec::from_iter(lines).join(" && ");
-            if Text::new(&line).is_ok() { line } else { String::new() }
+            if self.fits(&line) { line } else { String::new() }
         };
         let is_top_tested = found.iter().any(|(prefix, it)| prefix.is_empty() && !it.check.is_empty());
         let setup = joined(|it| &it.setup);
@@ -153,7 +177,7 @@ impl Files<'_> {
 
     /// The commands for Python tests in a repository without a build file. `None` if the repository has a build file or
     /// a Makefile, or has no such tests.
-    pub(super) fn loose_python(self) -> Option<Commands> {
+    pub fn loose_python(self) -> Option<Commands> {
         let has_build_file = BUILD_FILES.iter().any(|(file, _)| self.paths.contains(*file));
         let is_test = |path: &&String| {
             let name = path.rsplit('/').next().unwrap_or(path);
@@ -180,7 +204,7 @@ impl Files<'_> {
     }
 
     /// Collects the project's names from its Python modules, its Go programs, and the manifests at the top.
-    pub(super) fn names(self) -> Names {
+    pub fn names(self) -> Names {
         let mut names = Names::default();
         let top = Folder { files: self, prefix: "" };
         for path in self.paths {
@@ -223,17 +247,25 @@ fn commands(setup: impl Into<String>, check: impl Into<String>) -> Option<Comman
     Some(Commands { setup: setup.into(), check: check.into(), ..Commands::default() })
 }
 
+/// The command with which this Gradle downloads all dependencies.
+pub(crate) fn gradle_fetch(program: &str) -> String {
+    // The configuration cache, which new projects switch on, forbids a task to read its project.
+    let options = "-q -Dorg.gradle.configuration-cache=false -I /tmp/fetch";
+    format!("echo '{GRADLE_FETCH}' >/tmp/fetch && {program} {options} fetchAll")
+}
+
 impl Folder<'_> {
-    fn has(&self, name: &str) -> bool {
+    /// Calls `call` with the folder at this path, which has no slash at its end.
+    pub(crate) fn at<T>(files: Files<'_>, path: &str, call: impl FnOnce(&Folder<'_>) -> T) -> T {
+        call(&Folder { files, prefix: format!("{path}/").trim_start_matches('/') })
+    }
+
+    pub(crate) fn has(&self, name: &str) -> bool {
         self.files.paths.contains(&format!("{}{name}", self.prefix))
     }
 
-    fn text(&self, name: &str) -> String {
-        if self.has(name) {
-            (self.files.read)(&format!("{}{name}", self.prefix)).trim_start_matches('\u{feff}').to_owned()
-        } else {
-            String::new()
-        }
+    pub(crate) fn text(&self, name: &str) -> String {
+        self.files.text(&format!("{}{name}", self.prefix))
     }
 
     fn toml(&self, name: &str) -> Value {
@@ -256,7 +288,17 @@ impl Folder<'_> {
         all.into_iter()
     }
 
-    fn python(&self) -> Option<Commands> {
+    /// The names of the manifests whose projects a workspace in this folder tests together.
+    fn workspace_manifests(&self) -> impl Iterator<Item = &'static str> + use<> {
+        let all = [
+            ("package.json", self.has("pnpm-workspace.yaml") || !self.package()["workspaces"].is_null()),
+            ("pyproject.toml", at(&self.toml("pyproject.toml"), "tool.uv.workspace").is_some()),
+            ("go.mod", self.has("go.work")),
+        ];
+        all.into_iter().filter(|it| it.1).map(|it| it.0)
+    }
+
+    pub(crate) fn python(&self) -> Option<Commands> {
         let project = self.toml("pyproject.toml");
         let extra = test_name(at(&project, "project.optional-dependencies"));
         let group = test_name(at(&project, "dependency-groups"));
@@ -277,8 +319,9 @@ impl Folder<'_> {
         let option = |name: &str, value: Option<&str>| value.map(|it| format!(" --{name} {it}")).unwrap_or_default();
         let setup = if self.has("uv.lock") {
             format!(
-                "{} sync --frozen{}{} && {} pip install -q pytest",
+                "{} sync --frozen{}{}{} && {} pip install -q pytest",
                 tool("uv"),
+                if at(&project, "tool.uv.workspace").is_some() { " --all-packages" } else { "" },
                 option("extra", extra),
                 option("group", group),
                 tool("uv").rsplit(' ').next()?
@@ -342,40 +385,59 @@ impl Folder<'_> {
     fn node(&self) -> Option<Commands> {
         let package = self.package();
         let script = package["scripts"]["test"].as_str().filter(|it| !it.contains("no test specified"));
+        let is_workspace = self.workspace_manifests().any(|it| it == "package.json");
+        let (name, setup) = self.node_manager();
+        let run = match name {
+            // `bun test` starts Bun's own test runner. Only `bun run test` starts the project's script.
+            "bun" if script.is_some() => "run test",
+            _ if script.is_some() => "test",
+            "bun" => "test",
+            _ if !is_workspace => return None,
+            "npm" => "test --workspaces --if-present",
+            "pnpm" => "--recursive test",
+            _ if self.has(".yarnrc.yml") => "workspaces foreach --all run test",
+            _ => "workspaces run test",
+        };
+        commands(setup, format!("{name} {run}"))
+    }
+
+    /// The project's package manager, and the command that installs the dependencies with it.
+    pub(crate) fn node_manager(&self) -> (&'static str, String) {
+        let package = self.package();
         let pinned = package["packageManager"].as_str().unwrap_or_default();
         // The `packageManager` of `package.json` decides. Without it, the lock file shows the package manager.
         let uses = |name, lock| pinned.starts_with(name) || (pinned.is_empty() && self.has(lock));
-        let is_bun = uses("bun", "bun.lock") || uses("bun", "bun.lockb");
-        if script.is_none() && !is_bun {
-            return None;
-        }
-        let (name, install) = if is_bun {
+        let (name, install) = if uses("bun", "bun.lock") || uses("bun", "bun.lockb") {
             ("bun", "install")
-        } else if uses("pnpm", "pnpm-lock.yaml") {
+        } else if uses("pnpm", "pnpm-lock.yaml") || uses("pnpm", "pnpm-workspace.yaml") {
             ("pnpm", "install")
         } else if uses("yarn", "yarn.lock") {
             ("yarn", if self.has(".yarnrc.yml") { "install" } else { "install --frozen-lockfile" })
         } else if self.has("package-lock.json") || self.has("npm-shrinkwrap.json") {
-            return commands("npm ci", "npm test");
+            return ("npm", "npm ci".to_owned());
         } else {
-            return commands("npm install", "npm test");
+            return ("npm", "npm install".to_owned());
         };
-        // `pinned` has the form `NAME@VERSION+HASH`.
-        let version = pinned
-            .split(['@', '+'])
-            .nth(1)
+        let manager = self.install_manager(name).map(|it| format!("{it} && ")).unwrap_or_default();
+        (name, format!("{manager}{name} {install}"))
+    }
+
+    /// The command that installs pnpm, Yarn or Bun. `None` if the user has it, and the project pins no version.
+    pub(crate) fn install_manager(&self, name: &str) -> Option<String> {
+        let package = self.package();
+        // The value has the form `NAME@VERSION+HASH`.
+        let version = package["packageManager"]
+            .as_str()
+            .and_then(|it| it.strip_prefix(name)?.split(['@', '+']).nth(1))
             .filter(|version| version.chars().all(|c| c.is_ascii_alphanumeric() || ".-".contains(c)));
-        let install_manager = match version {
+        match version {
             Some(version) if name == "yarn" && !version.starts_with("1.") => {
-                format!("{INSTALL_PROGRAM} @yarnpkg/cli-dist@{version} && ")
+                Some(format!("{INSTALL_PROGRAM} @yarnpkg/cli-dist@{version}"))
             }
-            Some(version) => format!("{INSTALL_PROGRAM} {name}@{version} && "),
-            None if (self.files.has_program)(name) => String::new(),
-            None => format!("{INSTALL_PROGRAM} {name} && "),
-        };
-        // `bun test` starts Bun's own test runner. Only `bun run test` starts the project's script.
-        let run = if is_bun && script.is_some() { "run test" } else { "test" };
-        commands(format!("{install_manager}{name} {install}"), format!("{name} {run}"))
+            Some(version) => Some(format!("{INSTALL_PROGRAM} {name}@{version}")),
+            None if (self.files.has_program)(name) => None,
+            None => Some(format!("{INSTALL_PROGRAM} {name}")),
+        }
     }
 
     fn cargo(&self) -> Option<Commands> {
@@ -383,16 +445,24 @@ impl Folder<'_> {
     }
 
     fn go(&self) -> Option<Commands> {
-        if self.has("go.mod") { commands("go mod download", "go test ./...") } else { None }
+        // `./...` stops at the border of a module, so a workspace needs a pattern for each module.
+        let workspace = self.text("go.work");
+        let modules = workspace.lines().filter(|it| !it.contains("=>")).filter_map(|line| {
+            let path = line.trim().trim_start_matches("use").split_whitespace().next()?.trim_end_matches('/');
+            let is_plain = path.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it));
+            (is_plain && (path == "." || path.starts_with("./"))).then(|| format!(" {path}/..."))
+        });
+        match String::from_iter(modules) {
+            patterns if !patterns.is_empty() => commands("go mod download", format!("go test{patterns}")),
+            _ if self.has("go.mod") => commands("go mod download", "go test ./..."),
+            _ => None,
+        }
     }
 
-    /// Maven downloads a part of its test plugin only when tests start. So the setup starts the tests, with a filter
-    /// that matches no test method.
     fn maven(&self) -> Option<Commands> {
         let program = if self.has("mvnw") { "./mvnw" } else { "mvn" };
-        let select_no_test = "-Dtest='*#none' -DfailIfNoTests=false -Dsurefire.failIfNoSpecifiedTests=false";
         if self.has("pom.xml") {
-            commands(format!("{program} -B -q test {select_no_test}"), format!("{program} -B -o test"))
+            commands(format!("{program} -B -q test {MAVEN_NO_TEST}"), format!("{program} -B -o test"))
         } else {
             None
         }
@@ -403,14 +473,11 @@ impl Folder<'_> {
             .iter()
             .any(|it| self.has(it));
         let program = if self.has("gradlew") { "./gradlew --no-daemon" } else { "gradle --no-daemon" };
-        // The configuration cache, which new projects switch on, forbids a task to read its project.
-        let options = "-q -Dorg.gradle.configuration-cache=false -I /tmp/fetch";
-        let setup = format!("echo '{GRADLE_FETCH}' >/tmp/fetch && {program} {options} fetchAll");
-        if is_used { commands(setup, format!("{program} --offline test")) } else { None }
+        if is_used { commands(gradle_fetch(program), format!("{program} --offline test")) } else { None }
     }
 
     /// Whether the folder has a file below one of these folders.
-    fn has_folder(&self, names: &[&str]) -> bool {
+    pub(crate) fn has_folder(&self, names: &[&str]) -> bool {
         let mut inner = self.files.paths.iter().filter_map(|it| it.strip_prefix(self.prefix)?.split_once('/'));
         inner.any(|(folder, _)| names.contains(&folder))
     }
@@ -455,6 +522,8 @@ mod tests {
             paths: &files.iter().map(|it| it.0.to_owned()).collect(),
             read: &text,
             has_program: &|name| ["uv", "yarn"].contains(&name),
+            python_version: &String::new,
+            command_len_max: 1_024,
         })
     }
 
@@ -513,6 +582,25 @@ mod tests {
             assert!(found.setup.contains(setup) && found.check.ends_with(check), "{found:?}");
         }
         assert_eq!(with_files(&["README", "requirements.txt"], |it| it.commands()), Commands::default());
+    }
+
+    #[test]
+    fn tests_all_members_of_a_workspace() {
+        let member = r#"a/package.json={"scripts": {"test": "jest"}}"#;
+        let table: [(&[&str], &str, &str); 5] = [
+            (&["uv.lock", "pyproject.toml=[tool.uv.workspace]", "a/test_a.py"], "--all-packages", "-m pytest"),
+            (&[r#"package.json={"workspaces": ["a"]}"#, member], "npm install", "npm test --workspaces --if-present"),
+            (&[r#"package.json={"workspaces": ["a"]}"#, "yarn.lock", member], "yarn", "yarn workspaces run test"),
+            (&["package.json={}", "pnpm-workspace.yaml", member], "pnpm install", "pnpm --recursive test"),
+            (&["go.work=use (\n\t./a // x\n)\nuse ./b/c", "a/go.mod"], "go mod download", "go test ./a/... ./b/c/..."),
+        ];
+        for (files, setup, check) in table {
+            let found = with_files(files, |it| it.commands());
+            assert!(
+                found.setup.contains(setup) && found.check.ends_with(check) && found.left_out.is_empty(),
+                "{found:?}"
+            );
+        }
     }
 
     #[test]

@@ -1,0 +1,533 @@
+//! Turns a job into a setup and a check.
+//!
+//! ```text
+//!   steps ─▶ statements ─▶ what each does ─┬─▶ setup: tools, installations, downloads for the tests
+//!                                          ├─▶ check: services, builds, tests
+//!                                          └─▶ omissions
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::command::{Command, Kind, is_assignment, join};
+use crate::downloads::{self, PYTHON_MANAGERS};
+use crate::ecosystem::{Files, Folder};
+use crate::expression::is_unknown;
+use crate::job::{Job, Step, Variables, with_own_python};
+use crate::outcome::{Omission, Reason};
+use crate::script::{Statement, Words, has_part, has_word, is_variable_name, quote, statements};
+use crate::services;
+
+/// Variables of a forge that have a counterpart in the sandbox.
+const FORGE_VARIABLES: [(&str, &str); 7] = [
+    ("GITHUB_WORKSPACE", "\"$PWD\""),
+    ("CI_PROJECT_DIR", "\"$PWD\""),
+    ("RUNNER_TEMP", "\"$HOME\""),
+    ("RUNNER_OS", "Linux"),
+    ("GITHUB_OUTPUT", "/dev/null"),
+    ("GITHUB_STEP_SUMMARY", "/dev/null"),
+    ("GITHUB_ACTIONS", "true"),
+];
+/// Programs that build. Only they, and the programs of the project, are still taken after the last test.
+const BUILD_PROGRAMS: &str = "cargo go make cmake ninja meson cc c++ gcc g++ clang clang++ $CC $CXX";
+/// Programs that stay in the check, even if an installation follows them. The check must read the sources itself, and
+/// only the check has the services.
+const CHECK_PROGRAMS: &str = "cargo go make cmake ninja meson gcc g++ cc psql createdb createuser pg_isready redis-cli";
+/// The most statements of a job that are read. No command could hold more.
+const LINES_MAX: usize = 200;
+const SHELL_COMMANDS: &str = "[ [[ test exit eval command type trap wait read local declare return exec time";
+
+/// The commands for a job.
+#[derive(Default)]
+pub(crate) struct Plan {
+    pub(crate) setup: String,
+    /// Empty if no test of the job can run here.
+    pub(crate) check: String,
+    /// How many statements of the check run tests.
+    pub(crate) tests: usize,
+    /// The omissions that are tests, or that no test can run without.
+    pub(crate) obstacles: Vec<Omission>,
+    pub(crate) omissions: Vec<Omission>,
+}
+
+/// A statement of a job.
+#[derive(Clone)]
+struct Line {
+    /// The number of its step. `None` if the statement exports a variable for all later steps.
+    step: Option<usize>,
+    /// The folder in which it runs, as far as that is known.
+    folder: String,
+    text: String,
+    kind: Kind,
+    /// Whether the statement needs neither `set -e` nor bash.
+    is_plain: bool,
+    /// Its commands, and then the commands behind them.
+    commands: Vec<Words>,
+    /// The commands that the setup runs for it.
+    downloads: Vec<String>,
+}
+
+struct Planner<'a> {
+    files: Files<'a>,
+    job: &'a Job,
+    lines: Vec<Line>,
+    /// For each step, the commands that enter its folder and set its variables.
+    openings: Vec<Vec<String>>,
+    /// The variables whose values only a run on the forge has.
+    unknown: BTreeMap<String, Reason>,
+    /// All scripts and names of variables of the job.
+    source: String,
+    plan: Plan,
+}
+
+pub(crate) fn plan(files: Files<'_>, job: &Job) -> Plan {
+    let variables = job.steps.iter().flat_map(|it| &it.variables).chain(&job.variables);
+    let source = job.steps.iter().map(|it| &it.script).chain(variables.map(|it| &it.0));
+    let mut planner = Planner {
+        files,
+        job,
+        lines: Vec::new(),
+        openings: Vec::new(),
+        unknown: BTreeMap::new(),
+        source: String::from_iter(source.flat_map(|it| [it, "\n"])),
+        plan: Plan { omissions: job.omissions.clone(), ..Plan::default() },
+    };
+    let exports = planner.export(&job.variables);
+    job.steps.iter().for_each(|it| planner.read(it));
+    planner.trim();
+    planner.finish(exports)
+}
+
+fn unknown_reason(text: &str) -> Option<Reason> {
+    let is_secret = text.contains("secrets.") || text.contains("github.token");
+    is_unknown(text).then_some(if is_secret { Reason::Secret } else { Reason::UnknownValue })
+}
+
+impl Planner<'_> {
+    fn omit(&mut self, what: &str, reason: Reason) {
+        self.plan.omissions.push(Omission::new(what, reason));
+    }
+
+    fn quote(&self, value: &str) -> String {
+        quote(value, |name| {
+            self.job.expands_variables
+                || value.contains(&format!("${{{name}}}")) && has_word("GITHUB_WORKSPACE HOME", name)
+        })
+    }
+
+    /// The commands that export these variables.
+    fn export(&mut self, variables: &Variables) -> Vec<String> {
+        let (mut texts, mut derived) = (Vec::new(), Vec::new());
+        for (at, (name, value)) in variables.iter().enumerate() {
+            // Colours disturb the readers of reports, and the sandbox has its own places for caches and programs.
+            let is_unwanted = has_part("color colors cache gopath gocache image docker ff", name)
+                || has_word("CARGO_HOME GRADLE_USER_HOME UV_SYSTEM_PYTHON CI", name);
+            let value = services::on_localhost(name, value.trim_end(), &self.job.services).replace(['\n', '\t'], " ");
+            // GitLab fills such a variable from the project's settings.
+            let is_passed_on =
+                self.job.expands_variables && value.trim_matches(['$', '{', '}']) == name && value != *name;
+            if is_unwanted || !is_variable_name(name) || variables[at + 1..].iter().any(|it| it.0 == *name) {
+                continue;
+            } else if let Some(reason) = unknown_reason(&value).or(is_passed_on.then_some(Reason::Secret)) {
+                self.unknown.insert(name.clone(), reason);
+                self.omit(&format!("${name}"), reason);
+                continue;
+            }
+            let value = if name == "TOXENV" { with_own_python(&value, self.files) } else { value };
+            let assignment = downloads::own_version(&format!("{name}={}", self.quote(&value)), self.files);
+            // One `export` expands all its values before it sets the first variable.
+            if value.contains('$') { derived.push(format!("export {assignment}")) } else { texts.push(assignment) }
+        }
+        (!texts.is_empty()).then(|| format!("export {}", texts.join(" "))).into_iter().chain(derived).collect()
+    }
+
+    fn read(&mut self, step: &Step) {
+        let mut folder = join("", &step.folder);
+        let parsed = statements(&step.script).filter(|_| !is_unknown(&folder));
+        let Some(parsed) = parsed else {
+            let reason = unknown_reason(&folder).unwrap_or(Reason::NotOneLine);
+            return self.leave_out(&step.script, reason, step.script.contains("test"));
+        };
+        let path = if step.folder.starts_with(['/', '$']) { step.folder.clone() } else { folder.clone() };
+        let dot = if path.starts_with('-') { "./" } else { "" };
+        let mut opening = Vec::from_iter((!path.is_empty()).then(|| format!("cd {dot}{}", self.quote(&path))));
+        if !parsed.is_empty() {
+            opening.extend(self.export(&step.variables));
+        }
+        self.openings.push(opening);
+        let (count, mut lines) = (parsed.len(), Vec::<Line>::new());
+        for (at, statement) in parsed.into_iter().enumerate() {
+            if self.lines.len() + lines.len() >= LINES_MAX {
+                self.omit(&statement.text(), Reason::TooLong);
+                break;
+            }
+            let Some(mut line) = self.line(statement, &mut folder) else { continue };
+            // A false condition fails a step only at its end. This statement may become the last one of its phase.
+            if at + 1 < count && !line.text.ends_with(['}', ')']) && !line.is_plain && line.text.contains(" && ") {
+                line.text += "; :";
+            }
+            let assigned = lines.iter().filter(|it| it.step.is_some()).flat_map(|it| &it.commands).flatten();
+            let mut assigned = assigned.filter(|it| is_assignment(it)).filter_map(|it| it.split('=').next());
+            if line.step.is_none() && assigned.any(|name| mentions(&line.text, name)) {
+                self.omit(&line.text, Reason::UnknownValue);
+            } else {
+                lines.push(line);
+            }
+        }
+        // A variable for later steps takes effect after its own step.
+        let (own, exports): (Vec<Line>, Vec<Line>) = lines.into_iter().partition(|it| it.step.is_some());
+        self.lines.extend(own.into_iter().chain(exports));
+    }
+
+    fn leave_out(&mut self, text: &str, reason: Reason, is_obstacle: bool) {
+        self.omit(text, reason);
+        self.plan.obstacles.extend(is_obstacle.then(|| Omission::new(text, reason)));
+    }
+
+    /// Classifies and adapts a statement. Follows a `cd` in `folder`.
+    fn line(&mut self, mut statement: Statement, folder: &mut String) -> Option<Line> {
+        let (files, written) = (self.files, statement.text());
+        let chooses_environment = self.source.contains("TOXENV") || self.source.contains("tox-gh");
+        let mut step = Some(self.openings.len() - 1);
+        let (mut kind, mut commands, mut behind, mut needed) = (Kind::Silent, Vec::new(), Vec::new(), Vec::new());
+        let is_simple = statement.is_simple();
+        for words in statement.commands() {
+            if let Some(export) = as_export(words).filter(|_| is_simple) {
+                (*words, step) = (vec!["export".to_owned(), export], None);
+            }
+            downloads::use_own_programs(words, files);
+            let command = Command::new(words);
+            let inner = command.behind(files, folder);
+            let own = command.kind(&inner);
+            match (own, command.program()) {
+                (Kind::Install, _) => downloads::adapt_install(words, files, folder),
+                (Kind::Other | Kind::Test, _) => {
+                    needed.extend(downloads::split(words, files, folder, chooses_environment));
+                    needed.extend(inner.iter().filter_map(|it| download_behind(it, files, folder)));
+                }
+                (_, "cd" | "pushd") => *folder = join(folder, command.operands().first().unwrap_or(&"")),
+                (_, "mkdir") if !command.has("-p") => words.insert(command.at + 1, "-p".to_owned()),
+                _ => {}
+            }
+            if words.is_empty() {
+                words.push("true".to_owned());
+            } else {
+                kind = kind.max(own);
+            }
+            commands.push(words.clone());
+            behind.extend(inner);
+        }
+        let text = statement.text();
+        let mentions = |name: &str| mentions(&text, name);
+        let obstacle = unknown_reason(&text)
+            .or(self.unknown.iter().find(|it| mentions(it.0)).map(|it| *it.1))
+            .or((mentions("GITHUB_ENV") || mentions("GITHUB_PATH")).then_some(Reason::UnknownValue))
+            .or(text.contains(char::is_control).then_some(Reason::NotOneLine))
+            .or((kind == Kind::Download && commands.len() > 1 && !text.contains("tar "))
+                .then_some(Reason::OwnToolchain));
+        match (kind, obstacle) {
+            (Kind::Silent, _) => return None,
+            (Kind::Condition, None) => kind = Kind::Other,
+            (Kind::Omitted(Reason::OtherFiles), _) => {}
+            (Kind::Omitted(reason), _) | (_, Some(reason)) => {
+                let is_test = kind == Kind::Test || (reason == Reason::OtherToolchain && has_part("test", &text));
+                // Later commands cannot use a variable that this statement sets.
+                let assigned = written.trim_start_matches("export ").split_once('=').filter(|_| kind == Kind::Context);
+                self.unknown.extend(assigned.map(|it| (it.0.to_owned(), reason)));
+                self.leave_out(&written, reason, is_test);
+                return None;
+            }
+            _ => {}
+        }
+        let is_plain = is_simple && !commands.iter().any(needs_bash);
+        commands.extend(behind);
+        Some(Line { step, folder: folder.clone(), text, kind, is_plain, commands, downloads: needed })
+    }
+
+    /// Removes the lines that cannot run, or that the tests do not need.
+    fn trim(&mut self) {
+        let mut kept = Vec::<Line>::new();
+        // Whether the job has fetched files that the check cannot have. Later steps may need these files.
+        let mut lacks_files = false;
+        for mut line in std::mem::take(&mut self.lines) {
+            let has = |kind: Kind| kept.iter().any(|it| it.kind == kind);
+            let is_test = line.kind == Kind::Test;
+            lacks_files |= matches!(line.kind, Kind::Omitted(_)) || (line.kind == Kind::Download && has(Kind::Test));
+            let missing = self.missing_program(&line, &kept);
+            if lacks_files {
+                self.leave_out(&line.text, Reason::OtherFiles, is_test);
+            } else if line.kind == Kind::Install
+                && has(Kind::Other)
+                && has_word("make cmake ninja meson", line.command().program())
+            {
+                // After a build, this installs the project itself. Without a prefix, it would write to `/usr`.
+                line.kind = Kind::Other;
+                if has_part("prefix destdir", &self.source) {
+                    kept.push(line)
+                } else {
+                    self.omit(&line.text, Reason::Root)
+                }
+            } else if let Some(program) = missing {
+                self.omit(&program, Reason::MissingProgram);
+                // Without its first test the check would be empty. The trial then shows the failure.
+                if has(Kind::Test) {
+                    self.leave_out(&line.text, Reason::OtherToolchain, is_test)
+                } else {
+                    kept.push(line)
+                }
+            } else {
+                kept.push(line);
+            }
+        }
+        let Some(last) = kept.iter().rposition(|it| it.kind == Kind::Test) else { return };
+        let after = kept.split_off(last + 1);
+        for line in after {
+            let command = line.command();
+            let builds = has_word(BUILD_PROGRAMS, command.program()) || command.path().contains('/');
+            let is_wanted = (builds || line.step == kept[last].step)
+                && !has_word("mvn mvnw gradlew", command.program())
+                && !has_part("coverage cover cov", &line.text)
+                && self.missing_program(&line, &kept).is_none();
+            if line.kind < Kind::Other || (line.kind == Kind::Other && is_wanted) {
+                kept.push(line);
+            } else {
+                self.omit(&line.text, Reason::AfterTests);
+            }
+        }
+        // Building a tool takes minutes, so drop the tools that only omitted commands have used.
+        let used =
+            String::from_iter(kept.iter().filter(|it| it.kind != Kind::Install).flat_map(|it| it.commands.concat()));
+        kept.retain(|line| {
+            let command = line.command();
+            let is_used =
+                |it: &&str| it.split(['/', '@', '-']).any(|it| it.len() > 3 && it != "cargo" && used.contains(it));
+            let is_tool = has_word("cargo go", command.program()) && command.has("install");
+            !is_tool || command.operands().iter().skip(1).any(|it| it.starts_with(['.', '$']) || is_used(it))
+        });
+        self.lines = kept;
+    }
+
+    /// The program of a line, if neither this machine nor the setup has it.
+    fn missing_program(&self, line: &Line, earlier: &[Line]) -> Option<String> {
+        let command = line.command();
+        let subcommand = command.operands().first().map(|it| format!("cargo-{it}"));
+        let is_plugin = |_: &String| {
+            let own = "test build check run fetch install update generate-lockfile clean tree metadata package rustc";
+            command.program() == "cargo" && !has_word(own, command.operands()[0])
+        };
+        let name = subcommand.filter(is_plugin).unwrap_or(command.first().to_owned());
+        let installs_programs =
+            |it: &Line| it.kind == Kind::Install && !has_word("cargo go npm", it.command().program());
+        let is_provided = name.contains(['/', '$'])
+            || has_word(SHELL_COMMANDS, &name)
+            || has_word(&format!("{PYTHON_MANAGERS} uvx pip pip3 pytest tox nox pnpm yarn bun bunx"), &name)
+            || earlier.iter().any(|it| it.text.contains(&name) && (it.kind == Kind::Install || !it.is_plain))
+            || (earlier.iter().any(installs_programs) && !has_word("bundle ruby rake mvn gradle go cargo", &name));
+        (line.kind >= Kind::Other && line.is_plain && !is_provided && !(self.files.has_program)(&name)).then_some(name)
+    }
+
+    /// The commands that install what the job takes from its runner or from an action: package managers, an environment
+    /// of Python, and the project's dependencies.
+    fn tools(&self) -> Vec<String> {
+        let all = || self.lines.iter().flat_map(|line| line.commands.iter().map(move |it| (line, Command::new(it))));
+        let starting = |list: &str| all().find(|(_, it)| has_word(list, it.first()) || has_word(list, it.program()));
+        let installs = |list: &str| {
+            let is_local = |it: &Command| it.kind(&[]) == Kind::Install && !it.has("-g --global config");
+            all().any(|(_, it)| has_word(list, it.program()) && is_local(&it))
+        };
+        let is_installed =
+            |name: &str| self.lines.iter().any(|it| it.kind == Kind::Install && it.text.contains(&format!(" {name}")));
+        let mut tools = Vec::new();
+        let has_pip = starting("pip").is_some();
+        let wanted = PYTHON_MANAGERS.split(' ').filter(|it| starting(&it.replace("uv", "uv uvx")).is_some());
+        let runners = ["tox", "nox"].into_iter().filter(|name| !has_pip && all().any(|(_, it)| it.first() == *name));
+        let wanted = Vec::from_iter(wanted.chain(runners).filter(|it| !(self.files.has_program)(it)));
+        if !wanted.is_empty() {
+            tools.push(format!("python3 -m venv ~/.local && ~/.local/bin/pip install -q {}", wanted.join(" ")));
+        }
+        if has_pip || all().any(|(_, it)| it.program() == "uv" && it.has("pip")) {
+            let has_groups = all().any(|(_, it)| it.program() == "pip" && it.has("--group"));
+            tools.push(format!("python3 -m venv .venv{}", if has_groups { " && pip install -q -U pip" } else { "" }));
+        }
+        let mut add = |line: &Line, command: &dyn Fn(&Folder<'_>) -> Option<String>| {
+            let command = Folder::at(self.files, &line.folder, command).filter(|it| !it.is_empty());
+            let folder = quote(&format!("./{}", line.folder), |_| false);
+            tools.extend(command.map(|it| if line.folder.is_empty() { it } else { format!("(cd {folder} && {it})") }));
+        };
+        let needs_packages = !installs("npm pnpm yarn bun");
+        for name in ["pnpm", "yarn", "bun"].into_iter().filter(|it| !needs_packages && !is_installed(it)) {
+            starting(name).inspect(|(line, _)| add(line, &|it| it.install_manager(name)));
+        }
+        if let Some((line, _)) = starting("npm npx pnpm yarn bun").filter(|_| needs_packages) {
+            add(line, &|it| it.has("package.json").then(|| it.node_manager().1));
+        }
+        if let Some((line, _)) = starting("bundle rake rspec").filter(|_| !installs("bundle")) {
+            add(line, &|it| {
+                (it.has("Gemfile") || self.source.contains("BUNDLE_GEMFILE")).then(|| "bundle install".to_owned())
+            });
+        }
+        if let Some((line, _)) =
+            starting("pytest").filter(|_| !has_pip && starting(&format!("{PYTHON_MANAGERS} uvx")).is_none())
+        {
+            let usual = "python3 -m venv .venv && pip install -q pytest";
+            add(line, &|it| Some(it.python().map_or(usual.to_owned(), |it| it.setup)));
+        }
+        tools
+    }
+
+    /// Divides the lines between the setup and the check.
+    fn phases(&self) -> (Vec<Line>, Vec<Line>) {
+        let first_test = self.lines.iter().position(|it| it.kind == Kind::Test).unwrap_or_default();
+        let is_fetch = |it: &Line| matches!(it.kind, Kind::Install | Kind::Download);
+        // An installation may need what comes before it, so that goes into the setup too.
+        let setup_end = self.lines[..first_test].iter().rposition(is_fetch).unwrap_or_default();
+        let (mut setup, mut check, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
+        for (at, line) in self.lines.iter().enumerate() {
+            let stays = line.text.ends_with("& }") || has_word(CHECK_PROGRAMS, line.command().program());
+            let is_early = line.kind == Kind::Other && at < setup_end && !stays;
+            let downloads = line.downloads.iter().filter(|it| seen.insert((&line.folder, *it)));
+            setup.extend(downloads.map(|it| Line {
+                text: it.clone(),
+                kind: Kind::Install,
+                is_plain: true,
+                ..line.clone()
+            }));
+            if is_fetch(line) || is_early || line.kind < Kind::Other {
+                setup.push(line.clone());
+            }
+            if !is_fetch(line) && !is_early {
+                check.push(line.clone());
+            }
+        }
+        // A run with an empty log does not pass, and a project's own script may print nothing.
+        let mut tests = self.lines.iter().filter(|it| it.kind == Kind::Test);
+        if tests.all(|it| it.is_plain && self.files.paths.contains(&join(&it.folder, it.command().path()))) {
+            let text = "echo ok".to_owned();
+            check.push(Line { step: None, text, kind: Kind::Other, ..self.lines[first_test].clone() });
+        }
+        (setup, check)
+    }
+
+    /// Writes the commands `first`, and then the lines, as one line for `/bin/sh`.
+    fn render(&self, first: &[String], lines: &[Line]) -> String {
+        let is_needed = |(at, line): &(usize, &Line)| {
+            let is_local = line.kind == Kind::Context && line.step.is_some();
+            let later = lines[*at..].iter().take_while(|it| !is_local || it.step == line.step);
+            later.into_iter().any(|it| it.kind >= if is_local { Kind::Preparation } else { Kind::Other })
+        };
+        let end = lines.iter().rposition(|it| it.kind >= Kind::Other).map_or(0, |at| at + 1);
+        let lines = Vec::from_iter(lines[..end].iter().enumerate().filter(is_needed).map(|it| it.1));
+        let is_plain = lines.iter().all(|it| it.is_plain);
+        // Inside `a && b`, the shell ignores `set -e`. So a loop or a condition needs semicolons around it.
+        let separator = if is_plain { " && " } else { "; " };
+        let guarded = |it: &String| if !is_plain && it.contains(" && ") { format!("{it} || exit") } else { it.clone() };
+        let mut parts = Vec::from_iter(first.iter().map(guarded));
+        let steps = Vec::from_iter(lines.chunk_by(|a, b| a.step == b.step));
+        for (at, step) in steps.iter().enumerate() {
+            let opening = step[0].step.map_or(&[][..], |it| &self.openings[it]);
+            let texts = step.iter().map(|it| if it.is_plain { guarded(&it.text) } else { it.text.clone() });
+            let texts = opening.iter().cloned().chain(texts);
+            let text = Vec::from_iter(texts).join(separator);
+            let has_state = !opening.is_empty() || step.iter().any(|it| it.kind == Kind::Context || !it.is_plain);
+            let needs_shell = has_state && step[0].step.is_some() && at + 1 < steps.len();
+            parts.push(if needs_shell { format!("( {text} )") } else { text });
+        }
+        let text = parts.join(separator);
+        let mut read = String::from_iter(lines.iter().flat_map(|it| it.commands.concat())) + &text;
+        if self.source.contains("tox-gh") {
+            // This plugin chooses the environments of tox, but only on GitHub.
+            read += "GITHUB_ACTIONS";
+        }
+        let forge = FORGE_VARIABLES.iter().filter(|it| read.contains(it.0));
+        let text = String::from_iter(forge.map(|(name, value)| format!("export {name}={value}{separator}"))) + &text;
+        if is_plain { text } else { format!("bash -o pipefail -c {}", quote(&format!("set -e; {text}"), |_| false)) }
+    }
+
+    fn finish(mut self, mut exports: Vec<String>) -> Plan {
+        let starts = |lines: &[Line], list: &str| {
+            lines.iter().flat_map(|it| &it.commands).any(|it| has_word(list, Command::new(it).first()))
+        };
+        if starts(&self.lines, "bundle gem rake rspec") {
+            exports.push("export GEM_HOME=\"$HOME/gems\" PATH=\"$HOME/gems/bin:$PATH\"".to_owned());
+        }
+        let mut before_check = exports.clone();
+        before_check.extend(starts(&self.lines, "uv uvx").then(|| "export UV_OFFLINE=1".to_owned()));
+        for service in self.job.services.iter().filter(|it| !it.image.is_empty()) {
+            match services::start(service, self.files) {
+                Some(start) => before_check.push(start),
+                None => self.omit(&service.image, Reason::MissingService),
+            }
+        }
+        while let Some(first_test) = self.lines.iter().position(|it| it.kind == Kind::Test) {
+            let ((setup, check), tools) = (self.phases(), self.tools());
+            let has_setup = !tools.is_empty() || setup.iter().any(|it| it.kind >= Kind::Other);
+            let setup = if has_setup { self.render(&[&exports[..], &tools].concat(), &setup) } else { String::new() };
+            let tests = check.iter().filter(|it| it.kind == Kind::Test).count();
+            let check = self.render(&before_check, &check);
+            if self.files.fits(&setup) && self.files.fits(&check) {
+                let plain = self
+                    .lines
+                    .iter()
+                    .filter(|it| it.is_plain)
+                    .map(|it| &it.text)
+                    .chain(&exports)
+                    .chain(self.openings.iter().flatten());
+                let words = plain.flat_map(|it| it.split(' ')).filter(|it| is_assignment(it) || it.starts_with("-D"));
+                let compilers = words.filter_map(|it| it.rsplit('=').next()).filter(|it| has_word("clang clang++", it));
+                let lacking = compilers.filter(|it| !(self.files.has_program)(it));
+                self.plan.omissions.extend(lacking.map(|it| Omission::new(it, Reason::MissingProgram)));
+                return Plan { setup, check, tests, ..self.plan };
+            }
+            let Some(last) = self.lines.pop() else { break };
+            self.leave_out(&last.text, Reason::TooLong, last.kind == Kind::Test || self.lines.len() == first_test);
+        }
+        self.plan
+    }
+}
+
+impl Line {
+    fn command(&self) -> Command {
+        Command::new(self.commands.first().unwrap_or(&Vec::new()))
+    }
+}
+
+/// Whether a text uses this variable.
+fn mentions(text: &str, name: &str) -> bool {
+    let mut rests = text.split('$').skip(1).filter_map(|it| it.trim_start_matches('{').strip_prefix(name));
+    rests.any(|it| !it.starts_with(|it: char| it.is_ascii_alphanumeric() || it == '_'))
+}
+
+/// Whether a command may mean something else to a POSIX shell than to bash. A pipe inside a word counts too, because a
+/// runner accepts it only with `pipefail`.
+fn needs_bash(words: &Words) -> bool {
+    let is_special = |word: &String| {
+        let word = word.replace("${GITHUB_WORKSPACE}", "").replace("${HOME}", "");
+        ["{", "|", "`", "<(", ">(", "<<<", "&>", "=(", "((", "+=", "=$'"].iter().any(|it| word.contains(it))
+            || word.starts_with("$'")
+    };
+    has_word("[ [[ test pushd popd shopt set declare", &words[0]) || words.iter().any(is_special)
+}
+
+/// The argument for `export` that does what `echo NAME=VALUE >> $GITHUB_ENV` does, or the same with `$GITHUB_PATH`.
+fn as_export(words: &Words) -> Option<String> {
+    let [echo, value, target @ ..] = &words[..] else { return None };
+    match target.concat().replace(['"', '{', '}'], "").as_str() {
+        ">>$GITHUB_ENV" if echo == "echo" && is_assignment(value.trim_start_matches(['"', '\''])) => {
+            Some(value.clone())
+        }
+        ">>$GITHUB_PATH" if echo == "echo" => Some(format!("PATH={value}:\"$PATH\"")),
+        _ => None,
+    }
+}
+
+/// What the setup can download for a command in a script of the repository. That command stays as it is.
+fn download_behind(words: &Words, files: Files<'_>, folder: &str) -> Option<String> {
+    let (command, mut words) = (Command::new(words), words.clone());
+    let download = if command.program() == "pip" && command.has("install") {
+        downloads::adapt_install(&mut words, files, folder);
+        Some(words.join(" ")).filter(|it| !it.is_empty())
+    } else {
+        downloads::split(&mut words, files, folder, false)
+    };
+    // The script's own variables are not known here.
+    download.filter(|it| !it.contains('$'))
+}
