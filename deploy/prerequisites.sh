@@ -2,8 +2,8 @@
 # Checks that everything for a build is installed. `make demo`, `make test` and `.ci/run` begin with this script. With
 # --demo it also checks for bubblewrap, and with --chaos for the programs that inject faults as well. With --tests it
 # checks for these too, and for Chromium, git-lfs, curl, OpenSSH, pytest, npm, pdftotext and systemd-analyze,
-# and jq and openssl for `make interop`. With --interop it also checks for Go, Maven, Gradle, Ansible, a token and
-# a TPM in software, what boots a Debian server, and Node.js 26.
+# and jq and openssl for `make interop`. With --interop it also checks for Go, Maven, Gradle, RSpec, Ansible, a token
+# and a TPM in software, what boots a Debian server, and Node.js 26.
 #
 # If nothing is missing, it prints nothing and exits with 0. If packages are missing, root installs them with apt-get;
 # other users get the command to run, and exit code 2. The script never installs Rust: it names the version to install,
@@ -14,7 +14,7 @@ set -euo pipefail
 packages="build-essential git libclang-dev"
 needs_tests=false needs_faults=false needs_sandbox=false for_projects=()
 if [ "${1:-}" = --interop ]; then
-    for_projects=(cmake meson redis-server postgresql
+    for_projects=(cmake meson redis-server postgresql ruby ruby-rspec
         python3-venv golang-go default-jdk-headless maven gradle junit4 libsurefire-java libmaven-compiler-plugin-java
         libmaven-resources-plugin-java ansible-core systemd-container mmdebstrap
         softhsm2 opensc swtpm tpm2-tools libtss2-tcti-swtpm0)

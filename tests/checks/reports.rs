@@ -4,7 +4,8 @@ use super::projects::{dev, stop};
 use super::*;
 
 /// Runs each case that `cases` lists, and prints TAP. It hides every failure, as a careless script does.
-const RUN: &str = "echo 1..2; for it in $(cat cases); do sh $it.test || printf 'not '; echo \"ok 1 - $it\"; done\n";
+const RUN: &str =
+    "echo 1..$(wc -w <cases); for it in $(cat cases); do sh $it.test || printf 'not '; echo \"ok 1 - $it\"; done\n";
 
 fn project(folder: &StateFolder, run: &str) -> Checkout {
     let clone = Checkout::new(folder.path().join("project"), folder.path().join("organism"));
@@ -48,6 +49,17 @@ fn a_reported_failure_fails_and_persons_decide_a_test_that_no_longer_runs() {
     clone.commit("cases", "first\n");
     assert!(shown_to_persons(&clone).contains("persons decide: no longer runs: second"));
     clone.git("reset -q --hard HEAD~");
+
+    // A test that fails and then passes does not fail the check. Persons decide, as they do for an unreadable report.
+    for (first_line, reason) in [
+        ("echo 1..1; echo not ok 1 - second", "2 tests passed"),
+        ("echo done >$REDLATCH_REPORTS/notes", "no report in a known format"),
+        ("echo 1..1", "its TAP ends before all tests have reported"),
+    ] {
+        clone.commit("run.sh", &format!("{first_line}\n{RUN}"));
+        let shown = shown_to_persons(&clone);
+        assert!(shown.contains(reason), "{shown}");
+    }
 
     // With the names of the tests, a script may change.
     clone.commit("run.sh", &format!("# Runs the cases.\n{RUN}"));

@@ -7,8 +7,8 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use crate::Outcome::{Passed, Skipped};
-use crate::{Report, Test, pattern};
+use crate::Outcome::{self, Passed, Skipped};
+use crate::{Report, SUBTEST, Test, pattern};
 
 /// Matches the row numbers in the name of a parametrised test, such as the 7 in `test_a[url7-out7]`. pytest names an
 /// argument that has no short text by its parameter and its row in the table of cases.
@@ -52,9 +52,30 @@ fn unnumbered(name: &str) -> String {
     }
 }
 
+fn sums_by_name<'a>(tests: impl IntoIterator<Item = (&'a Test, u64)>) -> BTreeMap<String, u64> {
+    let mut sums: BTreeMap<String, u64> = BTreeMap::new();
+    for (test, count) in tests {
+        let sum = sums.entry(unnumbered(&test.name)).or_default();
+        *sum = sum.saturating_add(count);
+    }
+    sums
+}
+
 impl Report {
-    fn passes_of(&self, test: &Test) -> u64 {
-        self.0.get(&(Passed, test.clone())).copied().unwrap_or(0)
+    /// How many tests with this outcome have each name, in any group and in any row.
+    fn by_name(&self, outcome: Outcome) -> BTreeMap<String, u64> {
+        sums_by_name(self.tests(outcome))
+    }
+
+    /// The tests that still pass, but skip more of their subtests than in either run of the base.
+    fn newly_skipped_subtests(&self, bases: [&Report; 2]) -> impl Iterator<Item = &Test> {
+        let skipped = self.by_name(Skipped);
+        let bases = bases.map(|it| (it.by_name(Passed), it.by_name(Skipped)));
+        self.tests(Skipped).map(|(test, _)| test).filter(move |test| {
+            let Some(parent) = test.name.strip_suffix(SUBTEST).map(unnumbered) else { return false };
+            let name = unnumbered(&test.name);
+            bases.iter().all(|(passed, before)| passed.contains_key(&parent) && skipped.get(&name) > before.get(&name))
+        })
     }
 
     /// Lists the tests that passed in both runs of the base, but have not passed in this run. `base` and `base_again`
@@ -69,20 +90,16 @@ impl Report {
         // First match each test by group and name. `absent` has each test with the number of its unmatched passes.
         let mut absent = Vec::new();
         for (test, count) in base.tests(Passed).filter(|(it, _)| !it.name.is_empty()) {
-            let lasting = count.min(base_again.passes_of(test));
+            let lasting = count.min(base_again.count_of(Passed, test));
             nameless = nameless.saturating_sub(lasting);
             absent.push((test, take(unmatched.get_mut(test), lasting)));
         }
         // Then match the remaining tests by name alone, without row numbers.
-        let mut by_name: BTreeMap<String, u64> = BTreeMap::new();
-        for (test, count) in unmatched {
-            let sum = by_name.entry(unnumbered(&test.name)).or_default();
-            *sum = sum.saturating_add(count);
-        }
+        let mut by_name = sums_by_name(unmatched);
         let mut lost = Vec::new();
         for (test, count) in absent.into_iter().filter(|(_, count)| *count > 0) {
             let name = unnumbered(&test.name);
-            let is_newly_skipped = self.0.get(&(Skipped, test.clone())) > base.0.get(&(Skipped, test.clone()));
+            let is_newly_skipped = self.count_of(Skipped, test) > base.count_of(Skipped, test);
             // A newly skipped test is lost, unless its name has a row number. The skipped test may then be another row
             // that was always skipped, and that has moved to this number.
             let may_have_moved = !is_newly_skipped || name != test.name;
@@ -91,6 +108,7 @@ impl Report {
             }
             lost.push(if is_newly_skipped { Loss::Skipped(test.clone()) } else { Loss::Missing(test.clone()) });
         }
+        lost.extend(self.newly_skipped_subtests([base, base_again]).cloned().map(Loss::Skipped));
         // Missing tests come first.
         lost.sort_by_key(|it| !matches!(it, Loss::Missing(_)));
         // The passes that are still left over stand in for the nameless tests.

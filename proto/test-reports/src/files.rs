@@ -1,5 +1,9 @@
 //! Reads a report file: JUnit XML, the JSON of Jest, Vitest and RSpec, or a tool's printed output that was saved to
-//! a file. The first character tells the format.
+//! a file. The first character tells the format. A file in any other format is malformed, because it may hide a
+//! failure.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use quick_xml::Reader;
 use quick_xml::escape::unescape;
@@ -7,16 +11,21 @@ use quick_xml::events::{BytesStart, Event};
 use serde::Deserialize;
 
 use crate::Outcome::{self, Failed, Passed, Skipped};
-use crate::{Report, Unreadable, printed};
+use crate::{Report, Source, TESTS_MAX, Test, Unreadable, printed};
 
-pub(crate) fn read(text: &str, report: &mut Report) -> Result<(), Unreadable> {
-    let text = text.trim_start_matches('\u{feff}').trim_start();
+const UNKNOWN: &str = "it is no report in a known format; write JUnit XML or TAP, in UTF-8 and without other text";
+
+pub(crate) fn read(file: &str, report: &mut Report) -> Result<(), Unreadable> {
+    let file = file.trim_start_matches('\u{feff}');
+    let text = file.trim_start();
     if text.starts_with('<') {
         read_junit(text, report).map_err(Unreadable::Malformed)
     } else if text.starts_with('{') && !printed::is_go_event(text) {
-        read_json(text, report).map_err(|it| Unreadable::Malformed(it.to_string()))
+        read_json(text, report).map_err(Unreadable::Malformed)
+    } else if printed::read(file, Source::File, report)? {
+        Ok(())
     } else {
-        printed::read(text, report)
+        Err(Unreadable::Malformed(UNKNOWN.to_owned()))
     }
 }
 
@@ -26,38 +35,88 @@ fn attribute(tag: &BytesStart<'_>, name: &str) -> String {
     found.map(|it| unescape(&it.value).map_or_else(|_| it.value.to_string(), String::from)).unwrap_or_default()
 }
 
+/// One element `testcase`.
+struct Record {
+    outcome: Outcome,
+    group: String,
+    name: String,
+    /// Whether it lists failed tries before its pass, as Maven and nextest do.
+    is_flaky: bool,
+}
+
+impl Record {
+    fn new(tag: &BytesStart<'_>) -> Record {
+        let outcome = match attribute(tag, "status").as_str() {
+            "disabled" | "notrun" | "skipped" => Skipped,
+            "fail" | "failed" => Failed,
+            _ => Passed,
+        };
+        Record { outcome, group: attribute(tag, "classname"), name: attribute(tag, "name"), is_flaky: false }
+    }
+
+    fn add_to(&self, report: &mut Report) {
+        report.add(self.outcome, &self.group, &self.name, 1);
+        if self.is_flaky {
+            report.note_retry(&self.group, &self.name);
+        }
+    }
+}
+
+/// The records of one run of pytest, one for each id. pytest writes a further empty record for each try that has
+/// failed.
+#[derive(Default)]
+struct PytestRun(BTreeMap<Test, Record>);
+
+impl PytestRun {
+    fn insert(&mut self, mut record: Record) {
+        let test = Test { group: record.group.clone(), name: record.name.clone() };
+        if let Some(earlier) = self.0.get(&test) {
+            record.outcome = record.outcome.min(earlier.outcome);
+            record.is_flaky = true;
+        }
+        if self.0.len() <= TESTS_MAX {
+            self.0.insert(test, record);
+        }
+    }
+}
+
 fn read_junit(text: &str, report: &mut Report) -> Result<(), String> {
     let mut reader = Reader::from_str(text);
     reader.config_mut().expand_empty_elements = true;
-    // Outcome, group and name of the test case that is being read.
-    let mut open: Option<(Outcome, String, String)> = None;
+    let mut open: Option<Record> = None;
+    let mut pytest: Option<PytestRun> = None;
+    let mut is_junit = false;
     let mut depth = 0_usize;
     loop {
         match reader.read_event().map_err(|it| it.to_string())? {
             Event::Start(tag) => {
                 depth += 1;
-                match (tag.local_name().into_inner(), &mut open) {
-                    ("testcase", _) => {
-                        let outcome = match attribute(&tag, "status").as_str() {
-                            "disabled" | "notrun" | "skipped" => Skipped,
-                            "fail" | "failed" => Failed,
-                            _ => Passed,
-                        };
-                        open = Some((outcome, attribute(&tag, "classname"), attribute(&tag, "name")));
-                    }
-                    ("failure" | "error", Some((outcome, ..))) => *outcome = Failed,
+                let element = tag.local_name().into_inner();
+                is_junit |= matches!(element, "testsuites" | "testsuite" | "testcase");
+                match (element, &mut open) {
+                    ("testsuite", _) if attribute(&tag, "name") == "pytest" => _ = pytest.get_or_insert_default(),
+                    ("testcase", _) => open = Some(Record::new(&tag)),
+                    ("failure" | "error", Some(record)) => record.outcome = Failed,
+                    ("flakyFailure" | "flakyError", Some(record)) => record.is_flaky = true,
                     // `Failed` is the lowest outcome, so a failure stays.
-                    ("skipped", Some((outcome, ..))) => *outcome = Skipped.min(*outcome),
+                    ("skipped", Some(record)) => record.outcome = Skipped.min(record.outcome),
                     _ => {}
                 }
             }
             Event::End(tag) => {
                 depth = depth.saturating_sub(1);
-                if let Some((outcome, group, name)) = open.take_if(|_| tag.local_name().into_inner() == "testcase") {
-                    report.add(outcome, &group, &name, 1);
+                let element = tag.local_name().into_inner();
+                if let Some(record) = open.take_if(|_| element == "testcase") {
+                    match &mut pytest {
+                        Some(run) => run.insert(record),
+                        None => record.add_to(report),
+                    }
+                } else if let Some(run) = pytest.take_if(|_| element == "testsuite") {
+                    run.0.values().for_each(|it| it.add_to(report));
                 }
             }
             Event::Eof if depth > 0 => return Err("its XML is cut off".to_owned()),
+            Event::Eof if !is_junit => return Err(UNKNOWN.to_owned()),
             Event::Eof => return Ok(()),
             _ => {}
         }
@@ -69,8 +128,8 @@ fn read_junit(text: &str, report: &mut Report) -> Result<(), String> {
 #[serde(default)]
 struct Results {
     #[serde(rename = "testResults")]
-    files: Vec<File>,
-    examples: Vec<Case>,
+    files: Option<Vec<File>>,
+    examples: Option<Vec<Case>>,
     summary: Summary,
 }
 
@@ -92,6 +151,8 @@ struct Case {
     status: String,
     /// Set by Jest's `test.failing`, for a test that is expected to fail. Its "pass" counts as skipped.
     failing: bool,
+    /// How often the tool has tried the test.
+    invocations: Option<u64>,
 }
 
 #[derive(Default, Deserialize)]
@@ -110,19 +171,34 @@ impl Case {
     }
 }
 
-fn read_json(text: &str, report: &mut Report) -> Result<(), serde_json::Error> {
-    let results: Results = serde_json::from_str(text)?;
-    for file in &results.files {
+/// Adds the cases of one run. Two of them may have the same name, so the failures come last.
+fn add_cases<'a>(cases: &'a [Case], group_of: impl Fn(&'a Case) -> &'a str, report: &mut Report) {
+    let mut cases = Vec::from_iter(cases);
+    cases.sort_by_key(|it| Reverse(it.outcome()));
+    for case in cases {
+        report.add(case.outcome(), group_of(case), &case.name, 1);
+        if case.invocations > Some(1) {
+            report.note_retry(group_of(case), &case.name);
+        }
+    }
+}
+
+fn read_json(text: &str, report: &mut Report) -> Result<(), String> {
+    let results: Results = serde_json::from_str(text).map_err(|it| it.to_string())?;
+    if results.files.is_none() && results.examples.is_none() {
+        return Err(UNKNOWN.to_owned());
+    }
+    for file in results.files.iter().flatten() {
         // The path is absolute, and differs between checkouts. Keep only the part inside the checkout's folder `tree`.
         let group = file.name.split_once("/tree/").map_or(file.name.as_str(), |(_, inner)| inner);
-        file.cases.iter().for_each(|it| report.add(it.outcome(), group, &it.name, 1));
+        add_cases(&file.cases, |_| group, report);
         // A file can fail without a failed test, for example if it cannot be loaded. Count that as one failure.
         let is_broken = file.status == "failed" && file.cases.iter().all(|it| it.outcome() != Failed);
         if is_broken {
             report.add(Failed, group, "", 1);
         }
     }
-    results.examples.iter().for_each(|it| report.add(it.outcome(), &it.file_path, &it.name, 1));
+    add_cases(&results.examples.unwrap_or_default(), |it| &it.file_path, report);
     report.add(Failed, "code outside the examples", "", results.summary.errors_outside_of_examples_count);
     Ok(())
 }

@@ -17,7 +17,7 @@ mod tap;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 pub use compare::Loss;
@@ -28,6 +28,8 @@ pub const BYTES_MAX: usize = 64 << 20;
 const TESTS_MAX: usize = 500_000;
 /// Most characters of a name or a group. Longer ones are cut.
 const NAME_CHARS_MAX: usize = 300;
+/// Follows the name of a test in the entry that counts its skipped subtests. `reports.py` of the runner writes it too.
+const SUBTEST: &str = " (subtest)";
 
 fn pattern(text: &str) -> regex::Regex {
     regex::Regex::new(text).expect("a valid pattern")
@@ -69,6 +71,13 @@ pub struct Test {
     pub name: String,
 }
 
+impl Test {
+    fn new(group: &str, name: &str) -> Test {
+        let plain = |text: &str| cut(text.trim()).replace(char::is_control, " ");
+        Test { group: plain(group), name: plain(name) }
+    }
+}
+
 impl fmt::Display for Test {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.name.as_str(), self.group.as_str()) {
@@ -85,17 +94,34 @@ pub enum Unreadable {
     /// The output or the files exceed [`BYTES_MAX`], or they name too many tests.
     #[error("it has more than {BYTES_MAX} bytes or {TESTS_MAX} tests")]
     TooLarge,
-    /// A file is no valid XML or JSON.
+    /// A file is no valid XML or JSON, or is no report in a known format.
     #[error("a file is malformed: {0}")]
     Malformed(String),
+    /// TAP has fewer results than its plan announces, or has no plan.
+    #[error("its TAP ends before all tests have reported")]
+    Incomplete,
+}
+
+/// Where printed results come from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Source {
+    /// The command's output, which has other text too.
+    Output,
+    /// A file that claims to be a report.
+    File,
 }
 
 /// The tests of one run: how often each test has ended with each outcome.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Report(BTreeMap<(Outcome, Test), u64>);
+pub struct Report {
+    counts: BTreeMap<(Outcome, Test), u64>,
+    /// The tests whose last failure was followed by a pass.
+    retried: BTreeSet<Test>,
+}
 
 impl Report {
-    /// Reads all reports in the output of a command, and in the files that it has written. Other text is ignored.
+    /// Reads all reports in the output of a command, and in the files that it has written, the oldest file first.
+    /// Other text in the output is ignored, but each file must be a report.
     ///
     /// # Errors
     /// [`Unreadable`] if a part of the report would be missing.
@@ -104,25 +130,59 @@ impl Report {
             return Err(Unreadable::TooLarge);
         }
         let mut report = Report::default();
-        printed::read(&String::from_utf8_lossy(output), &mut report)?;
+        printed::read(&String::from_utf8_lossy(output), Source::Output, &mut report)?;
         for file in files {
             files::read(&String::from_utf8_lossy(file), &mut report)?;
         }
-        if report.0.len() > TESTS_MAX { Err(Unreadable::TooLarge) } else { Ok(report) }
+        if report.counts.len() > TESTS_MAX { Err(Unreadable::TooLarge) } else { Ok(report) }
     }
 
+    /// A pass that is added after a failure of the same test is a retry. Where one name can stand for several tests, as
+    /// within one run of Jest, a reader therefore adds the failures last.
     fn add(&mut self, outcome: Outcome, group: &str, name: &str, count: u64) {
-        if count == 0 || self.0.len() > TESTS_MAX {
+        if count == 0 || self.counts.len() > TESTS_MAX {
             return;
         }
-        let plain = |text: &str| cut(text.trim()).replace(char::is_control, " ");
-        let total = self.0.entry((outcome, Test { group: plain(group), name: plain(name) })).or_default();
+        let test = Test::new(group, name);
+        if outcome == Failed {
+            self.retried.remove(&test);
+        } else if outcome == Passed && !test.name.is_empty() && self.count_of(Failed, &test) > 0 {
+            self.retried.insert(test.clone());
+        }
+        let total = self.counts.entry((outcome, test)).or_default();
         *total = total.saturating_add(count);
+    }
+
+    /// Notes that a passed test has needed a retry, for a tool that does not count the failed tries as tests.
+    fn note_retry(&mut self, group: &str, name: &str) {
+        let test = Test::new(group, name);
+        if self.count_of(Passed, &test) > 0 && self.count_of(Failed, &test) == 0 {
+            self.retried.insert(test);
+        }
+    }
+
+    fn count_of(&self, outcome: Outcome, test: &Test) -> u64 {
+        self.counts.get(&(outcome, test.clone())).copied().unwrap_or(0)
+    }
+
+    /// The tests that have failed and then passed in this run. [`Report::to_list`] does not store this fact.
+    pub fn retried(&self) -> impl Iterator<Item = &Test> {
+        self.retried.iter()
+    }
+
+    /// Drops the failed tries of the [retried](Report::retried) tests, so that only their passes count.
+    ///
+    /// Call this only if the command has exited with 0. Otherwise the pass may belong to another run of the same test,
+    /// for example with another version of Python, and the failure is the reason for the exit code.
+    #[must_use]
+    pub fn accepting_retries(mut self) -> Report {
+        self.counts.retain(|(outcome, test), _| *outcome != Failed || !self.retried.contains(test));
+        self
     }
 
     /// The tests with this outcome, each with how often it occurs.
     pub fn tests(&self, outcome: Outcome) -> impl Iterator<Item = (&Test, u64)> {
-        self.0.iter().filter(move |((it, _), _)| *it == outcome).map(|((_, test), count)| (test, *count))
+        self.counts.iter().filter(move |((it, _), _)| *it == outcome).map(|((_, test), count)| (test, *count))
     }
 
     /// How many tests have this outcome.
@@ -132,7 +192,7 @@ impl Report {
 
     /// Whether the run has reported no test.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.counts.is_empty()
     }
 
     /// Whether a test has passed, and each passed test has a name.
@@ -153,7 +213,7 @@ impl Report {
     /// The sorted list whose digest a runner signs. Each line has outcome, count, group and name, separated by tabs.
     pub fn to_list(&self) -> String {
         let lines = self
-            .0
+            .counts
             .iter()
             .map(|((outcome, it), count)| format!("{}\t{count}\t{}\t{}\n", outcome.word(), it.group, it.name));
         lines.collect()
@@ -166,6 +226,6 @@ impl Report {
             let outcome = [Failed, Skipped, Passed].into_iter().find(|it| it.word() == word)?;
             Some(((outcome, Test { group: group.to_owned(), name: name.to_owned() }), count.parse().ok()?))
         });
-        entries.collect::<Option<_>>().map(Report)
+        Some(Report { counts: entries.collect::<Option<_>>()?, retried: BTreeSet::new() })
     }
 }

@@ -5,7 +5,7 @@
 //! totals decide whether any test has failed. If the totals count more tests than the lines have named, the further
 //! tests are recorded without a name.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::sync::LazyLock;
 
@@ -13,22 +13,28 @@ use regex::Regex;
 use serde::Deserialize;
 
 use crate::Outcome::{self, Failed, Passed, Skipped};
-use crate::{Report, TESTS_MAX, Unreadable, cut, pattern, tap};
+use crate::{Report, SUBTEST, Source, TESTS_MAX, Unreadable, cut, pattern, tap};
 
 /// How one tool prints its results. The words in backticks below are the names of capture groups in the patterns.
 struct Format {
     /// A line that names the `group` of the following tests.
     heading: Option<Regex>,
     /// Lines about one test, each with its `name` and its `outcome`, and perhaps its `group`. A `suffix` belongs to
-    /// the name. A test is skipped if its line has an `excuse`, or says that it was only `compiled`.
+    /// the name. A test is skipped if its line has an `excuse`, or says that it was only `compiled`. The line
+    /// may be about a `subtest` of the named test.
     tests: Vec<Regex>,
     /// Lines with totals. They have the `counts`, or else one `outcome` for all tests since the last such line.
     totals: Vec<Regex>,
+    /// Whether the tool retries tests, and prints a line for each try. Its totals count only the last try.
+    has_retries: bool,
+    /// Whether the totals can count too few passes. unittest counts each skipped or failed subtest like a test.
+    misses_passes: bool,
 }
 
 fn format(heading: Option<&str>, tests: &[&str], totals: &[&str]) -> Format {
     let all = |texts: &[&str]| texts.iter().map(|it| pattern(it)).collect();
-    Format { heading: heading.map(pattern), tests: all(tests), totals: all(totals) }
+    let heading = heading.map(pattern);
+    Format { heading, tests: all(tests), totals: all(totals), has_retries: false, misses_passes: false }
 }
 
 static FORMATS: LazyLock<[Format; 7]> = LazyLock::new(|| {
@@ -57,6 +63,7 @@ static FORMATS: LazyLock<[Format; 7]> = LazyLock::new(|| {
         &[
             r"^(?<outcome>FAIL|ERROR): (?<name>\w+) \((?<group>[\w.]+)\)",
             r"^(?<name>\w+) \((?<group>[\w.]+)\) \.\.\. (?<outcome>ok|skipped|expected failure)",
+            r"^  (?<name>\w+) \((?<group>[\w.]+)\) (?<subtest>[\[(].*) \.\.\. (?<outcome>skipped)",
         ],
         &[r"^unittest: (?<counts>.*)"],
     );
@@ -76,11 +83,13 @@ static FORMATS: LazyLock<[Format; 7]> = LazyLock::new(|| {
     let ctest = format(
         None,
         &[
-            r"^ *\d+/\d+ Test +#\d+: (?<name>.+?) \.*[ *]+(?<outcome>Passed|Skipped|Not Run \(Disabled\)|Failed|Timeout|Exception)",
+            r"^ *(?:\d+/\d+)? Test +#\d+: (?<name>.+?) \.*[ *]+(?<outcome>Passed|Skipped|Not Run \(Disabled\)|Failed|Timeout|Exception)",
         ],
         &[r"^\d+% tests passed, [1-9]\d* tests? (?<outcome>failed)", r"^100% tests (?<outcome>passed)"],
     );
     let minitest = format(None, &[], &[r"^minitest: (?<counts>.*)"]);
+    let [nextest, ctest] = [nextest, ctest].map(|it| Format { has_retries: true, ..it });
+    let unittest = Format { misses_passes: true, ..unittest };
     [cargo, nextest, go, unittest, spec, ctest, minitest]
 });
 
@@ -96,8 +105,12 @@ static SUMS: LazyLock<[(&str, Regex); 2]> = LazyLock::new(|| {
 });
 /// One count in such totals, such as `2 failures` or `skipped=1`.
 static SUMMAND: LazyLock<Regex> = LazyLock::new(|| pattern(r"(\d+) (?:tests? )?([a-z]+)|(\w[\w ]*)=(\d+)"));
-/// A test of unittest with a docstring has its result on the next line.
-static DOCSTRING: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?m)^(\w+ \([\w.]+\))\n.* \.\.\. "));
+/// A test or subtest of unittest with a docstring has its result on the next line.
+static DOCSTRING: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r"(?m)^(\w+ \([\w.]+\)|  \w+ \([\w.]+\) [\[(].*[\])])\n.* \.\.\. "));
+/// The line of a subtest of unittest. Only skipped and failed subtests have one.
+static SUBTEST_END: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r"(?m)^  \w+ \([\w.]+\) [\[(].* \.\.\. (skipped|FAIL|ERROR)"));
 /// The start of a test of unittest. Before Python 3.11, a test with a failed subtest does not end its line.
 static UNITTEST_START: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?m)^(?:(\w+ \([\w.]+\)) \.\.\. )+"));
 /// An outcome of unittest on a line of its own, and one that follows output without a final newline.
@@ -139,13 +152,23 @@ fn counts(pattern: &Regex, text: &str) -> [Option<u64>; 3] {
 }
 
 /// Puts the outcome of each test of unittest directly after its name, in front of what the test has printed.
+///
+/// unittest prints no outcome for a test that has skipped a subtest. That test has passed, unless another subtest has
+/// failed, or its name follows again with an outcome.
 fn with_outcomes_after_names(text: &str) -> String {
     let mut between = UNITTEST_START.split(text);
     let mut joined = between.next().unwrap_or_default().to_owned();
-    for (start, rest) in UNITTEST_START.captures_iter(text).zip(between) {
+    let mut tests = UNITTEST_START.captures_iter(text).zip(between).peekable();
+    while let Some((start, rest)) = tests.next() {
         let before_totals = rest.split_once("\nunittest: ").map_or(rest, |(before, _)| before);
-        let end = UNITTEST_ENDS.iter().find_map(|it| it.captures(before_totals));
-        joined.extend([&start[1], " ... ", end.as_ref().map_or("", |it| &it[1]), "\n> ", rest]);
+        let subtests = Vec::from_iter(SUBTEST_END.captures_iter(before_totals).map(|it| &it[1] == "skipped"));
+        let outcome = if subtests.is_empty() {
+            UNITTEST_ENDS.iter().find_map(|it| it.captures(before_totals)?.get(1)).map_or("", |it| it.as_str())
+        } else {
+            let follows_again = before_totals == rest && tests.peek().is_some_and(|(next, _)| next[1] == start[1]);
+            if follows_again || subtests.contains(&false) { "" } else { "ok" }
+        };
+        joined.extend([&start[1], " ... ", outcome, "\n> ", rest]);
     }
     joined
 }
@@ -166,42 +189,52 @@ fn normalised(text: &str) -> String {
     with_outcomes_after_names(&text)
 }
 
-pub(crate) fn read(text: &str, report: &mut Report) -> Result<(), Unreadable> {
+/// Adds the results in `text` to the report. Returns whether the text has the results of any known tool.
+pub(crate) fn read(text: &str, source: Source, report: &mut Report) -> Result<bool, Unreadable> {
     let text = normalised(text);
-    FORMATS.iter().try_for_each(|it| it.read(&text, report))?;
-    text.lines().filter(|it| is_go_event(it)).for_each(|it| read_go_event(it, report));
-    tap::read(&text, report)
+    let mut is_known = read_go_events(&text, report);
+    for format in FORMATS.iter() {
+        is_known |= format.read(&text, report)?;
+    }
+    Ok(tap::read(&text, source, report)? || is_known)
 }
 
 impl Format {
-    fn read(&self, text: &str, report: &mut Report) -> Result<(), Unreadable> {
+    /// Returns whether the text has totals in this format.
+    fn read(&self, text: &str, report: &mut Report) -> Result<bool, Unreadable> {
+        let mut has_totals = false;
         let mut heading = "";
         let mut suites = BTreeSet::new();
         let mut pending = Pending::default();
-        for line in text.lines().filter(|it| !is_go_event(it)) {
+        for (line_number, line) in text.lines().filter(|it| !is_go_event(it)).enumerate() {
             let first = |patterns: &[Regex]| patterns.iter().find_map(|it| it.captures(line));
             let part = |found: &regex::Captures<'_>, name| found.name(name).map_or("", |it| &line[it.range()]);
             if let Some(found) = first(&self.totals) {
                 if pending.tests.iter().any(|it| it.len() > TESTS_MAX) {
                     return Err(Unreadable::TooLarge);
                 }
+                has_totals = true;
+                let retried = if self.has_retries { pending.take_retried() } else { Vec::new() };
                 match outcome_of(part(&found, "outcome")) {
                     Some(outcome) => pending.close_package(outcome, cut(part(&found, "group")), report),
-                    None => pending.close(counts(&COUNT, part(&found, "counts")), report),
+                    None => pending.close(counts(&COUNT, part(&found, "counts")), self.misses_passes, report),
                 }
+                retried.iter().for_each(|(group, name)| report.note_retry(group, name));
             } else if let Some(found) = first(&self.tests) {
                 let name = part(&found, "name");
                 let group = part(&found, "group").trim_end_matches(&format!(".{name}"));
                 let name = if name.is_empty() { "the module's example" } else { name };
                 let Some(outcome) = outcome_of(part(&found, "outcome")) else { continue };
-                // Node's runner ends a suite with a line that looks like a test's result. Skip that line.
+                // Node's runner ends a suite with a line that looks like a test's result.
                 if suites.remove(cut(name)) {
+                    pending.push_parent(outcome, name);
                     continue;
                 }
                 let is_only_compiled = outcome == Passed && found.name("compiled").is_some();
                 pending.only_compiled += u64::from(is_only_compiled);
                 let outcome = if is_only_compiled || found.name("excuse").is_some() { Skipped } else { outcome };
-                pending.push(outcome, PendingTest { heading, group, name, suffix: part(&found, "suffix") });
+                let suffix = if found.name("subtest").is_some() { SUBTEST } else { part(&found, "suffix") };
+                pending.push(outcome, PendingTest { heading, group, name, suffix, line_number });
             } else if let Some(found) = first(self.heading.as_slice()) {
                 heading = cut(part(&found, "group"));
                 if line.contains('▶') && suites.len() < TESTS_MAX {
@@ -209,7 +242,7 @@ impl Format {
                 }
             }
         }
-        Ok(())
+        Ok(has_totals)
     }
 }
 
@@ -218,6 +251,7 @@ struct PendingTest<'a> {
     group: &'a str,
     name: &'a str,
     suffix: &'a str,
+    line_number: usize,
 }
 
 /// The tests whose totals have not followed yet.
@@ -225,6 +259,8 @@ struct PendingTest<'a> {
 struct Pending<'a> {
     /// One list for each outcome. A list longer than [`TESTS_MAX`] is incomplete.
     tests: [Vec<PendingTest<'a>>; 3],
+    /// The names of Node's suites, and of its tests with subtests, for each outcome. Both kinds look the same.
+    parents: [Vec<&'a str>; 3],
     /// How many of the skipped tests the totals will count as passed.
     only_compiled: u64,
 }
@@ -237,10 +273,26 @@ impl<'a> Pending<'a> {
         }
     }
 
+    fn push_parent(&mut self, outcome: Outcome, name: &'a str) {
+        let parents = &mut self.parents[outcome as usize];
+        if parents.len() <= TESTS_MAX {
+            parents.push(name);
+        }
+    }
+
+    /// Drops each failure that a pass of the same test follows. Returns the groups and names of these tests.
+    fn take_retried(&mut self) -> Vec<(&'a str, &'a str)> {
+        let [failed, _, passed] = &mut self.tests;
+        let last_passes = BTreeMap::from_iter(passed.iter().map(|it| ((it.group, it.name), it.line_number)));
+        let retried = failed.extract_if(.., |it| last_passes.get(&(it.group, it.name)) > Some(&it.line_number));
+        retried.map(|it| (it.group, it.name)).collect()
+    }
+
     /// Handles a line of totals. For each outcome that has a count, moves the pending tests into the report.
-    fn close(&mut self, counts: [Option<u64>; 3], report: &mut Report) {
+    fn close(&mut self, counts: [Option<u64>; 3], misses_passes: bool, report: &mut Report) {
         let only_compiled = take(&mut self.only_compiled);
-        for outcome in [Failed, Skipped, Passed] {
+        // Two tests may have the same name, so the failures come last.
+        for outcome in [Passed, Skipped, Failed] {
             let Some(count) = counts[outcome as usize] else { continue };
             let count = match outcome {
                 Failed => count,
@@ -250,12 +302,16 @@ impl<'a> Pending<'a> {
             let named = take(&mut self.tests[outcome as usize]);
             // Take no more failures than the totals count, because some tools list their failures twice. If the count
             // is 0, take no test at all. Otherwise take all named tests.
-            let limit =
-                if outcome == Failed || count == 0 { usize::try_from(count).unwrap_or(usize::MAX) } else { usize::MAX };
-            for PendingTest { heading, group, name, suffix } in named.iter().take(limit) {
+            let is_limited = outcome == Failed || (count == 0 && !misses_passes);
+            let limit = if is_limited { usize::try_from(count).unwrap_or(usize::MAX) } else { usize::MAX };
+            for PendingTest { heading, group, name, suffix, .. } in named.iter().take(limit) {
                 report.add(outcome, &format!("{heading} {group}"), &format!("{name}{suffix}"), 1);
             }
-            report.add(outcome, "", "", count.saturating_sub(named.len() as u64));
+            // Node counts a test with subtests, but no suite. If a test is still missing, any parent may be that test.
+            let missing = count.saturating_sub(named.len() as u64);
+            let parents = take(&mut self.parents[outcome as usize]);
+            parents.iter().for_each(|it| report.add(outcome, "", it, missing.min(1)));
+            report.add(outcome, "", "", missing.saturating_sub(parents.len() as u64));
         }
     }
 
@@ -265,7 +321,7 @@ impl<'a> Pending<'a> {
         let tests = take(&mut self.tests);
         let has_unnamed_failure = outcome == Failed && tests[Failed as usize].is_empty();
         report.add(Failed, package, "", u64::from(has_unnamed_failure));
-        for test_outcome in [Failed, Skipped, Passed].into_iter().filter(|it| *it != Failed || outcome == Failed) {
+        for test_outcome in [Passed, Skipped, Failed].into_iter().filter(|it| *it != Failed || outcome == Failed) {
             tests[test_outcome as usize].iter().for_each(|it| report.add(test_outcome, package, it.name, 1));
         }
     }
@@ -284,11 +340,21 @@ struct GoEvent {
     test: String,
 }
 
-fn read_go_event(line: &str, report: &mut Report) {
-    let event: GoEvent = serde_json::from_str(line).unwrap_or_default();
-    let Some(outcome) = outcome_of(&event.action) else { return };
-    // An event without a test is about the package, and counts only as a failure.
-    if outcome == Failed || !event.test.is_empty() {
-        report.add(outcome, &event.package, &event.test, 1);
+/// Returns whether the text has any event.
+fn read_go_events(text: &str, report: &mut Report) -> bool {
+    // The packages in which a test has failed since the package's last result.
+    let mut explained = BTreeSet::new();
+    for line in text.lines().filter(|it| is_go_event(it)) {
+        let event: GoEvent = serde_json::from_str(line).unwrap_or_default();
+        let Some(outcome) = outcome_of(&event.action) else { continue };
+        if event.test.is_empty() {
+            // This event is about the package. It counts only as a failure that no test explains.
+            let is_explained = explained.remove(&event.package);
+            report.add(Failed, &event.package, "", u64::from(outcome == Failed && !is_explained));
+        } else {
+            report.add(outcome, &event.package, &event.test, 1);
+            explained.extend((outcome == Failed).then_some(event.package));
+        }
     }
+    text.lines().any(is_go_event)
 }

@@ -59,7 +59,7 @@ fn reads_the_names_in_each_format() {
         let report = written(sample);
         assert_eq!(names(&report), ["bad", "off", "good"], "{sample}");
         assert_eq!(report.summary(), "1 test passed, 1 failed, 1 skipped");
-        assert_eq!(Report::from_list(&report.to_list()), Some(report));
+        assert_eq!(Report::from_list(&report.to_list()).map(|it| it.counts), Some(report.counts));
     }
 }
 
@@ -131,6 +131,122 @@ fn an_expected_failure_is_not_a_pass_of_the_same_test() {
     let cargo = "test m::a - should panic ... ok\ntest src/lib.rs - f (line 3) - should panic ... ok\n\
         test result: ok. 2 passed; 0 failed; 0 ignored\n";
     assert_eq!(names(&printed(cargo)), ["", "", "a - should panic,f - should panic"]);
+}
+
+/// The names of the retried tests, and what `names` says once the retries are accepted.
+fn after_retries(report: Report) -> (String, [String; 3]) {
+    let retried = Vec::from_iter(report.retried().map(|it| it.name.as_str())).join(",");
+    (retried, names(&report.accepting_retries()))
+}
+
+#[test]
+fn a_file_that_no_reader_knows_is_malformed() {
+    let failure = "<testsuite><testcase name='a'><failure/></testcase></testsuite>";
+    let wide = Vec::from_iter(format!("\u{feff}{failure}").encode_utf16().flat_map(u16::to_le_bytes));
+    // The sandbox removes each NUL.
+    let narrowed = Vec::from_iter(wide.iter().copied().filter(|it| *it != 0));
+    let logged = format!("starting\n{failure}");
+    let others = ["", "all is well\n", "not ok 1 - no plan\n", "<TestRun/>", r#"{"failures": 1}"#, &logged];
+    for file in others.map(str::as_bytes).into_iter().chain([&wide[..], &narrowed]) {
+        assert!(matches!(Report::read(b"", &[file]), Err(Unreadable::Malformed(_))), "{file:?}");
+    }
+    for without_tests in ["<testsuites/>", r#"{"testResults": []}"#, "1..0 # SKIP\n", "ok  \tm\t0.1s\n"] {
+        assert!(written(without_tests).is_empty(), "{without_tests}");
+    }
+}
+
+#[test]
+fn reads_tap_without_numbers_and_directives_without_a_blank() {
+    assert_eq!(names(&written("1..3\nok 1 - a\nnot ok - b\nok c\n")), ["b", "", "a,c"]);
+    assert_eq!(
+        names(&printed("not ok 1 - a #TODO\nok 2 - b #skip no\nok 3 - c #todos\n1..3\n")),
+        ["", "a,b", "c #todos"]
+    );
+    assert_eq!(names(&printed("ok\nok  \tm\t0.1s\n1..1\nok 1 - a\n")), ["", "", "a"]);
+}
+
+#[test]
+fn refuses_tap_that_ends_early() {
+    for text in ["1..3\nok 1\n", "TAP version 14\nok 1\n", "1..1\nok 1\n1..2\n", "1..2\n    ok 1\nok 1\nok  \tm\t1s\n"]
+    {
+        assert_eq!(Report::read(text.as_bytes(), &[]), Err(Unreadable::Incomplete), "{text}");
+    }
+    assert_eq!(Report::read(b"", &[b"1..3\n"]), Err(Unreadable::Incomplete));
+    assert!(printed("1..3\n").is_empty());
+    assert_eq!(names(&printed("1..3\nnot ok 1 - a\n")), ["a", "", ""]);
+}
+
+#[test]
+fn a_test_passes_although_it_skips_subtests() {
+    let skip = |row| format!("  b (m.T.b) [{row}]\nIts docstring ... skipped 'no'\n");
+    let run = |rest: &str, totals| {
+        printed(&format!("a (m.T.a) ... ok\nb (m.T.b)\nIts docstring ... \n{rest}\nRan 2 tests in 0.1s\n\n{totals}\n"))
+    };
+    let base = run(&[skip(1), skip(2)].concat(), "OK (skipped=2)");
+    assert_eq!(names(&base), ["", "b (subtest)", "a,b"]);
+    assert_eq!(base.summary(), "2 tests passed, 2 skipped");
+    let hidden = run(&[&skip(1), "b (m.T.b) ... skipped 'later'\n"].concat(), "OK (skipped=2)");
+    assert_eq!(names(&hidden), ["", "b,b (subtest)", "a"]);
+    let failed =
+        run(&[&skip(1), "  b (m.T.b) [2] ... FAIL\nFAIL: b (m.T.b) [2]\n"].concat(), "FAILED (failures=1, skipped=1)");
+    assert_eq!(names(&failed), ["b", "b (subtest)", "a"]);
+
+    let more = run(&[skip(1), skip(2), skip(3)].concat(), "OK (skipped=3)");
+    let lost = Vec::from_iter(more.lost_since(&base, &base).iter().map(ToString::to_string));
+    assert_eq!(lost, ["is now skipped: b (subtest) in m.T"]);
+    assert_eq!(base.lost_since(&more, &more), []);
+    // An earlier build has stored such a test as skipped.
+    let stored = Report::from_list("skipped\t1\tm.T\tb\npassed\t1\tm.T\ta\n").expect("a list");
+    assert_eq!(base.lost_since(&stored, &stored), []);
+}
+
+#[test]
+fn a_test_that_fails_and_then_passes_is_retried_and_counts_once() {
+    let failure = "<testcase name='a'><failure/></testcase>";
+    for sample in [
+        &format!("<testsuite>{failure}<testcase name='a'/></testsuite>"),
+        "<testsuite name='pytest'><testcase name='a'/><testcase name='a'/><testcase name='a'/></testsuite>",
+        "<testcase name='a'><flakyError/></testcase>",
+        r#"{"testResults": [{"assertionResults": [{"fullName": "a", "status": "passed", "invocations": 2}]}]}"#,
+        "1/1 Test #1: a ...***Failed  0 sec\n    Start 1: a\n    Test #1: a ...   Passed  0 sec\n100% tests passed\n",
+        "  TRY 1 FAIL [ 1s] m a\n  TRY 2 PASS [ 1s] m a\n  Summary [ 2s] 1 test run: 1 passed (1 flaky), 0 skipped\n",
+        "--- FAIL: a (0s)\nFAIL\tm\t1s\n--- PASS: a (0s)\nok  \tm\t1s\n",
+        "{\"Action\":\"fail\",\"Test\":\"a\"}\n{\"Action\":\"fail\"}\n{\"Action\":\"pass\",\"Test\":\"a\"}\n",
+        "1..1\nnot ok 1 - a\n1..1\nok 1 - a\n",
+    ] {
+        assert_eq!(after_retries(written(sample)), ("a".to_owned(), ["", "", "a"].map(String::from)), "{sample}");
+        assert_eq!(written(sample).count(Passed), 1, "{sample}");
+    }
+    let two_runs = Report::read(b"", &[failure.as_bytes(), b"<testcase name='a'/>"]).expect("readable");
+    assert_eq!(two_runs.summary(), "1 test passed, 1 failed");
+    assert_eq!(two_runs.accepting_retries().summary(), "1 test passed");
+}
+
+#[test]
+fn a_failure_after_a_pass_or_beside_a_namesake_is_no_retry() {
+    let failure = "<testcase name='a'><failure/></testcase>";
+    for sample in [
+        &format!("<testsuite>{failure}<testcase name='a'/>{failure}</testsuite>"),
+        r#"{"examples": [{"full_description": "a", "status": "failed"}, {"full_description": "a", "status": "passed"}]}"#,
+        "    Test #1: a ...   Passed  0 sec\n1/1 Test #1: a ...***Failed  0 sec\n0% tests passed, 1 tests failed\n",
+        "  1) a\n  ✔ a\n  1 passing (1ms)\n  1 failing\n",
+        "not ok 1 - a\nok 2 - a\n1..2\n",
+    ] {
+        assert_eq!(after_retries(written(sample)), (String::new(), ["a", "", "a"].map(String::from)), "{sample}");
+    }
+    let failed_rerun = written(&format!("<testsuite name='pytest'><testcase name='a'/>{failure}</testsuite>"));
+    assert_eq!(after_retries(failed_rerun), (String::new(), ["a", "", ""].map(String::from)));
+}
+
+#[test]
+fn names_a_test_of_node_that_has_subtests() {
+    let lines = "▶ outer\n  ✔ inner (1ms)\n✔ outer (2ms)\n";
+    let report = printed(&format!("{lines}ℹ tests 2\nℹ suites 0\nℹ pass 2\n"));
+    assert_eq!(names(&report), ["", "", "outer,inner"]);
+    assert_eq!(names(&printed(&format!("{lines}ℹ tests 1\nℹ suites 1\nℹ pass 1\n"))), ["", "", "inner"]);
+    // An earlier build has only counted that test.
+    let stored = Report::from_list("passed\t1\t\t\npassed\t1\touter\tinner\n").expect("a list");
+    assert_eq!(report.lost_since(&stored, &stored), []);
 }
 
 /// Both texts would take minutes or gigabytes if each line copied the heading, or visited all pending tests.

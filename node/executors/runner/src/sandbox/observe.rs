@@ -19,7 +19,13 @@ use super::launch::quoted;
 use super::{Bubblewrap, Program};
 
 const FUNCTIONS: &str = include_str!("observe.sh");
-const NODE_HOOK: &str = include_str!("reports.cjs");
+/// The files that `observe.sh` writes into the sandbox, each with the shell variable that holds its text.
+const OBSERVERS: [(&str, &str); 4] = [
+    ("redlatch_wrapper", include_str!("wrapper.sh")),
+    ("redlatch_node", include_str!("reports.cjs")),
+    ("redlatch_python", include_str!("reports.py")),
+    ("redlatch_ruby", include_str!("reports.rb")),
+];
 
 impl Observer for Bubblewrap {
     fn run_observed<'a>(
@@ -36,8 +42,9 @@ impl Observer for Bubblewrap {
             let watched = watched.map(|it| write_list(self.0.folder.path(), it)).transpose().map_err(failed)?;
             let printed = Arc::new(Mutex::default());
             let argument = if wants_report { "report" } else { "reads" };
+            let observers = OBSERVERS.map(|(name, text)| format!("{name}={}\n", quoted(text))).concat();
             let check = Program {
-                before: format!("redlatch_hook={}\n{FUNCTIONS}\nredlatch_before {argument}\n", quoted(NODE_HOOK)),
+                before: format!("{observers}{FUNCTIONS}\nredlatch_before {argument}\n"),
                 finally: Some(format!("redlatch_after {argument}")),
                 output: Some(records.path().to_owned()),
                 watched: watched.as_ref().map(|it| it.path().to_owned()),
@@ -50,6 +57,7 @@ impl Observer for Bubblewrap {
             };
             let mut observed = read_records(records.path()).map_err(failed)?;
             observed.output = std::mem::take(&mut printed.lock().unwrap_or_else(PoisonError::into_inner));
+            observed.has_succeeded = end.status.as_ref().is_ok_and(|it| it.success());
             Ok((setup_end, end, observed))
         })
     }
@@ -81,7 +89,7 @@ fn read_records(path: &Path) -> io::Result<Observed> {
                 reads.extend(read.split_once(" ./").and_then(|(at, path)| Some((path.to_owned(), at.parse().ok()?))));
             }
             // The content of a report file.
-            ([b'f', content @ ..], _) if !content.is_empty() => observed.files.push(content.to_vec()),
+            ([b'f', content @ ..], _) => observed.files.push(content.to_vec()),
             _ => {}
         }
     }

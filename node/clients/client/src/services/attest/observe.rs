@@ -48,6 +48,8 @@ pub struct Observed {
     pub output: Vec<u8>,
     /// The report files that the command has written.
     pub files: Vec<Vec<u8>>,
+    /// Whether the command has exited with 0. Only then does a test's later pass make up for its failure.
+    pub has_succeeded: bool,
     /// When the command has first read each file of the checkout, in seconds. `None` if the sandbox cannot tell.
     pub reads: Option<BTreeMap<String, f64>>,
 }
@@ -74,6 +76,7 @@ impl Seen {
     pub(super) fn of(observed: Observed, wants_report: bool) -> Seen {
         let files = Vec::from_iter(observed.files.iter().map(Vec::as_slice));
         let report = if wants_report { Report::read(&observed.output, &files) } else { Ok(Report::default()) };
+        let report = if observed.has_succeeded { report.map(Report::accepting_retries) } else { report };
         Seen { report, reads: observed.reads }
     }
 
@@ -92,6 +95,7 @@ impl Seen {
     }
 
     /// Adds the report's counts of tests to the findings. A reported failure fails the check, whatever its exit code.
+    /// A [retried](Report::retried) test is no failure.
     pub(super) fn add_to(&self, run_findings: &mut GateFindingsV1) {
         let report = self.report.as_ref().ok().filter(|it| !it.is_empty());
         run_findings.findings.extend(report.map(|it| Text::lossy(&it.summary())));

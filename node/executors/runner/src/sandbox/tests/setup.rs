@@ -1,5 +1,7 @@
 //! Runs setups in the real sandbox.
 
+mod reports;
+
 use futures::executor::block_on;
 use redlatch_client::attest::{Setup, SetupEnd};
 use redlatch_client::git::{Git, ObjectId};
@@ -161,21 +163,6 @@ fn an_environment_that_only_links_to_the_project_is_kept_for_the_next_setup() {
         commit(&checked.tree, &[(file, "new")]);
         assert_eq!(checked.run("cat .venv/runs"), (SetupEnd::Read(file.to_owned()), runs.to_owned()));
     }
-}
-
-#[test]
-fn sees_the_reads_the_whole_output_and_the_new_reports_of_a_failed_check() {
-    let (sandbox, _data) = sandbox(|_| {});
-    let checked = Commit::new(&sandbox, "echo '<testsuite/>' >of-setup.xml", "new");
-    let command = "cat code >/dev/null; head -c 2000000 /dev/zero; \
-        echo '<testsuite>' >a.xml; echo '<other>' >b.xml; echo 1..0 >$REDLATCH_REPORTS/tap; exit 3";
-    let hosts = Hosts::default();
-    let (_, end, seen) =
-        block_on(sandbox.run_observed(checked.task(command), &hosts, Some(&checked.setup), true, None)).expect("ran");
-    assert_eq!((end.status.map(|it| it.code()), seen.output.len()), (Ok(Some(3)), 2_000_000));
-    assert_eq!(seen.files, [b"1..0\n".to_vec(), b"<testsuite>\n".to_vec()]);
-    let reads = seen.reads.expect("the file system shows reads");
-    assert!(reads.contains_key("code") && !reads.contains_key("lock"), "{reads:?}");
 }
 
 #[test]

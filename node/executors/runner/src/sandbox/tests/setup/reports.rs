@@ -1,0 +1,34 @@
+//! Observes checks in the real sandbox. `tests/interop/reports.sh` tries the observers with the real test tools.
+
+use super::*;
+
+#[test]
+fn sees_the_reads_the_whole_output_and_the_new_reports_of_a_failed_check() {
+    let (sandbox, _data) = sandbox(|_| {});
+    let checked = Commit::new(&sandbox, "echo '<testsuite/>' >of-setup.xml", "new");
+    let command = "cat code >/dev/null; head -c 2000000 /dev/zero; \
+        echo '<testsuite>' >a.xml; echo '<other>' >b.xml; echo 1..0 >$REDLATCH_REPORTS/tap; exit 3";
+    let hosts = Hosts::default();
+    let (_, end, seen) =
+        block_on(sandbox.run_observed(checked.task(command), &hosts, Some(&checked.setup), true, None)).expect("ran");
+    assert_eq!((end.status.map(|it| it.code()), seen.output.len()), (Ok(Some(3)), 2_000_000));
+    assert_eq!(seen.files, [b"1..0\n".to_vec(), b"<testsuite>\n".to_vec()]);
+    let reads = seen.reads.expect("the file system shows reads");
+    assert!(reads.contains_key("code") && !reads.contains_key("lock"), "{reads:?}");
+}
+
+#[test]
+fn reporting_sets_no_variable_of_a_tool_and_collects_an_empty_report() {
+    let (sandbox, _data) = sandbox(|_| {});
+    let checked = Commit::new(&sandbox, "true", "new");
+    let command = "env | cut -d= -f1 | sort; [ -z \"${REDLATCH_REPORTS-}\" ] || : >$REDLATCH_REPORTS/empty";
+    let hosts = Hosts::default();
+    let [bare, observed] = [false, true].map(|wants_report| {
+        let run = sandbox.run_observed(checked.task(command), &hosts, Some(&checked.setup), wants_report, None);
+        block_on(run).expect("ran")
+    });
+    let [bare_names, names] = [&bare, &observed].map(|(_, end, _)| String::from_utf8_lossy(&end.log).into_owned());
+    assert_eq!(names.replace("REDLATCH_REPORTS\n", ""), bare_names);
+    assert!(observed.2.has_succeeded);
+    assert_eq!(observed.2.files, [Vec::<u8>::new()]);
+}
