@@ -5,23 +5,16 @@
 //!   refs/redlatch/candidate/<id> ─fetch─▶ own clone ─▶ objects, each hashed again ─▶ changed paths ─▶ rules
 //! ```
 //!
-//! The evaluator hashes each object itself, because git could return other content than the candidate's, for example
-//! through replace refs. The evaluator never checks out files, runs nothing from the repository, and does not look into
-//! submodules. It checks paths, sizes and ancestry. Other evaluators judge the content.
+//! `redlatch-change` reads the objects, and checks paths, sizes and ancestry. Other evaluators judge the content.
 
 mod base;
-mod command;
 mod hosts;
-mod names;
-mod objects;
 mod old_tests;
 mod owners;
 mod quarantine;
 mod request;
-mod rules;
 mod settings;
 mod upkeep;
-mod walk;
 
 #[cfg(all(test, not(madsim)))]
 pub(crate) mod tests;
@@ -29,8 +22,9 @@ pub(crate) mod tests;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use redlatch_change::rules::Judgement;
+use redlatch_change::{command, objects, walk};
 use redlatch_link::changed_lines;
-use redlatch_link::rebuild::has_conflict;
 use redlatch_types::Name;
 use redlatch_types::records::{ActionClass, LandPayload};
 
@@ -40,9 +34,17 @@ pub use hosts::HostConfig;
 pub use objects::{ObjectFormat, ObjectId};
 pub(super) use quarantine::LandingRefs;
 pub use quarantine::{Quarantine, QuarantineConfig};
+pub use redlatch_change::limits::Limits;
+pub use redlatch_change::rules::{Rules, Symlinks};
 pub(super) use request::RequestEvaluator;
-pub use rules::{Limits, Rules, Symlinks};
 pub use settings::GitConfig;
+
+impl From<command::GitFault> for NoReport {
+    fn from(fault: command::GitFault) -> NoReport {
+        let reason = fault.to_string();
+        if fault.is_of_commit() { NoReport::Unfit(reason) } else { NoReport::Trouble(reason) }
+    }
+}
 
 /// The evaluator.
 pub struct GitEvaluator {
@@ -92,11 +94,10 @@ impl GitEvaluator {
         }
         let mut change = self.quarantine.repairing(new.format(), || self.read_change(landing, base.as_ref())).await?;
         if case.allows_submodules {
-            // A submodule counts as an empty file, so the rules about paths still apply to it.
-            let entries = change.paths.values_mut().filter(|it| **it == walk::PathState::Gitlink);
-            entries.for_each(|it| *it = walk::PathState::File(0));
+            change.allow_submodules();
         }
-        let mut report = self.rules.judge(base.as_ref(), &new, &change);
+        let Judgement { seen, against, is_only_too_large } = self.rules.judge(base.as_ref(), &new, &change);
+        let mut report = Report { seen, against, is_only_too_large };
         // Check the listed lines only if the change could still land. Persons can approve one that is only too large.
         let could_land = report.against.is_empty() || report.is_only_too_large;
         if could_land && !self.has_listed_lines(case, land, new.format()).await? {
@@ -112,15 +113,7 @@ impl GitEvaluator {
         base: Option<&ObjectId>,
     ) -> Result<walk::Change, command::GitFault> {
         let mut objects = self.quarantine.candidate(landing).await?;
-        if has_conflict(&objects.read("commit", landing.candidate, walk::OBJECT_BYTES_MAX).await?) {
-            return Err(command::GitFault::Conflicted(landing.candidate.clone()));
-        }
-        let limits = self.rules.limits.for_reading();
-        let mut change = walk::change(&mut objects, base, landing.candidate, &limits).await?;
-        // If the list of paths was cut, the change is too large and is rejected anyway.
-        if self.rules.symlinks == Symlinks::Inside && !change.truncated {
-            change.links = walk::links::targets(&mut objects, landing.candidate, &change.paths).await?;
-        }
+        let change = self.rules.read(&mut objects, base, landing.candidate).await?;
         self.quarantine.keep(objects);
         Ok(change)
     }

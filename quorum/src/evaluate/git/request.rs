@@ -4,12 +4,10 @@
 //! It also checks that every landing, in the queue or not, names the owners of its changed paths. No setting turns this
 //! evaluator off.
 
-use std::io::{Seek, Write};
-use std::process::Output;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use redlatch_link::rebuild::{BuildError, Objects, Rebuild};
+use redlatch_link::rebuild::{BuildError, Rebuild};
 use redlatch_types::limits::{LATEST_LEVEL, WORK_LEVEL};
 use redlatch_types::records::{AuthorityVariant, ChangeApprovalV1, CheckV1, LandingMethod};
 use redlatch_types::{Bytes, Digest, Name};
@@ -20,17 +18,6 @@ use crate::evaluate::{Case, Evaluator, NoReport, Report};
 
 /// The evaluator.
 pub(in crate::evaluate) struct RequestEvaluator(pub(in crate::evaluate) Arc<Quarantine>);
-
-impl Objects for Git {
-    fn git<'a>(&'a self, arguments: &'a [&'a str], input: &'a [u8]) -> BoxFuture<'a, Result<Output, String>> {
-        let output = async move {
-            let mut file = tempfile::tempfile_in(&self.folder)?;
-            file.write_all(input).and_then(|()| file.rewind())?;
-            self.command(&self.folder, arguments).stdin(file).output().await
-        };
-        Box::pin(async move { output.await.map_err(|it| it.to_string()) })
-    }
-}
 
 impl RequestEvaluator {
     /// Fetches a commit and its evidence, and returns the settings that run git in the clone.

@@ -4,6 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use redlatch_base::setup::SetupFailure;
+use redlatch_change::limits::{
+    USUAL_CHANGED_BYTES_MAX, USUAL_CHANGED_FILES_MAX, USUAL_COMMITS_MAX, USUAL_FILE_BYTES_MAX,
+};
 use redlatch_types::Name;
 use serde::{Deserialize, Serialize};
 
@@ -54,10 +57,10 @@ impl Default for GitConfig {
             allowed_paths: vec!["**".into()],
             forbidden_paths: Vec::new(),
             symlinks: Symlinks::Reject,
-            file_bytes_max: 1 << 20,
-            changed_bytes_max: 8 << 20,
-            changed_files_max: 500,
-            commits_max: 1_000,
+            file_bytes_max: USUAL_FILE_BYTES_MAX,
+            changed_bytes_max: USUAL_CHANGED_BYTES_MAX,
+            changed_files_max: USUAL_CHANGED_FILES_MAX,
+            commits_max: USUAL_COMMITS_MAX,
             hosts: Vec::new(),
         }
     }

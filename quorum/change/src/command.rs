@@ -1,4 +1,4 @@
-//! Runs git as a child process, for all work in the verifier's own clones (the quarantine).
+//! Runs git as a child process, with a limit on its memory.
 //!
 //! Git sees neither this process's environment nor the system's configuration. If the caller drops the future, git and
 //! its helper processes are killed.
@@ -8,20 +8,23 @@ use std::io::{self, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
+use futures::future::BoxFuture;
 use redlatch_base::Ignore;
 use redlatch_link::fetch_checks::is_verdict_of_fetch;
+use redlatch_link::rebuild;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::AsyncReadExt;
 use tokio::process::{Child, Command};
 
-use super::ObjectId;
-use crate::evaluate::NoReport;
+use super::id::ObjectId;
 
 /// Why git returned no usable result.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum GitFault {
+pub enum GitFault {
+    /// The process has not started.
     #[error("cannot start git: {0}")]
     Start(#[source] io::Error),
+    /// Git has ended with an error.
     #[error("git {what} failed: {stderr}")]
     Failed {
         /// The subcommand.
@@ -32,6 +35,7 @@ pub(super) enum GitFault {
     /// The source lacks the ref, or git refuses its objects.
     #[error("git fetch failed: {0}")]
     NotFetched(String),
+    /// A signal has ended this subcommand.
     #[error("git {0} was killed")]
     Killed(&'static str),
     /// Git ended early, or its output is malformed.
@@ -42,6 +46,7 @@ pub(super) enum GitFault {
     Missing {
         /// The expected kind.
         kind: &'static str,
+        /// The object.
         id: ObjectId,
     },
     /// The bytes do not match the object's id.
@@ -49,10 +54,25 @@ pub(super) enum GitFault {
     HashMismatch(ObjectId),
     /// The object is larger than the limit.
     #[error("{kind} {id} has {size} bytes; at most {max} are allowed")]
-    TooLarge { kind: &'static str, id: ObjectId, size: u64, max: u64 },
+    TooLarge {
+        /// Its kind.
+        kind: &'static str,
+        /// The object.
+        id: ObjectId,
+        /// Its bytes.
+        size: u64,
+        /// The limit.
+        max: u64,
+    },
     /// A tree or commit is malformed.
     #[error("{kind} {id} is malformed")]
-    Malformed { kind: &'static str, id: ObjectId },
+    Malformed {
+        /// Its kind.
+        kind: &'static str,
+        /// The object.
+        id: ObjectId,
+    },
+    /// Jujutsu has stored a conflict in the commit.
     #[error("commit {0} has an unresolved conflict: run jj resolve")]
     Conflicted(ObjectId),
     /// A count exceeds its limit.
@@ -60,6 +80,7 @@ pub(super) enum GitFault {
     TooMany {
         /// What is counted.
         what: &'static str,
+        /// The limit.
         max: u64,
     },
     /// Two changed paths look the same as text.
@@ -72,7 +93,7 @@ pub(super) enum GitFault {
 
 impl GitFault {
     /// Whether the commit certainly is the cause. An unknown cause is this machine's.
-    pub(super) fn is_of_commit(&self) -> bool {
+    pub fn is_of_commit(&self) -> bool {
         use GitFault::{Ambiguous, Conflicted, Malformed, NotFetched, TooLarge, TooMany};
         matches!(
             self,
@@ -81,28 +102,21 @@ impl GitFault {
     }
 }
 
-impl From<GitFault> for NoReport {
-    fn from(fault: GitFault) -> NoReport {
-        let reason = fault.to_string();
-        if fault.is_of_commit() { NoReport::Unfit(reason) } else { NoReport::Trouble(reason) }
-    }
-}
-
 /// Settings for running git.
 #[derive(Clone)]
-pub(super) struct Git {
+pub struct Git {
     /// The bare repository.
-    pub(super) folder: PathBuf,
+    pub folder: PathBuf,
     /// The global configuration file. Git reads only this one and the repository's own.
-    pub(super) configuration: PathBuf,
+    pub configuration: PathBuf,
     /// `PATH` for git and its helpers.
-    pub(super) search_path: String,
+    pub search_path: String,
     /// Protocols that a fetch may use, colon-separated.
-    pub(super) protocols: String,
+    pub protocols: String,
     /// Limit for the address space of git, and of each of its helpers.
-    pub(super) memory_bytes_max: u64,
+    pub memory_bytes_max: u64,
     /// Further environment variables for git.
-    pub(super) variables: Vec<(&'static str, OsString)>,
+    pub variables: Vec<(&'static str, OsString)>,
 }
 
 /// A shell sets the memory limit and then becomes git. So the limit applies from the start, and to all helpers.
@@ -110,7 +124,7 @@ const RUN_WITH_MEMORY_LIMIT: &str = "ulimit -v \"$1\" && shift && exec git \"$@\
 
 impl Git {
     /// The command that runs git with these arguments.
-    pub(super) fn command<S: AsRef<OsStr>>(&self, folder: &Path, arguments: &[S]) -> Command {
+    pub fn command<S: AsRef<OsStr>>(&self, folder: &Path, arguments: &[S]) -> Command {
         // Use the shell's full path. With a bare name, the standard library would first fork this whole process.
         let mut command = Command::new("/bin/sh");
         command
@@ -136,17 +150,12 @@ impl Git {
     }
 
     /// Runs git in the repository. A non-zero exit code is an error. `what` names the subcommand in errors.
-    pub(super) async fn run<S: AsRef<OsStr>>(&self, what: &'static str, arguments: &[S]) -> Result<Output, GitFault> {
+    pub async fn run<S: AsRef<OsStr>>(&self, what: &'static str, arguments: &[S]) -> Result<Output, GitFault> {
         self.run_in(&self.folder, what, arguments).await
     }
 
     /// Like [`Git::run`], with these bytes as standard input.
-    pub(super) async fn run_with_input(
-        &self,
-        what: &'static str,
-        arguments: &[&str],
-        input: &[u8],
-    ) -> Result<(), GitFault> {
+    pub async fn run_with_input(&self, what: &'static str, arguments: &[&str], input: &[u8]) -> Result<(), GitFault> {
         let mut file = tempfile::tempfile_in(&self.folder).map_err(GitFault::Start)?;
         file.write_all(input).and_then(|()| file.rewind()).map_err(GitFault::Start)?;
         let mut command = self.command(&self.folder, arguments);
@@ -155,7 +164,7 @@ impl Git {
     }
 
     /// Like [`Git::run`], but returns only standard output. `None` if that has more than `bytes_max` bytes.
-    pub(super) async fn read(
+    pub async fn read(
         &self,
         what: &'static str,
         arguments: &[&str],
@@ -175,7 +184,8 @@ impl Git {
         if status.success() { Ok(Some(bytes)) } else { Err(GitFault::Unreadable(what)) }
     }
 
-    pub(super) async fn run_in<S: AsRef<OsStr>>(
+    /// Like [`Git::run`], in another folder.
+    pub async fn run_in<S: AsRef<OsStr>>(
         &self,
         folder: &Path,
         what: &'static str,
@@ -185,7 +195,7 @@ impl Git {
     }
 
     /// Runs a command to its end. A non-zero exit code is an error.
-    pub(super) async fn finish(mut command: Command, what: &'static str) -> Result<Output, GitFault> {
+    pub async fn finish(mut command: Command, what: &'static str) -> Result<Output, GitFault> {
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let child = command.process_group(0).spawn().map_err(GitFault::Start)?;
         let _helpers = HelperProcesses::of(&child);
@@ -201,6 +211,17 @@ impl Git {
             Some(_) if what == "fetch" && is_verdict_of_fetch(&stderr) => GitFault::NotFetched(last_line),
             Some(_) => GitFault::Failed { what, stderr: last_line },
         })
+    }
+}
+
+impl rebuild::Objects for Git {
+    fn git<'a>(&'a self, arguments: &'a [&'a str], input: &'a [u8]) -> BoxFuture<'a, Result<Output, String>> {
+        let output = async move {
+            let mut file = tempfile::tempfile_in(&self.folder)?;
+            file.write_all(input).and_then(|()| file.rewind())?;
+            self.command(&self.folder, arguments).stdin(file).output().await
+        };
+        Box::pin(async move { output.await.map_err(|it| it.to_string()) })
     }
 }
 

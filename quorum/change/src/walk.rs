@@ -3,19 +3,19 @@
 //! A candidate is the commit that an agent wants to land. The comparison skips equal folders.
 //! [`super::objects::Objects`] verifies the hash of each commit and tree.
 
-pub(super) mod links;
+pub(crate) mod links;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use redlatch_types::limits::{COMPARED_DEPTH_MAX, COMPARED_FOLDERS_MAX, COMPARED_PATH_BYTES_MAX, LANDING_FILES_MAX};
 
 use super::command::GitFault;
+use super::limits::Limits;
 use super::names::is_git_folder;
 use super::objects::{ObjectFormat, ObjectId, Objects};
-use super::rules::Limits;
 
 /// Largest commit or tree, in bytes.
-pub(super) const OBJECT_BYTES_MAX: u64 = 16 << 20;
+pub(crate) const OBJECT_BYTES_MAX: u64 = 16 << 20;
 
 /// The bits of an entry's mode from which git takes its kind. The other bits do not change the kind in a checkout.
 const MODE_KIND: u32 = 0o170_000;
@@ -25,7 +25,7 @@ const MODE_SYMLINK: u32 = 0o120_000;
 
 /// The new state of a changed path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum PathState {
+pub(crate) enum PathState {
     Deleted,
     /// A file of this size, in bytes. Includes all modes that git treats as files.
     File(u64),
@@ -36,17 +36,25 @@ pub(super) enum PathState {
 
 /// All changes of a candidate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Change {
+pub struct Change {
     /// Changed paths. Invalid UTF-8 is replaced.
-    pub(super) paths: BTreeMap<String, PathState>,
+    pub(crate) paths: BTreeMap<String, PathState>,
     /// Targets of changed symbolic links, by path. Empty if the rules allow no links.
-    pub(super) links: BTreeMap<String, links::Target>,
+    pub(crate) links: BTreeMap<String, links::Target>,
     /// Whether the old head is an ancestor of the candidate. True if there is no old head.
-    pub(super) descends: bool,
+    pub(crate) descends: bool,
     /// Number of commits that were read.
-    pub(super) commits: u64,
+    pub(crate) commits: u64,
     /// Whether the list of paths was cut at its limit.
-    pub(super) truncated: bool,
+    pub(crate) truncated: bool,
+}
+
+impl Change {
+    /// Lets each submodule count as an empty file, so that the rules about paths still apply to it.
+    pub fn allow_submodules(&mut self) {
+        let entries = self.paths.values_mut().filter(|it| **it == PathState::Gitlink);
+        entries.for_each(|it| *it = PathState::File(0));
+    }
 }
 
 /// One entry of a git tree.
@@ -63,7 +71,7 @@ impl Entry {
 }
 
 /// Compares the trees of `old` and `new`, and looks for `old` among the ancestors of `new`.
-pub(super) async fn change(
+pub(crate) async fn change(
     objects: &mut Objects,
     old: Option<&ObjectId>,
     new: &ObjectId,
@@ -88,7 +96,7 @@ pub(super) async fn change(
 
 /// The paths that differ between two commits, which need not be related. Reads no file's content, because
 /// its limit for the size of a file is 0.
-pub(super) async fn differing_paths(
+pub async fn differing_paths(
     objects: &mut Objects,
     old: Option<&ObjectId>,
     new: &ObjectId,

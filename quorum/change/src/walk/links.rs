@@ -11,9 +11,9 @@
 use std::collections::BTreeMap;
 
 use super::{Entry, MODE_FILE, MODE_KIND, MODE_SYMLINK, MODE_TREE, PathState, commit, entries};
-use crate::evaluate::git::command::GitFault;
-use crate::evaluate::git::names::is_git_folder;
-use crate::evaluate::git::objects::{ObjectId, Objects};
+use crate::command::GitFault;
+use crate::names::is_git_folder;
+use crate::objects::{ObjectId, Objects};
 
 /// Longest target, in bytes, as on Linux.
 const TARGET_BYTES_MAX: u64 = 4_096;
@@ -27,10 +27,10 @@ const ENTRY_BYTES: u64 = 100;
 
 /// Where a link leads. A link can lead to further links, so `Ok` lists the path that is reached after each link of that
 /// chain. The repository's root is the empty path. `Err` says why the chain may leave the repository.
-pub(in crate::evaluate::git) type Target = Result<Vec<String>, String>;
+pub(crate) type Target = Result<Vec<String>, String>;
 
 /// Follows each link among `paths`. Older links are checked only if a changed link leads to them.
-pub(in crate::evaluate::git) async fn targets(
+pub(crate) async fn targets(
     objects: &mut Objects,
     new: &ObjectId,
     paths: &BTreeMap<String, PathState>,

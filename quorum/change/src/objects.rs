@@ -1,106 +1,16 @@
-//! Reads git objects from the verifier's own clone, through a long-running `git cat-file` process. Each object is
+//! Reads git objects through a long-running `git cat-file` process. Each object is
 //! hashed again and compared with its id before its bytes are used.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::Stdio;
 
-use sha1_checked::{Digest as _, Sha1};
-use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout};
 
 use super::command::{Git, GitFault};
-
-/// The hash function of a repository.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ObjectFormat {
-    /// Ids of 20 bytes.
-    Sha1,
-    /// Ids of 32 bytes.
-    Sha256,
-}
-
-impl ObjectFormat {
-    /// Git's name for the format.
-    pub(in crate::evaluate) const fn name(self) -> &'static str {
-        match self {
-            ObjectFormat::Sha1 => "sha1",
-            ObjectFormat::Sha256 => "sha256",
-        }
-    }
-
-    /// Length of a full id, in bytes.
-    pub(super) const fn len(self) -> usize {
-        match self {
-            ObjectFormat::Sha1 => 20,
-            ObjectFormat::Sha256 => 32,
-        }
-    }
-
-    /// Computes the id of an object. `None` for a crafted SHA-1 collision.
-    pub(super) fn id_of(self, kind: &str, content: &[u8]) -> Option<ObjectId> {
-        let head = format!("{kind} {}\0", content.len());
-        let bytes = match self {
-            ObjectFormat::Sha1 => {
-                let mut hash = Sha1::new();
-                hash.update(head.as_bytes());
-                hash.update(content);
-                let result = hash.try_finalize();
-                if result.has_collision() {
-                    return None;
-                }
-                result.hash().to_vec()
-            }
-            ObjectFormat::Sha256 => {
-                let mut hash = Sha256::new();
-                hash.update(head.as_bytes());
-                hash.update(content);
-                hash.finalize().to_vec()
-            }
-        };
-        Some(ObjectId(bytes))
-    }
-}
-
-/// The full id of an object.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ObjectId(Vec<u8>);
-
-impl ObjectId {
-    /// Accepts a full id. Zeros are git's id for a missing object, and are refused.
-    pub fn new(bytes: &[u8]) -> Option<ObjectId> {
-        let is_full = matches!(bytes.len(), 20 | 32);
-        (is_full && bytes.iter().any(|byte| *byte != 0)).then(|| ObjectId(bytes.to_vec()))
-    }
-
-    /// Reads an id that git has printed.
-    pub(super) fn of_line(line: &[u8]) -> Option<ObjectId> {
-        ObjectId::new(&hex::decode(line.trim_ascii()).ok()?)
-    }
-
-    /// The format, by the id's length.
-    pub fn format(&self) -> ObjectFormat {
-        match self.0.len() {
-            20 => ObjectFormat::Sha1,
-            _ => ObjectFormat::Sha256,
-        }
-    }
-}
-
-impl fmt::Display for ObjectId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&hex::encode(&self.0))
-    }
-}
-
-impl fmt::Debug for ObjectId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ObjectId({self})")
-    }
-}
+pub use super::id::{ObjectFormat, ObjectId};
 
 /// After this many requests, a git process is not reused. Git keeps every pack that it has read mapped into memory, and
 /// the operating system limits the number of mappings.
@@ -113,17 +23,18 @@ const CHECKED_BYTES_MAX: usize = 16 << 10;
 /// The device and inode of a folder. While a process still works in the folder, a new folder at the same path gets
 /// another id. So the id reveals that a clone was deleted and created again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct FolderId(u64, u64);
+pub struct FolderId(u64, u64);
 
 impl FolderId {
-    pub(super) fn of(folder: &Path) -> Result<FolderId, GitFault> {
+    /// The id that the folder has now.
+    pub fn of(folder: &Path) -> Result<FolderId, GitFault> {
         let found = std::fs::metadata(folder).map_err(GitFault::Start)?;
         Ok(FolderId(found.dev(), found.ino()))
     }
 }
 
 /// A running `git cat-file`. It serves one evaluation after another, and ends on drop.
-pub(super) struct Objects {
+pub struct Objects {
     format: ObjectFormat,
     clone: FolderId,
     stdin: ChildStdin,
@@ -140,7 +51,7 @@ pub(super) struct Objects {
 
 impl Objects {
     /// Starts git in the repository, whose folder is `clone`.
-    pub(super) fn open(git: &Git, format: ObjectFormat, clone: FolderId) -> Result<Objects, GitFault> {
+    pub fn open(git: &Git, format: ObjectFormat, clone: FolderId) -> Result<Objects, GitFault> {
         let mut child = git
             .command(&git.folder, &["cat-file", "--batch-command"])
             .stdin(Stdio::piped())
@@ -162,22 +73,23 @@ impl Objects {
         })
     }
 
-    pub(super) fn format(&self) -> ObjectFormat {
+    /// The hash function of the repository.
+    pub fn format(&self) -> ObjectFormat {
         self.format
     }
 
     /// Whether another evaluation may use this process.
-    pub(super) fn is_reusable(&self) -> bool {
+    pub fn is_reusable(&self) -> bool {
         self.is_ready && self.requests < REQUESTS_MAX
     }
 
     /// Whether the git process is still running, and was started in the folder `clone`.
-    pub(super) fn is_running_in(&mut self, clone: FolderId) -> bool {
+    pub fn is_running_in(&mut self, clone: FolderId) -> bool {
         self.clone == clone && matches!(self.git.try_wait(), Ok(None))
     }
 
     /// The object to which a ref points. `None` if the repository lacks the ref or the object.
-    pub(super) async fn resolve(&mut self, reference: &str) -> Result<Option<ObjectId>, GitFault> {
+    pub async fn resolve(&mut self, reference: &str) -> Result<Option<ObjectId>, GitFault> {
         let reply = self.request("info", reference).await?;
         let id = if reply.strip_prefix(reference) == Some(" missing") {
             None
@@ -193,7 +105,7 @@ impl Objects {
 
     /// The size of an object of this `kind`. No hash confirms the size that git reports, so use it only to decide
     /// whether to read the object.
-    pub(super) async fn size(&mut self, kind: &'static str, id: &ObjectId) -> Result<u64, GitFault> {
+    pub async fn size(&mut self, kind: &'static str, id: &ObjectId) -> Result<u64, GitFault> {
         if let Some(content) = self.checked.get(&(kind, id.clone())) {
             return Ok(content.len() as u64);
         }
@@ -203,7 +115,7 @@ impl Objects {
     }
 
     /// Reads an object and checks that its bytes match its id. Reads no byte of an object that is larger than `max`.
-    pub(super) async fn read(&mut self, kind: &'static str, id: &ObjectId, max: u64) -> Result<Vec<u8>, GitFault> {
+    pub async fn read(&mut self, kind: &'static str, id: &ObjectId, max: u64) -> Result<Vec<u8>, GitFault> {
         if let Some(content) = self.checked.get(&(kind, id.clone())).filter(|it| it.len() as u64 <= max) {
             return Ok(content.clone());
         }
@@ -258,28 +170,6 @@ impl Objects {
         match line.pop() {
             Some('\n') => Ok(line),
             _ => Err(GitFault::Unreadable("cat-file")),
-        }
-    }
-}
-
-#[cfg(test)]
-mod hashing {
-    use super::*;
-
-    #[test]
-    fn computes_the_same_ids_as_git() {
-        let empty = ObjectFormat::Sha1.id_of("tree", b"").expect("no collision");
-        assert_eq!(empty.to_string(), "4b825dc642cb6eb9a060e54bf8d69288fbee4904");
-        let empty = ObjectFormat::Sha256.id_of("tree", b"").expect("a hash");
-        assert_eq!(empty.to_string(), "6ef19b41225c5369f1c104d45d8d85efa9b057b53b14b4b9b939dd74decc5321");
-    }
-
-    #[test]
-    fn refuses_short_and_zero_ids() {
-        assert!(ObjectId::new(&[1; 20]).is_some());
-        assert!(ObjectId::new(&[1; 32]).is_some());
-        for bad in [&[0; 20][..], &[1; 19], &[1; 21], &[]] {
-            assert!(ObjectId::new(bad).is_none());
         }
     }
 }

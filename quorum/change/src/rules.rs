@@ -1,26 +1,25 @@
 //! The operator's rules for the evaluator `git`: which paths a candidate may change, which symbolic links it may add,
 //! and how large it may be. The module `walk` finds what the candidate changes, and this module judges the result.
 
+use redlatch_link::rebuild::has_conflict;
+use redlatch_types::pattern::{BadPattern, Pattern};
 use serde::{Deserialize, Serialize};
 
-use super::objects::ObjectId;
-use super::walk::links::Target;
-use super::walk::{Change, PathState};
-use crate::evaluate::Report;
-use redlatch_types::limits::LANDING_FILES_MAX;
-use redlatch_types::pattern::{BadPattern, Pattern};
+use super::command::GitFault;
+use super::limits::Limits;
+use super::objects::{ObjectId, Objects};
+use super::walk::links::{self, Target};
+use super::walk::{self, Change, PathState};
 
-/// Size limits of a change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limits {
-    /// Bytes of one file.
-    pub file_bytes_max: u64,
-    /// Bytes of all changed files.
-    pub changed_bytes_max: u64,
-    /// Changed paths.
-    pub changed_files_max: u64,
-    /// Commits between the old and the new head.
-    pub commits_max: u64,
+/// What the rules say about a change.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Judgement {
+    /// What was checked.
+    pub seen: Vec<String>,
+    /// The violations.
+    pub against: Vec<String>,
+    /// Whether each violation is about the size of the change, so that persons can accept it.
+    pub is_only_too_large: bool,
 }
 
 /// Which symbolic links may be added or changed.
@@ -52,18 +51,6 @@ fn file_sizes(change: &Change) -> impl Iterator<Item = (&String, u64)> {
         .filter_map(|(path, state)| if let PathState::File(size) = state { Some((path, *size)) } else { None })
 }
 
-impl Limits {
-    /// Returns the limits up to which a change is read. They can be higher than the configured limits: persons can
-    /// accept a change that is too large, but only if it obeys all other rules, so the whole change must be checked.
-    pub(super) fn for_reading(self) -> Limits {
-        Limits {
-            changed_files_max: self.changed_files_max.max(LANDING_FILES_MAX),
-            commits_max: self.commits_max.max(LANDING_FILES_MAX),
-            ..self
-        }
-    }
-}
-
 impl Rules {
     /// Each changed path must match one of `allowed` and neither match nor lie below one of `forbidden`. An
     /// empty `allowed` allows no path.
@@ -78,11 +65,30 @@ impl Rules {
         Ok(Rules { allowed, forbidden: forbidden.into_flattened(), symlinks, limits })
     }
 
+    /// Reads the change from `old` to `new`, as far as these rules need it.
+    pub async fn read(
+        &self,
+        objects: &mut Objects,
+        old: Option<&ObjectId>,
+        new: &ObjectId,
+    ) -> Result<Change, GitFault> {
+        if has_conflict(&objects.read("commit", new, walk::OBJECT_BYTES_MAX).await?) {
+            return Err(GitFault::Conflicted(new.clone()));
+        }
+        let mut change = walk::change(objects, old, new, &self.limits.for_reading()).await?;
+        // If the list of paths was cut, the change is too large and is rejected anyway.
+        if self.symlinks == Symlinks::Inside && !change.truncated {
+            change.links = links::targets(objects, new, &change.paths).await?;
+        }
+        Ok(change)
+    }
+
     /// Checks a change, and reports all violations.
-    pub(super) fn judge(&self, old: Option<&ObjectId>, new: &ObjectId, change: &Change) -> Report {
+    pub fn judge(&self, old: Option<&ObjectId>, new: &ObjectId, change: &Change) -> Judgement {
         if !change.descends {
             let old = old.map_or_else(String::new, ObjectId::to_string);
-            return Report::against(format!("commit {new} does not descend from {old}"));
+            let against = vec![format!("commit {new} does not descend from {old}")];
+            return Judgement { against, ..Judgement::default() };
         }
         let mut against = Vec::new();
         for (path, state) in &change.paths {
@@ -97,7 +103,7 @@ impl Rules {
         let files = if files == 1 { "1 file".to_owned() } else { format!("{files} files") };
         let commits = if change.commits == 1 { String::new() } else { format!(", over {} commits", change.commits) };
         let seen = vec![format!("commit {new} changes {files} ({bytes} bytes after the change){commits}")];
-        Report { seen, against, is_only_too_large }
+        Judgement { seen, against, is_only_too_large }
     }
 
     fn check_sizes(&self, change: &Change, bytes: u64) -> Vec<String> {
