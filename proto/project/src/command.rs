@@ -234,7 +234,12 @@ impl Command {
         let omitted = inner.iter().copied().filter(|it| matches!(it, Kind::Omitted(_))).min();
         let count = |accepts: fn(&Kind) -> bool| inner.iter().filter(|it| accepts(it)).count();
         let is_named = |list: &str| self.operands().into_iter().chain([self.program()]).any(|it| has_part(list, it));
+        let (runs_tests, is_make) = (inner.contains(&Kind::Test), has_word("make gmake", self.program()));
+        let has_targets = is_make && self.operands().len() > 1;
         match own {
+            Kind::Context if runs_tests => Kind::Test,
+            Kind::Install if runs_tests && (has_targets || is_named("test tests")) => Kind::Test,
+            Kind::Omitted(Reason::NoTest) if runs_tests && has_targets => Kind::Test,
             Kind::Other if inner.contains(&Kind::Test) && !is_named("build all") => Kind::Test,
             Kind::Other
                 if is_named("build")
@@ -271,6 +276,11 @@ impl Command {
         let read = |path: &str| files.text(&join(folder, path));
         let tasks = self.operands();
         match self.program() {
+            // `output=$(make test)` has the exit code of its command.
+            _ if self.words.iter().all(|it| is_assignment(it)) => {
+                let inner = self.words.iter().filter_map(|it| it.split_once("=$(")?.1.strip_suffix(')'));
+                Vec::from_iter(inner.map(str::to_owned))
+            }
             "npm" | "pnpm" | "yarn" | "bun" | "run-s" | "run-p" | "npm-run-all" => {
                 let package: serde_json::Value = read("package.json").parse().unwrap_or_default();
                 let scripts =

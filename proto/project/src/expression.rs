@@ -109,6 +109,10 @@ impl<'a> Parser<'a> {
         while let Some(next) = self.take_if(|it| it.starts_with(['[', '.'])) {
             path += &if next == "[" { format!(".{}", text(self.list("]")?.first()?)) } else { next.to_owned() };
         }
+        // The check stops at the first step that fails, so all earlier steps have succeeded.
+        if path.starts_with("steps.") && path.ends_with(".outcome") {
+            return Some("success".into());
+        }
         // A missing member is null in these contexts, because the workflow defines them completely.
         let is_complete = path.split('.').next().is_some_and(|it| has_word("matrix env inputs", it));
         let found = path.split('.').try_fold(self.contexts, |value, key| match value {

@@ -109,7 +109,7 @@ impl Reader<'_> {
         [workflow, definition].iter().for_each(|it| defaults.extend(values(&it["defaults"]["run"], &contexts)));
         job.oddity += 2 * usize::from(interpolate(&definition["continue-on-error"], &contexts) == true);
         job.oddity += usize::from(!definition["container"].is_null());
-        let mut steps = Steps { files: self.files, job, checkout: String::new(), count: 0 };
+        let mut steps = Steps { files: self.files, job, checkout: String::new(), exported: Vec::new(), count: 0 };
         steps.read(&definition["steps"], &contexts, &defaults.into(), &[], 0);
         steps.job
     }
@@ -121,6 +121,8 @@ struct Steps<'a> {
     job: Job,
     /// The folder into which the job checks out the repository, if that is not the top.
     checkout: String,
+    /// The variables that earlier steps write to `$GITHUB_ENV`. Expressions cannot know their values.
+    exported: Vec<String>,
     count: usize,
 }
 
@@ -129,6 +131,9 @@ impl Steps<'_> {
         for step in items(steps) {
             self.count += 1;
             let mut contexts = contexts.clone();
+            for name in self.exported.iter().take(PARTS_MAX) {
+                contexts["env"][name] = "${{ env }}".into();
+            }
             let variables = [outer, &variables(&step["env"], &mut contexts)].concat();
             if self.count > PARTS_MAX || !may_hold(&step["if"], &contexts) {
                 continue;
@@ -137,7 +142,13 @@ impl Steps<'_> {
             let (action, mut script, shell) = (setting("uses"), setting("run"), setting("shell"));
             let label = action.split('@').next().filter(|it| !it.is_empty()).unwrap_or(&script).to_owned();
             let mut folder = setting("working-directory");
-            if setting("continue-on-error") == "true" {
+            // A job may go on after a failure only to upload a report, and fail later.
+            let outcome = format!("steps.{}.outcome", text(&step["id"]));
+            let fails_later = |it: &Value| {
+                let (script, condition) = (text(&it["run"]), text(&it["if"]));
+                script.contains("exit") && (script.contains(&outcome) || condition.contains(&outcome))
+            };
+            if setting("continue-on-error") == "true" && !items(steps).iter().take(PARTS_MAX).any(fails_later) {
                 self.omit(&label, Reason::MayFail);
             } else if let Some(local) = action.strip_prefix("./") {
                 let paths = ["yml", "yaml"].map(|it| format!("{}/action.{it}", local.trim_end_matches('/')));
@@ -161,6 +172,9 @@ impl Steps<'_> {
                 let folder = folder.strip_prefix(&self.checkout).unwrap_or(folder);
                 let folder = folder.trim_start_matches("${GITHUB_WORKSPACE}");
                 let folder = if self.checkout.is_empty() { folder } else { folder.trim_start_matches('/') };
+                let exports = script.lines().filter(|it| it.contains("GITHUB_ENV"));
+                let names = exports.filter_map(|it| it.split_once('=')?.0.rsplit([' ', '"', '\'']).next());
+                self.exported.extend(names.map(str::to_owned));
                 self.job.steps.push(Step { script, folder: folder.to_owned(), variables });
             }
         }

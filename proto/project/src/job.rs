@@ -107,8 +107,15 @@ pub(crate) fn combinations<'a>(axes: impl Iterator<Item = (&'a String, &'a Value
     })
 }
 
+/// The words of a name, without the chores that a job such as `lint-and-test` does beside its tests.
+pub(crate) fn without_chores(name: &str) -> String {
+    let is_joint = has_part("and", name) && has_part("test tests", name);
+    let is_chore = |it: &str| is_joint && has_part("lint coverage docs release publish deploy", it);
+    Vec::from_iter(name.split(|it: char| !it.is_alphanumeric()).filter(|it| !is_chore(it))).join(" ")
+}
+
 pub(crate) fn oddity(name: &str) -> usize {
-    2 * name.split(|it: char| !it.is_alphanumeric()).filter(|it| has_part(UNUSUAL, it)).count()
+    2 * without_chores(name).split(' ').filter(|it| has_part(UNUSUAL, it)).count()
 }
 
 /// Whether the labels of a runner name another system than Linux.

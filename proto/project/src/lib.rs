@@ -35,7 +35,8 @@ pub use ecosystem::{Commands, Files, Names};
 pub use outcome::{Omission, Origin, Reason};
 
 /// Words in the name of a job that do not limit it to a part of the tests.
-const ORDINARY: &str = "test tests testing unit build and ci check main run all linux ubuntu unix stable gcc";
+const ORDINARY: &str = "test tests testing unit build and ci check main run all linux ubuntu unix stable gcc \
+    pytest jest vitest rspec";
 
 /// The commands of a project, and where they come from.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -70,20 +71,27 @@ impl Project {
         let testing = || plans.iter().filter(|(_, plan)| !plan.check.is_empty());
         let best = testing().min_by_key(|(job, plan)| {
             let lacks = plan.omissions.iter().any(|it| it.reason <= Reason::MissingService);
-            let name = job.origin.job.to_lowercase();
+            let name = job::without_chores(&job.origin.job).to_lowercase();
             let is_special =
                 name.split(|it: char| !it.is_alphabetic()).any(|it| !it.is_empty() && !has_word(ORDINARY, it));
             // A job that lacks a program or a service loses, but not against a job that is much less ordinary.
-            let oddity = job.oddity + 2 * usize::from(lacks);
+            let oddity = job.oddity + 2 * usize::from(lacks) + 2 * usize::from(plan.tests == 0);
             (oddity, lacks, is_special, !name.contains("test"), plan.obstacles.len(), Reverse(plan.tests))
         });
         let Some((job, plan)) = best else {
             omissions.extend(plans.into_iter().flat_map(|(_, plan)| plan.obstacles));
             return Project { commands: files.commands(), origin: None, omissions: sorted(omissions) };
         };
-        let others =
-            testing().map(|it| &it.0.origin).filter(|it| (&it.file, &it.job) != (&job.origin.file, &job.origin.job));
-        omissions.extend(others.map(|it| Omission::new(&it.job, Reason::OtherJob)).chain(plan.omissions.clone()));
+        // Another row of the same job counts too, if it runs other commands, as a shard does.
+        let others = testing().filter_map(|(other, other_plan)| {
+            let Origin { file, job: name, row } = &other.origin;
+            if (file, name) == (&job.origin.file, &job.origin.job) {
+                (other_plan.check != plan.check).then(|| format!("{name} ({})", row.join(", ")))
+            } else {
+                Some(name.clone())
+            }
+        });
+        omissions.extend(others.map(|it| Omission::new(&it, Reason::OtherJob)).chain(plan.omissions.clone()));
         let commands = Commands { setup: plan.setup.clone(), check: plan.check.clone(), ..Commands::default() };
         Project { commands, origin: Some(job.origin.clone()), omissions: sorted(omissions) }
     }

@@ -14,7 +14,7 @@ use crate::ecosystem::{Files, Folder};
 use crate::expression::is_unknown;
 use crate::job::{Job, Step, Variables, with_own_python};
 use crate::outcome::{Omission, Reason};
-use crate::script::{Statement, Words, has_part, has_word, is_variable_name, quote, statements};
+use crate::script::{Statement, Words, has_part, has_word, ignores_failures, is_variable_name, quote, statements};
 use crate::services;
 
 /// Variables of a forge that have a counterpart in the sandbox.
@@ -34,7 +34,7 @@ const BUILD_PROGRAMS: &str = "cargo go make cmake ninja meson cc c++ gcc g++ cla
 const CHECK_PROGRAMS: &str = "cargo go make cmake ninja meson gcc g++ cc psql createdb createuser pg_isready redis-cli";
 /// The most statements of a job that are read. No command could hold more.
 const LINES_MAX: usize = 200;
-const SHELL_COMMANDS: &str = "[ [[ test exit eval command type trap wait read local declare return exec time";
+const SHELL_COMMANDS: &str = ". [ [[ test exit eval command type trap wait read local declare return exec time";
 
 /// The commands for a job.
 #[derive(Default)]
@@ -42,7 +42,7 @@ pub(crate) struct Plan {
     pub(crate) setup: String,
     /// Empty if no test of the job can run here.
     pub(crate) check: String,
-    /// How many statements of the check run tests.
+    /// How many statements of the check run tests that can fail.
     pub(crate) tests: usize,
     /// The omissions that are tests, or that no test can run without.
     pub(crate) obstacles: Vec<Omission>,
@@ -119,7 +119,10 @@ impl Planner<'_> {
         let (mut texts, mut derived) = (Vec::new(), Vec::new());
         for (at, (name, value)) in variables.iter().enumerate() {
             // Colours disturb the readers of reports, and the sandbox has its own places for caches and programs.
-            let is_unwanted = has_part("color colors cache gopath gocache image docker ff", name)
+            let is_place = has_part("dir folder home path", name) || (value.contains('/') && !value.contains("://"));
+            let is_unwanted = has_part("color colors gopath gocache", name)
+                || (has_part("cache", name) && is_place)
+                || name.starts_with("DOCKER_")
                 || has_word("CARGO_HOME GRADLE_USER_HOME UV_SYSTEM_PYTHON CI", name);
             let value = services::on_localhost(name, value.trim_end(), &self.job.services).replace(['\n', '\t'], " ");
             // GitLab fills such a variable from the project's settings.
@@ -155,6 +158,7 @@ impl Planner<'_> {
         }
         self.openings.push(opening);
         let (count, mut lines) = (parsed.len(), Vec::<Line>::new());
+        let reads_code = step.script.contains("$?");
         for (at, statement) in parsed.into_iter().enumerate() {
             if self.lines.len() + lines.len() >= LINES_MAX {
                 self.omit(&statement.text(), Reason::TooLong);
@@ -162,8 +166,14 @@ impl Planner<'_> {
             }
             let Some(mut line) = self.line(statement, &mut folder) else { continue };
             // A false condition fails a step only at its end. This statement may become the last one of its phase.
-            if at + 1 < count && !line.text.ends_with(['}', ')']) && !line.is_plain && line.text.contains(" && ") {
+            let is_list = !line.text.ends_with(['}', ')']) && !line.is_plain && line.text.contains(" && ");
+            if at + 1 < count && is_list && !reads_code {
                 line.text += "; :";
+            }
+            // At the end of a step, `. script` prepares nothing for later commands.
+            let names_tests = has_part("test tests", &line.text) && !has_part("env setup activate", &line.text);
+            if at + 1 == count && line.command().program() == "." && names_tests {
+                line.kind = Kind::Test;
             }
             let assigned = lines.iter().filter(|it| it.step.is_some()).flat_map(|it| &it.commands).flatten();
             let mut assigned = assigned.filter(|it| is_assignment(it)).filter_map(|it| it.split('=').next());
@@ -197,7 +207,9 @@ impl Planner<'_> {
             downloads::use_own_programs(words, files);
             let command = Command::new(words);
             let inner = command.behind(files, folder);
-            let own = command.kind(&inner);
+            // After `set +e`, a later `set -e` is needed.
+            let is_switch = command.program() == "set" && ignores_failures(&self.source);
+            let own = if is_switch { Kind::Context } else { command.kind(&inner) };
             match (own, command.program()) {
                 (Kind::Install, _) => downloads::adapt_install(words, files, folder),
                 (Kind::Other | Kind::Test, _) => {
@@ -283,7 +295,7 @@ impl Planner<'_> {
         for line in after {
             let command = line.command();
             let builds = has_word(BUILD_PROGRAMS, command.program()) || command.path().contains('/');
-            let is_wanted = (builds || line.step == kept[last].step)
+            let is_wanted = (builds || has_word("diff cmp", command.program()) || line.step == kept[last].step)
                 && !has_word("mvn mvnw gradlew", command.program())
                 && !has_part("coverage cover cov", &line.text)
                 && self.missing_program(&line, &kept).is_none();
@@ -317,7 +329,8 @@ impl Planner<'_> {
         let name = subcommand.filter(is_plugin).unwrap_or(command.first().to_owned());
         let installs_programs =
             |it: &Line| it.kind == Kind::Install && !has_word("cargo go npm", it.command().program());
-        let is_provided = name.contains(['/', '$'])
+        let is_provided = name.is_empty()
+            || name.contains(['/', '$'])
             || has_word(SHELL_COMMANDS, &name)
             || has_word(&format!("{PYTHON_MANAGERS} uvx pip pip3 pytest tox nox pnpm yarn bun bunx"), &name)
             || earlier.iter().any(|it| it.text.contains(&name) && (it.kind == Kind::Install || !it.is_plain))
@@ -398,9 +411,10 @@ impl Planner<'_> {
                 check.push(line.clone());
             }
         }
-        // A run with an empty log does not pass, and a project's own script may print nothing.
+        // A run with an empty log does not pass, and a project's own script or a redirected test may print nothing.
+        let is_own = |it: &Line| it.is_plain && self.files.paths.contains(&join(&it.folder, it.command().path()));
         let mut tests = self.lines.iter().filter(|it| it.kind == Kind::Test);
-        if tests.all(|it| it.is_plain && self.files.paths.contains(&join(&it.folder, it.command().path()))) {
+        if tests.all(|it| is_own(it) || it.text.contains(" >") || is_assignment(it.command().path())) {
             let text = "echo ok".to_owned();
             check.push(Line { step: None, text, kind: Kind::Other, ..self.lines[first_test].clone() });
         }
@@ -427,7 +441,7 @@ impl Planner<'_> {
             let texts = step.iter().map(|it| if it.is_plain { guarded(&it.text) } else { it.text.clone() });
             let texts = opening.iter().cloned().chain(texts);
             let text = Vec::from_iter(texts).join(separator);
-            let has_state = !opening.is_empty() || step.iter().any(|it| it.kind == Kind::Context || !it.is_plain);
+            let has_state = !opening.is_empty() || step.iter().any(|it| it.changes_shell());
             let needs_shell = has_state && step[0].step.is_some() && at + 1 < steps.len();
             parts.push(if needs_shell { format!("( {text} )") } else { text });
         }
@@ -461,7 +475,8 @@ impl Planner<'_> {
             let ((setup, check), tools) = (self.phases(), self.tools());
             let has_setup = !tools.is_empty() || setup.iter().any(|it| it.kind >= Kind::Other);
             let setup = if has_setup { self.render(&[&exports[..], &tools].concat(), &setup) } else { String::new() };
-            let tests = check.iter().filter(|it| it.kind == Kind::Test).count();
+            let can_fail = |it: &Line| !it.text.ends_with("|| true") && !it.text.ends_with("|| :");
+            let tests = check.iter().filter(|it| it.kind == Kind::Test && can_fail(it)).count();
             let check = self.render(&before_check, &check);
             if self.files.fits(&setup) && self.files.fits(&check) {
                 let plain = self
@@ -487,6 +502,13 @@ impl Planner<'_> {
 impl Line {
     fn command(&self) -> Command {
         Command::new(self.commands.first().unwrap_or(&Vec::new()))
+    }
+
+    /// Whether the statement may change or end its shell. Later steps must not share that shell.
+    fn changes_shell(&self) -> bool {
+        let command = self.command();
+        let is_builtin = command.first().is_empty() || has_word(". exec exit trap eval", command.first());
+        self.kind == Kind::Context || !self.is_plain || is_builtin
     }
 }
 

@@ -65,6 +65,8 @@ pub(crate) fn statements(script: &str) -> Option<Vec<Statement>> {
     let mut blocks = Vec::<String>::new();
     // Whether a command must follow, so that a line break ends nothing.
     let mut is_open = true;
+    // Without `set -e`, `a; b` would lose the failure of `a`.
+    let splits = !ignores_failures(script);
     for token in tokens(script)? {
         let is_operator = token == "\n" || has_word("; ;; & && | || ( )", &token);
         if let (false, Some(Piece::Command(words))) = (is_operator, current.0.last_mut()) {
@@ -91,10 +93,17 @@ pub(crate) fn statements(script: &str) -> Option<Vec<Statement>> {
             _ => current.0.push(Piece::Command(vec![token])),
         }
         if is_end {
-            all.extend(std::mem::take(&mut current).split());
+            let statement = std::mem::take(&mut current);
+            all.extend(if splits { statement.split() } else { vec![statement] });
         }
     }
     (blocks.is_empty() && current.0.is_empty()).then_some(all)
+}
+
+/// Whether a script switches `set -e` off anywhere.
+pub(crate) fn ignores_failures(script: &str) -> bool {
+    let mut options = script.split("set +").skip(1);
+    options.any(|it| it.starts_with("o errexit") || it.split_whitespace().next().is_some_and(|it| it.contains('e')))
 }
 
 /// The words and operators of a script, without comments. The last token is a line break.

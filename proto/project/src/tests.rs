@@ -2,7 +2,8 @@
 
 use super::*;
 
-const PROGRAMS: &str = "python3 npm cargo go make cmake ctest gcc mvn sh bash true false echo cat touch redis-server";
+const PROGRAMS: &str =
+    "python3 npm cargo go make cmake ctest gcc mvn sh bash true false echo cat touch diff redis-server";
 
 /// The project with these files, on a machine with Python 3.12 and `PROGRAMS`.
 fn find(files: &[(&str, &str)]) -> Project {
@@ -138,10 +139,48 @@ fn a_check_fails_exactly_if_its_job_would() {
         (&["case $(echo a) in\n a|b)\n true;;\n *) ./test\nesac"], true),
         (&["false |& cat\n./test || :"], false),
         (&[function], true),
+        (&["set +e\nfalse\nset -e\n./test\n./test || :"], false),
+        (&["set +e\n./test && touch /dev/null\ncode=$?\nexit $code"], false),
+        (&["exit 0", "./test"], false),
+        (&["trap 'exit 0' EXIT", "./test"], false),
+        (&["output=$(./test)\necho \"$output\"", "./test || :"], false),
+        (&["source ./test", "./test || :"], false),
     ] {
         let check = with_scripts(scripts, &[]).commands.check;
         assert!(!check.is_empty() && run(&check).0 == passes, "{scripts:?}: {check}");
     }
+}
+
+#[test]
+fn keeps_the_steps_and_variables_that_decide_whether_a_job_passes() {
+    let files = [("Makefile", "lint:\n\ttrue\ncheck:\n\tgo test\n"), ("ci/install-and-test.sh", "go test")];
+    let fails_later = "steps:
+- {id: a, run: make test, continue-on-error: true}
+- {run: exit 1, if: steps.a.outcome == 'failure'}";
+    for (job, check) in [
+        ("steps: [run: make lint check]", "make lint check"),
+        ("steps: [run: ci/install-and-test.sh]", "ci/install-and-test.sh && echo ok"),
+        ("steps: [run: go test > out, run: diff out expected]", "go test > out && diff out expected && echo ok"),
+        ("steps: [run: echo A=1 >> $GITHUB_ENV, {run: make test, if: env.A == 1}]", "export A=1 && make test"),
+        ("env: {TEST_DOCKER: 1, PIP_CACHE_DIR: a}\nsteps: [run: make test]", "export TEST_DOCKER=1 && make test"),
+        (fails_later, "make test"),
+    ] {
+        assert_eq!(with_job(job, &files).commands.check, check, "{job}");
+    }
+}
+
+#[test]
+fn prefers_the_whole_job_and_names_rows_with_other_tests() {
+    for (first, script, second) in [
+        ("test-cli", "go test ./cli", "lint-and-test"),
+        ("test-cli", "go test ./cli", "jest"),
+        ("test", "go test || true", "build"),
+    ] {
+        let gitlab = format!("{first}: {{script: {script}}}\n{second}: {{script: make test}}");
+        assert_eq!(find(&[(".gitlab-ci.yml", gitlab.as_str())]).commands.check, "make test", "{gitlab}");
+    }
+    let project = with_job("strategy: {matrix: {part: [a, b]}}\nsteps: [run: 'make test P=${{ matrix.part }}']", &[]);
+    assert_eq!(omissions(&project), [(Reason::OtherJob, "test (part=b)")]);
 }
 
 #[test]

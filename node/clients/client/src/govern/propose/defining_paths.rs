@@ -51,6 +51,10 @@ const INSTALLED: [&str; 2] = ["**/.venv", "**/node_modules"];
 const SHELLS: &str = "sh bash dash zsh";
 /// Words that are usually followed by the path of a script.
 const INTERPRETERS: &str = "sh bash dash zsh . source python node run exec";
+/// Words of the shell after which a command begins.
+const KEYWORDS: &str = "if then elif else while until do ! { time";
+/// Variables that stand for the folder of the checkout.
+const TOP_FOLDERS: &str = "$PWD ${PWD} $GITHUB_WORKSPACE ${GITHUB_WORKSPACE} $CI_PROJECT_DIR ${CI_PROJECT_DIR}";
 /// Python modules that a commit could replace: `python -m NAME` prefers a file or folder of that name in the checkout.
 const MODULES: &str = "pip venv pytest unittest tox nox";
 /// Options that are usually followed by the path of a settings file.
@@ -100,7 +104,9 @@ fn matcher<'a>(patterns: impl IntoIterator<Item = &'a String>) -> Box<dyn Fn(&st
 fn named_files(command: &str) -> Vec<String> {
     let is_test = matcher(&usual_test_paths());
     let mut files = Vec::new();
-    for simple_command in command.split([';', '&', '|', '(', ')']) {
+    // Without its quote, the value in `PYTHONPATH="$PWD/src"` stays a part of the assignment.
+    let unquoted = command.replace("=\"$", "=$");
+    for simple_command in unquoted.split([';', '&', '|', '(', ')']) {
         let mut previous = "";
         // The first program of `SETTINGS` among the words so far.
         let mut tool = None;
@@ -116,7 +122,7 @@ fn named_files(command: &str) -> Vec<String> {
             // After a known tool, `cd`, `python` or `node`, a word such as `./tests` can be a mere operand.
             let is_local_program =
                 word.starts_with("./") && tool.is_none() && !has_word("cd python node", program(previous));
-            let is_started_by_path = previous.is_empty() && word.contains('/');
+            let is_started_by_path = (previous.is_empty() || has_word(KEYWORDS, previous)) && word.contains('/');
             let is_executed = is_path && (is_started_by_path || is_interpreted);
             let is_script = ending(word) == "sh" || is_local_program || is_executed;
             let is_makefile = tool == Some("make") && previous == "-f";
@@ -130,7 +136,8 @@ fn named_files(command: &str) -> Vec<String> {
                     Some((folder, _)) if folder.contains("env") => folder,
                     _ => word,
                 };
-                files.push(path.to_owned());
+                let from_top = path.split_once('/').filter(|it| has_word(TOP_FOLDERS, it.0));
+                files.push(from_top.map_or(path, |it| it.1).to_owned());
             }
             let is_tool = SETTINGS.iter().any(|(programs, _)| has_word(programs, program(word)));
             previous = word;
@@ -185,6 +192,8 @@ mod tests {
         assert_eq!(usual_paths("cd web && ../ci/run"), ["**/ci/run"]);
         assert_eq!(usual_paths("A=./src ci/a &>/dev/null; bash -e ci/b"), ["ci/a", "ci/b"]);
         assert_eq!(usual_paths("python3 ci/all.py; node ./a.test.js"), ["ci/all.py"]);
+        assert_eq!(usual_paths("${GITHUB_WORKSPACE}/ci/a.sh; for n in 1 2; do ci/b $n; done"), ["ci/a.sh", "ci/b"]);
+        assert_eq!(usual_paths("PYTHONPATH=\"$PWD/src\" ci/a"), ["ci/a"]);
         assert_eq!(usual_paths("go test ./... ./pkg"), ["**/go.mod", "**/go.work"]);
         assert_eq!(usual_paths("ls; /bin/true; curl http://a/b.sh"), [""; 0]);
     }
