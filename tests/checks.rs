@@ -2,6 +2,7 @@
 
 mod audit;
 mod blocks;
+mod compare;
 mod door;
 mod forge_ci;
 mod heads;
@@ -13,6 +14,7 @@ mod queue;
 mod releases;
 mod reports;
 mod runs;
+mod sandbox;
 mod troubles;
 pub(crate) mod unlisted;
 
@@ -195,7 +197,8 @@ impl Runner {
     }
 }
 
-/// An organism in which `main` has its first commits, and persons have then decided the check `test`.
+/// An organism in which `main` has its first commits, and persons have then decided the check `test`. That check reads
+/// no report, so a runner runs a base only after a failure.
 fn checked_organism(what: &str, runners: &[&str]) -> (Organism, Checkout) {
     let organism = Organism::start(what);
     let first = Checkout::new(organism.path("work/main").into(), organism.organism_folder());
@@ -206,7 +209,7 @@ fn checked_organism(what: &str, runners: &[&str]) -> (Organism, Checkout) {
     for name in runners {
         first.json("operator", &format!("admit {name} --new runner"));
     }
-    organism.propose_and_approve(&["check", "test", "--command", "sh check.sh"]);
+    organism.propose_and_approve(&["check", "test", "--command", "sh check.sh", "--no-report"]);
     assert_eq!(organism.status()["unchecked_repositories"], json!([]));
     let clone = Checkout::of(&organism, "agent");
     (organism, clone)
@@ -235,7 +238,7 @@ fn two_commands_lead_from_a_clone_to_its_first_landing() {
     dev.args(["--repo", ".", "--check", "sh check.sh"]);
     let mut dev = Landing(Process::start(&mut dev, &folder.path().join("dev.log")));
     dev.wait_for("`redlatch land`");
-    assert!(!dev.0.output().contains("WITHOUT isolation"), "{}", dev.0.output());
+    sandbox::nothing_starts_without_a_sandbox(&clone);
 
     clone.json("gate", "gate check --repo ../organism/repositories/demo.git");
 

@@ -11,7 +11,7 @@ use crate::source::{self, Source};
 
 /// The workspace's crates, each with those of our crates that it may depend on. The simulator and
 /// the test crate may use all of them, and no crate may use these two.
-const EDGES: [(&str, &[&str]); 42] = [
+const EDGES: [(&str, &[&str]); 44] = [
     ("redlatch-fakes", &["types", "proto", "base", "journal", "kit"]),
     ("redlatch-kit", &["types", "journal", "ballot", "watch"]),
     ("redlatch-types", &[]),
@@ -27,13 +27,14 @@ const EDGES: [(&str, &[&str]); 42] = [
     ("redlatch-reference", &[]),
     ("redlatch-journal", &["types"]),
     ("redlatch-ballot", &["types"]),
+    ("redlatch-change", &["types", "base", "link"]),
     ("redlatch-watch", &["types"]),
     ("redlatch-store", &["types", "journal"]),
     ("redlatch-tiles", &["types", "base", "service", "journal"]),
     ("redlatch-raft", &["types", "proto", "base", "service", "journal", "store", "tiles", "model"]),
     (
         "redlatch-verifier",
-        &["types", "proto", "base", "link", "service", "cedar", "ballot", "brain-model", "old-tests"],
+        &["types", "proto", "base", "link", "service", "cedar", "ballot", "change", "brain-model", "old-tests"],
     ),
     ("redlatch-sentinel", &["types", "proto", "base", "link", "service", "cedar", "watch"]),
     ("redlatch-actuator", &["types", "proto", "base", "link", "service"]),
@@ -67,6 +68,7 @@ const EDGES: [(&str, &[&str]); 42] = [
     ),
     ("redlatch-effector", &["types", "proto", "base", "link", "service", "gate", "client", "executor", "terminal"]),
     ("redlatch-door", &["types", "base", "link", "client", "terminal"]),
+    ("redlatch-compare", &["types", "base", "change", "client", "terminal", "admin", "runner"]),
     ("redlatch-executor", &["types", "proto", "base", "link", "service", "gate", "client", "terminal"]),
     ("redlatch-relay", &["types", "base", "link", "service", "gate", "client", "terminal", "executor"]),
     ("redlatch-hooks", &["types", "base", "service", "gate", "client", "terminal", "executor", "relay"]),
@@ -106,7 +108,10 @@ const EDGES: [(&str, &[&str]); 42] = [
     ),
     (
         "redlatch",
-        &["types", "base", "model", "client", "terminal", "console", "door", "effector", "hooks", "admin", "lab"],
+        &[
+            "types", "base", "model", "client", "terminal", "compare", "console", "door", "effector", "hooks", "admin",
+            "lab",
+        ],
     ),
 ];
 

@@ -10,7 +10,6 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use serde::Deserialize;
 use serde_json::Value;
 
 use crate::finding::{Finding, assert_no_findings};
@@ -42,16 +41,9 @@ fn ports(role: &str) -> BTreeMap<String, String> {
 
 /// Reads all YAML documents of a file. Each must be a mapping, and no key may appear twice.
 fn documents(text: &str) -> Result<Vec<Value>, Box<dyn std::error::Error>> {
-    let mut found = Vec::new();
-    for document in serde_yaml_ng::Deserializer::from_str(text) {
-        let mut value = serde_yaml_ng::Value::deserialize(document)?;
-        if !value.is_mapping() {
-            return Err("a document is not a mapping".into());
-        }
-        value.apply_merge()?;
-        found.push(serde_json::to_value(value)?);
-    }
-    Ok(found)
+    let options = serde_saphyr::options! { strict_booleans: true, skip_null_documents: false };
+    let found: Vec<Value> = serde_saphyr::from_multiple_with_options(text, options)?;
+    if found.iter().all(Value::is_object) { Ok(found) } else { Err("a document is not a mapping".into()) }
 }
 
 #[test]

@@ -13,6 +13,7 @@ mod brain;
 mod child;
 mod copy;
 mod crew;
+mod first_check;
 mod grow;
 mod guests;
 mod level;
@@ -47,14 +48,15 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::found::configs::EFFECTOR_FILE;
 use crate::found::init;
 use crate::found::provider::WORKER;
-use crate::kinds::{BRAIN, EFFECTOR, RELAY, RUNNER};
+use crate::kinds::{BRAIN, EFFECTOR, RELAY, RUNNER, configurations};
 use crate::services::binary;
 use process::{POLL_INTERVAL, run_tool};
 
 pub use crate::kinds::nodes;
 pub use agents::own_agent;
 pub use child::{Child, stop_now};
-pub use process::{Process, Program};
+pub use first_check::FirstCheck;
+pub use process::{Process, Program, check_sandbox};
 #[cfg(feature = "host")]
 pub(crate) use processes::start_parties;
 pub use processes::{Processes, start, stop};
@@ -102,6 +104,9 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     let operator = &Common { config: None, dir: Some(folder.to_owned()), subject: None, ..common.clone() };
     let crew = arguments.crew.members(folder, &environment::text)?;
     let mut passkeys = arguments.shape.person_keys.iter().map(|it| key_record(it)).collect::<Result<Vec<_>, _>>()?;
+    if arguments.project.repo.is_some() || configurations(folder, &RUNNER).is_ok_and(|it| !it.is_empty()) {
+        check_sandbox().await?;
+    }
     let is_new = arguments.make_or_check(&crew, operator)?;
     output::note(init::WARNING);
     let _lock = lock(folder)?;

@@ -33,7 +33,7 @@ use crate::services::binary;
 pub(super) const CHECK: &str = "test";
 
 /// The user's repository, and its check. On an organism that exists, each option changes it or is refused.
-#[derive(Args)]
+#[derive(Args, Default)]
 pub(super) struct Project {
     /// Make the organism for a protected copy of this repository, and start a runner for it.
     #[arg(long, value_name = "PATH_OR_URL")]
@@ -112,24 +112,7 @@ impl Project {
         let mut shape = shape.clone();
         shape.forge = self.relay.then(|| self.forge(repo)).transpose()?;
         let mut survey = Survey::of(repo);
-        if self.check.is_none() {
-            survey.accept_guess();
-        }
-        let proposed = Check {
-            repository: shape.repository.to_string(),
-            name: CHECK.to_owned(),
-            command: survey.commands.check.clone(),
-            setup: survey.commands.setup.clone(),
-            time_limit: CHECK_SECONDS,
-            runners: self.runner_names().collect(),
-            ..Check::default()
-        };
-        // The proposed check with the user's options, but still without default paths.
-        let requested = self.changed(proposed.with_options(CheckOptions::new(TestProtection::Report, None)));
-        if requested.command.is_empty() {
-            return Err(usage(format!("cannot tell how the tests of the repository {repo:?} run"))
-                .hint("name the command that runs them, such as --check \"sh test.sh\""));
-        }
+        let requested = self.first_check(&mut survey, shape.repository.as_str())?;
         if self.check.is_none() {
             survey.notes().iter().for_each(|it| output::note(it));
         }
@@ -154,6 +137,35 @@ impl Project {
             }
         }
         Ok(file::create_file(&folder.join(REPO_FILE), identity(repo).as_bytes(), Access::Public)?)
+    }
+
+    /// The options of a user who names at most the commands.
+    pub(super) fn with_commands(check: Option<&str>, setup: Option<&str>) -> Project {
+        Project { check: check.map(str::to_owned), setup: setup.map(str::to_owned), ..Project::default() }
+    }
+
+    /// The check for a new organism: the project's own with the user's options, but still without default paths.
+    pub(super) fn first_check(&self, survey: &mut Survey, repository: &str) -> Result<Check, Failure> {
+        if self.check.is_none() {
+            survey.accept_guess();
+        }
+        let (command, setup) = survey.usual_commands();
+        let proposed = Check {
+            repository: repository.to_owned(),
+            name: CHECK.to_owned(),
+            command,
+            setup,
+            time_limit: CHECK_SECONDS,
+            runners: self.runner_names().collect(),
+            ..Check::default()
+        };
+        let requested = self.changed(proposed.with_options(CheckOptions::new(TestProtection::Report, None)));
+        if requested.command.is_empty() {
+            survey.notes().iter().for_each(|it| output::note(it));
+            return Err(usage("cannot tell how the tests of the repository run")
+                .hint("name the command that runs them, such as --check \"sh test.sh\""));
+        }
+        Ok(requested)
     }
 
     /// Returns the check `old` with the changes that the options ask for. If a command changes, the default paths that

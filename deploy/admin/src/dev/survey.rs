@@ -76,11 +76,9 @@ impl Survey {
         branch.map(|it| Survey::of_files(git, it, "HEAD")).unwrap_or_default()
     }
 
-    /// Surveys one commit of a clone. Accepts the guess for a project without a build file.
+    /// Surveys one commit of a clone.
     pub(crate) fn of_commit(git: &Git, commit: &str) -> Survey {
-        let mut survey = Survey { trees: work_trees(git), ..Survey::of_files(git, commit, commit) };
-        survey.accept_guess();
-        survey
+        Survey { trees: work_trees(git), ..Survey::of_files(git, commit, commit) }
     }
 
     /// Surveys the files of `commit`. If the clone lacks the content of a file, reads the file in `fallback`.

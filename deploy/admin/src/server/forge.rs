@@ -96,9 +96,16 @@ pub(super) fn fetch_with(settings: &ServerSettings, token: &str, option: &str) -
 }
 
 /// Returns the project's first check, and the sandbox settings that runners need for it. Commands that the settings
-/// leave open are guessed from the files in the clone.
-pub(super) fn first_check(settings: &ServerSettings, clone: &Path) -> Result<(Check, Sandbox), Failure> {
+/// leave open come from the files in the clone, and `reporter` gets the notes about them.
+pub(super) fn first_check(
+    settings: &ServerSettings,
+    clone: &Path,
+    reporter: &Reporter,
+) -> Result<(Check, Sandbox), Failure> {
     let survey = Survey::of(&clone.to_string_lossy());
+    if settings.check.is_none() {
+        survey.notes().into_iter().for_each(|it| reporter.notice(it));
+    }
     let (command, setup) = survey.usual_commands();
     let check = Check {
         repository: settings.realm(),

@@ -152,7 +152,7 @@ fn confirm_terms(
 ) -> Result<RepositoryRules, Failure> {
     let fetched = forge::fetch(settings, token)?;
     let clone = fetched.path().join("clone");
-    let (check, sandbox) = forge::first_check(settings, &clone)?;
+    let (check, sandbox) = forge::first_check(settings, &clone, reporter)?;
     let mut refs = settings.protect.clone();
     if refs.is_empty() {
         refs.push(Git::of_directory(&clone).line(&["symbolic-ref", "HEAD"]).map_err(invalid)?);

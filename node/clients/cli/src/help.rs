@@ -13,8 +13,10 @@ use redlatch_terminal::{Done, output};
 const COLUMNS: usize = 80;
 
 /// The commands in `--help`.
-const DAILY: [&str; 12] =
-    ["dev", "attach", "land", "check", "mission", "brain", "status", "console", "approve", "decline", "red", "propose"];
+const DAILY: [&str; 13] = [
+    "compare", "dev", "attach", "land", "check", "mission", "brain", "status", "console", "approve", "decline", "red",
+    "propose",
+];
 
 /// The end of `--help`.
 const DAILY_END: &str = "Options: --dir DIR, --as NAME, --config PATH, -o json, --verbose, --version
@@ -24,7 +26,7 @@ const DAILY_END: &str = "Options: --dir DIR, --as NAME, --config PATH, -o json, 
 
 /// Every documented command under its heading in `help --all`.
 const GROUPS: [(&str, &[&str]); 11] = [
-    ("Try redlatch", &["dev", "demo", "authenticator"]),
+    ("Try redlatch", &["compare", "dev", "demo", "authenticator"]),
     ("Work", &["land", "queue", "check", "mission", "brain", "block", "release", "effect", "intent"]),
     ("Connect an agent", &["attach", "mcp", "serve", "hook"]),
     ("Decide and stop", &["console", "approve", "decline", "red", "propose"]),

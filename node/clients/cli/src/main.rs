@@ -180,6 +180,10 @@ enum Command {
     },
     /// Ask to put a commit on a protected branch, and wait until it is there.
     Land(land::Land),
+    /// Say whether a change would land alone, ask a person or fail.
+    ///
+    /// It needs only a clone. The exit code is 0 if it would land alone, 6 if a person would decide, and 3 if it fails.
+    Compare(redlatch_compare::Compare),
     /// Show the landing queue, take a request out, or ask for changes.
     Queue(queue::QueueArguments),
     /// Add redlatch's tools to an agent's host, in this project's files.
@@ -354,6 +358,7 @@ async fn run(Arguments { common, command }: Arguments) -> Done {
         Command::Block { command } => block::run(command, &common).await,
         Command::Brain(_) => brain::run(),
         Command::Check { command } => check::run(command, &common).await,
+        Command::Compare(arguments) => arguments.run(&common).await,
         Command::Dev(arguments) => dev::run(&arguments, &common).await,
         Command::Doctor(arguments) => admin::host::doctor(&arguments, &common).await,
         Command::Certificate { command } => admin::host::certificate(&command, &common),

@@ -4,7 +4,7 @@
 use clap::ArgMatches;
 
 /// The commands that ignore the record. An entry also covers all subcommands below it.
-const IGNORING: [&str; 23] = [
+const IGNORING: [&str; 24] = [
     // Hooks and services run in a folder that another party may have chosen.
     "console watch",
     "console serve",
@@ -18,6 +18,7 @@ const IGNORING: [&str; 23] = [
     "brain",
     "certificate",
     "chaos",
+    "compare",
     "demo",
     "dev",
     "doctor",

@@ -196,7 +196,7 @@ pub(crate) async fn read_log(git: &Git, address: &str, digest: &Digest) -> Resul
 }
 
 /// The last lines of a log. Each begins with a line break and a bar, so that none can pass for a line of redlatch.
-pub(crate) fn log_end(log: &[u8]) -> String {
+pub fn log_end(log: &[u8]) -> String {
     let text = crate::logs::without_colours(&String::from_utf8_lossy(log));
     let lines: Vec<&str> = text.trim_end().lines().collect();
     let shown = lines[lines.len().saturating_sub(END_LINES)..].iter().map(|line| {

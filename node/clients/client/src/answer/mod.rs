@@ -29,6 +29,7 @@ mod intent;
 mod intent_report;
 mod manifest;
 mod mission;
+mod prediction;
 mod queue;
 mod receipt;
 mod recovery;
@@ -80,6 +81,7 @@ pub use mission::{
     ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionContract, MissionEvent, MissionReport,
     MissionRun, MissionTerm, MissionUpdate, MissionUsage, MissionWait, NextStep, RunLog,
 };
+pub use prediction::{Fate, Prediction, Predictions, Reason, ReasonCause, ReasonCount};
 pub use queue::{Queue, QueueEntry};
 pub use receipt::{Invalid, PolicyUpdated, Proof, Valid};
 pub use recovery::{Collected, RestoredStores};
@@ -204,6 +206,8 @@ answers![
     PolicyUpdated,
     GateClaims,
     GateIdentity,
+    Prediction,
+    Predictions,
     Proof,
     Proposed,
     Raised,

@@ -137,6 +137,18 @@ impl Sample for Effect {
     }
 }
 
+impl Sample for Fate {
+    fn sample(samples: &mut Samples) -> Self {
+        [Fate::Alone, Fate::Ask, Fate::Fails][samples.random_below(3)]
+    }
+}
+
+impl Sample for ReasonCause {
+    fn sample(samples: &mut Samples) -> Self {
+        [ReasonCause::CheckFailed, ReasonCause::OldTestsFail][samples.random_below(2)]
+    }
+}
+
 impl Sample for IntentDigest {
     fn sample(samples: &mut Samples) -> Self {
         IntentDigest(Digest::of(&samples.random.next_u64().to_be_bytes()))
@@ -376,6 +388,10 @@ structures! {
     CommitChecks { repository, commit, tries, is_cut }
     CheckTry { check, number, state, runner, findings, log_digest }
     CheckLog { log_digest, log }
+    Prediction { base, commit, subject, verdict, setup, check, findings, reasons, log }
+    Predictions { commits, alone, ask, fails, causes }
+    Reason { cause, text, path }
+    ReasonCount { cause, commits }
     Certificate { holder, expires_at_ms, note }
     Unresolved { transaction, intent, action, moves_ref }
     Stop { outbox, latches, hold, unsettled, open }

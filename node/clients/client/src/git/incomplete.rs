@@ -51,7 +51,7 @@ impl Git {
     }
 
     /// Fetches the files of these commits that a partial clone lacks. Returns how many objects were missing.
-    pub(crate) fn fetch_files(&self, commits: &[&str]) -> Result<usize, GitError> {
+    pub fn fetch_files(&self, commits: &[&str]) -> Result<usize, GitError> {
         let Some(remote) = self.promisor() else {
             return Ok(0);
         };

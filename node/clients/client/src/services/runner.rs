@@ -6,9 +6,11 @@
 //!
 //! `judge` finds out whether persons must decide about a commit although it has passed. Three modules have a runner's
 //! other work: `measure` counts cases, `release` checks a release candidate, and `review` fetches what a reviewer
-//! judges outside a run.
+//! judges outside a run. `dry_run` takes the steps of a job without an organism.
 
 mod base;
+mod candidate;
+mod dry_run;
 mod early_fetch;
 mod judge;
 mod measure;
@@ -39,6 +41,8 @@ use redlatch_types::records::{
 use redlatch_types::{Bytes, Canonical, Digest, EventId, PublicKey, Refusal};
 
 pub use base::RecentResults;
+pub use candidate::Candidate;
+pub use dry_run::{DryRun, DryRunEnd};
 pub use early_fetch::fetch_history;
 pub use measure::Measurer;
 pub use redlatch_journal::evidence::EvidenceJob;
@@ -82,6 +86,15 @@ pub struct ProvenJob {
     pub recent: RecentResults,
     /// Reads the CI of the repository's forge, if the runner's operator has configured that.
     pub ci: Option<Arc<dyn CiReader>>,
+}
+
+/// All that a job has found out about its commit.
+struct Examined {
+    ran: Ran,
+    judged: judge::Judged,
+    blocks: Vec<BlockScopeV1>,
+    /// The paths in which the commit differs from its base.
+    paths: Vec<String>,
 }
 
 impl ProvenJob {
@@ -199,8 +212,8 @@ impl ProvenJob {
         }
     }
 
-    /// Runs the check. Returns the unsigned receipt, and the logs that it names.
-    async fn run(&self, workspace: &mut Workspace<'_>) -> Result<(GateReceiptV1, Vec<Vec<u8>>), Failure> {
+    /// Runs the check, and judges the commit.
+    async fn examine(&self, workspace: &mut Workspace<'_>) -> Result<Examined, Failure> {
         let CheckJobV1 { request, check, blocks, .. } = &self.job;
         let compared = async {
             let paths = workspace.paths_against(request.base_commit()).await?;
@@ -228,11 +241,17 @@ impl ProvenJob {
             self.run_command(workspace, obstacle, cache).await?
         };
         let judged = Box::pin(self.judge(workspace, &ran, &paths, cache)).await?;
+        Ok(Examined { ran, judged, blocks, paths })
+    }
+
+    /// Runs the check. Returns the unsigned receipt, and the logs that it names.
+    async fn run(&self, workspace: &mut Workspace<'_>) -> Result<(GateReceiptV1, Vec<Vec<u8>>), Failure> {
+        let Examined { ran, judged, blocks, .. } = self.examine(workspace).await?;
         let test_list = self.keep_report(&ran);
         let mut receipt = ran.receipt;
         receipt.check_optional = Some(self.checked(blocks, workspace));
         receipt.artifact_digests.extend(test_list.as_deref().map(Digest::of));
-        if check.options.tries.is_some() && !has_finding(&receipt, SETUP_OUTAGE) {
+        if self.job.check.options.tries.is_some() && !has_finding(&receipt, SETUP_OUTAGE) {
             // The journal counts the failures of such a check for each tree, so the receipt names the tree. There is no
             // tree only if the repository lacks the commit.
             match workspace.git().line(&["rev-parse", &format!("{}^{{tree}}", workspace.commit())]) {

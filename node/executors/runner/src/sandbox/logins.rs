@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use percent_encoding::percent_decode_str;
+
 /// A name is that of a secret if one of its words ends so, as in `PGPASSWORD` and `_authToken`.
 const ENDINGS: [&str; 6] = ["APIKEY", "PASSPHRASE", "PASSWD", "PASSWORD", "SECRET", "TOKEN"];
 /// These words count only as whole words, because they also end `BYPASS` and `MONKEY`.
@@ -20,7 +22,7 @@ pub(super) fn is_login(name: &str, value: &str) -> bool {
 /// The secrets of all logins among these variables.
 pub(super) fn secrets(variables: &BTreeMap<String, String>) -> Vec<String> {
     let written = variables.iter().flat_map(|(name, value)| secrets_of(name, value));
-    written.flat_map(|it| [it.to_owned(), percent_decoded(it)]).collect()
+    written.flat_map(|it| [it.to_owned(), percent_decode_str(it).decode_utf8_lossy().into_owned()]).collect()
 }
 
 /// The secret parts of a value. A value can have several URLs, as `GOPROXY` does.
@@ -51,19 +53,6 @@ fn is_secret(name: &str, value: &str) -> bool {
     let mut words = name.split(|it: char| !it.is_ascii_alphabetic());
     !SWITCHES.iter().any(|it| value.eq_ignore_ascii_case(it))
         && words.any(|word| WORDS.contains(&word) || ENDINGS.iter().any(|it| word.ends_with(it)))
-}
-
-/// The text that a program gets when it decodes this part of a URL.
-fn percent_decoded(text: &str) -> String {
-    let mut parts = text.split('%');
-    let mut bytes = Vec::from(parts.next().unwrap_or_default());
-    for part in parts {
-        match part.split_at_checked(2).and_then(|(digits, rest)| Some((hex::decode(digits).ok()?, rest))) {
-            Some((byte, rest)) => bytes.extend(byte.into_iter().chain(rest.bytes())),
-            None => bytes.extend(format!("%{part}").bytes()),
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@
 //!   reports, or else the scripts that have run ─────────────┘
 //! ```
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use redlatch_base::world;
@@ -21,6 +22,7 @@ use redlatch_types::{Bytes, Digest};
 
 use super::scripts::Scripts;
 use super::{ProvenJob, old_tests};
+use crate::answer::ReasonCause;
 use crate::escape;
 use crate::failure::Failure;
 use crate::git::ObjectId;
@@ -39,8 +41,12 @@ type Sentence = BoundedText<240>;
 pub(super) struct Judged {
     /// A sentence that says how the commit redefines the check.
     redefinition: Option<String>,
+    /// One sentence for each loss, or one that says why the reports cannot be compared.
+    losses: Vec<String>,
     /// One sentence for each weakened test. Removed tests come first.
     weakenings: Vec<String>,
+    /// One sentence for each test that has passed only when its tool has run it again.
+    retries: Vec<String>,
     /// Digest of the changed paths that can contain tests. `None` if the commit changes no such path.
     paths_digest: Option<Digest>,
     /// The run with the base's tests.
@@ -71,6 +77,9 @@ impl ProvenJob {
         if let Some(restored) = &compared.restored {
             judged.second_run = Some(workspace.run_other(restored, cache).await?);
         }
+        let reports = [ran].into_iter().chain(&judged.second_run).filter_map(|it| it.seen.report.as_ref().ok());
+        let retried = BTreeSet::from_iter(reports.flat_map(Report::retried));
+        judged.retries = retried.iter().map(|it| format!("has passed only after a failure: {it}")).collect();
         if let Some(base) = base
             && check.reads_sources()
         {
@@ -81,7 +90,7 @@ impl ProvenJob {
             match in_time {
                 Ok(result) => result?,
                 Err(_) => {
-                    judged.weakenings.insert(0, "no time was left to compare the run with that of the base".to_owned())
+                    judged.losses.insert(0, "no time was left to compare the run with that of the base".to_owned())
                 }
             }
         }
@@ -109,12 +118,10 @@ impl ProvenJob {
                 Ok(report) => self.recent.reports.losses(workspace, check, (base, cache), report).await?,
                 Err(why) => Err(format!("the report cannot be read: {why}")),
             };
-            let sentences = match lost {
+            judged.losses = match lost {
                 Ok(losses) => unnamed_losses(losses, &judged.weakenings),
                 Err(why_not_compared) => vec![why_not_compared],
             };
-            // Lost tests go to the front.
-            judged.weakenings.splice(..0, sentences);
         }
         if judged.redefinition.is_some() {
             return Ok(());
@@ -149,11 +156,26 @@ fn unnamed_losses(losses: Vec<Loss>, named: &[String]) -> Vec<String> {
 }
 
 impl Judged {
+    /// Each finding as a sentence, with its cause.
+    pub(super) fn reasons(self) -> Vec<(ReasonCause, String)> {
+        let failure = self.second_run.as_ref().filter(|it| !it.has_passed()).map(old_tests::failure);
+        let failure = failure.map(|it| format!("the commit fails the base's tests: {it}"));
+        let groups = [
+            (ReasonCause::CheckChanged, Vec::from_iter(self.redefinition)),
+            (ReasonCause::TestLost, self.losses),
+            (ReasonCause::TestChanged, self.weakenings),
+            (ReasonCause::OldTestsFail, Vec::from_iter(failure)),
+            (ReasonCause::TestRetried, self.retries),
+        ];
+        groups.into_iter().flat_map(|(cause, sentences)| sentences.into_iter().map(move |it| (cause, it))).collect()
+    }
+
     /// Writes all findings into a receipt of a named check, and returns the logs that they name.
     pub(super) fn add_to(self, receipt: &mut GateReceiptV1, feature_level: u64) -> Vec<Vec<u8>> {
         // Escape each sentence. It contains names that the commit's author has chosen, and it appears in the text that
         // persons approve.
-        let mut named = Vec::from_iter(self.weakenings.iter().map(|it| escape::line(it)));
+        let sentences = self.losses.iter().chain(&self.weakenings).chain(&self.retries);
+        let mut named = Vec::from_iter(sentences.map(|it| escape::line(it)));
         let mut logs = Vec::new();
         let mut full_list = (named.join("\n") + "\n").into_bytes();
         let omitted_count = named.len().saturating_sub(NAMED_MAX);

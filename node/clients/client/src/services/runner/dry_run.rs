@@ -1,0 +1,164 @@
+//! A *dry run* takes the steps of a runner's job without an organism: it runs a check on a commit, and judges the commit
+//! against its base. It signs and pushes nothing.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::{self, Access};
+use redlatch_test_reports::{Outcome, Report};
+use redlatch_types::limits::LATEST_LEVEL;
+use redlatch_types::records::{CheckJobV1, CheckRequestV1, CheckV1, GitRef, LandPayload, ProtectionV1, Text};
+use redlatch_types::{Bytes, Digest, EventId};
+
+use super::{Examined, ProvenJob, RecentResults};
+use crate::answer::{Reason, ReasonCause};
+use crate::checks::cause::{BASE_FAILS, SETUP_OUTAGE, has_finding, likely_cause};
+use crate::checks::log_end;
+use crate::failure::Failure;
+use crate::git::{Git, ObjectId};
+use crate::services::attest::Sandbox;
+use crate::services::attest::isolated::Ran;
+
+/// The finding of a passed run without a passed test.
+const NO_TESTS: &str = "no test has reported a result, so redlatch sees only the exit code";
+
+/// One check of one commit.
+pub struct DryRun<'a> {
+    /// The check.
+    pub check: &'a CheckV1,
+    /// The path of a repository that has both commits.
+    pub repo: &'a str,
+    /// The commit that may fill the cache of the setup.
+    pub base: &'a ObjectId,
+    /// A descendant of the base.
+    pub commit: &'a ObjectId,
+    /// The folder that keeps the tests of passed runs, so that a base need not run again. It must belong to one
+    /// configuration of the sandbox.
+    pub reports: &'a Path,
+}
+
+/// What a dry run has found.
+#[derive(Debug)]
+pub struct DryRunEnd {
+    /// What the run has shown.
+    pub findings: Vec<String>,
+    /// Why the commit would not land alone.
+    pub reasons: Vec<Reason>,
+    /// The output of the check. Empty unless the check has failed.
+    pub log: String,
+}
+
+impl DryRun<'_> {
+    /// Runs the check.
+    ///
+    /// # Errors
+    /// [`Failure`] if there is no verdict: the machine has failed, or the setup fails on the base too.
+    pub async fn run(&self, sandbox: &dyn Sandbox) -> Result<DryRunEnd, Failure> {
+        let job = self.job();
+        let LandPayload { old: base, new: commit, .. } = &job.job.request.land;
+        let attest = job.attest(&self.commit.to_string());
+        let mut workspace = job.workspace(sandbox, &attest, Some(base.clone()))?;
+        workspace.test_protection = self.check.options.protection;
+        let kept = fs::read_to_string(self.report_file(base)?).ok().and_then(|it| Report::from_list(&it));
+        if let Some(report) = kept {
+            job.recent.reports.insert(self.check, base, report);
+        }
+        let Examined { ran, judged, paths, .. } = job.examine(&mut workspace).await?;
+        if has_finding(&ran.receipt, SETUP_OUTAGE) {
+            let failure = Failure::new(ExitCode::Unavailable, format!("{SETUP_OUTAGE}{}", log_end(&ran.log)));
+            return Err(failure.hint(likely_cause(&ran.log).unwrap_or("try again, or name another one with --setup")));
+        }
+        job.keep_report(&ran);
+        for id in [base, commit] {
+            if let Some(report) = job.recent.reports.get(self.check, id) {
+                file::replace_file(&self.report_file(id)?, report.to_list().as_bytes(), Access::Private)?;
+            }
+        }
+        let mut findings = Vec::from_iter(ran.receipt.plain_findings().map(str::to_owned));
+        if !ran.has_passed() {
+            let reasons = vec![Reason::naming(ReasonCause::CheckFailed, failure_text(&ran), &[])];
+            return Ok(DryRunEnd { findings, reasons, log: String::from_utf8_lossy(&ran.log).into_owned() });
+        }
+        if ran.seen.report.as_ref().is_ok_and(|it| it.count(Outcome::Passed) == 0) {
+            findings.push(NO_TESTS.to_owned());
+        }
+        let reasons = judged.reasons().into_iter().map(|(cause, text)| Reason::naming(cause, text, &paths));
+        Ok(DryRunEnd { findings, reasons: reasons.collect(), log: String::new() })
+    }
+
+    /// The job that a new organism would give its runner.
+    fn job(&self) -> ProvenJob {
+        let repository = self.check.repository.clone();
+        let land = LandPayload {
+            resource: GitRef { repository: repository.clone(), reference: Text::lossy("refs/heads/main") },
+            old: Bytes(self.base.bytes().to_vec()),
+            new: Bytes(self.commit.bytes().to_vec()),
+        };
+        let definition_digest = self.check.digest();
+        let request = CheckRequestV1 { land, base_optional: None, definition_digest, pull_request_optional: None };
+        ProvenJob {
+            job: CheckJobV1 {
+                request,
+                check: self.check.clone(),
+                url_optional: None,
+                blocks: Vec::new(),
+                requested_optional: None,
+            },
+            request_id: EventId(Digest::ZERO),
+            address: self.repo.to_owned(),
+            protection: ProtectionV1 { repository, ref_prefixes: Vec::new(), allows_submodules: false },
+            runner_keys: Vec::new(),
+            feature_level: LATEST_LEVEL,
+            cached_commit: None,
+            recent: RecentResults::default(),
+            ci: None,
+        }
+    }
+
+    /// The file for the tests of a commit. It is named by the tree, so it also serves a squash of that commit.
+    fn report_file(&self, commit: &Bytes) -> Result<PathBuf, Failure> {
+        let name = format!("{}^{{tree}}", hex::encode(&commit.0));
+        let tree = Git::in_folder(Path::new(self.repo)).line(&["rev-parse", &name])?;
+        Ok(self.reports.join(Digest::of_parts(&[&self.check.digest().0, tree.as_bytes()]).to_string()))
+    }
+}
+
+/// Says which tests have failed, and whether the change is the cause.
+fn failure_text(ran: &Ran) -> String {
+    let failed = super::old_tests::failure(ran);
+    match (has_finding(&ran.receipt, BASE_FAILS), likely_cause(&ran.log)) {
+        (false, _) => format!("the check fails: {failed}"),
+        (true, None) => format!("the check fails with and without the change: {failed}"),
+        (true, Some(cause)) => format!("the check fails with and without the change; likely {cause}"),
+    }
+}
+
+impl Reason {
+    /// A reason with the longest of the `changed` paths that its text names.
+    fn naming(cause: ReasonCause, text: String, changed: &[String]) -> Reason {
+        let is_named = |path: &&String| {
+            let mut places = text.match_indices(path.as_str());
+            places.any(|(at, _)| {
+                let [before, after] = [text[..at].chars().next_back(), text[at + path.len()..].chars().next()];
+                before.is_none_or(|it| it == ' ') && after.is_none_or(|it| " ,:;".contains(it))
+            })
+        };
+        let path = changed.iter().filter(is_named).max_by_key(|it| it.len()).cloned();
+        Reason { cause, text, path }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reason_has_the_changed_path_that_it_names_as_a_whole_word() {
+        let changed = ["a", "shop.py", "test shop.py", "tests/shop.py"].map(str::to_owned);
+        let path = |text: &str| Reason::naming(ReasonCause::TestChanged, text.to_owned(), &changed).path;
+        assert_eq!(path("tests/shop.py removes test_a of line 8").as_deref(), Some("tests/shop.py"));
+        assert_eq!(path("test shop.py is removed").as_deref(), Some("test shop.py"));
+        assert_eq!(path("no longer runs: test_a in workshop.py"), None);
+    }
+}

@@ -1,0 +1,158 @@
+//! `redlatch compare` says what would become of a change in a new organism. It needs only a clone.
+//!
+//! ```text
+//!   BASE ─▶ the check that `dev` would define ─┐
+//!   HEAD ─▶ the commit that the queue builds ──┴▶ a runner's job, the verifiers' rules ─▶ Prediction ─▶ text, annotations
+//! ```
+//!
+//! This crate must have no rule of its own, so that it cannot disagree with a landing. It must change neither a ref nor
+//! a file of the clone, and must run no command outside the sandbox.
+
+#![forbid(unsafe_code)]
+
+mod annotations;
+mod cache;
+mod commits;
+mod predict;
+mod sandbox;
+mod text;
+mod verifiers;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use clap::Args;
+use clap::builder::{NonEmptyStringValueParser, RangedU64ValueParser};
+use redlatch_base::exit::ExitCode;
+use redlatch_base::file::Access;
+use redlatch_client::answer::{Decimal, Fate, Prediction, Predictions, ReasonCount};
+use redlatch_client::{Failure, environment};
+use redlatch_terminal::output::{self, waiting};
+use redlatch_terminal::{Common, Done};
+
+use crate::commits::Repository;
+use crate::predict::Predictor;
+
+/// The exit code if a person would decide.
+const ASKS: u8 = 6;
+
+/// The arguments of `redlatch compare`.
+#[derive(Args)]
+pub struct Compare {
+    /// The commit on which the change would land. It defines the check. Default: the default branch, or the parent of
+    /// HEAD if that branch has HEAD already.
+    #[arg(value_name = "BASE")]
+    base: Option<String>,
+    /// The last commit of the change.
+    #[arg(value_name = "HEAD", default_value = "HEAD")]
+    head: String,
+    /// Compare each of the last commits with its first parent, and count the reasons. BASE then names the newest one.
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["head", "code_quality"])]
+    #[arg(value_parser = RangedU64ValueParser::<usize>::new().range(1..=10_000))]
+    last: Option<usize>,
+    /// The command that runs the tests. Default: the one of the project's CI, or the usual one for its files.
+    #[arg(long, value_name = "COMMAND", value_parser = NonEmptyStringValueParser::new())]
+    check: Option<String>,
+    /// The command that installs the dependencies, with the network; '' for none. Default: as for --check.
+    #[arg(long, value_name = "COMMAND")]
+    setup: Option<String>,
+    /// Also write the reasons to this file, as a code quality report for GitLab.
+    #[arg(long, value_name = "FILE")]
+    code_quality: Option<PathBuf>,
+}
+
+impl Compare {
+    /// Runs the command, and returns its exit code.
+    ///
+    /// # Errors
+    /// [`Failure`] if there is no verdict.
+    pub async fn run(&self, common: &Common) -> Done {
+        let done = match self.last {
+            Some(count) => self.history(count, common).await,
+            None => self.one(common).await,
+        };
+        // This exit code says that the change fails, so no other failure may have it.
+        done.map_err(|it| if it.code == ExitCode::Refused { Failure { code: ExitCode::Error, ..it } } else { it })
+    }
+
+    async fn one(&self, common: &Common) -> Done {
+        let repository = Repository::here()?;
+        let head = repository.commit(&self.head)?;
+        let (name, base) = match &self.base {
+            Some(name) => (name.clone(), repository.commit(name)?),
+            None => repository.usual_base(&head)?,
+        };
+        output::note(&format!(
+            "comparing {} ({:.12}) with {name} ({:.12})",
+            self.head,
+            head.to_string(),
+            base.to_string()
+        ));
+        if self.head == "HEAD" && repository.has_uncommitted_changes()? {
+            output::note("WARNING: your uncommitted changes are left out");
+        }
+        let mut predictor = self.predictor(&repository)?;
+        let first = predictor.check_of(&base)?;
+        waiting::show("running the check");
+        let prediction = predictor.predict(&first, [&base, &head]).await?;
+        waiting::hide();
+        if environment::text("GITHUB_ACTIONS").as_deref() == Some("true") {
+            annotations::of_github(&prediction).iter().for_each(|it| output::note(it));
+        }
+        if let Some(path) = &self.code_quality {
+            output::destination(path)?.write(annotations::of_gitlab(&prediction).as_bytes(), Access::Public)?;
+        }
+        common.print(&prediction, text::of_prediction)?;
+        Ok(match prediction.verdict {
+            Fate::Alone => 0,
+            Fate::Ask => ASKS,
+            Fate::Fails => ExitCode::Refused as u8,
+        })
+    }
+
+    async fn history(&self, count: usize, common: &Common) -> Done {
+        let repository = Repository::here()?;
+        let newest = repository.commit(self.base.as_deref().unwrap_or("HEAD"))?;
+        let steps = repository.last_steps(&newest, count)?;
+        let mut predictor = self.predictor(&repository)?;
+        let mut commits = Vec::new();
+        for (done, (parent, commit)) in steps.iter().enumerate() {
+            waiting::show(&text::progress_bar(done, steps.len()));
+            // An old commit may have no tests yet, or dependencies that are gone.
+            let failure = match predictor.check_of(parent) {
+                Err(failure) => failure,
+                Ok(first) => match predictor.predict(&first, [parent, commit]).await {
+                    Err(failure) if failure.code == ExitCode::Unavailable => failure,
+                    predicted => {
+                        commits.push(predicted?);
+                        continue;
+                    }
+                },
+            };
+            if commits.is_empty() && *commit == newest {
+                return Err(failure);
+            }
+            let cause = failure.text.lines().next().unwrap_or_default();
+            output::note(&format!("leaving out {:.12}: {cause}", commit.to_string()));
+        }
+        waiting::hide();
+        common.print(&counted(commits), text::of_history)
+    }
+
+    fn predictor<'a>(&'a self, repository: &'a Repository) -> Result<Predictor<'a>, Failure> {
+        Predictor::new(repository, self.check.as_deref(), self.setup.as_deref())
+    }
+}
+
+/// Counts the verdicts, and the causes of the questions.
+fn counted(commits: Vec<Prediction>) -> Predictions {
+    let with = |fate| commits.iter().filter(move |it| it.verdict == fate);
+    let [alone, ask, fails] = [Fate::Alone, Fate::Ask, Fate::Fails].map(|it| Decimal(with(it).count() as u64));
+    let mut counts = BTreeMap::new();
+    for cause in with(Fate::Ask).flat_map(|it| BTreeSet::from_iter(it.reasons.iter().map(|reason| reason.cause))) {
+        *counts.entry(cause).or_insert(0) += 1;
+    }
+    let mut causes = Vec::from_iter(counts.into_iter().map(|(cause, it)| ReasonCount { cause, commits: Decimal(it) }));
+    causes.sort_by_key(|it| std::cmp::Reverse(it.commits));
+    Predictions { commits, alone, ask, fails, causes }
+}

@@ -1,0 +1,100 @@
+//! Takes one change through the steps of a landing: the queue's build, the runner's job, and the verifiers' rules.
+
+use redlatch_admin::dev::FirstCheck;
+use redlatch_client::answer::{Fate, Prediction, Reason, ReasonCause};
+use redlatch_client::git::ObjectId;
+use redlatch_client::runner::{Candidate, DryRun, DryRunEnd};
+use redlatch_client::{Failure, escape};
+use redlatch_terminal::output;
+
+use crate::cache::Cache;
+use crate::commits::Repository;
+use crate::{sandbox, verifiers};
+
+/// What the comparisons of one command share.
+pub(crate) struct Predictor<'a> {
+    repository: &'a Repository,
+    check: Option<&'a str>,
+    setup: Option<&'a str>,
+    cache: Cache,
+    /// The lines that have last described the check.
+    described: Vec<String>,
+}
+
+impl<'a> Predictor<'a> {
+    /// `check` and `setup` replace the commands that a base defines.
+    pub(crate) fn new(
+        repository: &'a Repository,
+        check: Option<&'a str>,
+        setup: Option<&'a str>,
+    ) -> Result<Predictor<'a>, Failure> {
+        Ok(Predictor { repository, check, setup, cache: Cache::of_account()?, described: Vec::new() })
+    }
+
+    /// The check that a new organism would get on `base`.
+    pub(crate) fn check_of(&self, base: &ObjectId) -> Result<FirstCheck, Failure> {
+        // A partial clone may lack the files that define the check.
+        self.repository.git.fetch_files(&[&base.to_string()])?;
+        FirstCheck::of(&self.repository.git, &base.to_string(), self.check, self.setup, &self.cache.folder)
+    }
+
+    /// What would become of the change that ends with `head`. `first` is the check of `base`.
+    pub(crate) async fn predict(
+        &mut self,
+        first: &FirstCheck,
+        [base, head]: [&ObjectId; 2],
+    ) -> Result<Prediction, Failure> {
+        let end = match Candidate::of(&self.repository.git, base, head).await? {
+            Candidate::Conflict(text) => ended_by(ReasonCause::Conflict, text),
+            Candidate::Commit(commit) => {
+                self.describe(first);
+                self.run(first, base, &commit).await?
+            }
+        };
+        self.prediction(first, [base, head], end)
+    }
+
+    async fn run(&self, first: &FirstCheck, base: &ObjectId, commit: &ObjectId) -> Result<DryRunEnd, Failure> {
+        let repo = &self.repository.path;
+        let sandbox = sandbox::open(first.sandbox.clone(), &self.cache.folder)?;
+        let reports = &self.cache.reports(&first.sandbox)?;
+        let mut end = Box::pin(DryRun { check: &first.check, repo, base, commit, reports }.run(&*sandbox)).await?;
+        end.reasons.extend(verifiers::objections(repo, base, commit).await?);
+        Ok(end)
+    }
+
+    /// Prints the commands and where they come from, unless the previous commit had the same.
+    fn describe(&mut self, first: &FirstCheck) {
+        let setup = first.check.terms.setup_optional.iter().map(|it| format!("setup, with the network: {it}"));
+        let check = format!("check, without the network: {}", first.check.command);
+        let lines = Vec::from_iter(first.notes.iter().cloned().chain(setup).chain([check]));
+        if lines != self.described {
+            lines.iter().for_each(|it| output::note(&escape::line(it)));
+            self.described = lines;
+        }
+    }
+
+    fn prediction(
+        &self,
+        first: &FirstCheck,
+        [base, head]: [&ObjectId; 2],
+        end: DryRunEnd,
+    ) -> Result<Prediction, Failure> {
+        Ok(Prediction {
+            base: base.to_string(),
+            commit: head.to_string(),
+            subject: self.repository.subject(head)?,
+            verdict: end.reasons.iter().map(|it| it.cause.fate()).max().unwrap_or(Fate::Alone),
+            setup: first.check.terms.setup_optional.as_ref().map(ToString::to_string).unwrap_or_default(),
+            check: first.check.command.to_string(),
+            findings: end.findings,
+            reasons: end.reasons,
+            log: end.log,
+        })
+    }
+}
+
+/// The result of a change whose check has not run.
+fn ended_by(cause: ReasonCause, text: String) -> DryRunEnd {
+    DryRunEnd { findings: Vec::new(), reasons: vec![Reason { cause, text, path: None }], log: String::new() }
+}

@@ -1,0 +1,20 @@
+//! Opens the runner's sandbox, on the system that has one.
+
+use std::path::Path;
+
+use redlatch_client::Failure;
+use redlatch_client::attest::Sandbox;
+
+/// A sandbox with the settings of a section `[sandbox]`. It needs `folder` alone.
+#[cfg(target_os = "linux")]
+pub(crate) fn open(settings: toml::Table, folder: &Path) -> Result<Box<dyn Sandbox>, Failure> {
+    let config = settings.try_into().map_err(|error| Failure::usage(format!("cannot set up the sandbox: {error}")))?;
+    Ok(Box::new(redlatch_runner::sandbox::Bubblewrap::new(config, &[folder], folder)?))
+}
+
+/// Fails, because no check runs without a sandbox.
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn open(_settings: toml::Table, _folder: &Path) -> Result<Box<dyn Sandbox>, Failure> {
+    Err(Failure::usage("checks run only in a sandbox, which needs Linux")
+        .hint("run this command in a virtual machine with Linux, or in your CI"))
+}

@@ -1,0 +1,44 @@
+//! Applies the rules of the evaluator `git`, with the settings of a new organism.
+
+use redlatch_base::exit::ExitCode;
+use redlatch_change::command::{Git, GitFault};
+use redlatch_change::limits::Limits;
+use redlatch_change::objects::{self, FolderId, Objects};
+use redlatch_change::rules::{Judgement, Rules, Symlinks};
+use redlatch_client::answer::{Reason, ReasonCause};
+use redlatch_client::git::ObjectId;
+use redlatch_client::{Failure, environment};
+
+/// The memory limit of git, as in a verifier.
+const MEMORY_BYTES_MAX: u64 = 1 << 30;
+
+/// What verifiers would hold against `commit`. `repository` is the path of a git folder.
+pub(crate) async fn objections(repository: &str, base: &ObjectId, commit: &ObjectId) -> Result<Vec<Reason>, Failure> {
+    let failed = |error: String| Failure::new(ExitCode::Error, format!("cannot read the change: {error}"));
+    let rules = Rules::new(&["**".to_owned()], &[], Symlinks::Inside, Limits::default());
+    let rules = rules.map_err(|it| failed(it.to_string()))?;
+    let Judgement { against, is_only_too_large, .. } = match judge(&rules, repository, [base, commit]).await {
+        Ok(judgement) => judgement,
+        Err(fault) if fault.is_of_commit() => Judgement { against: vec![fault.to_string()], ..Judgement::default() },
+        Err(fault) => return Err(failed(fault.to_string())),
+    };
+    let cause = if is_only_too_large { ReasonCause::TooLarge } else { ReasonCause::Rejected };
+    Ok(against.into_iter().map(|text| Reason { cause, text, path: None }).collect())
+}
+
+async fn judge(rules: &Rules, repository: &str, commits: [&ObjectId; 2]) -> Result<Judgement, GitFault> {
+    let [base, commit] = commits.map(|it| objects::ObjectId::new(it.bytes()).ok_or(GitFault::Unreadable("rev-parse")));
+    let base = base?;
+    let commit = commit?;
+    let git = Git {
+        folder: repository.into(),
+        configuration: "/dev/null".into(),
+        search_path: environment::text("PATH").unwrap_or_default(),
+        protocols: String::new(),
+        memory_bytes_max: MEMORY_BYTES_MAX,
+        variables: vec![("GIT_DIR", repository.into())],
+    };
+    let mut objects = Objects::open(&git, commit.format(), FolderId::of(&git.folder)?)?;
+    let change = rules.read(&mut objects, Some(&base), &commit).await?;
+    Ok(rules.judge(Some(&base), &commit, &change))
+}

@@ -1,0 +1,171 @@
+//! `redlatch compare`, alone and beside a real landing.
+
+use super::projects::{dev, stop};
+use super::*;
+
+const ASKS: i32 = 6;
+/// Runs each file `*.test` unless `skipped` lists it, and prints TAP.
+const RUN: &str = "n=0; for it in tests/*.test; do grep -qx $it skipped && continue; n=$((n + 1))
+    sh $it || printf 'not '; echo \"ok $n - $it\"; done; echo 1..$n\n";
+const CHECK: &str = "--check=sh check.sh";
+
+fn project(folder: &StateFolder) -> Checkout {
+    let clone = Checkout::new(folder.path().join("project"), folder.path().join("organism"));
+    std::fs::create_dir(clone.folder.join("tests")).expect("writable");
+    clone.commit("check.sh", RUN);
+    clone.commit("skipped", "");
+    clone.commit("code", "3\n");
+    clone.commit("tests/first.test", "true\n");
+    clone.commit("tests/code.test", "grep -q 3 code\n");
+    clone
+}
+
+fn compare(clone: &Checkout, arguments: &[&str]) -> Command {
+    let mut tool = command(&binary("redlatch"));
+    tool.current_dir(&clone.folder).env("XDG_CACHE_HOME", clone.folder.with_file_name("cache"));
+    tool.env_remove("GITHUB_ACTIONS").arg("compare").args(arguments);
+    tool
+}
+
+/// The exit code, and the cause of each reason.
+fn predicted(clone: &Checkout, arguments: &[&str]) -> (i32, Vec<String>) {
+    let answer = Answer::of(compare(clone, arguments).args(["-o", "json"]));
+    let reasons = answer.json()["reasons"].as_array().unwrap_or_else(|| panic!("{answer:#?}")).clone();
+    (
+        answer.code.expect("an exit code"),
+        reasons.iter().map(|it| it["cause"].as_str().expect("a cause").to_owned()).collect(),
+    )
+}
+
+#[test]
+fn agrees_with_a_landing() {
+    let folder = StateFolder::new("compare");
+    let clone = project(&folder);
+    let running = dev(&clone, &["--repo", ".", CHECK], &[]);
+    let changes: [(&str, i32, &[&str]); 8] = [
+        ("echo 1 >notes", 0, &[]),
+        ("echo true >tests/new.test", 0, &[]),
+        ("echo 4 >code", REFUSED, &["check_failed"]),
+        ("echo 5 >code; echo 'grep -q 5 code' >tests/code.test", ASKS, &["test_changed", "old_tests_fail"]),
+        ("echo tests/code.test >skipped", ASKS, &["test_lost"]),
+        ("echo true >>check.sh", ASKS, &["check_changed"]),
+        ("seq 300000 >large", ASKS, &["too_large"]),
+        ("ln -s /etc/passwd link", REFUSED, &["rejected"]),
+    ];
+    for (change, code, causes) in changes {
+        Answer::of(Command::new("sh").args(["-c", change]).current_dir(&clone.folder)).assert_exit(0, &[]);
+        clone.git("add -A");
+        clone.git("commit -q -m Change");
+        assert_eq!(predicted(&clone, &[CHECK]), (code, causes.iter().map(ToString::to_string).collect()), "{change}");
+        if code == ASKS {
+            clone.landing("", "waiting for 1 approval").0.signal(Signal::TERM);
+            let queue = clone.json("operator", "queue");
+            clone.run(&format!("queue remove {}", queue["entries"][0]["request"].as_str().expect("a request")));
+        } else {
+            clone.run("land").assert_exit(code, &[]);
+        }
+        clone.git(&format!("reset -q --hard {}", clone.landed("main")));
+    }
+    stop(running);
+}
+
+#[test]
+fn takes_the_check_from_the_base_and_judges_the_merge() {
+    let folder = StateFolder::new("compare-base");
+    let clone = project(&folder);
+    std::fs::create_dir_all(clone.folder.join(".github/workflows")).expect("writable");
+    let workflow =
+        |command| format!("on: push\njobs:\n  test:\n    runs-on: ubuntu-latest\n    steps:\n    - run: {command}\n");
+    clone.commit("Makefile", "test:\n\tsh check.sh\n");
+    clone.commit(".github/workflows/ci.yml", &workflow("make test"));
+    clone.git("switch -q -c work");
+    clone.commit(".github/workflows/ci.yml", &workflow("make -n test"));
+    clone.commit("code", "4\n");
+    let answer = Answer::of(&mut compare(&clone, &[]));
+    answer.assert_exit(REFUSED, &["with main (", "check, without the network: make test"]);
+    assert!(answer.out.contains("\nfails:\n- the check fails: tests/code.test"), "{answer:#?}");
+
+    // Each side passes alone.
+    clone.git("reset -q --hard main");
+    clone.commit("code", "3 alone\n");
+    clone.git("switch -q main");
+    clone.commit("tests/word.test", "! grep -q alone code\n");
+    let refs = clone.git("for-each-ref");
+    assert_eq!(predicted(&clone, &["main~", "work"]), (0, Vec::new()));
+    assert_eq!(predicted(&clone, &["main", "work"]), (REFUSED, vec!["check_failed".to_owned()]));
+    assert_eq!((clone.git("for-each-ref"), clone.git("status --porcelain")), (refs, String::new()));
+    clone.commit("code", "33\n");
+    assert_eq!(predicted(&clone, &["main", "work"]), (REFUSED, vec!["conflict".to_owned()]));
+}
+
+#[test]
+fn the_check_sees_neither_the_clone_nor_the_callers_variables() {
+    let folder = StateFolder::new("compare-sandbox");
+    let clone = project(&folder);
+    clone.commit("tests/look.test", &format!("[ -z \"$OF_CALLER\" ] && [ ! -e {}/code ]\n", clone.folder.display()));
+    std::fs::write(clone.folder.join("code"), "uncommitted").expect("writable");
+    let answer = Answer::of(compare(&clone, &[CHECK]).env("OF_CALLER", "1"));
+    answer.assert_exit(0, &["with its parent", "uncommitted changes are left out"]);
+    assert!(answer.out.ends_with("3 tests passed\nwould land alone\n"), "{answer:#?}");
+}
+
+#[test]
+fn the_next_command_uses_the_kept_tests_of_its_base() {
+    let folder = StateFolder::new("compare-cache");
+    let clone = project(&folder);
+    clone.commit("notes", "1");
+    assert_eq!(predicted(&clone, &[CHECK]).0, 0);
+    // If the base ran again, it would name its tests. An empty list lets the loss pass.
+    clone.commit("skipped", "tests/code.test\n");
+    assert_eq!(predicted(&clone, &[CHECK]).0, ASKS);
+    let settings = std::fs::read_dir(folder.path().join("cache/redlatch/compare/0/reports")).expect("a cache");
+    for file in settings.flat_map(|it| std::fs::read_dir(it.expect("listed").path()).expect("a folder")) {
+        std::fs::write(file.expect("listed").path(), "").expect("writable");
+    }
+    assert_eq!(predicted(&clone, &[CHECK]).0, 0);
+}
+
+#[test]
+fn annotates_for_github_and_gitlab() {
+    let folder = StateFolder::new("compare-forges");
+    let clone = project(&folder);
+    clone.commit("tests/code.test", "true\n");
+    let answer = Answer::of(compare(&clone, &[CHECK, "--code-quality", "../report"]).env("GITHUB_ACTIONS", "true"));
+    answer.assert_exit(ASKS, &["\n::warning file=tests/code.test,title="]);
+    let report: Value = serde_json::from_slice(&std::fs::read(folder.path().join("report")).unwrap()).expect("JSON");
+    assert_eq!(report[0]["location"], json!({"path": "tests/code.test", "lines": {"begin": 1}}));
+    assert_eq!([&report[0]["check_name"], &report[0]["severity"]], ["test_changed", "major"]);
+}
+
+#[test]
+fn counts_the_questions_of_the_history_by_cause() {
+    let folder = StateFolder::new("compare-last");
+    let clone = project(&folder);
+    for (file, text) in [("notes", "1"), ("tests/first.test", ": 1\n"), ("tests/first.test", ": 2\n"), ("code", "4")] {
+        clone.commit(file, text);
+    }
+    let answer = Answer::of(&mut compare(&clone, &[CHECK, "--last", "4", "-o", "json"]));
+    answer.assert_exit(0, &[]);
+    let history = answer.json();
+    assert_eq!(["alone", "ask", "fails"].map(|it| &history[it]), ["1", "2", "1"]);
+    assert_eq!(history["causes"], json!([{"cause": "test_changed", "commits": "2"}]));
+    assert_eq!(history["commits"][0]["subject"], "notes");
+}
+
+#[test]
+fn what_is_no_verdict_has_another_exit_code_and_a_remedy() {
+    let folder = StateFolder::new("compare-errors");
+    let clone = project(&folder);
+    let run = |clone: &Checkout, arguments: &[&str]| Answer::of(&mut compare(clone, arguments));
+    run(&clone, &[]).assert_exit(2, &["cannot tell how the tests", "--check"]);
+    run(&clone, &["--last", "2"]).assert_exit(2, &["cannot tell how the tests"]);
+    run(&clone, &[CHECK, "mian"]).assert_exit(2, &["no commit named"]);
+    run(&clone, &[CHECK, "HEAD"]).assert_exit(2, &["nothing to compare"]);
+    clone.git("branch -m develop");
+    run(&clone, &[CHECK]).assert_exit(2, &["name the base"]);
+    git(folder.path(), &["clone", "-q", "--depth=1", &format!("file://{}", clone.folder.display()), "shallow"]);
+    let shallow = Checkout { folder: folder.path().join("shallow"), ..clone };
+    run(&shallow, &[CHECK]).assert_exit(2, &["git fetch --unshallow"]);
+    shallow.commit("notes", "1");
+    run(&shallow, &[CHECK]).assert_exit(0, &[]);
+}
