@@ -177,7 +177,8 @@ impl Command {
         if let Some(kind) = self.common_kind() {
             return kind;
         }
-        let (program, operands) = (self.program(), self.operands());
+        let program = self.program();
+        let operands = self.operands();
         let task = operands.iter().find(|it| **it != "run").copied().unwrap_or_default();
         let names_task = |list: &str| operands.iter().any(|it| has_word(list, it));
         let is_foreign = |it: &str| it.starts_with("+nightly") || it.starts_with("-Z") || it == "miri";
@@ -234,7 +235,8 @@ impl Command {
         let omitted = inner.iter().copied().filter(|it| matches!(it, Kind::Omitted(_))).min();
         let count = |accepts: fn(&Kind) -> bool| inner.iter().filter(|it| accepts(it)).count();
         let is_named = |list: &str| self.operands().into_iter().chain([self.program()]).any(|it| has_part(list, it));
-        let (runs_tests, is_make) = (inner.contains(&Kind::Test), has_word("make gmake", self.program()));
+        let runs_tests = inner.contains(&Kind::Test);
+        let is_make = has_word("make gmake", self.program());
         let has_targets = is_make && self.operands().len() > 1;
         match own {
             Kind::Context if runs_tests => Kind::Test,
@@ -290,7 +292,8 @@ impl Command {
                 if is_program { vec![tasks.join(" ")] } else { scripts }
             }
             "make" | "gmake" => {
-                let (mut scripts, mut is_wanted) = (Vec::new(), false);
+                let mut scripts = Vec::new();
+                let mut is_wanted = false;
                 for line in read("Makefile").replace("\\\n", " ").lines().filter(|it| !it.starts_with('#')) {
                     if let Some(recipe) = line.strip_prefix('\t') {
                         scripts.extend(is_wanted.then(|| recipe.trim_start_matches(['@', '-']).to_owned()));

@@ -66,7 +66,8 @@ impl Reader<'_> {
             }));
             rows.sort_by_cached_key(|it| (it.0, job::age(&it.1)));
             for (oddity, row, mut contexts) in rows.into_iter().take(ROWS_TRIED) {
-                let (called, first) = (text(&definition["uses"]), self.jobs.len());
+                let called = text(&definition["uses"]);
+                let first = self.jobs.len();
                 if first + self.omissions.len() >= JOBS_MAX {
                     return;
                 } else if called.is_empty() {
@@ -139,13 +140,16 @@ impl Steps<'_> {
                 continue;
             }
             let setting = |key: &str| text(&interpolate(step.get(key).unwrap_or(&defaults[key]), &contexts));
-            let (action, mut script, shell) = (setting("uses"), setting("run"), setting("shell"));
+            let action = setting("uses");
+            let mut script = setting("run");
+            let shell = setting("shell");
             let label = action.split('@').next().filter(|it| !it.is_empty()).unwrap_or(&script).to_owned();
             let mut folder = setting("working-directory");
             // A job may go on after a failure only to upload a report, and fail later.
             let outcome = format!("steps.{}.outcome", text(&step["id"]));
             let fails_later = |it: &Value| {
-                let (script, condition) = (text(&it["run"]), text(&it["if"]));
+                let script = text(&it["run"]);
+                let condition = text(&it["if"]);
                 script.contains("exit") && (script.contains(&outcome) || condition.contains(&outcome))
             };
             if setting("continue-on-error") == "true" && !items(steps).iter().take(PARTS_MAX).any(fails_later) {

@@ -92,7 +92,8 @@ fn merge(old: &mut Value, new: &Value) {
 /// The definition of a job, merged with the definitions that it extends.
 fn resolve(all: &Value, name: &str) -> Value {
     // The definitions, the strongest one first.
-    let (mut chain, mut open) = (Vec::new(), vec![&all[name]]);
+    let mut chain = Vec::new();
+    let mut open = vec![&all[name]];
     while let Some(definition) = open.pop().filter(|_| chain.len() < PARTS_MAX) {
         open.extend(items(&definition["extends"]).iter().map(|it| &all[text(it)]));
         chain.push(definition);
@@ -110,7 +111,8 @@ fn is_started(definition: &Value) -> bool {
         let is_positive = !["!", "||", "null"].iter().any(|it| condition.contains(it));
         is_positive && has_part("tags schedule schedules web triggers", &condition)
     };
-    let (rules, only) = (items(&definition["rules"]), &definition["only"]);
+    let rules = items(&definition["rules"]);
+    let only = &definition["only"];
     let only = items(only.get("refs").unwrap_or(only));
     is_automatic(definition)
         && (rules.is_empty() || rules.iter().any(|it| is_automatic(it) && !is_rare(&it["if"])))

@@ -53,7 +53,8 @@ pub struct Project {
 impl Project {
     /// Finds the commands of the project with these files. Reads each file at most once.
     pub fn find(files: Files<'_>) -> Project {
-        let (texts, programs) = (RefCell::default(), RefCell::default());
+        let texts = RefCell::default();
+        let programs = RefCell::default();
         let version = LazyCell::new(files.python_version);
         let files = Files {
             read: &|path| {

@@ -116,7 +116,8 @@ impl Planner<'_> {
 
     /// The commands that export these variables.
     fn export(&mut self, variables: &Variables) -> Vec<String> {
-        let (mut texts, mut derived) = (Vec::new(), Vec::new());
+        let mut texts = Vec::new();
+        let mut derived = Vec::new();
         for (at, (name, value)) in variables.iter().enumerate() {
             // Colours disturb the readers of reports, and the sandbox has its own places for caches and programs.
             let is_place = has_part("dir folder home path", name) || (value.contains('/') && !value.contains("://"));
@@ -157,7 +158,8 @@ impl Planner<'_> {
             opening.extend(self.export(&step.variables));
         }
         self.openings.push(opening);
-        let (count, mut lines) = (parsed.len(), Vec::<Line>::new());
+        let count = parsed.len();
+        let mut lines = Vec::<Line>::new();
         let reads_code = step.script.contains("$?");
         for (at, statement) in parsed.into_iter().enumerate() {
             if self.lines.len() + lines.len() >= LINES_MAX {
@@ -195,10 +197,14 @@ impl Planner<'_> {
 
     /// Classifies and adapts a statement. Follows a `cd` in `folder`.
     fn line(&mut self, mut statement: Statement, folder: &mut String) -> Option<Line> {
-        let (files, written) = (self.files, statement.text());
+        let files = self.files;
+        let written = statement.text();
         let chooses_environment = self.source.contains("TOXENV") || self.source.contains("tox-gh");
         let mut step = Some(self.openings.len() - 1);
-        let (mut kind, mut commands, mut behind, mut needed) = (Kind::Silent, Vec::new(), Vec::new(), Vec::new());
+        let mut kind = Kind::Silent;
+        let mut commands = Vec::new();
+        let mut behind = Vec::new();
+        let mut needed = Vec::new();
         let is_simple = statement.is_simple();
         for words in statement.commands() {
             if let Some(export) = as_export(words).filter(|_| is_simple) {
@@ -393,7 +399,9 @@ impl Planner<'_> {
         let is_fetch = |it: &Line| matches!(it.kind, Kind::Install | Kind::Download);
         // An installation may need what comes before it, so that goes into the setup too.
         let setup_end = self.lines[..first_test].iter().rposition(is_fetch).unwrap_or_default();
-        let (mut setup, mut check, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut setup = Vec::new();
+        let mut check = Vec::new();
+        let mut seen = BTreeSet::new();
         for (at, line) in self.lines.iter().enumerate() {
             let stays = line.text.ends_with("& }") || has_word(CHECK_PROGRAMS, line.command().program());
             let is_early = line.kind == Kind::Other && at < setup_end && !stays;
@@ -472,7 +480,8 @@ impl Planner<'_> {
             }
         }
         while let Some(first_test) = self.lines.iter().position(|it| it.kind == Kind::Test) {
-            let ((setup, check), tools) = (self.phases(), self.tools());
+            let (setup, check) = self.phases();
+            let tools = self.tools();
             let has_setup = !tools.is_empty() || setup.iter().any(|it| it.kind >= Kind::Other);
             let setup = if has_setup { self.render(&[&exports[..], &tools].concat(), &setup) } else { String::new() };
             let can_fail = |it: &Line| !it.text.ends_with("|| true") && !it.text.ends_with("|| :");
@@ -543,7 +552,8 @@ fn as_export(words: &Words) -> Option<String> {
 
 /// What the setup can download for a command in a script of the repository. That command stays as it is.
 fn download_behind(words: &Words, files: Files<'_>, folder: &str) -> Option<String> {
-    let (command, mut words) = (Command::new(words), words.clone());
+    let command = Command::new(words);
+    let mut words = words.clone();
     let download = if command.program() == "pip" && command.has("install") {
         downloads::adapt_install(&mut words, files, folder);
         Some(words.join(" ")).filter(|it| !it.is_empty())

@@ -47,7 +47,8 @@ impl Statement {
         if !self.0.iter().all(is_step) {
             return vec![self];
         }
-        let (mut parts, mut part) = (Vec::new(), Statement::default());
+        let mut parts = Vec::new();
+        let mut part = Statement::default();
         for piece in self.0 {
             match piece {
                 Piece::Syntax(text) if text == "&&" => parts.push(std::mem::take(&mut part)),
@@ -60,7 +61,8 @@ impl Statement {
 
 /// The statements of a script. `None` if the script has a here-document, or leaves a quote or a block open.
 pub(crate) fn statements(script: &str) -> Option<Vec<Statement>> {
-    let (mut all, mut current) = (Vec::new(), Statement::default());
+    let mut all = Vec::new();
+    let mut current = Statement::default();
     // The words that have opened the unfinished blocks.
     let mut blocks = Vec::<String>::new();
     // Whether a command must follow, so that a line break ends nothing.
@@ -109,7 +111,8 @@ pub(crate) fn ignores_failures(script: &str) -> bool {
 /// The words and operators of a script, without comments. The last token is a line break.
 fn tokens(script: &str) -> Option<Vec<String>> {
     let mut chars = script.chars().peekable();
-    let (mut tokens, mut word) = (Vec::new(), String::new());
+    let mut tokens = Vec::new();
+    let mut word = String::new();
     while let Some(next) = chars.next() {
         let is_redirection = next == '&' && (word.ends_with(['<', '>']) || chars.peek() == Some(&'>'));
         let is_inner = next == '(' && (word.ends_with(['$', '=', '<', '>']) || chars.peek() == Some(&'('));
@@ -133,7 +136,8 @@ fn tokens(script: &str) -> Option<Vec<String>> {
 
 /// Appends `first` to a word. If `first` opens a quote or an expansion, also appends everything up to its end.
 fn read_piece(first: char, chars: &mut Peekable<Chars<'_>>, word: &mut String) -> Option<()> {
-    let (mut next, mut ends) = (first, Vec::new());
+    let mut next = first;
+    let mut ends = Vec::new();
     loop {
         let follows_dollar = word.ends_with('$');
         word.push(next);

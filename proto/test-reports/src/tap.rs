@@ -16,7 +16,7 @@ static POINT: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"^(?<indent>(?:    )*)(?<not>not )?ok(?<number> +\d+)?(?: +-)?(?<description> .*)?$"));
 static PLAN: LazyLock<Regex> = LazyLock::new(|| pattern(r"^1\.\.(\d+)\s*(?:#|$)"));
 static VERSION: LazyLock<Regex> = LazyLock::new(|| pattern(r"^TAP version \d+\b"));
-/// Where the name of a point ends. A comment or a directive follows, such as `# SKIP` or `#TODO`.
+/// Where the name of a point ends. A comment or a directive follows, such as `# SKIP` or `#todo`.
 static COMMENT: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"(?i-u) #(?:(?<excuse> +(?:skip|todo)|(?:skip|skipped|todo)\b)| )"));
 /// How many levels of subtests are told apart.

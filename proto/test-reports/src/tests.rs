@@ -159,7 +159,7 @@ fn a_file_that_no_reader_knows_is_malformed() {
 fn reads_tap_without_numbers_and_directives_without_a_blank() {
     assert_eq!(names(&written("1..3\nok 1 - a\nnot ok - b\nok c\n")), ["b", "", "a,c"]);
     assert_eq!(
-        names(&printed("not ok 1 - a #TODO\nok 2 - b #skip no\nok 3 - c #todos\n1..3\n")),
+        names(&printed("not ok 1 - a #ToDo\nok 2 - b #skip no\nok 3 - c #todos\n1..3\n")),
         ["", "a,b", "c #todos"]
     );
     assert_eq!(names(&printed("ok\nok  \tm\t0.1s\n1..1\nok 1 - a\n")), ["", "", "a"]);

@@ -101,7 +101,7 @@ enum Command {
         #[command(subcommand)]
         command: admin::host::CertificateCommand,
     },
-    /// Show whether changes can land, what waits for whom, and what is stopped.
+    /// Show whether changes can land, what waits, and what is stopped.
     ///
     /// The tables of nodes and pins appear for a problem, or with --verbose. The exit code is 2 if anything is stopped.
     Status(status::StatusArguments),

@@ -596,7 +596,7 @@ fn reads_back_every_answer() {
     visit_all(&mut EveryAnswer(|name: &str, _: &Value, _: &Samples| {
         visited.insert(name.to_owned());
     }));
-    assert_eq!(visited.len(), 89, "{visited:?}");
+    assert_eq!(visited.len(), 91, "{visited:?}");
 }
 
 #[test]

@@ -144,7 +144,8 @@ impl CheckEdit {
             check.dependency_paths.clear();
         }
         if (&check.command, &check.setup, &check.ci) != (&old.command, &old.setup, &old.ci) {
-            let (old_defaults, new_defaults) = (old.usual_paths(), check.usual_paths());
+            let old_defaults = old.usual_paths();
+            let new_defaults = check.usual_paths();
             check.paths.retain(|it| !old_defaults.contains(it) || new_defaults.contains(it));
             check.keeps_paths = false;
             check.overlay = false;
