@@ -41,6 +41,8 @@ END
     echo 'export default { test: { reporters: ["junit"], outputFile: "junit.xml", cache: false } }' >vitest.config.mjs
     same 0 'npm test && grep -q "<testsuite" junit.xml' "$usual"
 done
+echo 'require("child_process").execFileSync(process.argv0, ["node_modules/vitest/vitest.mjs", "run"])' >launcher.js
+same 0 'node launcher.js' "$usual"
 # A reporter of the project fails the run.
 echo 'export default { test: { reporters: ["dot", { onFinished() { process.exitCode = 3 } }], cache: false } }' >vitest.config.mjs
 same 3 node_modules/.bin/vitest "$usual"

@@ -34,11 +34,14 @@ redlatch_node() {
     for redlatch_word; do
         case $redlatch_word in
             */jest | */jest.js | */vitest | */vitest.mjs | */yarn | */yarn*js | */yarnpkg | */corepack | */corepack.js)
-                exec "$redlatch_program" --require "$redlatch_own/reports.cjs" "$@"
+                set -- --require "$redlatch_own/reports.cjs" "$@" && break
                 ;;
             --test | */mocha | */mocha.js | */ava) redlatch_leave_path && break ;;
         esac
     done
+    # Node keeps the name by which it was called, because launchers start the tests by that name.
+    # shellcheck disable=SC3038 # Only bash gets this option.
+    [ -z "${BASH-}" ] || exec -a node "$redlatch_program" "$@"
     exec "$redlatch_program" "$@"
 }
 

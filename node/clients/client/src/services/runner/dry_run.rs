@@ -126,10 +126,10 @@ impl DryRun<'_> {
 
 /// Says which tests have failed, and whether the change is the cause.
 fn failure_text(ran: &Ran) -> String {
-    let failed = super::old_tests::failure(ran);
+    let failed = super::old_tests::failed_tests_of(ran).map(|it| format!(": {it}")).unwrap_or_default();
     match (has_finding(&ran.receipt, BASE_FAILS), likely_cause(&ran.log)) {
-        (false, _) => format!("the check fails: {failed}"),
-        (true, None) => format!("the check fails with and without the change: {failed}"),
+        (false, _) => format!("the check fails{failed}"),
+        (true, None) => format!("the check fails with and without the change{failed}"),
         (true, Some(cause)) => format!("the check fails with and without the change; likely {cause}"),
     }
 }

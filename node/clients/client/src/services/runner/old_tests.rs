@@ -101,7 +101,12 @@ async fn compare_files(
 /// What has failed in a run: by its report, or else by its log, or else by its findings.
 pub(super) fn failure(ran: &Ran) -> String {
     let sentences = || Vec::from_iter(ran.receipt.plain_findings()).join("; ");
-    ran.seen.failed_tests().or_else(|| failed_tests(&ran.log)).unwrap_or_else(sentences)
+    failed_tests_of(ran).unwrap_or_else(sentences)
+}
+
+/// The first failed tests of a run: by its report, or else by its log.
+pub(super) fn failed_tests_of(ran: &Ran) -> Option<String> {
+    ran.seen.failed_tests().or_else(|| failed_tests(&ran.log))
 }
 
 /// The first lines of a log that name failed tests.
