@@ -205,3 +205,30 @@ fn a_relay_archives_logs_and_keeps_a_reserve_for_landings() {
     team.wait_for_drift(&relay, "unknown", "limits the rate");
     team.land(" --pr 1").assert_exit(0, &[]);
 }
+
+#[test]
+fn a_relay_deletes_many_unused_refs_in_small_pushes() {
+    let team = Team::new(false);
+    team.connect(" --yes").assert_exit(0, &[]);
+    let bare = team.organism.bare();
+    let config = team.organism.organism_folder().join("clients/gate/gate.toml");
+    let mut settings: toml::Table = std::fs::read_to_string(&config).unwrap().parse().unwrap();
+    settings.insert("unused_refs_ms".to_owned(), 0.into());
+    std::fs::write(config, settings.to_string()).unwrap();
+    // A forge starts a program for each ref, so on a busy one a large push never ends in time.
+    let hook = bare.join("hooks/post-receive");
+    std::fs::write(&hook, "#!/bin/sh\nwc -l >>refs-per-push\n").unwrap();
+    std::fs::set_permissions(&hook, std::fs::Permissions::from_mode(0o755)).unwrap();
+    for number in 0..30 {
+        git(&bare, &["update-ref", &format!("refs/redlatch/evidence/{number:064x}"), "main"]);
+    }
+
+    let _relay = team.relay("relay.log", "gate relay");
+    let sizes = eventually("the unused refs are gone", STEP_TIMEOUT, || {
+        let lines = std::fs::read_to_string(bare.join("refs-per-push")).ok()?;
+        let sizes = Vec::from_iter(lines.lines().map(|it| it.trim().parse::<usize>().unwrap()));
+        let is_done = git(&bare, &["for-each-ref", "refs/redlatch/evidence/"]).is_empty();
+        (is_done && sizes.iter().sum::<usize>() >= 30).then_some(sizes)
+    });
+    assert!(sizes.iter().all(|it| *it <= 10), "{sizes:?}");
+}

@@ -34,6 +34,8 @@ use super::queue::QueuedPulls;
 
 /// How long the forge may take to list refs, or to answer a push.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+/// Most refs that one push deletes. A forge starts a program for each ref, and a push that is too slow deletes none.
+const DELETIONS_MAX: usize = 10;
 /// How long a fetch may take. The first one brings the whole history.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
@@ -255,7 +257,7 @@ impl Store {
     /// Deletes the refs `names` on the forge, provided that they still have the ids listed in `refs`. Also lets git
     /// pack the local repository if necessary.
     pub(crate) fn remove(&self, names: &[String], refs: &Refs) -> Result<(), GateError> {
-        for names in names.chunks(100) {
+        for names in names.chunks(DELETIONS_MAX) {
             let updates: Vec<Update<'_>> =
                 names.iter().filter_map(|it| Some((it.as_str(), &refs.get(it)?[..], &[][..]))).collect();
             self.push_all(&updates, None)
