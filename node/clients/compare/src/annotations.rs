@@ -43,7 +43,9 @@ mod tests {
         let path = "a,b::c\n::stop%".to_owned();
         let reason = Reason { cause: ReasonCause::TestChanged, text: format!("{path} is removed"), path: Some(path) };
         let [base, commit, subject, setup, check, log] = Default::default();
-        let (verdict, findings, reasons) = (Fate::Ask, Vec::new(), vec![reason]);
+        let verdict = Fate::Ask;
+        let findings = Vec::new();
+        let reasons = vec![reason];
         let prediction = Prediction { base, commit, subject, verdict, setup, check, findings, reasons, log };
         let expected = "::warning file=a%2Cb%3A%3Ac%0A%3A%3Astop%25,title=The change changes or removes an old test::\
             a,b::c\\u{a}::stop%25 is removed";

@@ -24,6 +24,7 @@ pub(crate) fn probe(config: &SandboxConfig, hidden: &[&Path]) -> Result<(), Fail
         let real = match visible.canonicalize() {
             Ok(real) => real,
             Err(error) if is_toolchain => return Err(invalid(&visible, &error.to_string())),
+            // The sandbox mounts only the system paths that exist.
             Err(_) => continue,
         };
         let is_inside = |it: &&&Path| it.canonicalize().unwrap_or(it.to_path_buf()).starts_with(&real);
