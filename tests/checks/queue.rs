@@ -183,7 +183,11 @@ fn persons_approve_a_change_once(organism: &Organism, clone: &Checkout) {
     clone.git("fetch -q");
     let overtaken = detach(clone, "--rebase --waive test", "e", "0\n2\n3\n4\n5\n");
     let landing = clone.landing("--rebase --waive test", "persons decide");
-    until(clone, &detach(clone, "--rebase", "e", "1\n2\n3\n4\n6\n"), "landed");
+    // With the same author, second and subject, the commit would pass for an amendment of the waiting one.
+    clone.git("reset -q --hard origin/main");
+    clone.commit("e", "1\n2\n3\n4\n6\n");
+    clone.git("commit -q --amend -m overtaking");
+    until(clone, &text(&clone.json(&clone.subject, "land --detach --rebase")["request"]), "landed");
     let first = approve(clone, &overtaken);
     assert_ne!(until(clone, &overtaken, "persons")["intent"], first, "the touched file has changed");
     let comments = format!("queue send-back {overtaken} --comment e:1:why --comment shorter");
