@@ -116,7 +116,7 @@ fn reads_every_kind_of_note_of_intents_and_runners() {
     let journal = Journal::of_development();
     let notes = journal.all_with("", intent).into_iter().flat_map(SovereignActionIntentV1::notes);
     let kinds = BTreeSet::from_iter(notes.map(|(_, note)| note.kind.word()));
-    let released = NoteKind::ALL.iter().filter(|it| **it != NoteKind::NotRun);
+    let released = NoteKind::ALL.iter().filter(|it| **it < NoteKind::NotRun);
     assert_eq!(kinds, released.map(|it| it.word()).collect());
 
     let receipt = |mark| {

@@ -81,6 +81,7 @@ pub struct TestFiles<'a> {
     new: Tree<'a>,
     is_test: Matcher<'a>,
     is_lenient: bool,
+    is_covering: bool,
     /// The test paths that differ.
     changed: Vec<String>,
     /// The Rust source files outside the test paths that differ. They can contain inline tests.
@@ -101,6 +102,7 @@ impl<'a> TestFiles<'a> {
             new: tree(new)?,
             is_test,
             is_lenient: false,
+            is_covering: false,
             changed: Vec::new(),
             sources: Vec::new(),
             unread: Vec::new(),
@@ -119,6 +121,13 @@ impl<'a> TestFiles<'a> {
     #[must_use]
     pub fn lenient(self) -> TestFiles<'a> {
         TestFiles { is_lenient: true, ..self }
+    }
+
+    /// Makes the comparison *covering*: it has the rules of feature level 12, on which verifiers of lower levels would
+    /// disagree.
+    #[must_use]
+    pub fn covering(self) -> TestFiles<'a> {
+        TestFiles { is_covering: true, ..self.lenient() }
     }
 
     fn changed_paths(&self) -> impl Iterator<Item = &String> {

@@ -95,6 +95,8 @@ pub const NOTE_LEVEL: u64 = 12;
 /// From this feature level on, a stop or revocation covers all that acts for its subject, and a waiting revocation
 /// outlives its intent.
 pub const STOP_LEVEL: u64 = 12;
+/// From this feature level on, persons decide untested and guarded files, and a pass after a failure.
+pub const COVERAGE_LEVEL: u64 = 12;
 /// From this feature level on, the margin of a recovery stops growing at [`RECOVERY_MARGIN_MAX`].
 pub const FIXED_MARGIN_LEVEL: u64 = 12;
 /// The most numbers that a recovery must skip for lost leaves that no party has reported. A busy team needs centuries
@@ -132,6 +134,10 @@ pub const CHECKS_KEPT_PER_SUBJECT_MAX: usize = 64;
 pub const CHECK_RECEIPT_BYTES_MAX: usize = 4_096;
 /// Further bytes of that receipt from feature level 11 on, for its list of weakened tests.
 pub const CHECK_NOTES_BYTES_MAX: usize = 6_144;
+/// Further bytes of that receipt from feature level 12 on, for its untested and its guarded files.
+pub const CHECK_COVERAGE_BYTES_MAX: usize = 2_560;
+/// Untested files that one receipt lists.
+pub const UNTESTED_LISTED_MAX: usize = 16;
 /// Tries that persons can allow a check: how often it may run on the same git tree.
 pub const CHECK_TRIES_MAX: u8 = 5;
 /// Git trees for which the journal remembers a check's tries. It forgets the tree with the oldest try first.

@@ -348,6 +348,7 @@ fn check_terms(it: &CheckTermsV1) -> Value {
         ci_optional: optional(text),
         hosts: list(text),
         setup_hosts: list(text),
+        exempt_paths: list(text),
     })(it)
 }
 

@@ -60,7 +60,7 @@ fn awaiting_check(level: u64) -> (World, ProposalV1) {
 fn a_sentence_among_the_findings_is_a_note_only_at_level_11() {
     let as_sentence: fn(&mut GateReceiptV1) = |it| it.verdict_and_findings.findings.push(Text::lossy("weakened: a"));
     let as_note: fn(&mut GateReceiptV1) = |it| {
-        let notes = CheckNotesV1 { redefinition_optional: None, weakenings: vec![TestFinding::lossy("a")] };
+        let notes = CheckNotesV1 { weakenings: vec![TestFinding::lossy("a")], ..CheckNotesV1::default() };
         it.check_optional.as_mut().expect("a named check").notes_optional = Some(notes);
     };
     for (level, sign, is_weakened) in [

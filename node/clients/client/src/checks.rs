@@ -152,10 +152,10 @@ pub(crate) fn receipt_in(bytes: &[u8]) -> Option<GateReceiptV1> {
 }
 
 /// The reasons in this receipt why persons must decide the landing, even if the check has passed: the commit redefines
-/// the check, or weakens its tests.
+/// the check, weakens its tests, or changes guarded files.
 pub(crate) fn reasons_for_persons(receipt: &GateReceiptV1) -> impl Iterator<Item = LandingNote> {
     let redefinition = receipt.redefinition().filter(|_| receipt.check_optional.is_some());
-    redefinition.into_iter().chain(receipt.weakenings())
+    redefinition.into_iter().chain(receipt.weakenings()).chain(receipt.guarded())
 }
 
 /// The ref of the archive for the log with this digest. The first byte of the digest selects the archive, and the whole

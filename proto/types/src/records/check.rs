@@ -53,7 +53,7 @@ pub struct CheckV1 {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct CheckTermsV1 {
-    /// The command that installs the dependencies. It runs before the check, and it may have the network.
+    /// The command that installs the dependencies. It runs before the check.
     #[n(0)]
     pub setup_optional: Option<Text>,
     /// Patterns of the files that the setup reads. Runners cache the setup's result under the digests of these files.
@@ -76,10 +76,14 @@ pub struct CheckTermsV1 {
     #[n(6)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub hosts: Vec<Name>,
-    /// The hosts that the setup may reach, in the same form. If any are listed, the setup has no other network access.
+    /// The hosts that the setup may reach, in the same form. The setup has no other network access.
     #[n(7)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub setup_hosts: Vec<Name>,
+    /// Patterns of the files that may change although no check reads them. Not encoded if empty. Needs feature level 12.
+    #[n(8)]
+    #[cbor(skip_if = "Vec::is_empty")]
+    pub exempt_paths: Vec<Text>,
 }
 
 impl CheckTermsV1 {
@@ -196,6 +200,7 @@ impl CheckV1 {
             Err(BadCheck::Runners)
         } else if !are_paths(&self.defining_paths, CHECK_LISTED_MAX)
             || !are_paths(&terms.dependency_paths, CHECK_LISTED_MAX)
+            || !are_paths(&terms.exempt_paths, CHECK_LISTED_MAX)
             || !are_paths(&terms.test_paths, CHECK_TEST_PATHS_MAX)
         {
             Err(BadCheck::Paths)

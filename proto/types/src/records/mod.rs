@@ -65,6 +65,7 @@ mod status;
 mod step_terms;
 mod time;
 mod transaction;
+mod untested;
 mod usage;
 mod verdict;
 
@@ -120,6 +121,7 @@ pub use status::*;
 pub use step_terms::{AccessV1, BadTerms, PanelTermsV1, SeatRole, SeatTermsV1, StepTermsV1, WorkTermsV1};
 pub use time::*;
 pub use transaction::*;
+pub use untested::*;
 pub use usage::*;
 pub use verdict::*;
 

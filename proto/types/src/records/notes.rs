@@ -9,11 +9,12 @@ use std::fmt;
 
 use minicbor::{Decode, Encode};
 
-use super::base::{Text, words};
+use super::base::{Text, is_false, words};
 use super::gate::GateReceiptV1;
 use super::intent::SovereignActionIntentV1;
 use super::old_tests::{OldTestsV1, TestFinding};
 use super::owners::{OwnerRule, Owners};
+use super::untested::UntestedV1;
 use crate::bytes::Digest;
 use crate::ids::Name;
 use crate::limits::NOTE_LEVEL;
@@ -39,6 +40,10 @@ words! {
         7 Repeat "repeat",
         /// A runner could not run the check, so it is waived.
         8 NotRun "not_run",
+        /// The landing changes a file that no check has tested.
+        9 Untested "untested",
+        /// The landing brings a package, or changes a CI definition or the settings of agents.
+        10 Guarded "guarded",
     }
 }
 
@@ -86,6 +91,17 @@ pub struct CheckNotesV1 {
     /// The weakened tests, without the one that the statement about the old tests names.
     #[n(1)]
     pub weakenings: Vec<TestFinding>,
+    /// The changed files that the check has not tested. `None` if the check does not observe its reads.
+    #[n(2)]
+    pub untested_optional: Option<UntestedV1>,
+    /// How the landing changes packages, CI definitions or the settings of agents. No test can show what those do.
+    #[n(3)]
+    pub guarded_optional: Option<TestFinding>,
+    /// Whether the check has failed, has named a failed test, and each of these has lately both failed and passed on one
+    /// landed tree. Not encoded if false.
+    #[n(4)]
+    #[cbor(skip_if = "is_false")]
+    pub is_flaky: bool,
 }
 
 impl IntentNotesV1 {
@@ -126,9 +142,16 @@ impl NoteKind {
             NoteKind::Retried => "RETRIED check",
             NoteKind::TooLarge => "EXCEEDS the verifiers' limit on",
             NoteKind::NotRun => "COULD NOT RUN check",
+            NoteKind::Untested => "NOT TESTED by check",
+            NoteKind::Guarded => "CHANGES guarded files, says check",
             NoteKind::Owners => "NEEDS owners in",
             NoteKind::Repeat => "REPEAT warning for the action",
         }
+    }
+
+    /// Whether such a note stands in a runner's receipt. The journal makes the others.
+    pub fn is_of_one_receipt(self) -> bool {
+        matches!(self, NoteKind::Weakened | NoteKind::Redefined | NoteKind::Guarded)
     }
 
     /// Whether persons decide a landing with such a note.
@@ -204,6 +227,21 @@ impl GateReceiptV1 {
         let cause = cause.as_ref().map_or("a defining path has changed", TestFinding::as_str);
         let note = LandingNote::new(NoteKind::Redefined, cause, None);
         self.check_optional.as_ref().is_none_or(|it| it.is_redefined).then_some(note)
+    }
+
+    /// The note that the landing changes packages, CI definitions or the settings of agents.
+    pub fn guarded(&self) -> Option<LandingNote> {
+        Some(LandingNote { kind: NoteKind::Guarded, text: self.notes().guarded_optional?, log_optional: None })
+    }
+
+    /// The changed files that the check has not tested, if it observes its reads.
+    pub fn untested(&self) -> Option<UntestedV1> {
+        self.notes().untested_optional
+    }
+
+    /// Whether only tests that are known as flaky have failed.
+    pub fn is_flaky(&self) -> bool {
+        self.notes().is_flaky
     }
 
     /// What the runner has found, without the notes.

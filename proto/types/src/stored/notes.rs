@@ -102,6 +102,7 @@ impl CheckNotesV1 {
         CheckNotesV1 {
             redefinition_optional: redefinition.map(TestFinding::lossy),
             weakenings: findings.filter_map(|it| it.strip_prefix(WEAKENED_START)).map(TestFinding::lossy).collect(),
+            ..CheckNotesV1::default()
         }
     }
 

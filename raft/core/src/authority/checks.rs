@@ -4,7 +4,9 @@
 //! same git tree. The journal counts the failed tries for each tree.
 
 use minicbor::{Decode, Encode};
-use redlatch_types::records::{BlockReceiptV1, BlockScopeV1, CheckRequestV1, LandingNote, OldTestsV1, RequestedV1};
+use redlatch_types::records::{
+    BlockReceiptV1, BlockScopeV1, CheckRequestV1, LandingNote, OldTestsV1, RequestedV1, UntestedV1,
+};
 use redlatch_types::{Bytes, Digest, Envelope, EventId, MissionNumber, SubjectId};
 
 /// One check of one commit on one base.
@@ -67,6 +69,9 @@ pub struct CheckResult {
     #[n(7)]
     #[cbor(skip_if = "is_false")]
     pub has_try_left: bool,
+    /// The changed files that the check has not tested, if it observes its reads.
+    #[n(8)]
+    pub untested: Option<UntestedV1>,
 }
 
 fn is_false(it: &bool) -> bool {
@@ -94,6 +99,10 @@ pub struct TriedTree {
     /// that try's log.
     #[n(3)]
     pub warned: Option<(Digest, Digest)>,
+    /// Whether the first try has failed only in tests that are known as flaky. Not encoded if false.
+    #[n(4)]
+    #[cbor(skip_if = "is_false")]
+    pub is_flaky: bool,
 }
 
 /// The last receipt of a block on its branch.

@@ -8,12 +8,12 @@
 
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{
-    BLOCK_SCOPE_BYTES_MAX, CHECK_NOTES_BYTES_MAX, CHECK_RECEIPT_BYTES_MAX, CHECKS_OPEN_PER_SUBJECT_MAX, NOTE_LEVEL,
-    TEAM_LEVEL,
+    BLOCK_SCOPE_BYTES_MAX, CHECK_COVERAGE_BYTES_MAX, CHECK_NOTES_BYTES_MAX, CHECK_RECEIPT_BYTES_MAX,
+    CHECKS_OPEN_PER_SUBJECT_MAX, COVERAGE_LEVEL, NOTE_LEVEL, TEAM_LEVEL,
 };
 use redlatch_types::records::{
     BlockReceiptV1, BlockScopeV1, CheckJobV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, LandPayload,
-    LandingNote, NoteKind, NoteV1, ProposalV1, RequestedV1,
+    LandingNote, NoteKind, NoteV1, ProposalV1, RequestedV1, UntestedV1,
 };
 use redlatch_types::{Canonical, Digest, Name, Refusal, Signed};
 
@@ -91,7 +91,8 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decis
     // The traffic, which lists the contacted hosts, needs no size limit here: `terms.permits` limits it further down.
     let traffic_bytes = traffic.map_or(0, |it| it.to_canonical().len());
     let notes_bytes = if governance.feature_level >= TEAM_LEVEL { CHECK_NOTES_BYTES_MAX } else { 0 };
-    let added_bytes = block_count * BLOCK_SCOPE_BYTES_MAX + traffic_bytes + notes_bytes;
+    let coverage_bytes = if governance.feature_level >= COVERAGE_LEVEL { CHECK_COVERAGE_BYTES_MAX } else { 0 };
+    let added_bytes = block_count * BLOCK_SCOPE_BYTES_MAX + traffic_bytes + notes_bytes + coverage_bytes;
     ensure(envelope.body.0.len() <= CHECK_RECEIPT_BYTES_MAX + added_bytes, Refusal::LimitExceeded)?;
     let runner = governance.subject_by_key(signed.key()).ok_or(Refusal::Unauthorized)?;
     let id = receipt.job_id().ok_or(Refusal::CandidateMismatch)?;
@@ -129,6 +130,8 @@ pub(crate) struct Checked {
     pub(crate) blocks: Vec<BlockReceiptV1>,
     /// The block scopes that the runners have signed in the results collected so far.
     signed: Vec<BlockScopeV1>,
+    /// The files that none of these results has tested, and the check that says most about them.
+    untested: Option<(Name, UntestedV1)>,
 }
 
 /// Refuses a landing unless each required check is waived, or has a passed receipt among the evidence. The checks of
@@ -175,6 +178,8 @@ pub(crate) fn check_landing(
         let scope = block.scope_in(&checked.signed);
         checked.blocks.push(BlockReceiptV1 { scope, checks });
     }
+    let untested = checked.untested.take().and_then(|(name, it)| Some(NoteV1::Remark(name, it.note()?)));
+    checked.notes.extend(untested);
     Ok(checked)
 }
 
@@ -207,8 +212,20 @@ impl Checked {
             let notes = remarks.chain(statement.map(|it| NoteV1::OldTests(check.name.clone(), it.clone())));
             self.notes.extend(notes.filter(|_| !Bug::WeakenedTestsCount.planted()));
             self.signed.extend_from_slice(&passed.blocks);
+            if let Some(untested) = &passed.untested {
+                self.narrow_untested(&check.name, untested);
+            }
             receipts.push((check.name.clone(), passed.receipt.evidence_digest()));
         }
         Ok(receipts)
+    }
+
+    /// Keeps only the untested files that this check has not tested either.
+    fn narrow_untested(&mut self, check: &Name, untested: &UntestedV1) {
+        self.untested = Some(match self.untested.take() {
+            Some((name, earlier)) if earlier.cause <= untested.cause => (name, earlier.also_in(untested)),
+            Some((_, earlier)) => (check.clone(), earlier.also_in(untested)),
+            None => (check.clone(), untested.clone()),
+        });
     }
 }

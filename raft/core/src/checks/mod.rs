@@ -16,7 +16,7 @@ mod decide;
 mod tries;
 
 use redlatch_types::event::{Accepted, Origination};
-use redlatch_types::limits::{CHECK_TTL_MS, CHECKS_KEPT_PER_SUBJECT_MAX, TEAM_LEVEL};
+use redlatch_types::limits::{CHECK_TTL_MS, CHECKS_KEPT_PER_SUBJECT_MAX, COVERAGE_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{
     ActorKind, BaseV1, CheckJobV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, GateVerdict, GitRef,
     LandPayload,
@@ -187,12 +187,15 @@ pub(crate) fn reported(state: &mut Authority, runner: &SubjectId, receipt: &Gate
             .filter(|it| it.are_weakened()),
         notes: Vec::new(),
         has_try_left: false,
+        untested: receipt.untested(),
     };
     if state.feature_level() >= TEAM_LEVEL && result.has_passed {
-        result.notes.extend(receipt.redefinition().into_iter().chain(receipt.weakenings()));
+        result.notes.extend(receipt.redefinition().into_iter().chain(receipt.weakenings()).chain(receipt.guarded()));
     }
     let check = state.governance.as_ref().and_then(|it| it.requested_check(&job.request));
-    if let Some(tries) = check.and_then(|it| it.options.tries) {
+    if let Some(tries) = check.map(|it| it.options.tries)
+        && (tries.is_some() || state.feature_level() >= COVERAGE_LEVEL)
+    {
         tries::count(state, receipt, tries, &mut result);
     }
     if receipt.verdict_and_findings.verdict == GateVerdict::NotRun {

@@ -1,8 +1,8 @@
 //! Counts the tries of a check, whenever the journal stores a runner's result.
 //!
-//! Persons can allow a check a number of *tries*: runs on the same files. The journal counts them for each git tree,
-//! so neither a new request nor an amended commit message gets more tries. A pass after the allowed tries gets a note,
-//! and then persons decide the landing.
+//! A *try* is a run of a check on some files. The journal counts the tries for each git tree, so neither a new request
+//! nor an amended commit message gets more. A pass after the allowed tries gets a note, and then persons decide the
+//! landing. Unless persons have set a number, a check has one try, and a second one if only flaky tests have failed.
 
 use redlatch_types::limits::TRIED_TREES_MAX;
 use redlatch_types::records::{GateReceiptV1, LandingNote, NoteKind};
@@ -16,21 +16,35 @@ use crate::planted::Bug;
 /// How many failed tries a landing lists.
 const LISTED_MAX: usize = 8;
 
-/// Counts one result of a check for which persons allow `tries` tries. A passed `result` gets notes about the earlier
+/// Counts one result of a check. `tries` is the number that persons have set. A passed `result` gets notes about the earlier
 /// tries, and a failed `result` is told whether a try is left. An outage is not a try: its receipt names no tree.
 ///
 /// The return type only allows early returns with `?`. `None` is not a failure.
-pub(super) fn count(state: &mut Authority, receipt: &GateReceiptV1, tries: u8, result: &mut CheckResult) -> Option<()> {
+pub(super) fn count(
+    state: &mut Authority,
+    receipt: &GateReceiptV1,
+    tries: Option<u8>,
+    result: &mut CheckResult,
+) -> Option<()> {
     let checked = receipt.check_optional.as_ref()?;
     // The first of the `evidence_refs` is the digest of the tree.
     let key = Digest::of_parts(&[&checked.definition_digest.0, &receipt.evidence_refs.first()?.0]);
     let log = receipt.verdict_and_findings.log_digest;
     let mut tried = take(state, key);
+    if tried.failures == 0 {
+        tried.is_flaky = receipt.is_flaky() && !result.has_passed;
+    }
+    let allowed = tries.map_or(1 + u64::from(tried.is_flaky), u64::from);
     if result.has_passed {
         let key_with_base = Digest::of_parts(&[&key.0, &checked.base_commit.0]);
         repeat_warning(state, key_with_base, log, result);
-        if tried.failures >= tries.into() {
-            let text = format!("it has passed only in try {}, but persons allow {tries}", tried.failures + 1);
+        if tried.failures >= allowed {
+            let why = match tries {
+                Some(tries) => format!("persons allow {tries}"),
+                None if tried.is_flaky => "flaky tests get only one more try".to_owned(),
+                None => "its failure was not only that of flaky tests".to_owned(),
+            };
+            let text = format!("it has passed only in try {}, but {why}", tried.failures + 1);
             result.notes.push(LandingNote::new(NoteKind::Retried, &text, None));
         }
         result.notes.extend(tried.failed_logs.iter().copied().map(LandingNote::failed_try));
@@ -38,7 +52,7 @@ pub(super) fn count(state: &mut Authority, receipt: &GateReceiptV1, tries: u8, r
         tried.failures += 1;
         tried.failed_logs.push(log);
         tried.failed_logs.truncate(LISTED_MAX);
-        result.has_try_left = tried.failures < tries.into();
+        result.has_try_left = tried.failures < allowed;
     }
     put_back(state, tried);
     Some(())
@@ -66,7 +80,7 @@ fn repeat_warning(state: &mut Authority, key: Digest, log: Digest, result: &mut 
 fn take(state: &mut Authority, key: Digest) -> TriedTree {
     let stored = state.tried_trees.iter().position(|it| it.key == key).map(|it| state.tried_trees.remove(it));
     let stored = stored.filter(|_| !Bug::TriesAreForgotten.planted());
-    stored.unwrap_or(TriedTree { key, failures: 0, failed_logs: Vec::new(), warned: None })
+    stored.unwrap_or(TriedTree { key, failures: 0, failed_logs: Vec::new(), warned: None, is_flaky: false })
 }
 
 /// Stores the record as the newest, unless it is empty. Drops the oldest one beyond the limit.

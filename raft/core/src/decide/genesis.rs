@@ -53,7 +53,7 @@ fn is_sound(genesis: &GenesisV1) -> bool {
         terms::pins_match(&genesis.kernel, &genesis.roster),
         roster_is_sound(&genesis.roster),
         terms::constitution_holds(&genesis.constitution, &genesis.kernel, &genesis.roster),
-        terms::test_paths_hold(&genesis.constitution, genesis.feature_level),
+        terms::paths_hold(&genesis.constitution, genesis.feature_level),
         human_keys_are_sound(genesis),
         genesis.constitution.owner_rules().is_empty(),
         (FIRST_LEVEL..=LATEST_LEVEL).contains(&genesis.feature_level),

@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::limits::{
-    APPROVAL_LEVEL, CHECK_LISTED_MAX, CHECKS_MAX, CHECKS_PER_REPOSITORY_MAX, FAILURE_DOMAINS_MIN, POLICY_CLAUSES_MAX,
-    SCOPES_MAX, STOP_LEVEL, TEAM_LEVEL,
+    APPROVAL_LEVEL, CHECK_LISTED_MAX, CHECKS_MAX, CHECKS_PER_REPOSITORY_MAX, COVERAGE_LEVEL, FAILURE_DOMAINS_MIN,
+    POLICY_CLAUSES_MAX, SCOPES_MAX, TEAM_LEVEL,
 };
 use redlatch_types::records::{
     AttestationClass, BadBlock, BlockPayload, CANONICALIZATION_VERSION, CheckV1, ConstitutionV1, ForgeRulesV1, Mode,
@@ -142,12 +142,14 @@ pub(super) fn amendment_holds(governance: &Governance, next: &ConstitutionV1) ->
 /// because earlier builds consider both invalid.
 fn options_hold(governance: &Governance, next: &ConstitutionV1) -> bool {
     (governance.feature_level >= TEAM_LEVEL || !next.all_checks().any(CheckV1::is_of_team_level))
-        && test_paths_hold(next, governance.feature_level)
+        && paths_hold(next, governance.feature_level)
 }
 
-/// Whether the builds of this level accept as many test paths as the checks have.
-pub(super) fn test_paths_hold(constitution: &ConstitutionV1, feature_level: u64) -> bool {
-    feature_level >= STOP_LEVEL || constitution.all_checks().all(|it| it.terms.test_paths.len() <= CHECK_LISTED_MAX)
+/// Whether the builds of this level accept the exempt paths of the checks, and as many test paths as they have.
+pub(super) fn paths_hold(constitution: &ConstitutionV1, feature_level: u64) -> bool {
+    let is_of_level_11 =
+        |it: &CheckV1| it.terms.test_paths.len() <= CHECK_LISTED_MAX && it.terms.exempt_paths.is_empty();
+    feature_level >= COVERAGE_LEVEL || constitution.all_checks().all(is_of_level_11)
 }
 
 /// The constitution after a change of a block, if it keeps the floors.

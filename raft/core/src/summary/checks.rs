@@ -73,6 +73,7 @@ fn check_terms(it: &CheckTermsV1) -> Vec<Term> {
         ci_optional,
         hosts,
         setup_hosts,
+        exempt_paths,
     } = it;
     let paths_term = |name, paths: &Vec<_>| (!paths.is_empty()).then(|| term(name, list(paths)));
     let hosts_term = |name, hosts: &Vec<_>| {
@@ -87,6 +88,7 @@ fn check_terms(it: &CheckTermsV1) -> Vec<Term> {
         hosts_term("  setup may reach", setup_hosts),
         paths_term("  setup cached by", dependency_paths),
         paths_term("  tests", test_paths),
+        paths_term("  may change untested", exempt_paths),
         old_tests_may_change.then(|| term("  old tests", "may change without persons, if the commit passes them")),
         needs_lfs.then(|| term("  Git LFS files", "have their content")),
     ];

@@ -27,7 +27,7 @@ fn pass_weakened(receipt: &mut GateReceiptV1) {
 fn weaken(receipt: &mut GateReceiptV1, sentences: &[&str]) {
     let weakenings = sentences.iter().map(|it| TestFinding::lossy(it)).collect();
     receipt.check_optional.as_mut().unwrap().notes_optional =
-        Some(CheckNotesV1 { redefinition_optional: None, weakenings });
+        Some(CheckNotesV1 { weakenings, ..CheckNotesV1::default() });
 }
 
 /// Carries a request to its next try, and reports this result.
@@ -87,11 +87,74 @@ pub(crate) fn persons_decide_a_pass_after_the_last_try_of_a_tree() {
 }
 
 #[test]
-fn an_outage_is_no_try_and_a_check_without_tries_counts_none() {
-    for (mut world, result) in [(with_tries(2), failure as fn(&mut _)), (World::with_queue(), fail)] {
+fn an_outage_is_no_try() {
+    for mut world in [with_tries(2), World::with_queue()] {
+        let request = world.ask("agent", 2);
+        try_once(&mut world, request, failure);
+        assert_eq!((world.phase(request).as_str(), world.state.authority.tried_trees.len()), ("end", 0));
+    }
+}
+
+fn notes_of(receipt: &mut GateReceiptV1) -> &mut CheckNotesV1 {
+    receipt.check_optional.as_mut().unwrap().notes_optional.get_or_insert_default()
+}
+
+fn fail_flaky(receipt: &mut GateReceiptV1) {
+    fail(receipt);
+    notes_of(receipt).is_flaky = true;
+}
+
+#[test]
+fn by_default_one_retry_lands_alone_if_only_flaky_tests_have_failed() {
+    let mut world = World::with_queue();
+    let request = world.ask("agent", 2);
+    [fail_flaky, pass].into_iter().for_each(|it| try_once(&mut world, request, it));
+    assert!(!world.carry_to(request, "landed").contains("persons"));
+    assert_replays(&world);
+}
+
+#[test]
+fn by_default_persons_decide_any_other_pass_after_a_failure() {
+    type Try = fn(&mut GateReceiptV1);
+    let cases: [(&[Try], &str); 2] =
+        [(&[fail], "try 2, but its failure was not only"), (&[fail_flaky, fail_flaky], "try 3, but flaky tests get")];
+    for (failures, reason) in cases {
+        let mut world = World::with_queue();
+        let first = world.ask("agent", 2);
+        failures.iter().for_each(|it| try_once(&mut world, first, *it));
+        assert_eq!(world.phase(first), "end");
+        world.carry(first).unwrap();
+        let second = world.ask("agent", 3);
+        try_once(&mut world, second, pass);
+        assert!(frozen_text(&mut world, second).contains(reason), "{reason}");
+        assert!(world.carry_to(second, "landed").contains("persons"));
+        assert_replays(&world);
+    }
+}
+
+#[test]
+fn persons_decide_untested_and_guarded_files() {
+    fn unread(receipt: &mut GateReceiptV1, paths: &[String]) {
+        let cause = redlatch_types::records::UntestedCause::Unread;
+        notes_of(receipt).untested_optional = Some(redlatch_types::records::UntestedV1::new(cause, paths));
+    }
+    type Try = fn(&mut GateReceiptV1);
+    let cases: [(Try, Option<&str>); 3] = [
+        (|it| unread(it, &[]), None),
+        (|it| unread(it, &["a.c".to_owned()]), Some("NOT TESTED by check: unit: the check has never read a.c")),
+        (
+            |it| notes_of(it).guarded_optional = Some(TestFinding::lossy("a")),
+            Some("guarded files, says check: unit: a"),
+        ),
+    ];
+    for (result, warning) in cases {
+        let mut world = World::with_queue();
         let request = world.ask("agent", 2);
         try_once(&mut world, request, result);
-        assert_eq!((world.phase(request).as_str(), world.state.authority.tried_trees.len()), ("end", 0));
+        let text = frozen_text(&mut world, request);
+        assert!(warning.is_none_or(|it| text.contains(it)), "{text}");
+        assert_eq!(world.carry_to(request, "landed").contains("persons"), warning.is_some(), "{text}");
+        assert_replays(&world);
     }
 }
 

@@ -10,8 +10,10 @@
 
 mod base;
 mod candidate;
+mod coverage;
 mod dry_run;
 mod early_fetch;
+mod expected;
 mod judge;
 mod measure;
 mod not_run;

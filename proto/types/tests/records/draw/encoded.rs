@@ -72,7 +72,8 @@ structs! {
     RepositoryV1 { name, url }
     CheckV1 { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths, options, terms }
     CheckTermsV1 {
-        setup_optional, dependency_paths, test_paths, old_tests_may_change, needs_lfs, ci_optional, hosts, setup_hosts
+        setup_optional, dependency_paths, test_paths, old_tests_may_change, needs_lfs, ci_optional, hosts, setup_hosts,
+        exempt_paths
     }
     BaseV1 { reference, head }
     ContentsV1 { tree, listing_optional, rebased_from_optional }
@@ -100,7 +101,8 @@ structs! {
     RequestEndV1 { cause, refusal_optional, remarks, receipt_optional, intent_optional }
     QueueEventV1 { request_id, change, ended_intents }
     CheckedV1 { definition_digest, base_commit, is_redefined, request_id, blocks, old_tests_optional, traffic_optional, notes_optional }
-    CheckNotesV1 { redefinition_optional, weakenings }
+    CheckNotesV1 { redefinition_optional, weakenings, untested_optional, guarded_optional, is_flaky }
+    UntestedV1 { cause, paths, has_more }
     LandingNote { kind, text, log_optional }
     OwnerRule { realm, owned, owners }
     Owners { approvals, persons }
@@ -577,4 +579,5 @@ words! {
     AttestationClass Seat ScopeState EffectState TransactionVariant Verdict StepPhase ProofMethod
     BranchKind MissionDisposition RunPhase RunEnd Stall ReviewVerdict DutyKind CaseRole ReleaseChannel
     DeclineRelation LandingMethod RequestEnd SeatRole NoteKind TestProtection PartyRole OrganismClass Allowance
+    UntestedCause
 }

@@ -139,6 +139,8 @@ fn notes(intent: &SovereignActionIntentV1, is_shown: fn(NoteKind) -> bool) -> Ve
                 NoteKind::FailedTry => { "The check " (name) " has failed " (counted(texts.len(), "time")) " on the same files." }
                 NoteKind::Retried => { "The check " (name) " was retried." }
                 NoteKind::NotRun => { "The runner could not run a check, so nothing has tested this change." }
+                NoteKind::Untested => { "This change has files that no check has tested." }
+                NoteKind::Guarded => { "This change alters packages, a CI definition or the settings of agents." }
                 NoteKind::TooLarge => { "This change is larger than the verifiers accept alone." }
                 NoteKind::Repeat => { "This call may run the action " (name) " a second time." }
                 NoteKind::Owners => { "This change needs owners in " (name) "." }

@@ -17,7 +17,7 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{
-    ActionPayload, AutonomyGrantV1, LandingMethod, NoteKind, QueueActV1, RequestEnd, RequestEndV1, Text,
+    ActionPayload, AutonomyGrantV1, LandingMethod, QueueActV1, RequestEnd, RequestEndV1, Text,
 };
 use redlatch_types::{Digest, IntentDigest, Refusal, TransactionId};
 
@@ -225,9 +225,7 @@ impl<'a> Follower<'a> {
                 let canary_pause = self.grant().and_then(|it| self.caller.rules.canary_pause(it, world::now_unix_ms()));
                 // The checks have reported the other notes.
                 let notes = watch.record().notes().into_iter();
-                let notes = notes.filter(|(_, it)| {
-                    matches!(it.kind, NoteKind::Retried | NoteKind::TooLarge | NoteKind::NotRun | NoteKind::Owners)
-                });
+                let notes = notes.filter(|(_, it)| it.kind.is_warning() && !it.kind.is_of_one_receipt());
                 let notes = notes.map(|(name, it)| crate::escape::line(&format!("{name}: {it}")));
                 for reason in canary_pause.into_iter().chain(watch.earlier_decline()).chain(notes) {
                     self.caller.client.reporter().notice(format!("persons decide: {reason}"));
