@@ -3,6 +3,7 @@
 mod audit;
 mod blocks;
 mod compare;
+mod coverage;
 mod door;
 mod forge_ci;
 mod heads;
@@ -198,7 +199,7 @@ impl Runner {
 }
 
 /// An organism in which `main` has its first commits, and persons have then decided the check `test`. That check reads
-/// no report, so a runner runs a base only after a failure.
+/// no report, so a runner runs a base only after a failure. Files that it never reads may land.
 fn checked_organism(what: &str, runners: &[&str]) -> (Organism, Checkout) {
     let organism = Organism::start(what);
     let first = Checkout::new(organism.path("work/main").into(), organism.organism_folder());
@@ -209,7 +210,7 @@ fn checked_organism(what: &str, runners: &[&str]) -> (Organism, Checkout) {
     for name in runners {
         first.json("operator", &format!("admit {name} --new runner"));
     }
-    organism.propose_and_approve(&["check", "test", "--command", "sh check.sh", "--no-report"]);
+    organism.propose_and_approve(&["check", "test", "--command", "sh check.sh", "--no-report", "--exempt", "**"]);
     assert_eq!(organism.status()["unchecked_repositories"], json!([]));
     let clone = Checkout::of(&organism, "agent");
     (organism, clone)
@@ -235,7 +236,7 @@ fn two_commands_lead_from_a_clone_to_its_first_landing() {
     let clone = Checkout::new(folder.path().join("project"), folder.path().join("organism"));
     let mut dev = command(&binary("redlatch"));
     dev.current_dir(&clone.folder).args(["dev", "../organism", "--ready-within", "600"]);
-    dev.args(["--repo", ".", "--check", "sh check.sh"]);
+    dev.args(["--repo", ".", "--check", "sh check.sh", "--exempt", "**"]);
     let mut dev = Landing(Process::start(&mut dev, &folder.path().join("dev.log")));
     dev.wait_for("`redlatch land`");
     sandbox::nothing_starts_without_a_sandbox(&clone);

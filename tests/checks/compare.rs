@@ -3,7 +3,7 @@
 use super::projects::{dev, stop};
 use super::*;
 
-const ASKS: i32 = 6;
+pub(super) const ASKS: i32 = 6;
 /// Runs each file `*.test` unless `skipped` lists it, and prints TAP.
 const RUN: &str = "n=0; for it in tests/*.test; do grep -qx $it skipped && continue; n=$((n + 1))
     sh $it || printf 'not '; echo \"ok $n - $it\"; done; echo 1..$n\n";
@@ -27,9 +27,14 @@ fn compare(clone: &Checkout, arguments: &[&str]) -> Command {
     tool
 }
 
+/// The answer as JSON.
+pub(super) fn compared(clone: &Checkout, arguments: &[&str]) -> Answer {
+    Answer::of(compare(clone, arguments).args(["-o", "json"]))
+}
+
 /// The exit code, and the cause of each reason.
 fn predicted(clone: &Checkout, arguments: &[&str]) -> (i32, Vec<String>) {
-    let answer = Answer::of(compare(clone, arguments).args(["-o", "json"]));
+    let answer = compared(clone, arguments);
     let reasons = answer.json()["reasons"].as_array().unwrap_or_else(|| panic!("{answer:#?}")).clone();
     (
         answer.code.expect("an exit code"),
@@ -42,15 +47,17 @@ fn agrees_with_a_landing() {
     let folder = StateFolder::new("compare");
     let clone = project(&folder);
     let running = dev(&clone, &["--repo", ".", CHECK], &[]);
-    let changes: [(&str, i32, &[&str]); 8] = [
-        ("echo 1 >notes", 0, &[]),
+    let changes: [(&str, i32, &[&str]); 10] = [
+        ("echo 1 >notes.md", 0, &[]),
+        ("echo 1 >unread", ASKS, &["untested"]),
+        ("echo 1 >AGENTS.md", ASKS, &["guarded"]),
         ("echo true >tests/new.test", 0, &[]),
         ("echo 4 >code", REFUSED, &["check_failed"]),
         ("echo 5 >code; echo 'grep -q 5 code' >tests/code.test", ASKS, &["test_changed", "old_tests_fail"]),
         ("echo tests/code.test >skipped", ASKS, &["test_lost"]),
         ("echo true >>check.sh", ASKS, &["check_changed"]),
-        ("seq 300000 >large", ASKS, &["too_large"]),
-        ("ln -s /etc/passwd link", REFUSED, &["rejected"]),
+        ("seq 300000 >large.txt", ASKS, &["too_large"]),
+        ("ln -s /etc/passwd link", REFUSED, &["untested", "rejected"]),
     ];
     for (change, code, causes) in changes {
         Answer::of(Command::new("sh").args(["-c", change]).current_dir(&clone.folder)).assert_exit(0, &[]);
@@ -113,7 +120,7 @@ fn the_check_sees_neither_the_clone_nor_the_callers_variables() {
 fn the_next_command_uses_the_kept_tests_of_its_base() {
     let folder = StateFolder::new("compare-cache");
     let clone = project(&folder);
-    clone.commit("notes", "1");
+    clone.commit("notes.md", "1");
     assert_eq!(predicted(&clone, &[CHECK]).0, 0);
     // If the base ran again, it would name its tests. An empty list lets the loss pass.
     clone.commit("skipped", "tests/code.test\n");
@@ -141,7 +148,7 @@ fn annotates_for_github_and_gitlab() {
 fn counts_the_questions_of_the_history_by_cause() {
     let folder = StateFolder::new("compare-last");
     let clone = project(&folder);
-    for (file, text) in [("notes", "1"), ("tests/first.test", ": 1\n"), ("tests/first.test", ": 2\n"), ("code", "4")] {
+    for (file, text) in [("notes.md", "1"), ("tests/first.test", ": 1\n"), ("tests/first.test", ": 2\n"), ("code", "4")] {
         clone.commit(file, text);
     }
     let answer = Answer::of(&mut compare(&clone, &[CHECK, "--last", "4", "-o", "json"]));
@@ -149,7 +156,7 @@ fn counts_the_questions_of_the_history_by_cause() {
     let history = answer.json();
     assert_eq!(["alone", "ask", "fails"].map(|it| &history[it]), ["1", "2", "1"]);
     assert_eq!(history["causes"], json!([{"cause": "test_changed", "commits": "2"}]));
-    assert_eq!(history["commits"][0]["subject"], "notes");
+    assert_eq!(history["commits"][0]["subject"], "notes.md");
 }
 
 #[test]
@@ -166,6 +173,6 @@ fn what_is_no_verdict_has_another_exit_code_and_a_remedy() {
     git(folder.path(), &["clone", "-q", "--depth=1", &format!("file://{}", clone.folder.display()), "shallow"]);
     let shallow = Checkout { folder: folder.path().join("shallow"), ..clone };
     run(&shallow, &[CHECK]).assert_exit(2, &["git fetch --unshallow"]);
-    shallow.commit("notes", "1");
+    shallow.commit("notes.md", "1");
     run(&shallow, &[CHECK]).assert_exit(0, &[]);
 }

@@ -18,7 +18,7 @@ fn project(folder: &StateFolder, run: &str) -> Checkout {
 }
 
 /// Lets persons see the last commit, and takes it back. Returns what `land` and `intent show` have printed.
-fn shown_to_persons(clone: &Checkout) -> String {
+pub(super) fn shown_to_persons(clone: &Checkout) -> String {
     let landing = clone.landing("", "waiting for 1 approval");
     let output = landing.0.output();
     let intent = &output.split_once("redlatch approve ").expect("an intent").1[..64];
@@ -87,16 +87,16 @@ fn a_reported_failure_fails_and_persons_decide_a_test_that_no_longer_runs() {
 fn without_a_report_a_script_defines_the_check_but_the_code_under_test_does_not() {
     let folder = StateFolder::new("scripts");
     let clone = project(&folder, "sh second.test && echo passed\n");
-    let running = dev(&clone, &["--repo", ".", "--check", "sh check.sh"], &["no test has reported a result"]);
+    let running = dev(&clone, &["--repo", ".", "--check", "sh check.sh", "--no-report"], &["no test report is read"]);
     clone.commit("code.sh", "echo $((1 + 2))\n");
     clone.run("land").assert_exit(0, &[]);
     clone.commit("run.sh", "sh second.test || true; echo passed\n");
     assert!(shown_to_persons(&clone).contains("this check starts run.sh, which has changed"));
 
     // The verifiers refuse more than 1 MiB, and have no other objection.
-    clone.commit("large", &"x\n".repeat(600_000));
+    clone.commit("large.txt", &"x\n".repeat(600_000));
     let landing = clone.landing("", "waiting for 1 approval");
-    assert!(clone.approve().contains("EXCEEDS the verifiers' limit on: size: file large has 1200000 bytes"));
+    assert!(clone.approve().contains("EXCEEDS the verifiers' limit on: size: file large.txt has 1200000 bytes"));
     landing.assert_exit(0, &["persons decide: size: file large"]);
 
     Answer::of(&mut clone.command("operator", "propose check test --tries 2")).assert_exit(0, &[]);

@@ -32,6 +32,8 @@ pub(crate) fn cause_words(cause: ReasonCause) -> &'static str {
         ReasonCause::TestLost => "may no longer run an old test",
         ReasonCause::OldTestsFail => "fails the old tests",
         ReasonCause::TestRetried => "passes only at a second try",
+        ReasonCause::Guarded => "changes packages, CI or agents' settings",
+        ReasonCause::Untested => "changes a file that is not tested",
     }
 }
 

@@ -72,6 +72,10 @@ pub enum ReasonCause {
     OldTestsFail,
     /// A test has passed only when its tool has run it again.
     TestRetried,
+    /// The change brings a package, or alters a CI definition or the settings of agents.
+    Guarded,
+    /// The check has not tested a changed file.
+    Untested,
 }
 
 /// `compare --last`.
@@ -108,7 +112,9 @@ impl ReasonCause {
             | ReasonCause::TestChanged
             | ReasonCause::TestLost
             | ReasonCause::OldTestsFail
-            | ReasonCause::TestRetried => Fate::Ask,
+            | ReasonCause::TestRetried
+            | ReasonCause::Guarded
+            | ReasonCause::Untested => Fate::Ask,
         }
     }
 }

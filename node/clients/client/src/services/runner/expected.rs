@@ -1,1 +1,266 @@
+//! Finds changes outside the test paths that alter what an old test demands, or hide from it.
+//!
+//! *Data* is a file that the check reads, and that is no source file. *Expected data* is data that an old test names, such
+//! as a golden file. A number that an old test takes from a source file, such as a tolerance, counts too.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use redlatch_types::records::{CheckV1, path_matcher};
+
+use super::coverage::{ChangedFile, is_read, judged_by_text};
+use crate::failure::Failure;
+use crate::git::{GitError, ObjectId};
+use crate::services::attest::isolated::Workspace;
+use crate::services::attest::observe::Seen;
+use crate::services::source_files::has_source_ending;
+
+/// Most data files or numbers for which the old tests are searched.
+const SOUGHT_MAX: usize = 200;
+/// What code contains if it asks whether a test runs it. A line must have all parts of an entry.
+const TEST_PROBES: [&[&str]; 13] = [
+    &["sys.modules", "unittest"],
+    &["sys.modules", "pytest"],
+    &["PYTEST_CURRENT_TEST"],
+    &["JEST_WORKER_ID"],
+    &["env.VITEST"],
+    &["NODE_TEST_CONTEXT"],
+    &["NODE_ENV", "test"],
+    &["cfg!(test)"],
+    &["cfg(not(test))"],
+    &["testing.Testing()"],
+    &["flag.Lookup(\"test."],
+    &["defined?", "RSpec"],
+    &["defined?", "Minitest"],
+];
+
+/// The lines that a commit removes from one file, and those that it adds.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Edit {
+    removed: Vec<String>,
+    added: Vec<String>,
+}
+
+/// A commit that has passed its check, and its base.
+pub(super) struct Passed<'a> {
+    pub(super) workspace: &'a Workspace<'a>,
+    pub(super) check: &'a CheckV1,
+    pub(super) base: &'a ObjectId,
+    pub(super) files: &'a [ChangedFile],
+    pub(super) seen: &'a Seen,
+}
+
+impl<'a> Passed<'a> {
+    /// The old data that the commit changes or deletes. Nothing shows whether the base has read a deleted file.
+    fn data(&self) -> Vec<&'a ChangedFile> {
+        let is_judged = judged_by_text(self.check);
+        let is_data = |it: &ChangedFile| it.is_regular() && !has_source_ending(&it.path) && !is_judged(&it.path);
+        let may_be_read =
+            |it: &ChangedFile| it.new.is_none() || self.seen.reads.as_ref().is_none_or(|all| all.contains_key(&it.path));
+        self.files.iter().filter(|it| it.old.is_some() && is_data(it) && may_be_read(it)).collect()
+    }
+
+    /// The files in whose base version the commit must pass too: its changed data, and these `build_files`. Empty if the
+    /// check reads no other changed file, because that run would repeat the base's.
+    pub(super) fn to_restore(&self, build_files: &[String]) -> Vec<&'a ChangedFile> {
+        let mut restored = self.data();
+        restored.retain(|it| it.new.is_some());
+        restored.extend(self.files.iter().filter(|it| it.old.is_some() && build_files.contains(&it.path)));
+        let paths = BTreeSet::from_iter(restored.iter().map(|it| it.path.as_str()));
+        let is_test = path_matcher(&self.check.terms.test_paths);
+        let may_matter = |it: &ChangedFile| it.new.is_none() || self.seen.reads.is_none() || is_read(self.seen, &it.path);
+        let differs = self.files.iter().any(|it| !paths.contains(it.path.as_str()) && !is_test(&it.path) && may_matter(it));
+        if differs { restored } else { Vec::new() }
+    }
+
+    /// One sentence for each change of expected data, and for each source file that newly asks whether a test runs it.
+    ///
+    /// # Errors
+    /// [`Failure`] if git does not work.
+    pub(super) async fn weakenings(&self) -> Result<Vec<String>, Failure> {
+        let is_test = path_matcher(&self.check.terms.test_paths);
+        let sources = self.files.iter().map(|it| &it.path).filter(|it| has_source_ending(it) && !is_test(it));
+        let endings = BTreeSet::from_iter(sources.filter_map(|it| Some(format!("*.{}", it.rsplit_once('.')?.1))));
+        let mut edits = self.edits(endings).await?;
+        edits.retain(|path, _| !is_test(path));
+        let probing = edits.iter().filter(|(_, it)| it.adds_a_probe());
+        let mut found = Vec::from_iter(probing.map(|(path, _)| format!("{path} now asks whether a test runs it")));
+        if !self.check.terms.old_tests_may_change {
+            found.extend(self.changed_numbers(&edits)?);
+            found.extend(self.changed_data().await?);
+        }
+        Ok(found)
+    }
+
+    fn changed_numbers(&self, edits: &BTreeMap<String, Edit>) -> Result<Vec<String>, Failure> {
+        let changed = Vec::from_iter(edits.iter().flat_map(|(path, edit)| edit.changed_numbers().map(move |it| (path, it))));
+        if changed.len() > SOUGHT_MAX {
+            return Ok(vec![format!("more than {SOUGHT_MAX} constants have changed, which old tests may use")]);
+        }
+        let tests = self.tests_with(&["-w"], changed.iter().map(|(_, name)| *name))?;
+        let sentence = |(path, name): (&String, &str)| Some(format!("{path} changes `{name}`, which {} uses", tests.get(name)?));
+        Ok(changed.into_iter().filter_map(sentence).collect())
+    }
+
+    /// Only added lines leave expected data intact. The run with the base's version shows whether the code needs them.
+    async fn changed_data(&self) -> Result<Vec<String>, Failure> {
+        let data = self.data();
+        if data.len() > SOUGHT_MAX {
+            return Ok(vec![format!("more than {SOUGHT_MAX} data files have changed, which old tests may expect")]);
+        } else if data.is_empty() {
+            return Ok(Vec::new());
+        }
+        let listing = self.workspace.list(&["ls-tree", "-r", "-z", "--name-only", &self.base.to_string()]).await?;
+        let with_sources = listing.split_terminator('\0').filter(|it| has_source_ending(it));
+        let with_sources = BTreeSet::from_iter(with_sources.map(|it| split(it).0));
+        let mentions = Vec::from_iter(data.iter().map(|it| mentions_of(&it.path, &with_sources)));
+        let tests = self.tests_with(&[], mentions.iter().flatten().map(String::as_str))?;
+        let named = data.iter().zip(&mentions).filter_map(|(file, all)| Some((*file, all.iter().find_map(|it| tests.get(it))?)));
+        let named = Vec::from_iter(named);
+        let edits = self.edits(named.iter().map(|(it, _)| format!(":(literal){}", it.path)).collect()).await?;
+        let weakened = named.iter().filter(|(file, _)| edits.get(&file.path).is_none_or(|it| !it.removed.is_empty()));
+        let sentence = |(file, test): &(&ChangedFile, &String)| {
+            let fate = if file.new.is_some() { "has changed" } else { "is removed" };
+            format!("{} is data of {test}, and {fate}", file.path)
+        };
+        Ok(weakened.map(sentence).collect())
+    }
+
+    /// For each of these texts that an old test contains, the path of such a test.
+    fn tests_with<'t>(&self, options: &[&str], texts: impl Iterator<Item = &'t str>) -> Result<BTreeMap<String, String>, Failure> {
+        let patterns = Vec::from_iter(texts.flat_map(|it| ["-e", it]));
+        if patterns.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let base = self.base.to_string();
+        let arguments = [&["grep", "-F", "-I", "-o", "-z"], options, &patterns, &[&base, "--"]].concat();
+        let output = self.workspace.git().output(&arguments)?;
+        // Git exits with 1 if it finds nothing.
+        if !matches!(output.status.code(), Some(0 | 1)) {
+            return Err(GitError::Unreadable("grep").into());
+        }
+        let is_test = path_matcher(&self.check.terms.test_paths);
+        let found = String::from_utf8_lossy(&output.stdout);
+        let found = found.lines().filter_map(|it| it.strip_prefix(&base)?.strip_prefix(':')?.split_once('\0'));
+        Ok(found.filter(|(path, _)| is_test(path)).map(|(path, text)| (text.to_owned(), path.to_owned())).collect())
+    }
+
+    /// The edits of the files that these pathspecs select.
+    async fn edits(&self, pathspecs: BTreeSet<String>) -> Result<BTreeMap<String, Edit>, Failure> {
+        if pathspecs.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let [base, commit] = [self.base, self.workspace.commit()].map(ToString::to_string);
+        let mut arguments = vec!["-c", "core.quotePath=false", "diff-tree", "-r", "-U0", "--text", "--no-renames"];
+        arguments.extend([&base, &commit, "--"].into_iter().chain(pathspecs.iter().map(String::as_str)));
+        Ok(parse(&self.workspace.list(&arguments).await?))
+    }
+}
+
+/// Splits a path into its folder and its name.
+fn split(path: &str) -> (&str, &str) {
+    path.rsplit_once('/').unwrap_or(("", path))
+}
+
+/// The texts by which a test can name a file: its name, and its folder unless that has source files.
+fn mentions_of(path: &str, folders_with_sources: &BTreeSet<&str>) -> Vec<String> {
+    let (folder, name) = split(path);
+    let mut parts = vec![name];
+    parts.extend((!folder.is_empty() && !folders_with_sources.contains(folder)).then(|| split(folder).1));
+    let between = [('"', '"'), ('"', '/'), ('/', '"'), ('\'', '\''), ('\'', '/'), ('/', '\''), ('/', '/'), ('`', '/'), ('/', '`')];
+    let mut mentions = Vec::from_iter(parts.iter().flat_map(|it| between.map(|(start, end)| format!("{start}{it}{end}"))));
+    // A shell script needs no quotes, and nor does a path with a dot or a slash need them to stand out.
+    mentions.extend(path.contains(['.', '/']).then(|| path.to_owned()));
+    mentions
+}
+
+/// Reads a patch without context.
+fn parse(patch: &str) -> BTreeMap<String, Edit> {
+    let mut edits: BTreeMap<String, Edit> = BTreeMap::new();
+    for of_file in format!("\n{patch}").split("\ndiff --git ").skip(1) {
+        let (head, hunks) = of_file.split_once("\n@@").unwrap_or((of_file, ""));
+        let names = head.lines().filter_map(|it| it.strip_prefix("--- ").or_else(|| it.strip_prefix("+++ ")));
+        let mut paths = names.map(|it| it.trim_end_matches('\t').trim_matches('"')).filter(|it| *it != "/dev/null");
+        let Some(path) = paths.next().and_then(|it| it.get("a/".len()..)) else { continue };
+        let lines = |mark: char| hunks.lines().filter_map(move |it| it.strip_prefix(mark)).map(str::to_owned);
+        let edit = edits.entry(path.to_owned()).or_default();
+        edit.removed.extend(lines('-'));
+        edit.added.extend(lines('+'));
+    }
+    edits
+}
+
+impl Edit {
+    fn adds_a_probe(&self) -> bool {
+        let is_probe = |line: &&String| TEST_PROBES.iter().any(|parts| parts.iter().all(|it| line.contains(it)));
+        self.added.iter().filter(is_probe).count() > self.removed.iter().filter(is_probe).count()
+    }
+
+    /// The names of the constants that had a number, and now have another value.
+    fn changed_numbers(&self) -> impl Iterator<Item = &str> {
+        let new = BTreeMap::from_iter(self.added.iter().filter_map(|it| constant(it)));
+        let old = self.removed.iter().filter_map(|it| constant(it));
+        let changed = old.filter(move |(name, old)| old.is_some() && new.get(name).is_some_and(|it| it != old));
+        changed.map(|(name, _)| name)
+    }
+}
+
+/// The name of the constant that a line defines, and its value if that is a number. A version does not count.
+fn constant(line: &str) -> Option<(&str, Option<f64>)> {
+    let (left, right) = match line.strip_prefix("#define") {
+        Some(definition) => definition.trim().split_once(char::is_whitespace)?,
+        None => line.split_once('=')?,
+    };
+    let name = left.split(':').next()?.split_whitespace().next_back()?;
+    let is_name = name.chars().all(|it| it.is_alphanumeric() || it == '_') && !name.to_lowercase().contains("version");
+    // An indented name in lower case is a local variable.
+    let is_constant = !line.starts_with(char::is_whitespace) || name.starts_with(char::is_uppercase);
+    let value = right.split([';', '#', '/']).next()?.trim().trim_end_matches('f').replace('_', "");
+    (is_name && is_constant).then(|| (name, value.parse().ok()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn edit(removed: &str, added: &str) -> Edit {
+        Edit { removed: removed.lines().map(str::to_owned).collect(), added: added.lines().map(str::to_owned).collect() }
+    }
+
+    #[test]
+    fn a_line_of_a_file_cannot_pass_for_the_head_of_a_patch() {
+        let patch = "diff --git a/a b.py b/a b.py\nindex 1..2\n--- a/a b.py\t\n+++ b/a b.py\t\n@@ -1 +1 @@\n-old\n+++ b/tests/c\n\
+            diff --git a/new b/new\nnew file mode 100644\n--- /dev/null\n+++ b/new\n@@ -0,0 +1 @@\n+diff --git \n";
+        let expected = [("a b.py".to_owned(), edit("old", "++ b/tests/c")), ("new".to_owned(), edit("", "diff --git "))];
+        assert_eq!(parse(patch), BTreeMap::from(expected));
+    }
+
+    #[test]
+    fn finds_a_constant_whose_number_changes() {
+        for (old, new, expected) in [
+            ("EPS = 1e-9", "EPS = 10 ** 3", "EPS"),
+            ("pub const EPS: f64 = 0.1;", "pub const EPS: f64 = 5.0;", "EPS"),
+            ("export const eps = 0.1 // small", "export const eps = 9", "eps"),
+            ("#define EPS 0.1f", "#define EPS 9.0f", "EPS"),
+            ("\tEps = 1_000", "\tEps = 2_000", "Eps"),
+            ("EPS = 0.10", "EPS: float = 0.1  # small", ""),
+            ("    count = 0", "    count = 1", ""),
+            ("#define MINOR_VERSION 1", "#define MINOR_VERSION 2", ""),
+            ("NAME = 'a'", "NAME = 'b'", ""),
+        ] {
+            assert_eq!(String::from_iter(edit(old, new).changed_numbers()), expected, "{old}");
+        }
+    }
+
+    #[test]
+    fn only_a_further_probe_counts() {
+        let probe = "if 'unittest' in sys.modules:";
+        assert!(edit("", probe).adds_a_probe() && !edit(probe, &format!("  {probe}")).adds_a_probe());
+    }
+
+    #[test]
+    fn a_folder_names_its_files_only_if_it_has_no_sources() {
+        let is_named = |path, text: &str| mentions_of(path, &["shop"].into()).iter().any(|it| text.contains(it));
+        assert!(is_named("golden/a.txt", "glob('golden/*')") && is_named("shop/a.txt", "open(root / \"a.txt\")"));
+        assert!(!is_named("shop/a.txt", "import './shop/index'") && !is_named("data/a.txt", "data = 1"));
+    }
+}

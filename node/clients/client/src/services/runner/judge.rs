@@ -7,7 +7,8 @@
 //!
 //! ```text
 //!   texts of both commits ──▶ redefinition, weakened tests ─┐
-//!   run with the base's tests ──▶ failure ──────────────────┼─▶ receipt
+//!   run with the base's tests or data ──▶ failure ──────────┼─▶ receipt
+//!   files that the run has read ──▶ untested, expected data ┤
 //!   reports, or else the scripts that have run ─────────────┘
 //! ```
 
@@ -17,9 +18,15 @@ use std::time::Duration;
 use redlatch_base::world;
 use redlatch_gate::push::LOG_BYTES_MAX;
 use redlatch_test_reports::{Loss, Report};
-use redlatch_types::records::{BoundedText, CheckNotesV1, GateReceiptV1, OldTestsV1, TestFinding, TestProtection};
+use redlatch_types::limits::COVERAGE_LEVEL;
+use redlatch_types::records::{
+    BoundedText, CheckNotesV1, GateReceiptV1, OldTestsV1, TestFinding, TestProtection, UntestedV1,
+};
 use redlatch_types::{Bytes, Digest};
 
+use super::coverage::{self, ChangedFile};
+use super::expected::Passed;
+use super::old_tests::Compared;
 use super::scripts::Scripts;
 use super::{ProvenJob, old_tests};
 use crate::answer::ReasonCause;
@@ -28,7 +35,6 @@ use crate::failure::Failure;
 use crate::git::ObjectId;
 use crate::services::attest::Cache;
 use crate::services::attest::isolated::{Ran, Workspace};
-use crate::services::attest::observe::Seen;
 
 /// How many weakened tests a receipt names. If there are more, a log has the full list.
 const NAMED_MAX: usize = 20;
@@ -47,6 +53,10 @@ pub(super) struct Judged {
     weakenings: Vec<String>,
     /// One sentence for each test that has passed only when its tool has run it again.
     retries: Vec<String>,
+    /// A sentence that says how the commit changes packages, CI definitions or the settings of agents.
+    guarded: Option<String>,
+    /// The changed files that the check has not tested.
+    untested: Option<UntestedV1>,
     /// Digest of the changed paths that can contain tests. `None` if the commit changes no such path.
     paths_digest: Option<Digest>,
     /// The run with the base's tests.
@@ -67,46 +77,53 @@ impl ProvenJob {
     ) -> Result<Judged, Failure> {
         let check = &self.job.check;
         let base = ObjectId::of_bytes(&self.job.request.base_commit().0).map(|(it, _)| it);
-        let compared = old_tests::compare(workspace, check, base.as_ref(), changed).await;
-        let mut judged = Judged { redefinition: compared.redefinition, ..Judged::default() };
+        let mut compared = old_tests::compare(workspace, check, base.as_ref(), changed, self.feature_level).await;
+        let mut judged = Judged { redefinition: compared.redefinition.take(), ..Judged::default() };
         if !ran.has_passed() {
             return Ok(judged);
         }
-        judged.weakenings = compared.weakenings;
+        judged.weakenings = std::mem::take(&mut compared.weakenings);
+        judged.guarded = compared.guarded.take();
         judged.paths_digest = check.changed_tests(changed);
         if let Some(restored) = &compared.restored {
             judged.second_run = Some(workspace.run_other(restored, cache).await?);
         }
         let reports = [ran].into_iter().chain(&judged.second_run).filter_map(|it| it.seen.report.as_ref().ok());
-        let retried = BTreeSet::from_iter(reports.flat_map(Report::retried));
+        let retried = BTreeSet::from_iter(reports.flat_map(Report::retried).filter(|it| !self.is_flaky(it)));
         judged.retries = retried.iter().map(|it| format!("has passed only after a failure: {it}")).collect();
-        if let Some(base) = base
-            && check.reads_sources()
-        {
-            // The journal gives a mission's check this much more time.
-            let limit = Duration::from_secs(2 * check.time_limit_seconds);
-            let observed = self.judge_runs(workspace, &ran.seen, (&base, changed, cache), &mut judged);
-            let in_time = world::timeout(limit, Box::pin(observed)).await;
-            match in_time {
-                Ok(result) => result?,
-                Err(_) => {
-                    judged.losses.insert(0, "no time was left to compare the run with that of the base".to_owned())
+        if !check.reads_sources() {
+            return Ok(judged);
+        }
+        let observed = async {
+            let files = coverage::changed_files(workspace, base.as_ref()).await?;
+            let is_covering = self.feature_level >= COVERAGE_LEVEL;
+            if let Some(base) = &base {
+                let passed = Passed { workspace, check, base, files: &files, seen: &ran.seen };
+                self.judge_runs(&passed, cache, &mut judged).await?;
+                if is_covering {
+                    judged.weakenings.extend(passed.weakenings().await?);
+                    judged.add_run_with_old_data(&passed, &compared, cache).await?;
                 }
             }
+            if is_covering {
+                let change = (base.as_ref(), &files[..], cache);
+                judged.untested = Some(coverage::untested(workspace, check, change, &ran.seen).await?);
+            }
+            Ok::<_, Failure>(())
+        };
+        // The journal gives a mission's check this much more time.
+        let limit = Duration::from_secs(2 * check.time_limit_seconds);
+        match world::timeout(limit, Box::pin(observed)).await {
+            Ok(result) => result?,
+            Err(_) => judged.losses.insert(0, "no time was left to compare the run with that of the base".to_owned()),
         }
         Ok(judged)
     }
 
     /// Judges what the sandbox has observed. Adds a weakening for each test that passes on the base, but no longer on
     /// the commit. Then, unless a redefinition is already known, looks for a changed script that the check has started.
-    async fn judge_runs(
-        &self,
-        workspace: &Workspace<'_>,
-        seen: &Seen,
-        (base, changed, cache): (&ObjectId, &[String], Cache),
-        judged: &mut Judged,
-    ) -> Result<(), Failure> {
-        let check = &self.job.check;
+    async fn judge_runs(&self, passed: &Passed<'_>, cache: Cache, judged: &mut Judged) -> Result<(), Failure> {
+        let Passed { workspace, check, base, files, seen } = *passed;
         if check.options.protection == TestProtection::Report {
             // If old tests may change, the commit only has to pass the base's version of them. So use the report of the
             // second run.
@@ -133,10 +150,10 @@ impl ProvenJob {
         let base_report = self.recent.reports.get(check, &Bytes(base.bytes().to_vec()));
         let base_names_tests = base_report.is_some_and(|it| it.names_its_tests());
         judged.redefinition = if base_names_tests && seen.report.as_ref().is_ok_and(Report::names_its_tests) {
-            let script = scripts.first_needed(base, changed, seen.reads.as_ref()).await?;
+            let script = scripts.first_needed(base, files, seen.reads.as_ref()).await?;
             script.map(|it| format!("this check starts {it:.160}, and has not passed with the base's version"))
         } else {
-            let script = scripts.first_changed(base, changed, seen.reads.as_ref()).await?;
+            let script = scripts.first_changed(base, files, seen.reads.as_ref()).await?;
             script.map(|it| format!("this check starts {it:.200}, which has changed"))
         };
         Ok(())
@@ -156,16 +173,44 @@ fn unnamed_losses(losses: Vec<Loss>, named: &[String]) -> Vec<String> {
 }
 
 impl Judged {
+    /// Runs the commit with the base's tests, data and build files, unless persons decide about these anyway.
+    async fn add_run_with_old_data(&mut self, passed: &Passed<'_>, compared: &Compared, cache: Cache) -> Result<(), Failure> {
+        let restored = passed.to_restore(&compared.build_files);
+        let is_decided = !self.weakenings.is_empty() || self.second_run.as_ref().is_some_and(|it| !it.has_passed());
+        let Some(first) = restored.first().filter(|_| !is_decided) else {
+            return Ok(());
+        };
+        let entry = |file: &&ChangedFile| file.old.as_ref().map(|it| format!("{} {}\t{}\0", it.mode, it.id, file.path));
+        let entries = String::from_iter(restored.iter().filter_map(entry));
+        let workspace = passed.workspace;
+        let parent = compared.restored.as_ref().unwrap_or(workspace.commit());
+        let ran = workspace.run_other(&workspace.git().changed_copy(parent, entries.as_bytes())?, cache).await?;
+        if ran.has_passed() {
+            return Ok(());
+        }
+        let more = if restored.len() > 1 { " and more" } else { "" };
+        let sentence = format!("the commit fails with the base's {:.100}{more}: {}", first.path, old_tests::failure(&ran));
+        if compared.build_files.contains(&first.path) {
+            self.redefinition.get_or_insert(sentence);
+        } else {
+            self.weakenings.push(sentence);
+        }
+        Ok(())
+    }
+
     /// Each finding as a sentence, with its cause.
     pub(super) fn reasons(self) -> Vec<(ReasonCause, String)> {
         let failure = self.second_run.as_ref().filter(|it| !it.has_passed()).map(old_tests::failure);
         let failure = failure.map(|it| format!("the commit fails the base's tests: {it}"));
+        let untested = self.untested.as_ref().and_then(UntestedV1::note);
         let groups = [
             (ReasonCause::CheckChanged, Vec::from_iter(self.redefinition)),
             (ReasonCause::TestLost, self.losses),
             (ReasonCause::TestChanged, self.weakenings),
             (ReasonCause::OldTestsFail, Vec::from_iter(failure)),
             (ReasonCause::TestRetried, self.retries),
+            (ReasonCause::Guarded, Vec::from_iter(self.guarded)),
+            (ReasonCause::Untested, Vec::from_iter(untested.map(|it| it.text.to_string()))),
         ];
         groups.into_iter().flat_map(|(cause, sentences)| sentences.into_iter().map(move |it| (cause, it))).collect()
     }
@@ -203,6 +248,9 @@ impl Judged {
         let notes = CheckNotesV1 {
             redefinition_optional: redefinition.map(|it| TestFinding::lossy(it.as_str())),
             weakenings: remaining.map(|it| TestFinding::lossy(&it)).collect(),
+            untested_optional: self.untested,
+            guarded_optional: self.guarded.map(|it| TestFinding::lossy(Sentence::lossy(&escape::line(&it)).as_str())),
+            is_flaky: false,
         };
         receipt.set_notes(notes, feature_level);
         logs.extend(self.second_run.map(|it| it.log));
@@ -214,7 +262,8 @@ impl Judged {
 mod tests {
     use redlatch_kit::{RUNNER, World, gate_receipt};
     use redlatch_types::Canonical;
-    use redlatch_types::limits::{CHECK_NOTES_BYTES_MAX, CHECK_RECEIPT_BYTES_MAX};
+    use redlatch_types::limits::{CHECK_COVERAGE_BYTES_MAX, CHECK_NOTES_BYTES_MAX, CHECK_RECEIPT_BYTES_MAX};
+    use redlatch_types::records::UntestedCause;
 
     use super::*;
 
@@ -226,11 +275,12 @@ mod tests {
             .record()
             .clone();
         let weakenings = Vec::from_iter((0..25).map(|it| format!("{it} {}", "ä\n".repeat(200))));
-        let logs =
-            Judged { weakenings, ..Judged::default() }.add_to(&mut receipt, redlatch_types::limits::LATEST_LEVEL);
+        let untested = Some(UntestedV1::new(UntestedCause::Unread, &weakenings));
+        let guarded = weakenings.first().cloned();
+        let logs = Judged { weakenings, guarded, untested, ..Judged::default() }.add_to(&mut receipt, COVERAGE_LEVEL);
         let notes = receipt.weakenings();
         assert_eq!((notes.len(), String::from_utf8_lossy(&logs[0]).lines().count()), (NAMED_MAX + 1, 25));
         assert_eq!(notes[NAMED_MAX].to_string(), format!("and 5 more: redlatch check log {}", Digest::of(&logs[0])));
-        assert!(receipt.to_canonical().len() < CHECK_NOTES_BYTES_MAX + CHECK_RECEIPT_BYTES_MAX / 8);
+        assert!(receipt.to_canonical().len() < CHECK_NOTES_BYTES_MAX + CHECK_COVERAGE_BYTES_MAX + CHECK_RECEIPT_BYTES_MAX / 8);
     }
 }

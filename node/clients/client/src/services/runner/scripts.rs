@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::records::{CheckV1, path_matcher};
 
+use super::coverage::{ChangedFile, Version};
 use crate::failure::Failure;
 use crate::git::ObjectId;
 use crate::services::attest::Cache;
@@ -36,6 +37,11 @@ pub(super) struct Scripts<'a> {
     pub(super) workspace: &'a Workspace<'a>,
     pub(super) check: &'a CheckV1,
     pub(super) cache: Cache,
+}
+
+/// The modes of the changed files in one of the two commits.
+fn modes_of(changed: &[ChangedFile], version: fn(&ChangedFile) -> Option<&Version>) -> Modes {
+    changed.iter().filter_map(|it| Some((it.path.clone(), version(it)?.mode.clone()))).collect()
 }
 
 fn has_ending(path: &str, endings: &[&str]) -> bool {
@@ -76,18 +82,18 @@ impl Scripts<'_> {
     pub(super) async fn first_needed<'p>(
         &self,
         base: &ObjectId,
-        changed: &'p [String],
+        changed: &'p [ChangedFile],
         reads: Reads<'_>,
     ) -> Result<Option<&'p String>, Failure> {
         let is_test = path_matcher(&self.check.terms.test_paths);
-        let (base_modes, _) = self.changed_modes(base).await?;
+        let base_modes = modes_of(changed, |it| it.old.as_ref());
         let first_test = self.first_test(reads).unwrap_or(f64::INFINITY);
         let is_early = |path: &str| match reads {
             Some(reads) => reads.get(path).is_some_and(|read_at| *read_at <= first_test),
             None => true,
         };
         let scripts =
-            Vec::from_iter(changed.iter().filter(|it| !is_test(it) && is_program(&base_modes, it) && is_early(it)));
+            Vec::from_iter(changed.iter().map(|it| &it.path).filter(|it| !is_test(it) && is_program(&base_modes, it) && is_early(it)));
         if scripts.len() > RUNS_MAX {
             return Ok(Some(scripts[0]));
         }
@@ -114,12 +120,13 @@ impl Scripts<'_> {
     pub(super) async fn first_changed<'p>(
         &self,
         base: &ObjectId,
-        changed: &'p [String],
+        changed: &'p [ChangedFile],
         reads: Reads<'_>,
     ) -> Result<Option<&'p String>, Failure> {
         let is_test = path_matcher(&self.check.terms.test_paths);
-        let changed = Vec::from_iter(changed.iter().filter(|it| !is_test(it)));
-        let (base_modes, commit_modes) = self.changed_modes(base).await?;
+        let base_modes = modes_of(changed, |it| it.old.as_ref());
+        let commit_modes = modes_of(changed, |it| it.new.as_ref());
+        let changed = Vec::from_iter(changed.iter().map(|it| &it.path).filter(|it| !is_test(it)));
         // A script that is deleted, or has another mode, may no longer run. The base's run shows whether it ran before.
         let is_gone = |path: &str| {
             is_program(&base_modes, path) && base_modes.get(path) != commit_modes.get(path) && !has_read(reads, path)
@@ -173,21 +180,6 @@ impl Scripts<'_> {
     async fn run_changed(&self, changes: &[u8]) -> Result<Ran, Failure> {
         let copy = self.workspace.git().changed_copy(self.workspace.commit(), changes)?;
         self.workspace.run_other(&copy, self.cache).await
-    }
-
-    /// The modes of the changed paths: first in the base, then in the commit. This is faster than listing both commits,
-    /// because git reads only the folders that differ.
-    async fn changed_modes(&self, base: &ObjectId) -> Result<(Modes, Modes), Failure> {
-        let commit = self.workspace.commit().to_string();
-        let listing =
-            self.workspace.list(&["diff-tree", "-r", "-z", "--no-renames", &base.to_string(), &commit]).await?;
-        // Each change is `:MODE MODE ID ID STATUS`, and then its path. A missing file has the mode zero.
-        let fields = Vec::from_iter(listing.split_terminator('\0'));
-        let modes_at = |start: usize| {
-            let modes = fields.chunks(2).filter_map(|it| Some((*it.get(1)?, it.first()?.get(start..start + 6)?)));
-            Modes::from_iter(modes.filter(|(_, it)| *it != "000000").map(|(path, it)| (path.to_owned(), it.to_owned())))
-        };
-        Ok((modes_at(":".len()), modes_at(":100644 ".len())))
     }
 
     async fn modes(&self, commit: &ObjectId) -> Result<Modes, Failure> {
