@@ -49,6 +49,10 @@ pub(super) struct Project {
     /// default: the scripts in the commands, and the settings of their programs.
     #[arg(long = "check-path", value_name = "PATTERN")]
     paths: Vec<String>,
+    /// A file or folder that may change without persons although no check reads it; may be repeated. '' removes
+    /// the list.
+    #[arg(long = "exempt", value_name = "PATTERN")]
+    exempt_paths: Vec<String>,
     /// Read which tests have passed, and let persons decide a landing after which one of them no longer does. This is the
     /// default for a new organism.
     #[arg(long)]
@@ -185,9 +189,13 @@ impl Project {
         if check.setup.is_empty() {
             check.setup_hosts.clear();
         }
-        for (hosts, given) in [(&mut check.hosts, &self.hosts), (&mut check.setup_hosts, &self.setup_hosts)] {
+        for (list, given) in [
+            (&mut check.hosts, &self.hosts),
+            (&mut check.setup_hosts, &self.setup_hosts),
+            (&mut check.exempt_paths, &self.exempt_paths),
+        ] {
             if !given.is_empty() {
-                *hosts = given.iter().filter(|it| !it.is_empty()).cloned().collect();
+                *list = given.iter().filter(|it| !it.is_empty()).cloned().collect();
             }
         }
         let commands_differ = check.command != old.command || check.setup != old.setup;
@@ -200,7 +208,7 @@ impl Project {
 
     /// Whether the user has given any option that defines the check.
     pub(super) fn defines_check(&self) -> bool {
-        let has_list = [&self.paths, &self.hosts, &self.setup_hosts].iter().any(|it| !it.is_empty());
+        let has_list = [&self.paths, &self.hosts, &self.setup_hosts, &self.exempt_paths].iter().any(|it| !it.is_empty());
         self.check.is_some() || self.setup.is_some() || has_list || self.lfs || self.report || self.no_report
     }
 

@@ -113,6 +113,7 @@ pub(super) fn first_check(
         command: settings.check.clone().unwrap_or(command),
         setup: settings.setup.clone().unwrap_or(setup),
         setup_hosts: settings.setup_host.clone(),
+        exempt_paths: settings.exempt.clone(),
         time_limit: CHECK_SECONDS,
         runners: RUNNERS.map(str::to_owned).into(),
         ..Check::default()

@@ -49,6 +49,9 @@ pub(super) struct ServerSettings {
     /// A host that the setup may reach, such as a package registry; may be repeated. It then has no other network.
     #[arg(long, value_name = "HOST[:PORT]")]
     pub(super) setup_host: Vec<String>,
+    /// A file or folder that may change without persons although no check reads it; may be repeated.
+    #[arg(long, value_name = "PATTERN")]
+    pub(super) exempt: Vec<String>,
     /// Protect the refs that begin so; may be repeated. Default: the repository's default branch. All tags are
     /// protected too, unless a prefix below refs/tags/ names some.
     #[arg(long, value_name = "PREFIX")]

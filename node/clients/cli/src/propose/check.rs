@@ -51,6 +51,9 @@ pub(super) struct NamedCheck {
     hosts: Vec<String>,
     #[command(flatten)]
     tests: TestOptions,
+    /// A file or folder that may change without persons although no check reads it; may be repeated.
+    #[arg(long = "exempt", value_name = "PATTERN", conflicts_with = "ci")]
+    exempt_paths: Vec<String>,
     /// Read which tests have passed. Persons then decide a landing after which one of them no longer does. This is the
     /// default for a new check.
     #[arg(long, conflicts_with_all = ["remove", "ci"])]
@@ -162,6 +165,7 @@ impl NamedCheck {
             setup_hosts: self.setup_hosts,
             hosts: self.hosts,
             test_paths: self.tests.test_paths,
+            exempt_paths: self.exempt_paths,
             no_test_paths: self.tests.no_test_paths,
             old_tests_may_change: switch(self.tests.old_tests_may_change, Setting::OldTestsMayChange)?,
             report: (self.report || self.no_report).then_some(self.report),

@@ -7,7 +7,7 @@
 
 use redlatch_types::Digest;
 use redlatch_types::endpoint::{self, as_typed};
-use redlatch_types::limits::{CHECK_LISTED_MAX, CHECKS_PER_REPOSITORY_MAX, STOP_LEVEL};
+use redlatch_types::limits::{CHECK_LISTED_MAX, CHECKS_PER_REPOSITORY_MAX, COVERAGE_LEVEL, STOP_LEVEL};
 
 use redlatch_types::records::{ActorKind, CheckOptions, CheckTermsV1, CheckV1, ConstitutionV1, TestProtection, Text};
 use serde::{Deserialize, Serialize};
@@ -54,14 +54,13 @@ pub struct Check {
     /// Whether a runner may give the command an overlay of the checkout in place of a copy.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overlay: bool,
-    /// The command that installs the dependencies. It has the host's network only if the runner sets
-    /// `sandbox.setup_network` or `sandbox.network`. Empty if the check has no setup.
+    /// The command that installs the dependencies. Empty if the check has no setup.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub setup: String,
     /// The hosts that the command may reach, such as `example.org` or `example.org:8443`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<String>,
-    /// If this list is not empty, the setup may reach only these hosts, and not the whole network.
+    /// The hosts that the setup may reach. It has no other network.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub setup_hosts: Vec<String>,
     /// Patterns of the files that the setup reads.
@@ -70,6 +69,9 @@ pub struct Check {
     /// Patterns of the files and folders of the tests.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub test_paths: Vec<String>,
+    /// Patterns of the files that may change although no check reads them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exempt_paths: Vec<String>,
     /// Whether a proposal adds no default test paths to `test_paths`.
     #[serde(skip)]
     pub no_test_paths: bool,
@@ -117,6 +119,7 @@ impl Check {
             setup_hosts: as_typed(&terms.setup_hosts),
             dependency_paths: texts(&terms.dependency_paths),
             test_paths: texts(&terms.test_paths),
+            exempt_paths: texts(&terms.exempt_paths),
             no_test_paths: false,
             keeps_paths: false,
             old_tests_may_change: terms.old_tests_may_change,
@@ -154,6 +157,7 @@ impl Check {
                 setup_optional: (!self.setup.is_empty()).then(|| text(&self.setup)).transpose()?,
                 dependency_paths: paths(&self.dependency_paths)?,
                 test_paths: paths(&self.test_paths)?,
+                exempt_paths: paths(&self.exempt_paths)?,
                 old_tests_may_change: self.old_tests_may_change,
                 needs_lfs: self.lfs,
                 hosts: hosts(&self.hosts)?,
@@ -273,6 +277,7 @@ impl Check {
             .texts("setup_hosts", &self.setup_hosts)
             .texts("dependency_paths", &self.dependency_paths)
             .texts("test_paths", &self.test_paths)
+            .texts("exempt_paths", &self.exempt_paths)
             .unless("no_test_paths", self.no_test_paths, "false")
             .unless("old_tests_may_change", self.old_tests_may_change, "false")
             .unless("lfs", self.lfs, "false")
@@ -353,6 +358,11 @@ pub(super) fn check_usable(next: &ConstitutionV1, in_force: &InForce) -> Result<
         if check.terms.test_paths.len() > CHECK_LISTED_MAX && in_force.feature_level < STOP_LEVEL {
             return Err(format!(
                 "check {name}: so many test paths need feature level {STOP_LEVEL}: run redlatch raise-level"
+            ));
+        }
+        if !check.terms.exempt_paths.is_empty() && in_force.feature_level < COVERAGE_LEVEL {
+            return Err(format!(
+                "check {name}: exempt files need feature level {COVERAGE_LEVEL}: run redlatch raise-level"
             ));
         }
         let enrolled = runners(in_force, repository.as_str());

@@ -43,6 +43,8 @@ pub struct CheckEdit {
     pub hosts: Vec<String>,
     /// The test paths, besides the default ones.
     pub test_paths: Vec<String>,
+    /// Patterns of the files that may change although no check reads them.
+    pub exempt_paths: Vec<String>,
     /// Whether the check gets no default test paths, and loses those that it has.
     pub no_test_paths: bool,
     /// Whether a landing may change old tests without persons.
@@ -92,6 +94,7 @@ impl CheckEdit {
             (&mut check.setup_hosts, &self.setup_hosts),
             (&mut check.hosts, &self.hosts),
             (&mut check.test_paths, &self.test_paths),
+            (&mut check.exempt_paths, &self.exempt_paths),
         ] {
             if !named.is_empty() {
                 *list = named.iter().filter(|it| !it.is_empty()).cloned().collect();
@@ -169,6 +172,7 @@ impl CheckEdit {
             .texts("setup_hosts", &self.setup_hosts)
             .texts("hosts", &self.hosts)
             .texts("test_paths", &self.test_paths)
+            .texts("exempt_paths", &self.exempt_paths)
             .unless("no_test_paths", self.no_test_paths, "false")
             .texts("old_tests_may_change", self.old_tests_may_change)
             .texts("report", self.report)
@@ -208,6 +212,7 @@ mod tests {
             setup_hosts: texts("a.example"),
             hosts: texts("b.example"),
             test_paths: texts("golden"),
+            exempt_paths: texts("**"),
             old_tests_may_change: Some(true),
             report: Some(false),
             tries: Some(Some(2)),
@@ -238,6 +243,7 @@ mod tests {
     #[test]
     fn a_check_keeps_what_a_proposal_does_not_name() {
         let old = after(&[unusual()]).unwrap();
+        assert_eq!(old.exempt_paths, ["**"]);
         assert_eq!(after(&[unusual(), command("sh old.sh")]).unwrap(), old);
         let longer = after(&[unusual(), CheckEdit { time_limit: Some(90), ..edit() }]).unwrap();
         assert_eq!(longer, Check { time_limit: 90, ..old });
@@ -269,6 +275,7 @@ mod tests {
             setup: Some(String::new()),
             hosts: texts(""),
             test_paths: texts(""),
+            exempt_paths: texts(""),
             old_tests_may_change: Some(false),
             report: Some(true),
             tries: Some(None),
