@@ -6,5 +6,6 @@ pub mod carrier;
 pub mod duty;
 pub mod effect;
 pub mod runner;
+mod source_files;
 pub mod trial;
 pub mod verification;

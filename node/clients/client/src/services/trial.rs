@@ -19,6 +19,7 @@ use crate::services::attest::isolated::Workspace;
 use crate::services::attest::observe::{REPORTED_FAILURE, REPORTS_VARIABLE};
 use crate::services::attest::setup::{SETUP_CACHED, SETUP_FAILED};
 use crate::services::attest::{Attest, Cache, Sandbox};
+use crate::services::source_files::has_source_ending;
 use crate::trial_result::{USED_OVERLAY, WARNING};
 
 pub use crate::trial_result::{FILE, Trial};
@@ -27,12 +28,7 @@ pub use redlatch_journal::summary::TrialVerdict;
 /// The argument with which `redlatch-runner` runs a trial. The next argument is a file with the [`Request`].
 pub const COMMAND: &str = "try";
 
-/// The endings of the files that a trial breaks. It also breaks executable files.
-const SOURCE_ENDINGS: [&str; 30] = [
-    "py", "pyx", "js", "mjs", "cjs", "jsx", "ts", "mts", "cts", "tsx", "vue", "svelte", "rs", "go", "java", "kt",
-    "scala", "groovy", "c", "h", "cc", "cpp", "hpp", "cs", "rb", "php", "pl", "pm", "swift", "sh",
-];
-/// The content of a broken file. It is not valid in any of these languages.
+/// The content of a broken file. It is not valid in any programming language.
 const BROKEN: &[u8] = b") ] } redlatch has broken this file on purpose\n";
 
 /// What `redlatch-runner` needs for a trial.
@@ -189,8 +185,7 @@ fn sources<'a>(check: &CheckV1, listing: &'a str) -> Vec<(&'a str, &'a str)> {
     let is_kept = path_matcher(&[&check.defining_paths[..], &check.terms.test_paths].concat());
     // Each entry is `MODE TYPE ID\tPATH`, and a mode has six digits.
     let entries = listing.split_terminator('\0').filter_map(|it| Some((it.get(..6)?, it.split_once('\t')?.1)));
-    let has_ending = |path: &str| path.rsplit_once('.').is_some_and(|(_, it)| SOURCE_ENDINGS.contains(&it));
-    let is_source = |mode, path| mode == "100755" || (mode == "100644" && has_ending(path));
+    let is_source = |mode, path| mode == "100755" || (mode == "100644" && has_source_ending(path));
     // A script that the command names is part of the check, so it is not broken either.
     let is_named = |path| check.command.as_str().split_whitespace().any(|it| it == path);
     entries.filter(|(mode, path)| is_source(*mode, path) && !is_kept(path) && !is_named(*path)).collect()

@@ -3,7 +3,7 @@
 //! The shell functions of `observe.sh` run in the sandbox before and after the check. They write their findings
 //! as *records* into the command's output file, which `read_records` parses.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, Permissions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::PermissionsExt;
@@ -51,12 +51,16 @@ impl Observer for Bubblewrap {
                 whole_log: wants_report.then(|| Arc::clone(&printed)),
                 ..Program::of_task(task)
             };
-            let (setup_end, end) = match setup {
-                Some(setup) => self.run_after_setup(check, hosts, setup).await.map(|(how, end)| (Some(how), end))?,
-                None => (None, self.run_behind_proxy(check, hosts).await?),
+            let (setup_end, end, setup_reads) = match setup {
+                Some(setup) => {
+                    let (how, end, reads) = self.run_after_setup(check, hosts, setup).await?;
+                    (Some(how), end, reads)
+                }
+                None => (None, self.run_behind_proxy(check, hosts).await?, BTreeSet::new()),
             };
             let mut observed = read_records(records.path()).map_err(failed)?;
             observed.output = std::mem::take(&mut printed.lock().unwrap_or_else(PoisonError::into_inner));
+            observed.setup_reads = setup_reads;
             observed.has_succeeded = end.status.as_ref().is_ok_and(|it| it.success());
             Ok((setup_end, end, observed))
         })

@@ -8,6 +8,7 @@
 //! commit if that commit changes nothing that the setup has used: see `uses`. The list of what the setup has used is
 //! appended after the end of the archive, where tar does not read. The list's length follows in the last 8 bytes.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::{FileExt, PermissionsExt};
@@ -164,6 +165,15 @@ fn has_passed(end: &TaskEnd) -> bool {
     end.status.as_ref().is_ok_and(|it| it.success())
 }
 
+/// The facts at the end of a passed setup's log. `None` if the log has none.
+fn facts_in(log: &[u8]) -> Option<String> {
+    let log = String::from_utf8_lossy(log);
+    let (_, facts) = log.rsplit_once(uses::HEADING)?;
+    // If a path contains a login's secret, the log does not say which file the setup has used.
+    let is_masked = facts.contains(&*String::from_utf8_lossy(MASK));
+    Some(if is_masked { format!("everything\n{facts}") } else { facts.to_owned() })
+}
+
 impl Program {
     /// Lets the command use the result of a setup.
     pub(crate) fn begin_with(&mut self, archive: &Path) {
@@ -237,28 +247,22 @@ impl Bubblewrap {
         let folder = tempfile::tempdir_in(self.0.folder.path()).map_err(failed)?;
         let (program, archive) = self.setup_program(task.tree, task.time_limit, &setup.command, folder.path(), true)?;
         let end = self.run_behind_proxy(program, &setup.hosts).await?;
-        if !has_passed(&end) {
-            return Ok(());
+        match facts_in(&end.log).filter(|_| has_passed(&end)) {
+            Some(facts) => self.0.setups.insert(&setup.key, head, &archive, &facts).map_err(failed),
+            None => Ok(()),
         }
-        let log = String::from_utf8_lossy(&end.log);
-        let Some((_, uses)) = log.rsplit_once(uses::HEADING) else {
-            return Ok(());
-        };
-        // If a path contains a login's secret, the log does not say which file the setup has used.
-        let uses = if uses.contains(&*String::from_utf8_lossy(MASK)) { "everything\n" } else { uses };
-        self.0.setups.insert(&setup.key, head, &archive, uses).map_err(failed)
     }
 
     /// Runs a check with its dependencies, which come from the cache or from a setup that runs first.
     ///
-    /// Returns where the dependencies came from, and how the check has ended. If the setup fails, the check does not
-    /// run, and the `TaskEnd` describes the setup.
+    /// Returns where the dependencies came from, how the check has ended, and which files the setup has read. If the
+    /// setup fails, the check does not run, and the `TaskEnd` describes the setup.
     pub(super) async fn run_after_setup(
         &self,
         mut check: Program,
         hosts: &Hosts,
         setup: &Setup,
-    ) -> Result<(SetupEnd, TaskEnd), Failure> {
+    ) -> Result<(SetupEnd, TaskEnd, BTreeSet<String>), Failure> {
         check.before.insert_str(0, &format!("{SET_PATH}\n"));
         let folder = tempfile::tempdir_in(self.0.folder.path()).map_err(failed)?;
         let cached = self.0.setups.find(&setup.key).filter(|(_, it)| Some(it) == setup.cached_commit.as_ref());
@@ -274,8 +278,8 @@ impl Bubblewrap {
         };
         let keeps_packages = rerun_reason.is_some()
             && cached_commit.as_ref().is_some_and(|it| keeps_packages(&link, &Git::in_folder(&check.tree), it, "HEAD"));
-        check.installed = cached_commit.map(|_| link);
-        if rerun_reason.is_some() {
+        check.installed = cached_commit.map(|_| link.clone());
+        let uses = if rerun_reason.is_some() {
             let (mut program, archive) =
                 self.setup_program(&check.tree, check.time_limit, &setup.command, folder.path(), false)?;
             // The setup gets the cached result, and the check gets the setup's new one.
@@ -288,16 +292,19 @@ impl Bubblewrap {
                 if !self.has_setup_network() && setup.hosts.listed.is_empty() {
                     end.log.extend(b"\nredlatch: the setup has no network on this runner\n");
                 }
-                return Ok((SetupEnd::Failed, end));
+                return Ok((SetupEnd::Failed, end, BTreeSet::new()));
             }
-        }
+            Uses::of(&facts_in(&end.log).unwrap_or_default())
+        } else {
+            read_uses(&link).map_err(failed)?
+        };
         let end = self.run_behind_proxy(check, hosts).await;
         if let Some(path) = cached_path.filter(|it| end.is_err() || read_uses(it).is_err()) {
             // The cached result may be damaged, so the next job makes it again.
             fs::remove_file(path).ignore("the cache may have dropped the result already");
             self.0.setups.last_fill.lock().unwrap_or_else(PoisonError::into_inner).take();
         }
-        Ok((rerun_reason.unwrap_or(SetupEnd::Cached), end?))
+        Ok((rerun_reason.unwrap_or(SetupEnd::Cached), end?, uses.into_reads()))
     }
 }
 
@@ -329,6 +336,9 @@ impl Setups for Bubblewrap {
         hosts: &'a Hosts,
         setup: &'a Setup,
     ) -> BoxFuture<'a, Result<(SetupEnd, TaskEnd), Failure>> {
-        Box::pin(self.run_after_setup(Program::of_task(task), hosts, setup))
+        Box::pin(async move {
+            let (how, end, _) = self.run_after_setup(Program::of_task(task), hosts, setup).await?;
+            Ok((how, end))
+        })
     }
 }

@@ -3,6 +3,7 @@
 #
 # With $for_cache set, it also prints what the setup has used of the checkout, one fact on each line (see uses.rs). Access
 # times show the files that it reads. strace shows the folders that it lists, and the paths that it only looks for.
+# Without $for_cache, it prints only the files that the setup has read.
 #
 # /installed is a cached result that does not serve this commit. Only its downloads are unpacked, and with
 # $keeps_packages also its environment of Python.
@@ -37,6 +38,8 @@ if [ -n "${for_cache?}" ]; then
     find . ! -type d -exec touch -h -a -d @1 {} + && times_of_files >/check/times || exit
     # This read must show below. Otherwise the file system records no reads.
     cat .git/HEAD >/dev/null
+else
+    xargs -0 touch -h -a -d @1 </check/names || exit
 fi
 if [ -n "$for_cache" ] && trace -o /dev/null true 2>/dev/null; then
     run_traced || exit
@@ -49,7 +52,11 @@ fi
 
 export LC_ALL=C
 set -e
-[ -z "$for_cache" ] || times_of_files | comm -z -23 /check/times - | sed -z 's/\t[^\t]*$//' | tr '\n\0' '\\\n' >/check/read
+if [ -n "$for_cache" ]; then
+    times_of_files | comm -z -23 /check/times - | sed -z 's/\t[^\t]*$//'
+else
+    find . -path ./.git -prune -o ! -type d -newerat @2 -print0 | sort -z | comm -z -12 /check/names -
+fi | tr '\n\0' '\\\n' >/check/read
 # Tar stores a file under its first name, and later names as links to it. Tools link installed files to their downloads,
 # which are also unpacked alone. So the home folder comes first.
 (cd /check && find home -print0) >/check/kept
@@ -64,10 +71,9 @@ done >downloads
 local_packages=$(grep -sh '"url": *"file:' tree/.venv/lib/*/site-packages/*/direct_url.json || true)
 [ -z "$local_packages" ] || echo "$local_packages" | grep -qv '"editable": *true' || echo tree/.venv >>downloads
 tar -cf /output --null --no-recursion downloads -T kept
-[ -n "$for_cache" ] || exit 0
 
 {
-    grep -qxF .git/HEAD read || echo everything
+    [ -z "$for_cache" ] || grep -qxF .git/HEAD read || echo everything
     sed -E 's,^\.git/(objects|lfs)/.*,.git/objects,; /^\.git\/(objects|index)$/!{/^\.git\//d}; s/^/read /' read
     [ -e trace ] || echo untraced
     [ ! -e trace ] || grep -aoE 'getdents64\([0-9]+<[^>]*>|(<[^>]*>, |AT_FDCWD, |\()"[^"]*"' trace | sed -E '

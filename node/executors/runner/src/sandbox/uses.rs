@@ -86,6 +86,11 @@ impl Uses {
         uses
     }
 
+    /// The files of the checkout that the setup is known to have read.
+    pub(super) fn into_reads(self) -> BTreeSet<String> {
+        self.read.into_iter().filter(|it| !it.starts_with(".git/")).collect()
+    }
+
     /// Why the result does not serve a commit with these changes. `None` if it does.
     pub(super) fn obstacle(&self, changes: &[Change]) -> Option<SetupEnd> {
         // The setup has read git's history, which differs for every commit.

@@ -3,7 +3,7 @@
 //! A runner observes a check whose test protection is not `Paths`. The sandbox returns the raw data as `Observed`, and
 //! `Seen` holds the same run with its reports parsed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::BoxFuture;
 use redlatch_test_reports::{Outcome, Report, Unreadable};
@@ -52,6 +52,8 @@ pub struct Observed {
     pub has_succeeded: bool,
     /// When the command has first read each file of the checkout, in seconds. `None` if the sandbox cannot tell.
     pub reads: Option<BTreeMap<String, f64>>,
+    /// The files of the checkout that the setup is known to have read. It may have compiled or copied them.
+    pub setup_reads: BTreeSet<String>,
 }
 
 impl Observed {
@@ -64,11 +66,12 @@ impl Observed {
 pub(crate) struct Seen {
     pub(crate) report: Result<Report, Unreadable>,
     pub(crate) reads: Option<BTreeMap<String, f64>>,
+    pub(crate) setup_reads: BTreeSet<String>,
 }
 
 impl Default for Seen {
     fn default() -> Seen {
-        Seen { report: Ok(Report::default()), reads: None }
+        Seen { report: Ok(Report::default()), reads: None, setup_reads: BTreeSet::new() }
     }
 }
 
@@ -77,7 +80,7 @@ impl Seen {
         let files = Vec::from_iter(observed.files.iter().map(Vec::as_slice));
         let report = if wants_report { Report::read(&observed.output, &files) } else { Ok(Report::default()) };
         let report = if observed.has_succeeded { report.map(Report::accepting_retries) } else { report };
-        Seen { report, reads: observed.reads }
+        Seen { report, reads: observed.reads, setup_reads: observed.setup_reads }
     }
 
     /// The names of the first failed tests, as text for a finding. `None` if no test has failed, or if the report is

@@ -18,6 +18,20 @@ fn sees_the_reads_the_whole_output_and_the_new_reports_of_a_failed_check() {
 }
 
 #[test]
+fn sees_the_reads_of_a_fresh_setup_and_of_a_cached_one() {
+    let (sandbox, _data) = sandbox(|_| {});
+    let setup = "cp a.py copy && cat copy";
+    let hosts = Hosts::default();
+    for expected in [SetupEnd::Ran, SetupEnd::Cached] {
+        let checked = Commit::new(&sandbox, setup, "new");
+        let run = sandbox.run_observed(checked.task("cat code"), &hosts, Some(&checked.setup), false, None);
+        let (how, _, seen) = block_on(run).expect("ran");
+        assert_eq!((how, Vec::from_iter(seen.setup_reads)), (Some(expected), vec!["a.py".to_owned()]));
+        Commit::new(&sandbox, setup, HEAD_CODE).fill();
+    }
+}
+
+#[test]
 fn reporting_sets_no_variable_of_a_tool_and_collects_an_empty_report() {
     let (sandbox, _data) = sandbox(|_| {});
     let checked = Commit::new(&sandbox, "true", "new");
