@@ -50,6 +50,8 @@ as_person() { tool "$@" --yes >>"$out/logs/persons.log" 2>&1 </dev/null || { tai
 git init --quiet -b main "$work/source"
 cd "$work/source"
 git pull --quiet --tags "$source" HEAD
+echo "== building the packages"
+deploy/release/build.sh
 cp deploy/actions/channels.sh ../actions
 sed '/^environment/d; s/\bapp\b/redlatch/' deploy/actions/channels.toml >../actions/channels.toml
 jq --null-input --raw-output --arg it "$out/channels" '"environment.CHANNELS = \($it | @json)"' >>../actions/channels.toml

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The build of brief.toml: writes a candidate's packages and SBOM to dist/.
+# Writes the files of brief.toml, a candidate's packages and SBOM, to dist/. Run it in a fresh checkout.
 #
 #   RELEASE_PREVIOUS   folder with the packages of the previous release. The manifest pins them as the way back.
 #   RELEASE_BINARIES   if set, --binaries of deploy/package.sh

@@ -21,6 +21,19 @@ unpack() {
     echo "packages $(dpkg-deb --field "$1"/redlatch_*.deb Version)"
 }
 
+# `gate attest` needs a sandbox, which cannot start inside the runner's. `chaos --observe` lands an empty commit without
+# one. Its verdict on so short a run is `incomplete`, so only the branch counts.
+land_once() {
+    local before
+    before="$(git -C "$repo" for-each-ref refs/heads/main)"
+    tool chaos --observe --repo "$repo" --branch main --minutes 0 --out "$(mktemp -d)/report" || true
+    [ "$(git -C "$repo" for-each-ref refs/heads/main)" != "$before" ]
+}
+land() {
+    eventually land_once
+    echo "landed $1"
+}
+
 await_installed_build() {
     eventually has_status "[.nodes[].build_id] | unique == [\"$(sha256sum <"$root/usr/bin/redlatch-node" | cut -c-64)\"]"
 }

@@ -29,6 +29,20 @@ lead() {
     kill "$load"
 }
 
+land() (
+    cd clone
+    echo "$1" >>notes
+    git add notes
+    git commit --quiet -m "$1"
+    commit="$(git rev-parse HEAD)"
+    {
+        tool gate attest --repo . --commit "$commit" --command "cat notes" --out ../receipt &&
+            tool land --repo "$repo" --ref refs/heads/main --commit "$commit" --evidence ../receipt --wait 120
+    } >../land.log 2>&1 || { cat ../land.log && false; }
+    [ "$(git -C "$repo" rev-parse main)" = "$commit" ]
+    echo "landed $1"
+)
+
 journal_size() { has_status true && jq '[.nodes[].tree_size | tonumber?] | max' status.json; }
 
 has_grown() { [ "$(journal_size)" -gt $(($1 + 200)) ]; }

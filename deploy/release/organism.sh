@@ -63,20 +63,6 @@ found() {
     tool gate install --repo "$repo" >/dev/null
 }
 
-land() (
-    cd clone
-    echo "$1" >>notes
-    git add notes
-    git commit --quiet -m "$1"
-    commit="$(git rev-parse HEAD)"
-    {
-        tool gate attest --repo . --commit "$commit" --command "cat notes" --out ../receipt &&
-            tool land --repo "$repo" --ref refs/heads/main --commit "$commit" --evidence ../receipt --wait 120
-    } >../land.log 2>&1 || { cat ../land.log && false; }
-    [ "$(git -C "$repo" rev-parse main)" = "$commit" ]
-    echo "landed $1"
-)
-
 has_status() {
     tool -o json status >status.json || true
     holds "$1" status.json

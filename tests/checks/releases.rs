@@ -7,11 +7,12 @@ use redlatch_fakes::model;
 
 use super::*;
 
-/// Each build leaves a line in `builds`. The artifact needs several messages, and is the same each time.
+/// The build fails if it sees `signals`, a folder of the agent's machine. The artifact needs several messages, and
+/// is the same each time.
 const BRIEF: &str = r#"
 branch = "main"
 name = "app"
-build = "echo >>SIGNALS/builds && mkdir dist && seq 400000 >dist/app-$REDLATCH_VERSION && echo SPDXVersion >sbom"
+build = "! ls SIGNALS && mkdir dist && seq 400000 >dist/app-$REDLATCH_VERSION && echo SPDXVersion >sbom"
 artifacts = ["dist/*"]
 sbom = "sbom"
 rollback_plan = "check.sh"
@@ -163,8 +164,7 @@ fn a_release_promotes_only_the_bytes_that_were_tested_and_reviewed() {
     let _reviewer = product.start_reviewer();
     the_effector_hashes_the_files_before_each_promotion(&product);
     a_rollback_ends_the_next_release(&product);
-    clone.json("agent", "release new 1.0 --out out");
-    assert_eq!(fs::read(organism.path("signals/builds")).expect("built").len(), 4, "one for each candidate");
+    clone.run("release new 1.0 --out out").assert_exit(0, &["nothing is built"]);
     clone.run("release show m2 --out out").assert_exit(2, &["other files"]);
     clone.json("agent", "release show m2 --out previous");
     the_offline_check_rejects_a_receipt_of_another_candidate(&product);

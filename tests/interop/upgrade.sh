@@ -58,13 +58,13 @@ git init --quiet -b main project
 cd project
 cat >release.toml <<END
 name = "redlatch"
-build = "cp $work/packages/* . && echo SPDXVersion >sbom"
 artifacts = ["*.deb"]
 sbom = "sbom"
 rollback_plan = "release.toml"
 gates = [{ name = "rehearsal", command = "ls" }, { name = "windows" }]
 END
 git add . && git commit --quiet -m first
+cp ../packages/* . && echo SPDXVersion >sbom
 redlatch dev ../organism --ready-within 600 --repo . --check ls --actions ../actions.toml \
     --reviewer 'echo "{\"verdict\": \"APPROVE\", \"summary\": \"fine\"}"' >../dev.log 2>&1 &
 awaited=$!

@@ -45,7 +45,7 @@ pub(crate) async fn run(command: HostCommand, common: &Common) -> Done {
         HostCommand::Server { command } => admin::server::run(&command).await,
         HostCommand::Recover { command } => admin::recover::run(&command, common).await,
         HostCommand::Restore(arguments) => admin::recover::restore(&arguments, common).await,
-        HostCommand::Gate { command } => redlatch_hooks::run(&command, common).await,
+        HostCommand::Gate { command } => redlatch_hooks::run(&command, common, redlatch_compare::local_sandbox).await,
         HostCommand::Demo(arguments) => demo::run(&arguments, common).await,
         HostCommand::Chaos(arguments) => chaos::run(&arguments, common).await,
         HostCommand::Bench(arguments) => bench::run(&arguments, common).await,

@@ -244,7 +244,7 @@ pub(crate) struct Verify {
     /// File for the full output of the command. Default: mission-M.log in the current folder.
     #[arg(long, value_name = "FILE")]
     log: Option<PathBuf>,
-    /// Environment variable to pass to the command; may be repeated. All others are removed.
+    /// Variable of yours that the command gets in its sandbox, unless it is a login; may be repeated.
     #[arg(long, value_name = "NAME")]
     pass_env: Vec<String>,
     /// How long the command may run, in seconds.
@@ -288,7 +288,8 @@ pub(crate) async fn run(command: MissionCommand, common: &Common) -> Done {
             }
             let client = common.client("runner")?;
             let request = it.into();
-            common.print(&client.verify_mission(&request, DedicatedProcess).await?, changed_text)
+            let verified = client.verify_mission(&request, redlatch_compare::local_sandbox, DedicatedProcess).await?;
+            common.print(&verified, changed_text)
         }
         MissionCommand::Next { mission } => {
             let mut answer = agent()?.next_step(mission).await?;

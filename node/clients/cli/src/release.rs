@@ -99,6 +99,7 @@ pub(crate) async fn run(command: ReleaseCommand, common: &Common) -> Done {
                 to: new.to,
                 wait: time_limit(new.wait),
                 saved: new.folder.out.clone(),
+                open_sandbox: redlatch_compare::local_sandbox,
             };
             match Box::pin(client.new_release(&request)).await {
                 Ok(report) => new.folder.save(&client, report).await,

@@ -5,7 +5,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use redlatch_client::attest::{self, DedicatedProcess};
+use redlatch_client::attest::{self, DedicatedProcess, OpenSandbox};
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::Name;
 
@@ -36,7 +36,7 @@ pub struct Attest {
     /// Text that the log must contain. Otherwise the result is that nothing was checked.
     #[arg(long, value_name = "TEXT")]
     expect: Option<String>,
-    /// Environment variable to pass to the command; may be repeated. All others are removed.
+    /// Variable of yours that the command gets in its sandbox, unless it is a login; may be repeated.
     #[arg(long, value_name = "NAME")]
     pass_env: Vec<String>,
     /// How long the command may run, in seconds.
@@ -50,7 +50,7 @@ pub struct Attest {
     log: Option<PathBuf>,
 }
 
-pub(crate) async fn run(arguments: Attest, common: &Common) -> Done {
+pub(crate) async fn run(arguments: Attest, common: &Common, open_sandbox: OpenSandbox) -> Done {
     arguments.log.iter().chain([&arguments.out]).for_each(|it| output::keep_apart(it));
     let request = attest::Attest {
         repo: arguments.repo,
@@ -67,7 +67,7 @@ pub(crate) async fn run(arguments: Attest, common: &Common) -> Done {
         log: arguments.log,
         evidence_refs: Vec::new(),
     };
-    let attested = common.client("runner")?.attest(&request, DedicatedProcess).await;
+    let attested = common.client("runner")?.attest(&request, open_sandbox, DedicatedProcess).await;
     common.print_result(attested, |answer| {
         output::lines(&[
             ("verdict", answer.verdict.clone()),

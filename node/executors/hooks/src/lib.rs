@@ -45,6 +45,7 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use redlatch_base::exit::ExitCode;
 use redlatch_client::answer::{GateIdentity, Installed, OpenClaims, count};
+use redlatch_client::attest::OpenSandbox;
 use redlatch_client::audit::Publisher;
 use redlatch_client::{Failure, Unsuccessful};
 use redlatch_executor::config::LoadedGate;
@@ -118,11 +119,11 @@ pub enum GateCommand {
     Attest(Box<Attest>),
 }
 
-/// Runs a command of the gate.
+/// Runs a command of the gate. Only `attest` calls `open_sandbox`.
 ///
 /// # Errors
 /// [`Failure`] with the exit code for the kind of error.
-pub async fn run(command: &GateCommand, common: &Common) -> Done {
+pub async fn run(command: &GateCommand, common: &Common, open_sandbox: OpenSandbox) -> Done {
     match command {
         GateCommand::PreReceive => hooks::pre_receive(&hook_config(common)?).await.map_err(hooks::hook_failure)?,
         GateCommand::ReferenceTransaction => {
@@ -164,7 +165,7 @@ pub async fn run(command: &GateCommand, common: &Common) -> Done {
         GateCommand::Relay { folder: None } => relay::run(vec![config(common)?]).await?,
         GateCommand::Check { repo } => check(&config(common)?, repo.as_deref(), common).await?,
         GateCommand::Attest(arguments) => {
-            return attest::run(Attest::clone(arguments), common).await;
+            return attest::run(Attest::clone(arguments), common, open_sandbox).await;
         }
     }
     Ok(0)

@@ -2,16 +2,18 @@
 //! writes the outcome of each attempt to the run's record.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use redlatch_base::Ignore;
-use redlatch_base::{file, world};
-use redlatch_client::Failure;
+use redlatch_base::file::{self, Access};
+use redlatch_base::world;
 use redlatch_client::answer::{Failed, Landed};
 use redlatch_client::client::random;
 use redlatch_client::git::Git;
-use redlatch_types::IntentDigest;
+use redlatch_client::{Client, Failure};
+use redlatch_types::records::{GateFindingsV1, GateReceiptV1, GateVerdict, Text, candidate_digest};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, Name};
 use tokio::process::Command;
 use tokio::sync::Notify;
 
@@ -24,10 +26,20 @@ const AUTHOR: [&str; 4] = ["-c", "user.name=redlatch chaos", "-c", "user.email=c
 /// select the subject, such as `--dir` and `--as`. The subcommand follows it.
 pub(super) type Caller = Vec<OsString>;
 
+/// How a runner signs the gate receipt for a commit.
+#[derive(Clone)]
+pub(super) enum Attester {
+    /// With `gate attest`.
+    Tool(Caller),
+    /// In this process, for this repository. No command runs, so this works on a host without a sandbox. It is only for
+    /// the empty commits that this process makes itself.
+    Key(Box<Client>, Name),
+}
+
 pub(super) struct Agent {
     pub(super) caller: Caller,
     /// The runner that signs a gate receipt for each commit. With `None`, the agent lands without such evidence.
-    pub(super) runner: Option<Caller>,
+    pub(super) runner: Option<Attester>,
     /// The full name of the branch.
     pub(super) branch: String,
     /// The file that each commit changes. `None`: the commits are empty.
@@ -77,12 +89,17 @@ impl Agent {
         land.arg("--source").arg(&self.folder);
         if let Some(runner) = &self.runner {
             let receipt = self.folder.join("receipt");
-            let mut attest = command(runner);
-            attest.args(["gate", "attest", "--commit", &commit, "--command", "echo chaos"]);
-            attest.arg("--repo").arg(&self.folder).arg("--out").arg(&receipt);
-            // Skip `--repo` and the address, because the runner needs only the repository's name.
-            attest.args(self.destination.iter().skip(2));
-            system::succeed(&mut attest).await?;
+            match runner {
+                Attester::Tool(caller) => {
+                    let mut attest = command(caller);
+                    attest.args(["gate", "attest", "--commit", &commit, "--command", "echo chaos"]);
+                    attest.arg("--repo").arg(&self.folder).arg("--out").arg(&receipt);
+                    // Skip `--repo` and the address, because the runner needs only the repository's name.
+                    attest.args(self.destination.iter().skip(2));
+                    system::succeed(&mut attest).await?;
+                }
+                Attester::Key(client, repository) => sign_empty_commit(client, repository, &commit, &receipt).await?,
+            }
             land.arg("--evidence").arg(receipt);
         }
         let output = system::output(&mut land).await?;
@@ -93,6 +110,40 @@ impl Agent {
             .map_err(|_| failed(format!("land has ended without an answer ({})", output.status)))?;
         Ok((landed.intent, landed.position.0))
     }
+}
+
+/// Writes a gate receipt that says only that the commit is an empty one of this run.
+async fn sign_empty_commit(runner: &Client, repository: &Name, commit: &str, out: &Path) -> Result<(), Failure> {
+    let commit = Bytes(hex::decode(commit).map_err(|error| failed(format!("git has printed no id: {error}")))?);
+    let runner = runner.for_call().await?;
+    let log = "an empty commit of redlatch chaos";
+    let now = world::now_unix_ms();
+    let receipt = GateReceiptV1 {
+        gate_id: "gate".parse::<Name>().map_err(|error| failed(error.to_string()))?,
+        spec_version: Text::lossy("1"),
+        harness_fixture_digest: Digest::ZERO,
+        environment_digest: Digest::ZERO,
+        command: Text::lossy("# no command has run"),
+        verdict_and_findings: GateFindingsV1 {
+            verdict: GateVerdict::Passed,
+            exit_code_optional: Some(0),
+            started_at_clock: now,
+            ended_at_clock: now,
+            log_digest: Digest::of(log.as_bytes()),
+            log_bytes: log.len() as u64,
+            findings: vec![Text::lossy(log)],
+            metric_optional: None,
+        },
+        provider_key_version: 1,
+        receipt_id: random(),
+        release_candidate_digest: candidate_digest(repository, &commit),
+        artifact_digests: Vec::new(),
+        generated_at_clock: now,
+        evidence_refs: Vec::new(),
+        check_optional: None,
+    };
+    let envelope = Envelope::seal(runner.rosters().scope(), &runner.key()?, &receipt);
+    Ok(file::replace_file(out, &envelope.to_canonical(), Access::Public)?)
 }
 
 pub(super) fn command(caller: &Caller) -> Command {

@@ -17,7 +17,7 @@ use redlatch_terminal::output::note;
 use redlatch_types::Name;
 use tokio::sync::Notify;
 
-use super::agent::{self, Agent, Caller};
+use super::agent::{self, Agent, Attester, Caller};
 use super::observer::{Observer, read_heads};
 use super::page;
 use super::race::{Race, Scope};
@@ -72,7 +72,7 @@ pub(super) async fn run(observed: &Observed, time: Duration, common: &Common) ->
     let observer = Observer::start(&client, first_position, record)?;
     let log = &observer.log;
     let folder = tempfile::tempdir().map_err(|error| failed(format!("cannot create a temporary folder: {error}")))?;
-    let agents = agents(observed, common, folder.path())?;
+    let agents = agents(observed, common, attester(observed, common).await?.as_ref(), folder.path())?;
     // Fail at once if the repository cannot be read. The later reads of the heads ignore errors.
     heads(&agents).await?;
     read_heads(log, async || heads(&agents).await.ok()).await;
@@ -103,8 +103,28 @@ fn officer(config: &Path, common: &Common) -> Result<Client, Failure> {
     Common { config, ..common.clone() }.client("operator")
 }
 
+/// The runner that signs for the empty commits, if the options name one.
+async fn attester(observed: &Observed, common: &Common) -> Result<Option<Attester>, Failure> {
+    if observed.runner.is_none() && common.dir.is_none() {
+        return Ok(None);
+    }
+    let options = Common { config: observed.runner.clone(), subject: None, ..common.clone() };
+    let runner = options.current_client("runner").await?;
+    let (signer, _) = runner.signer().await?;
+    let repository = match (&observed.repository, &signer.subject.scopes[..]) {
+        (Some(name), _) | (None, [name]) => name.clone(),
+        (None, _) => return Err(Failure::usage("choose one of the runner's repositories with --repository")),
+    };
+    Ok(Some(Attester::Key(Box::new(runner), repository)))
+}
+
 /// Creates one simulated agent for each branch. All of them act as the same subject.
-fn agents(observed: &Observed, common: &Common, folder: &Path) -> Result<Vec<Agent>, Failure> {
+fn agents(
+    observed: &Observed,
+    common: &Common,
+    runner: Option<&Attester>,
+    folder: &Path,
+) -> Result<Vec<Agent>, Failure> {
     let tool = system::sibling("redlatch")?;
     let caller = |config: Option<&PathBuf>, subject: &str| -> Option<Caller> {
         let options: Vec<OsString> = match (config, &common.dir) {
@@ -122,7 +142,7 @@ fn agents(observed: &Observed, common: &Common, folder: &Path) -> Result<Vec<Age
     let subject = common.subject.as_deref().unwrap_or("agent");
     let agent = |(number, branch): (usize, &String)| Agent {
         caller: caller(common.config.as_ref(), subject).unwrap_or_else(|| vec![tool.clone().into()]),
-        runner: caller(observed.runner.as_ref(), "runner"),
+        runner: runner.cloned(),
         branch: format!("refs/heads/{}", branch.trim_start_matches("refs/heads/")),
         file: None,
         source: repo.clone(),

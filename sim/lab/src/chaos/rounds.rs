@@ -32,7 +32,7 @@ use redlatch_types::event::Event;
 use tokio::process::Command;
 use tokio::sync::Notify;
 
-use super::agent::{Agent, Caller};
+use super::agent::{Agent, Attester, Caller};
 use super::check::Journal;
 use super::effects::{self, Effect};
 use super::faults::{Injection, Injector};
@@ -153,7 +153,7 @@ fn caller(subject: &str) -> Result<Caller, Failure> {
 fn agent(subject: &'static str, owner: &str) -> Result<Agent, Failure> {
     let agent = Agent {
         caller: caller(subject)?,
-        runner: (owner != CHECKED_AGENT).then_some(caller("runner")?),
+        runner: (owner != CHECKED_AGENT).then_some(Attester::Tool(caller("runner")?)),
         branch: branch(owner),
         file: Some(subject),
         source: REPOSITORY.to_owned(),

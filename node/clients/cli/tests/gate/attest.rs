@@ -67,6 +67,32 @@ async fn a_run_is_signed_with_its_log_and_its_commit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_command_gets_the_callers_programs_but_no_key_and_no_other_variable() {
+    let bench = Bench::new().await;
+    let [folder, config, tools] = ["", "runner.toml", "tools"].map(|it| bench.path(it));
+    std::fs::create_dir(&tools).expect("made");
+    std::fs::copy("/bin/sh", bench.at("tools/own-shell")).expect("copied");
+    // The script uses the host's paths. `tools` shows that such a path works if the sandbox shows it.
+    let command = format!(
+        "own-shell -c 'echo $WANTED ${{OTHER-none}} ${{NPM_TOKEN-none}}'; ls -A {folder}; \
+         cat {config} {key} 2>/dev/null; grep -ls OTHER= /proc/*/environ; touch {folder}/written 2>/dev/null; \
+         touch {tools}/written 2>/dev/null || echo read-only",
+        key = bench.path("runner.key"),
+    );
+    let mut tool = Command::new(env!("CARGO_BIN_EXE_redlatch"));
+    tool.args(["--config", &config, "gate", "attest", "--repo", &bench.path("clone"), "--commit", "HEAD"]);
+    tool.args(["--command", &command, "--out", &bench.path("receipt")]);
+    tool.args(["--pass-env", "WANTED", "--pass-env", "NPM_TOKEN"]);
+    tool.envs([("WANTED", "given"), ("OTHER", "leaked"), ("NPM_TOKEN", "a-login")]).env_remove("REDLATCH_DIR");
+    // The sandbox shows the folders of PATH, but must leave out the one with the keys.
+    tool.env("PATH", format!("{tools}:{folder}:{}", std::env::var("PATH").expect("a path")));
+    CommandResult::of(&tool.output().expect("it starts")).ok();
+    let log = std::fs::read_to_string(bench.at("receipt.log")).expect("a log");
+    assert_eq!(log, "given none none\ntools\nread-only\n");
+    assert!(!bench.at("written").exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_check_runs_on_a_history_whose_flaws_are_harmless() {
     let bench = Bench::new().await;
     let attest = |folder: &str| {
@@ -83,14 +109,16 @@ async fn a_check_runs_on_a_history_whose_flaws_are_harmless() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cancelled_check_leaves_no_process_and_no_checkout() {
     let bench = Bench::new().await;
-    let (temporary, started) = (bench.path("tmp"), bench.path("started"));
+    let temporary = bench.path("tmp");
     std::fs::create_dir(&temporary).expect("made");
-    // The daemon leaves its parent and its process group.
-    let command = format!(
-        "mkdir -p kept/a; chmod a-w kept; \
-         (setsid sh -c 'echo $$ $1 >{started}.new; mv {started}.new {started}; exec sleep 600' - $$ &); \
-         exec sleep 600"
-    );
+    // The daemon leaves its parent and its process group. No other process sleeps for exactly this time.
+    let seconds = format!("600.{}", std::process::id());
+    let command = format!("mkdir -p kept/a; chmod a-w kept; (setsid sleep {seconds} &); exec sleep {seconds}");
+    let sleepers = || {
+        let lines = std::fs::read_dir("/proc").expect("listed").flatten();
+        let lines = lines.filter_map(|it| std::fs::read_to_string(it.path().join("cmdline")).ok());
+        lines.filter(|it| *it == format!("sleep\0{seconds}\0")).count()
+    };
     for (signal, handling) in
         [(Signal::INT, "--default-signal"), (Signal::HUP, "--default-signal"), (Signal::TERM, "--ignore-signal=HUP")]
     {
@@ -101,7 +129,7 @@ async fn a_cancelled_check_leaves_no_process_and_no_checkout() {
         tool.args(["--time-limit", "120", "--out", &bench.path("receipt")]);
         tool.env("TMPDIR", &temporary).env_remove("REDLATCH_DIR");
         let mut tool = tool.stderr(Stdio::piped()).spawn().expect("it starts");
-        while !bench.at("started").exists() {
+        while sleepers() < 2 {
             assert!(tool.try_wait().expect("a child").is_none(), "it must run");
             std::thread::yield_now();
         }
@@ -113,14 +141,9 @@ async fn a_cancelled_check_leaves_no_process_and_no_checkout() {
         kill_process(Pid::from_child(&tool), signal).expect("sent");
         let result = CommandResult::of(&tool.wait_with_output().expect("it ends"));
         result.refused("cancelled");
-        let processes = std::fs::read_to_string(&started).expect("written");
-        for process in processes.split_whitespace() {
-            let stat = std::fs::read_to_string(format!("/proc/{process}/stat"));
-            assert!(stat.ok().is_none_or(|it| it.contains(") Z ")), "{signal:?}");
-        }
+        assert_eq!(sleepers(), 0, "{signal:?}");
         assert_eq!(std::fs::read_dir(&temporary).expect("a folder").count(), 0);
         assert!(!bench.at("receipt").exists());
-        std::fs::remove_file(&started).expect("removed");
     }
 }
 
@@ -134,7 +157,7 @@ async fn signs_failed_and_empty_runs_as_such() {
         ("echo no; exit 7", &[], GateVerdict::Failed, Some(7)),
         ("true", &[], GateVerdict::NothingChecked, Some(0)),
         ("echo 0 tests", &["--expect", "1 test"], GateVerdict::NothingChecked, Some(0)),
-        ("kill -9 $$", &[], GateVerdict::Failed, None),
+        ("kill -9 $$", &[], GateVerdict::Failed, Some(137)),
         ("echo long; sleep 600 & sleep 600", &["--time-limit", "1"], GateVerdict::Failed, None),
     ];
     for (command, more, verdict, code) in cases {

@@ -59,7 +59,10 @@ impl Bench {
 
     fn build(&self) -> Result<Git, Failure> {
         let (git, id) = self.fetched();
-        check_out_for_build(&git, &self.source(), &id, ObjectFormat::Sha1).map(|()| git)
+        check_out(&git, &id, ObjectFormat::Sha1)?;
+        convert(&git, &id.to_string())?;
+        LfsFiles::of(&git, &id.to_string())?.download(&self.source())?.write_files()?;
+        Ok(git)
     }
 }
 

@@ -1,45 +1,42 @@
 //! Runs a command on exactly one commit, and signs the result as a gate receipt.
 //!
 //! ```text
-//!   repository ──fetch by id──▶ new clone, hashed again ──checkout──▶ command, cleared environment
+//!   repository ──fetch by id──▶ new clone, hashed again ──checkout──▶ command, in the sandbox
 //!                                                                       │ log, exit code, times
 //!                          signed receipt ◀── runner's key ◀────────────┘
 //! ```
 //!
 //! A *gate receipt* is a runner's signed result of one command. It is not the journal's receipt. This file is the code
-//! of `redlatch gate attest`. The runner service runs its commands through the module `isolated` instead, but builds
-//! its receipts with the functions here.
+//! of `redlatch gate attest`. The runner service makes its checkouts in the module `isolated` instead, but builds its
+//! receipts with the functions here.
 //!
-//! The new clone has no hooks, filters, submodules or branches. Its files are byte for byte those of the commit. In
-//! this file the command is not sandboxed: it runs with all rights of the caller. So such runners need hosts of their
-//! own.
+//! The new clone has no hooks, filters, submodules or branches. Its files are byte for byte those of the commit. The
+//! command runs only in a [`Sandbox`], because it is the agent's code, and this process holds a runner's key.
 
 mod children;
 pub(crate) mod ci;
 mod hosts;
 pub(crate) mod isolated;
+mod local;
 pub(crate) mod observe;
 mod pipes;
 pub(crate) mod setup;
 mod shell;
 
-use std::fs::{self, File};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
+use std::process::ExitStatus;
 use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
-use redlatch_base::file::{self, Access, Destination};
+use redlatch_base::file::{Access, Destination};
 use redlatch_base::{build_id, world};
 use redlatch_types::records::{ActorKind, GateFindingsV1, GateReceiptV1, GateVerdict, Text, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, Name};
-use rustix::process::Pid;
 
 use crate::answer::Attested;
 use crate::checkout::{self, source};
 use crate::client::{Client, Signer, random};
-use crate::environment;
 use crate::failure::{Failure, Unsuccessful, failed};
 use crate::git::{Git, ObjectId};
 use crate::in_force::repository_at;
@@ -52,18 +49,13 @@ pub use crate::checkout::history::LINKED_HISTORY;
 pub use ci::{CiReader, CiResult};
 pub use hosts::Hosts;
 pub use isolated::{Artifacts, BuildOutput, Cache, Sandbox, Task, TaskEnd};
+pub use local::{OpenSandbox, SandboxRequest};
 pub use observe::{Observed, ObservedRun, Observer};
 pub use pipes::{check_passable, self_checking};
 pub use setup::{Setup, SetupEnd, Setups};
 
-/// Maximum size of the log. A command that writes more is stopped.
-const LOG_BYTES_MAX: u64 = 256 << 20;
-/// How often the log's size is checked.
-const LOG_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The exit code by which a shell reports SIGPIPE.
 const BROKEN_PIPE: u8 = 141;
-/// PATH for the command, if the caller has none.
-const PATH: &str = "/usr/local/bin:/usr/bin:/bin";
 
 /// What to run, on which commit, and where to write the results.
 #[derive(Clone, Debug)]
@@ -85,7 +77,7 @@ pub struct Attest {
     pub key_version: u64,
     /// Text that the log must contain. Without that text, exit code 0 gives the verdict "nothing checked".
     pub expect: Option<String>,
-    /// Environment variables to pass to the command. All others are removed.
+    /// The caller's variables that the command gets. The sandbox withholds a login even so.
     pub pass_env: Vec<String>,
     /// How long the command may run, in seconds.
     pub time_limit: u64,
@@ -99,8 +91,8 @@ pub struct Attest {
 
 /// The caller's promise that its process does nothing but one check.
 ///
-/// A check adopts the orphans of its command, kills all new child processes at its end, and handles SIGINT, SIGTERM,
-/// SIGQUIT and SIGHUP from then on. A program with other work runs each check in a process of its own.
+/// A check handles SIGINT, SIGTERM, SIGQUIT and SIGHUP from its start on, and such a signal kills all new child
+/// processes. A program with other work runs each check in a process of its own.
 #[derive(Clone, Copy, Debug)]
 pub struct DedicatedProcess;
 
@@ -149,8 +141,6 @@ enum CommandEnd {
     FailedInPipe(FailedWriter),
     /// The command was stopped at its time limit, in seconds.
     TimeLimit(u64),
-    /// The log had this many bytes, which is too large.
-    LogLimit(u64),
     /// The command was stopped or did not start, for this reason.
     Stopped(String),
 }
@@ -216,20 +206,29 @@ fn lacks(git: &Git, commit: &ObjectId, landed: Option<&Bytes>) -> Option<String>
 }
 
 impl Client {
-    /// Runs a check as a runner, and writes its log and its signed receipt.
+    /// Runs a check as a runner, in the sandbox of `open`, and writes its log and its signed receipt.
     ///
     /// # Errors
     /// The command could not run, or it did not pass. If it did not pass, the error also contains the `Attested`
     /// answer.
-    pub async fn attest(&self, request: &Attest, _: DedicatedProcess) -> Result<Attested, Unsuccessful<Attested>> {
-        let (answer, failure) = attest(self, request).await?;
+    pub async fn attest(
+        &self,
+        request: &Attest,
+        open: OpenSandbox,
+        _: DedicatedProcess,
+    ) -> Result<Attested, Unsuccessful<Attested>> {
+        let (answer, failure) = attest(self, request, open).await?;
         Unsuccessful::unless(failure, answer)
     }
 }
 
 /// Runs the check, and writes its log and receipt. Returns the answer, together with a failure if the check has not
 /// passed.
-async fn attest(client: &Client, arguments: &Attest) -> Result<(Attested, Option<Failure>), Failure> {
+async fn attest(
+    client: &Client,
+    arguments: &Attest,
+    open: OpenSandbox,
+) -> Result<(Attested, Option<Failure>), Failure> {
     let command: Text = bounded("--command", &arguments.command)?;
     if command.as_str().trim().is_empty() {
         return Err(Failure::usage("--command is empty"));
@@ -239,7 +238,7 @@ async fn attest(client: &Client, arguments: &Attest) -> Result<(Attested, Option
     // already knows.
     let client = client.for_call().await?;
     let signer = client.signer_by_genesis().await?;
-    let checked = check(arguments, command, None, &signer, &outputs.log, client.reporter()).await?;
+    let checked = check(&client, arguments, command, None, &signer, &outputs.log, open).await?;
     let envelope = signer.seal(client.rosters().scope(), &checked.receipt);
     let bytes = envelope.to_canonical();
     outputs.receipt.write(&bytes, Access::Public)?;
@@ -285,49 +284,49 @@ fn outputs(arguments: &Attest, reporter: &Reporter) -> Result<Outputs, Failure> 
     Ok(Outputs { receipt, log, log_name })
 }
 
-/// Runs the command on the commit, which must contain `landed`, and writes the log. Leaves no process and no checkout behind.
+/// Runs the command on the commit, which must contain `landed`, and writes the log. Leaves no process and no checkout
+/// behind.
 ///
 /// # Errors
 /// [`Failure`] if the command could not run, or if a signal cancelled the check. A command that fails is a result.
 pub(crate) async fn check(
+    client: &Client,
     arguments: &Attest,
     command: Text,
     landed: Option<&Bytes>,
     signer: &Signer,
     log_destination: &Destination,
-    reporter: &Reporter,
+    open: OpenSandbox,
 ) -> Result<Checked, Failure> {
+    let reporter = client.reporter();
     let repository = repository(arguments, signer)?;
     let (id, format) = source::commit(&arguments.commit, &arguments.repo, reporter)?;
     source::complete_own_clone(&arguments.repo, &id, reporter)?;
     let children = Children::watch()?;
     let folder = tempfile::tempdir().map_err(|error| failed("make a folder", &error))?;
     let work = folder.path();
-    // The log is read again for its digest, so it must be a regular file. If the destination is a pipe or a device,
-    // write a temporary file, and copy it there at the end.
-    let log = log_destination.file().map(Path::to_owned);
-    let log = log.unwrap_or_else(|| work.join("log"));
     let run = async {
-        let script = Script::new(&arguments.command, &work.join("pipes"))?;
+        // The sandbox prepares the line again. This script only names a command that fails inside a pipe.
+        let script = Script::new(&arguments.command, Path::new(""))?;
         let git = checkout::fetched(work, &arguments.repo, &id, format, None, reporter)?;
         if let Some(reason) = lacks(&git, &id, landed) {
-            let run = Run::prevented(reason);
-            file::replace_file(&log, &run.log, Access::Public)?;
-            return Ok(run);
+            return Ok(Run::prevented(reason));
         }
         checkout::check_out(&git, &id, format)?;
         // Treat every tag as protected, so that none is left out. The caller has chosen the repository, and may be
         // unable to ask the journal which tags are protected.
         checkout::tags::add(&git, &arguments.repo, &id, |_| true)?;
-        execute(arguments, &script, &children, work, git.folder(), &log).await
+        let request = SandboxRequest::of(client, work, &arguments.command);
+        let sandbox = open(&SandboxRequest { pass_env: &arguments.pass_env, ..request })?;
+        execute(arguments, &script, &*sandbox, git.folder()).await
     };
     let run = run.await;
-    checkout::remove(work, reporter);
+    if let Err(error) = folder.close() {
+        reporter.notice(format!("cannot remove the checkout: {error}"));
+    }
     children.finish()?;
     let run = run?;
-    if log_destination.file().is_none() {
-        log_destination.write(&run.log, Access::Public)?;
-    }
+    log_destination.write(&run.log, Access::Public)?;
     let findings = findings(&run, arguments.expect.as_deref());
     let environment = run.environment;
     Ok(Checked {
@@ -369,123 +368,21 @@ fn repository(arguments: &Attest, signer: &Signer) -> Result<Name, Failure> {
     }
 }
 
-/// The environment of the command: four standard variables, and those named with `--pass-env`.
-fn variables(arguments: &Attest, work: &Path) -> Vec<(String, String)> {
-    let variable = environment::text;
-    let folder = |name: &str| work.join(name).to_string_lossy().into_owned();
-    let mut variables = vec![
-        ("HOME".to_owned(), folder("home")),
-        ("LANG".to_owned(), "C.UTF-8".to_owned()),
-        ("PATH".to_owned(), variable("PATH").unwrap_or_else(|| PATH.to_owned())),
-        ("TMPDIR".to_owned(), folder("tmp")),
-    ];
-    for name in &arguments.pass_env {
-        if let Some(value) = variable(name) {
-            variables.retain(|(known, _)| known != name);
-            variables.push((name.clone(), value));
-        }
-    }
-    variables.sort();
-    variables
-}
-
-/// Digest of the environment, without the temporary folder of this run.
-fn environment_digest(variables: &[(String, String)], work: &Path) -> Digest {
-    let work = work.to_string_lossy();
-    let lines: Vec<String> =
-        variables.iter().map(|(name, value)| format!("{name}={}", value.replace(&*work, ""))).collect();
-    Digest::of(&lines.to_canonical())
-}
-
-/// Runs the script in the checkout `tree`, with its output in the file `log`. Afterwards kills all of its processes.
-/// `work` is the temporary folder of this run.
-async fn execute(
-    arguments: &Attest,
-    script: &Script,
-    children: &Children,
-    work: &Path,
-    tree: &Path,
-    log: &Path,
-) -> Result<Run, Failure> {
-    children.adopt_orphans()?;
-    let output = File::create(log).map_err(|error| failed("create the log", &error))?;
-    let errors = output.try_clone().map_err(|error| failed("share the log", &error))?;
-    let variables = variables(arguments, work);
+/// Runs the command in the sandbox, on a copy of the checkout `tree`.
+async fn execute(arguments: &Attest, script: &Script, sandbox: &dyn Sandbox, tree: &Path) -> Result<Run, Failure> {
+    let time_limit = Duration::from_secs(arguments.time_limit);
+    let task = Task { tree, command: &arguments.command, time_limit, cache: Cache::None, artifacts: None, build: None };
     let started_at = world::now_unix_ms();
-    let mut child = tokio::process::Command::new("/bin/sh")
-        .args(["-c", &script.text])
-        .current_dir(tree)
-        .env_clear()
-        .envs(variables.iter().cloned())
-        .stdin(Stdio::null())
-        .stdout(output)
-        .stderr(errors)
-        .process_group(0)
-        .spawn()
-        .map_err(|error| failed("start /bin/sh", &error))?;
-    let shell = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
-    let reap = || children.reap_orphans(shell);
-    let end = wait(&mut child, log, arguments.time_limit, reap).await;
-    // Read this before the next step, which kills any pipe that still runs in the background. A command that is killed
-    // there must not count as a failure.
-    let failed_writer = script.failed_writer();
-    // Kill processes that the command left running. They could still write to the log, which is hashed next.
-    children.end(shell).await;
-    let ended_at = world::now_unix_ms().max(started_at);
-    let end = match (cut_log(log)?, end?, failed_writer?) {
-        (Some(bytes), ..) => CommandEnd::LogLimit(bytes),
-        (None, CommandEnd::Exit(status), Some(writer)) if status.success() => CommandEnd::FailedInPipe(writer),
-        (None, end, _) => end,
-    };
-    Ok(Run {
-        end,
-        started_at,
-        ended_at,
-        environment: environment_digest(&variables, work),
-        log: file::read_at_most(log, LOG_BYTES_MAX)?,
-    })
-}
-
-/// Waits for at most `seconds` until the command ends. Calls `meanwhile` at intervals.
-async fn wait(
-    child: &mut tokio::process::Child,
-    log: &Path,
-    seconds: u64,
-    meanwhile: impl Fn(),
-) -> Result<CommandEnd, Failure> {
     let begun = world::Monotonic::now();
-    let limit = Duration::from_secs(seconds);
-    loop {
-        let left = limit.saturating_sub(begun.elapsed());
-        if let Ok(status) = world::timeout(left.min(LOG_CHECK_INTERVAL), child.wait()).await {
-            let status = status.map_err(|error| failed("wait for the command", &error))?;
-            return Ok(CommandEnd::Exit(status));
-        }
-        if begun.elapsed() >= limit {
-            return Ok(CommandEnd::TimeLimit(seconds));
-        }
-        if let Some(bytes) = size_if_too_large(log) {
-            return Ok(CommandEnd::LogLimit(bytes));
-        }
-        meanwhile();
-    }
-}
-
-/// The size of the log, if it is too large.
-fn size_if_too_large(log: &Path) -> Option<u64> {
-    let bytes = fs::metadata(log).ok()?.len();
-    (bytes > LOG_BYTES_MAX).then_some(bytes)
-}
-
-/// Truncates the log to the limit. Returns its former size, or `None` if the log was within the limit.
-fn cut_log(log: &Path) -> Result<Option<u64>, Failure> {
-    let bytes = size_if_too_large(log);
-    if bytes.is_some() {
-        let file = File::options().write(true).open(log);
-        let cut = file.and_then(|it| it.set_len(LOG_BYTES_MAX));
-        cut.map_err(|error| failed("cut the log", &error))?;
-    }
-    Ok(bytes)
+    let ended = sandbox.run(task).await?;
+    let ended_at = world::now_unix_ms().max(started_at);
+    let end = match (ended.status, script.failed_writer(&ended.log)) {
+        (Ok(status), Some(writer)) if !status.success() => CommandEnd::FailedInPipe(writer),
+        (Ok(status), _) => CommandEnd::Exit(status),
+        (Err(_), _) if begun.elapsed() >= time_limit => CommandEnd::TimeLimit(arguments.time_limit),
+        (Err(reason), _) => CommandEnd::Stopped(reason),
+    };
+    Ok(Run { end, started_at, ended_at, environment: ended.environment, log: ended.log })
 }
 
 fn findings(run: &Run, expect: Option<&str>) -> GateFindingsV1 {
@@ -495,7 +392,7 @@ fn findings(run: &Run, expect: Option<&str>) -> GateFindingsV1 {
     let exit_code = match &run.end {
         CommandEnd::Exit(status) => status.code().and_then(|code| u64::try_from(code).ok()),
         CommandEnd::FailedInPipe(writer) => Some(writer.code.into()),
-        CommandEnd::TimeLimit(_) | CommandEnd::LogLimit(_) | CommandEnd::Stopped(_) => None,
+        CommandEnd::TimeLimit(_) | CommandEnd::Stopped(_) => None,
     };
     GateFindingsV1 {
         verdict,
@@ -525,7 +422,6 @@ fn advice(end: &CommandEnd, log: &[u8]) -> Option<String> {
             format!("{condition}, write {{ {command} || true; }} in the pipe")
         }
         CommandEnd::TimeLimit(_) => "allow more seconds with --time-limit".to_owned(),
-        CommandEnd::LogLimit(_) => "let the command print less".to_owned(),
     })
 }
 
@@ -540,9 +436,6 @@ fn judge(end: &CommandEnd, has_output: bool, has_expected_text: bool) -> (GateVe
     let status = match end {
         CommandEnd::TimeLimit(seconds) => {
             return failed(format!("stopped at the time limit of {seconds} s"));
-        }
-        CommandEnd::LogLimit(bytes) => {
-            return failed(format!("stopped: the log has {bytes} bytes, but the limit is {LOG_BYTES_MAX}"));
         }
         CommandEnd::FailedInPipe(FailedWriter { command, code }) => {
             return failed(format!("exit code {code} inside a pipe: {command}"));
@@ -603,19 +496,9 @@ mod tests {
             (exit(127), true, true, GateVerdict::Failed),
             (CommandEnd::Exit(ExitStatus::from_raw(9)), true, true, GateVerdict::Failed),
             (CommandEnd::TimeLimit(1), true, true, GateVerdict::Failed),
-            (CommandEnd::LogLimit(1), true, true, GateVerdict::Failed),
         ];
         for (end, wrote, found, expected) in table {
             assert_eq!(judge(&end, wrote, found).0, expected, "{end:?} {wrote} {found}");
         }
-    }
-
-    #[test]
-    fn the_environment_digest_ignores_temporary_folders() {
-        let variables = |work: &str| vec![("HOME".to_owned(), format!("{work}/home"))];
-        let digest = |work| environment_digest(&variables(work), Path::new(work));
-        assert_eq!(digest("/tmp/a"), digest("/tmp/b"));
-        let other = vec![("HOME".to_owned(), "/srv".to_owned())];
-        assert_ne!(digest("/tmp/a"), environment_digest(&other, Path::new("/tmp/a")));
     }
 }

@@ -27,7 +27,7 @@ use crate::escape;
 use crate::failure::{Failure, FailureCause, refused};
 use crate::progress::{Progress, Reporter};
 use crate::services::attest::isolated::Workspace;
-use crate::services::attest::{self, Attest, Cache, DedicatedProcess, Sandbox};
+use crate::services::attest::{self, Attest, Cache, DedicatedProcess, OpenSandbox, Sandbox};
 use crate::work::mission::facts::{MissionFacts, fetch_head};
 use crate::work::mission::question::current_branch;
 use crate::work::mission::target::{self, Seen, Sources};
@@ -45,7 +45,7 @@ pub struct Verify {
     pub commit: Option<String>,
     /// File for the full output of the command. Default: mission-M.log in the current folder.
     pub log: Option<PathBuf>,
-    /// Environment variables to pass to the command. All others are removed.
+    /// The caller's variables that the command gets. The sandbox withholds a login even so.
     pub pass_env: Vec<String>,
     /// How long the command may run, in seconds.
     pub time_limit: u64,
@@ -63,11 +63,16 @@ pub struct Verify {
 
 impl Client {
     /// Verifies the current claim of a mission as a runner. If the contract has a command, the command runs as a check,
-    /// without a sandbox.
+    /// in the sandbox of `open`.
     ///
     /// # Errors
     /// [`Failure`] if the claim does not hold, or if the runner cannot check it.
-    pub async fn verify_mission(&self, request: &Verify, _: DedicatedProcess) -> Result<MissionChanged, Failure> {
+    pub async fn verify_mission(
+        &self,
+        request: &Verify,
+        open: OpenSandbox,
+        _: DedicatedProcess,
+    ) -> Result<MissionChanged, Failure> {
         let client = &self.for_call().await?;
         let signer = client.signer_by_genesis().await?;
         let facts = MissionFacts::fetch(client, request.mission).await?;
@@ -75,7 +80,7 @@ impl Client {
         let (contract, claimed) = to_verify(&facts, contract, &signer)?;
         let claim = Verification { client, arguments: request, signer, facts, contract, claimed };
         let found = match claim.contract.method {
-            ProofMethod::Command => claim.check_command().await?,
+            ProofMethod::Command => claim.check_command(open).await?,
             _ => claim.read().await?,
         };
         claim.record(found).await
@@ -208,8 +213,8 @@ impl Verification<'_> {
         Ok(Found::Proof(RunnerEvidence::Readback(self.seal(&record))))
     }
 
-    /// Runs the contract's command on the claimed commit, with the rights of the caller.
-    async fn check_command(&self) -> Result<Found, Failure> {
+    /// Runs the contract's command on the claimed commit, as `gate attest` does.
+    async fn check_command(&self, open: OpenSandbox) -> Result<Found, Failure> {
         let client = self.client;
         let arguments = self.arguments;
         let facts = &self.facts;
@@ -229,10 +234,9 @@ impl Verification<'_> {
             client.reporter().notice(format!("no person has confirmed the command of {}: {command}", contract.place));
         }
         let attest = self.attest(repo, &commit)?;
-        let reporter = client.reporter();
-        let destination = reporter.destination(&log)?;
+        let destination = client.reporter().destination(&log)?;
         let command = contract.target.clone();
-        let checked = attest::check(&attest, command, self.landed(), &self.signer, &destination, reporter).await?;
+        let checked = attest::check(client, &attest, command, self.landed(), &self.signer, &destination, open).await?;
         Ok(match checked.passed(&log) {
             Ok(()) => Found::Proof(RunnerEvidence::Receipt(self.seal(&checked.receipt))),
             Err(failure) => Found::Failure(Box::new(checked.receipt), failure),

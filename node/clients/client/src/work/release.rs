@@ -16,6 +16,7 @@ mod drive;
 mod folder;
 mod order;
 mod packages;
+mod packed;
 mod record;
 mod sandboxed;
 mod stage;
@@ -36,6 +37,7 @@ use crate::answer::ReleaseReport;
 use crate::client::Client;
 use crate::failure::{Failure, Unsuccessful};
 use crate::git::{Git, ObjectId};
+use crate::services::attest::OpenSandbox;
 use crate::work::call::transfer::Store;
 use crate::work::mission::facts::{candidates, fetch_brief, fetch_live, fetch_state, fetch_unproven_brief};
 use brief::Brief;
@@ -70,6 +72,8 @@ pub struct NewRelease {
     /// A folder that [`Client::save_release`] has written. If the effector has lost files, a repeated command sends
     /// them again from this folder.
     pub saved: Option<PathBuf>,
+    /// Opens the sandbox for a brief with `build` and without `builders`.
+    pub open_sandbox: OpenSandbox,
 }
 
 impl Client {

@@ -1,7 +1,4 @@
-//! Ends all processes of a check: when its command has ended, and when a signal cancels the check.
-//!
-//! A test runner may give each test a process group of its own, and a daemon leaves its parent. So this process adopts
-//! the command's orphans, and finds its descendants among all processes.
+//! Ends all processes of a check when a signal cancels the check, so that the caller can remove its checkout.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,8 +8,8 @@ use futures::future::select_all;
 use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::platform::{self, Process};
-use redlatch_base::world::{self, Monotonic};
-use rustix::process::{self, Pid, Signal, WaitOptions};
+use redlatch_base::world;
+use rustix::process::{self, Pid, Signal};
 use tokio::signal::unix::{self, SignalKind};
 
 use super::failed;
@@ -20,8 +17,6 @@ use crate::failure::Failure;
 
 /// Pause between two searches for processes that still run.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// How long killed processes may take to end. A process that waits for a broken disk never ends.
-const END_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The processes that this process starts for one check.
 pub(super) struct Children {
@@ -72,45 +67,11 @@ impl Children {
         }
     }
 
-    /// Adopts orphans from now on. Call it only after git has run, so that git's helpers, such as a shared ssh
-    /// connection, are not adopted and can keep running.
-    ///
-    /// # Errors
-    /// [`Failure`] if the check is cancelled, or if the system refuses.
-    pub(super) fn adopt_orphans(&self) -> Result<(), Failure> {
-        self.check_not_cancelled()?;
-        platform::adopt_orphans().map_err(|error| failed("adopt the command's processes", &error))
-    }
-
-    /// Reaps the adopted processes that have ended, as init would. Skips `shell`, because the caller waits for it.
-    pub(super) fn reap_orphans(&self, shell: Option<Pid>) {
-        for it in descendants(&self.inherited) {
-            if it.is_zombie && Some(it.id) != shell {
-                process::waitpid(Some(it.id), WaitOptions::NOHANG)
-                    .ignore("fails if the process has another parent, which then reaps it");
-            }
+    /// Sends SIGKILL to all descendants.
+    fn kill(&self) {
+        for it in descendants(&self.inherited).iter().filter(|it| !it.is_zombie) {
+            process::kill_process(it.id, Signal::KILL).ignore("fails only if the process has ended");
         }
-    }
-
-    /// Kills the shell with all its descendants, and waits until they have ended.
-    pub(super) async fn end(&self, shell: Option<Pid>) {
-        if let Some(group) = shell {
-            process::kill_process_group(group, Signal::KILL).ignore("fails if the group has no processes any more");
-        }
-        let begun = Monotonic::now();
-        while self.kill() && begun.elapsed() < END_TIMEOUT {
-            world::sleep(POLL_INTERVAL).await;
-        }
-        self.reap_orphans(shell);
-    }
-
-    /// Sends SIGKILL to all descendants. Returns whether any of them was still running.
-    fn kill(&self) -> bool {
-        let mut was_running = false;
-        for it in descendants(&self.inherited) {
-            was_running |= process::kill_process(it.id, Signal::KILL).is_ok() && !it.is_zombie;
-        }
-        was_running
     }
 
     /// Says that the caller has cleaned up. A later signal ends this process at once.
@@ -119,10 +80,6 @@ impl Children {
     /// [`Failure`] if the check was cancelled.
     pub(super) fn finish(&self) -> Result<(), Failure> {
         self.is_finished.store(true, Ordering::SeqCst);
-        self.check_not_cancelled()
-    }
-
-    fn check_not_cancelled(&self) -> Result<(), Failure> {
         if self.is_cancelled.load(Ordering::SeqCst) {
             let text = "a signal has cancelled the check: its command is ended, and nothing is signed";
             return Err(Failure::new(ExitCode::Error, text));

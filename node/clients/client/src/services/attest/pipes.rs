@@ -13,25 +13,24 @@
 //! so the writer runs to its end, and its real exit code is known.
 
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use redlatch_base::file;
-
-use super::LOG_BYTES_MAX;
 use super::shell::outline;
 use crate::failure::Failure;
 
+/// How much of a writer's output is discarded after its reader has ended. The writer then dies of SIGPIPE.
+const DRAINED_BYTES_MAX: u64 = 256 << 20;
+/// Begins the last line of the log if only a writer has failed. The writer's index and its exit code follow.
+const WRITER_FAILED: &str = "redlatch: a command inside a pipe has failed: writer ";
 /// Programs that run the text after `-c` as a command.
 const SHELLS: [&str; 6] = ["sh", "ash", "bash", "dash", "ksh", "zsh"];
 
 /// A command line, prepared for `/bin/sh`.
 pub(super) struct Script {
     /// The text that the shell runs.
-    pub(super) text: String,
+    text: String,
     /// The commands that write into a pipe.
     writers: Vec<String>,
-    /// File with a line for each failure: the writer's index and its exit code.
-    record: PathBuf,
 }
 
 /// A command that failed inside a pipe.
@@ -42,7 +41,8 @@ pub(super) struct FailedWriter {
 }
 
 impl Script {
-    /// Prepares a line. The shell creates the file `record` if a command fails inside a pipe.
+    /// Prepares a line. If a command fails inside a pipe, the shell adds a line to the file `record`, with the
+    /// writer's index and its exit code.
     pub(super) fn new(line: &str, record: &Path) -> Result<Script, Failure> {
         let mut writers = Vec::new();
         let mut insertions = Vec::new();
@@ -81,23 +81,19 @@ impl Script {
         if !insertions.is_empty() {
             text.insert_str(0, &functions(record));
         }
-        Ok(Script { text, writers, record: record.to_owned() })
+        Ok(Script { text, writers })
     }
 
-    /// The first command that has failed inside a pipe.
-    pub(super) fn failed_writer(&self) -> Result<Option<FailedWriter>, Failure> {
-        let Some(bytes) = file::read_if_exists(&self.record)? else {
-            return Ok(None);
-        };
-        let text = String::from_utf8_lossy(&bytes);
-        let mut numbers = text.split_whitespace();
-        let writer = numbers.next().and_then(|it| it.parse::<usize>().ok());
-        let command = writer.and_then(|it| self.writers.get(it));
-        // The file itself proves a failure, even if a full disk has cut its text.
-        Ok(Some(FailedWriter {
-            command: command.cloned().unwrap_or_default(),
-            code: numbers.next().and_then(|it| it.parse().ok()).unwrap_or(1),
-        }))
+    /// The first command that has failed inside a pipe, from the log of [`self_checking`]. The command can forge that
+    /// log, so use the result only to explain a failure.
+    pub(super) fn failed_writer(&self, log: &[u8]) -> Option<FailedWriter> {
+        let log = String::from_utf8_lossy(log);
+        let (_, numbers) = log.lines().next_back()?.rsplit_once(WRITER_FAILED)?;
+        let (index, code) = numbers.split_once(", exit code ")?;
+        Some(FailedWriter {
+            command: self.writers.get(index.parse::<usize>().ok()?)?.clone(),
+            code: code.parse().ok()?,
+        })
     }
 }
 
@@ -107,7 +103,7 @@ fn functions(record: &Path) -> String {
     format!(
         "redlatch_at_end() {{ trap \"$2\" EXIT; return \"$1\"; }}; \
          redlatch_record() {{ [ \"$1\" = 0 ] || echo \"$2 $1\" >>'{record}' || kill -9 $$; }}; \
-         redlatch_drain() {{ command -p head -c {LOG_BYTES_MAX} >/dev/null || :; }}; "
+         redlatch_drain() {{ command -p head -c {DRAINED_BYTES_MAX} >/dev/null || :; }}; "
     )
 }
 
@@ -176,7 +172,8 @@ pub fn self_checking(line: &str, record: &Path) -> Result<String, Failure> {
     let script = Script::new(line, record)?;
     let record = record.to_string_lossy().replace('\'', r"'\''");
     Ok(format!(
-        "(\n{}\n); code=$?\nif [ $code = 0 ] && [ -e '{record}' ]; then echo 'redlatch: a command inside a pipe has failed'; code=1; fi\nexit $code",
+        "(\n{}\n); code=$?\nif [ $code = 0 ] && [ -e '{record}' ]; then read -r writer code <'{record}'; \
+         echo \"{WRITER_FAILED}$writer, exit code $code\"; code=1; fi\nexit $code",
         script.text
     ))
 }
@@ -187,13 +184,16 @@ mod tests {
 
     use super::*;
 
-    /// Whether the shell succeeds, and the exit code of the first command that failed inside a pipe.
+    /// Whether the shell succeeds, and the exit code of the first command that failed inside a pipe even so.
     fn run(shell: &str, line: &str) -> (bool, Option<u8>) {
         let folder = tempfile::tempdir().expect("a folder");
         let script = Script::new(line, &folder.path().join("it's")).expect(line);
-        let ran = Command::new(shell).args(["-c", &script.text]).output();
-        let failed = script.failed_writer().expect("readable");
-        (ran.expect(shell).status.success(), failed.map(|it| it.code))
+        let checking = self_checking(line, &folder.path().join("it's too")).expect(line);
+        let [ran, checked] =
+            [&script.text, &checking].map(|it| Command::new(shell).arg("-c").arg(it).output().expect(shell));
+        let failed = script.failed_writer(&checked.stdout);
+        assert_eq!(checked.status.success(), ran.status.success() && failed.is_none(), "{line}");
+        (ran.status.success(), failed.map(|it| it.code))
     }
 
     #[test]
@@ -215,7 +215,7 @@ mod tests {
             ("! seq 200000 | grep -q x", true, None),
             ("if seq 200000 | grep -q 1; then exit 1; fi", false, None),
             ("{ seq 200000; exit 5; } | head -1", true, Some(5)),
-            ("! { echo a; false; } | grep -q a", false, Some(1)),
+            ("! { echo a; false; } | grep -q a", false, None),
             ("! false | grep -q a", true, Some(1)),
             ("yes | head -1 | cat", true, None),
             ("cat /dev/zero | head -c 1", true, Some(141)),

@@ -34,8 +34,8 @@ const GUIDE: &str = "docs/guides/releases.md explains the brief";
 pub(super) struct Brief {
     /// Name of the product, and of the effector's action. Required.
     name: String,
-    /// The command that builds, in one line. It runs in a fresh checkout with `$REDLATCH_VERSION`. Without `builders`,
-    /// it runs with your account and variables. Without `build`, the files must be below the current folder already.
+    /// The command that builds, in one line. It runs in the sandbox, in a fresh checkout with `$REDLATCH_VERSION`:
+    /// without `builders`, on your machine. Without `build`, the files must be below the current folder already.
     pub(super) build: Option<String>,
     /// How many runners build the release. All of them must get the same bytes. Default: the agent builds.
     builders: Option<u64>,
@@ -66,7 +66,7 @@ pub(super) struct Brief {
     /// The hosts of the providers that see the code. With this key, named reviewers need not be running yet. Default:
     /// what the reviewers announce.
     hosts: Option<Vec<String>>,
-    /// Seconds for each release gate and for the review. Default: 1800.
+    /// Seconds for the build, for each release gate and for the review. Default: 1800.
     time_limit: Option<u64>,
     /// Seconds for each channel before the journal calls a founder.
     pub(super) deadline: Option<u64>,
@@ -241,7 +241,8 @@ impl Brief {
         }
     }
 
-    fn build_by(&self, builders: u64) -> Result<Box<ReleaseBuildV1>, Failure> {
+    /// The build that the file describes, for this number of builders.
+    pub(super) fn build_by(&self, builders: u64) -> Result<Box<ReleaseBuildV1>, Failure> {
         let path = |key: &str, it: &str| one_line(key, it.trim_start_matches("./"));
         let command =
             self.build.as_deref().ok_or_else(|| Failure::usage("builders needs the command `build`").hint(GUIDE))?;

@@ -2,29 +2,28 @@
 //! to the effector.
 //!
 //! The brief selects one of three ways. With `builders`, runners build (see `order`). With only `build`, this process
-//! runs the command in a fresh checkout. With neither, the files must exist already. Besides the artifacts, a release
-//! has an SBOM (the list of its components), a rollback plan, and a *provenance*, which this module writes to say how
-//! the files were built.
+//! runs the command as a runner would, in a sandbox on this machine. With neither, the files must exist already.
+//! Besides the artifacts, a release has an SBOM (the list of its components), a rollback plan, and a *provenance*,
+//! which this module writes to say how the files were built.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
-use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world;
 use redlatch_link::attestation::STATEMENT;
 use redlatch_types::pattern::Pattern;
-use redlatch_types::records::{BadRelease, BuildOrderV1, GitRef, ManifestV1, ReleaseFileV1, Text};
+use redlatch_types::records::{
+    BadRelease, BuildOrderV1, GateVerdict, GitRef, ManifestV1, ProtectionV1, ReleaseFileV1, Text,
+};
 use redlatch_types::{Bytes, SubjectId};
 use serde_json::{Value, json};
 
 use super::brief::Brief;
-use super::{NewRelease, order};
+use super::{NewRelease, order, packed};
+use crate::checkout;
 use crate::checkout::lfs::{POINTER_BYTES_LIMIT, Pointer};
-use crate::checkout::{self, tags};
 use crate::client::Client;
 use crate::clone::{self, Remote};
 use crate::environment::blocking;
@@ -33,14 +32,11 @@ use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
 use crate::landed::not_landed;
 use crate::progress::Reporter;
-use crate::services::attest::self_checking;
+use crate::services::attest::isolated::Workspace;
+use crate::services::attest::{Attest, Cache, OpenSandbox, SandboxRequest};
 use crate::work::call::transfer::Store;
 
 const PROVENANCE_FILE: &str = "provenance.intoto.json";
-/// How often the build's new output is shown.
-const OUTPUT_INTERVAL: Duration = Duration::from_millis(200);
-/// A longer line of the build's output is shown in parts.
-const LINE_BYTES_MAX: u64 = 4_096;
 /// Most bytes of an SBOM.
 const SBOM_BYTES_MAX: u64 = 64 << 20;
 
@@ -70,7 +66,7 @@ pub(super) async fn candidate(
     // Ask the effector for the action that promotes this release. If it has none, this fails before the build.
     let definition_digest = store.promoter(&terms.name).await?;
     let source = request.source.as_path();
-    let (commit_id, format) = &commit;
+    let (commit_id, _) = &commit;
     let id = Bytes(commit_id.bytes().to_vec());
     let mut order =
         BuildOrderV1 { terms: terms.clone(), version, commit: id, definition_digest, created_at: world::now_unix_ms() };
@@ -82,27 +78,22 @@ pub(super) async fn candidate(
     let url = clone::url(&clone, &remote.address);
     // The head is not needed. The call fails if the branch is not protected.
     client.protected_head(&terms.branch).await?;
-    let fresh = fetch_landed(work.path(), &url, &terms.branch, &commit, reporter)?;
+    check_landed(work.path(), &url, &terms.branch, &commit, reporter)?;
     if terms.build_optional.is_some() {
         return Box::pin(order::built(client, agent, order, &url, request.wait)).await;
     }
-    let root = match &brief.build {
-        Some(command) => {
+    let root = match brief.build {
+        Some(_) => {
             reporter.notice(format!("building commit {commit_id}"));
             let protection = rules.constitution.protection_of(&remote.name);
-            if let Some(note) = tags::add(&fresh, &url, commit_id, |it| protection.covers(it))? {
-                reporter.notice(note);
-            }
-            checkout::check_out_for_build(&fresh, &url, commit_id, *format)?;
-            run(command, fresh.folder(), work.path(), &order.version, reporter).await?;
-            fresh.folder()
+            Box::pin(build_here(client, brief, &order, &url, protection, work.path(), request.open_sandbox)).await?
         }
-        None => source,
+        None => source.to_owned(),
     };
     // The effector's action may have changed during the build.
     order.definition_digest = store.promoter(&terms.name).await?;
     let builder = Builder { id: builder_id(client, agent), is_isolated: false };
-    let (manifest, files) = blocking(|| manifest_of(order, brief, root, work.path(), &builder))?;
+    let (manifest, files) = blocking(|| manifest_of(order, brief, &root, work.path(), &builder))?;
     for (file, path) in files {
         reporter.notice(format!("sending {}, {} bytes", file.name, file.bytes));
         store.put(&file, &path).await?;
@@ -143,58 +134,59 @@ pub(super) fn manifest_of(
 }
 
 /// Fetches the branch into a new clone below `work`. Refuses a commit that has not landed there.
-fn fetch_landed(
+fn check_landed(
     work: &Path,
     url: &str,
     branch: &GitRef,
     (commit, format): &(ObjectId, ObjectFormat),
     reporter: &Reporter,
-) -> Result<Git, Failure> {
+) -> Result<(), Failure> {
     let tree = work.join("tree");
     let landed = "refs/landed";
     file::create_private_folder(&tree)?;
     let git = Git::init(&tree, *format)?;
     checkout::fetch(&tree, url, &format!("{}:{landed}", branch.reference), reporter)?;
     let [id, head] = [commit, &git.resolve(landed, *format)?].map(|it| Bytes(it.bytes().to_vec()));
-    if git.has_landed(&id, &head)? { Ok(git) } else { Err(not_landed(&commit.to_string(), branch)) }
+    if git.has_landed(&id, &head)? { Ok(()) } else { Err(not_landed(&commit.to_string(), branch)) }
 }
 
-/// Runs the build in `tree`. The output is read from a file and not from a pipe, because a daemon that the build starts
-/// would keep a pipe open.
-async fn run(line: &str, tree: &Path, work: &Path, version: &Text, reporter: &Reporter) -> Result<(), Failure> {
-    let failed = |error: std::io::Error| Failure::new(ExitCode::Error, format!("cannot run the build: {error}"));
-    let log = tempfile::NamedTempFile::new_in(work).map_err(failed)?;
-    let mut output = BufReader::new(log.reopen().map_err(failed)?);
-    let writer = || log.as_file().try_clone().map_err(failed);
-    let mut child = tokio::process::Command::new("/bin/sh")
-        .arg("-c")
-        .arg(self_checking(line, &work.join("pipes"))?)
-        .current_dir(tree)
-        .env("REDLATCH_VERSION", version.as_str())
-        .stdin(Stdio::null())
-        .stdout(writer()?)
-        .stderr(writer()?)
-        .kill_on_drop(true)
-        .spawn()
-        .map_err(failed)?;
-    let status = loop {
-        let ended = world::timeout(OUTPUT_INTERVAL, child.wait()).await;
-        let mut line = Vec::new();
-        while (&mut output).take(LINE_BYTES_MAX).read_until(b'\n', &mut line).map_err(failed)? > 0 {
-            let plain = crate::logs::without_colours(&String::from_utf8_lossy(&line));
-            reporter.notice(format!("  | {}", escape::line(plain.trim_end())));
-            line.clear();
-        }
-        if let Ok(status) = ended {
-            break status.map_err(failed)?;
-        }
-    };
-    if status.success() {
-        Ok(())
-    } else {
-        Err(Failure::new(ExitCode::Error, format!("the build has failed with {status}"))
-            .hint("it runs in a fresh checkout, which has only the files of the commit"))
+/// Builds the commit in a sandbox on this machine, after the setup of the repository's check. Shows the log, and
+/// returns the folder below `work` that has the built files.
+async fn build_here(
+    client: &Client,
+    brief: &Brief,
+    order: &BuildOrderV1,
+    url: &str,
+    protection: ProtectionV1,
+    work: &Path,
+    open: OpenSandbox,
+) -> Result<PathBuf, Failure> {
+    let build = brief.build_by(1)?;
+    let terms = &order.terms;
+    let repository = &terms.branch.repository;
+    let check_terms = client.terms_with_setup(repository, |_| true).await?;
+    let setup = check_terms.setup_optional.as_ref().map_or("", |it| it.as_str());
+    let sandbox = open(&SandboxRequest { setup, ..SandboxRequest::of(client, work, build.command.as_str()) })?;
+    let commit = hex::encode(&order.commit.0);
+    let attest = Attest::of(terms.name.clone(), repository, url, &commit, &build.command, terms.time_limit_seconds);
+    let mut workspace = Workspace::fetch(&*sandbox, &attest)?;
+    workspace.protection = Some(protection);
+    workspace.terms = check_terms;
+    packed::prepare(&mut workspace, &build, &order.version)?;
+    let (receipt, log) = workspace.run(None, None, Cache::None).await?;
+    client.restart_deadline();
+    for line in crate::logs::without_colours(&String::from_utf8_lossy(&log)).lines() {
+        client.reporter().notice(format!("  | {}", escape::line(line.trim_end())));
     }
+    let found = receipt.verdict_and_findings;
+    if found.verdict != GateVerdict::Passed {
+        let findings = Vec::from_iter(found.findings.iter().map(Text::as_str)).join("; ");
+        return Err(Failure::new(ExitCode::Error, format!("the build has failed: {findings}"))
+            .hint("it runs in a sandbox, without the network and without your own files and variables"));
+    }
+    let root = work.join("files");
+    blocking(|| packed::extract(&packed::output_of(&workspace), &root))?;
+    Ok(root)
 }
 
 /// Finds and hashes the brief's files below `root`. Returns the artifacts, and the pair of SBOM and rollback plan.

@@ -1,46 +1,39 @@
 //! A runner's build of a release, for a *build order* that an agent has put into the journal.
 //!
-//! The build command is not trusted. So a script in the sandbox packs the built files into one output file, and the
-//! runner unpacks and hashes them outside the sandbox. The first runner that builds sends the files to the effector.
-//! Each later runner only checks that it gets the same bytes.
+//! The first runner that builds sends the files to the effector. Each later runner only checks that it gets the same
+//! bytes.
 //!
 //! ```text
 //!   proven order ─▶ landed commit ─▶ sandbox ─▶ PATH \0 SIZE \0 CONTENT … ─▶ manifest ─┬─ first: files to the effector
 //!                                                                                     └─ later: compare with the first
 //! ```
 
-use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, Read};
-use std::path::{Component, Path};
+use std::io::{self, Read};
+use std::path::Path;
 use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
-use redlatch_base::file::{self, Access, FileError};
+use redlatch_base::file::{self, FileError};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
-use redlatch_types::limits::RELEASE_LISTED_MAX;
 use redlatch_types::records::{BuildOrderV1, EvidenceActV1, GateVerdict, ManifestV1, ReleaseBuildV1, Text};
 use redlatch_types::{Digest, SubjectId};
 
 use super::brief::Brief;
 use super::build::{Builder, Found, builder_id, manifest_of};
 use super::order::builds;
+use super::packed;
 use crate::client::Client;
 use crate::environment::blocking;
 use crate::failure::Failure;
 use crate::landed::not_landed;
 use crate::services::attest::isolated::Workspace;
-use crate::services::attest::{Attest, BuildOutput, Cache, Sandbox};
+use crate::services::attest::{Attest, Cache, Sandbox};
 use crate::services::duty::{through_outage, unproven};
 use crate::work::call::transfer::Store;
 
-/// Most files in the output. This is more than a release may list, because a file appears once for each pattern that
-/// matches it.
-const ENTRIES_MAX: usize = 4 * RELEASE_LISTED_MAX;
-/// Most bytes of a path or a size in the output.
-const FIELD_BYTES_MAX: u64 = 2_048;
 /// A disk counts as full if this many bytes cannot be written to it.
 const FREE_BYTES_MIN: u64 = 4 << 20;
 /// How long a failed upload is repeated. The effector may learn of an order later than this runner.
@@ -117,13 +110,9 @@ impl ProvenBuild {
             Err(failure) if failure.code == ExitCode::Usage => Some(failure),
             Err(failure) => return Err(failure),
         };
-        let output = workspace.folder.path().join("output");
-        file::create_file(&output, b"", Access::Private)?;
+        let output = packed::output_of(&workspace);
         if obstacle.is_none() {
-            let time = workspace.git().line(&["log", "-1", "--format=%ct", commit.as_str()])?;
-            let variables = [("REDLATCH_VERSION", self.order.version.to_string()), ("SOURCE_DATE_EPOCH", time)];
-            let variables = variables.map(|(name, value)| (name.to_owned(), value)).into();
-            workspace.build = Some(BuildOutput { file: output.clone(), script: packing(build), variables });
+            packed::prepare(&mut workspace, build, &self.order.version)?;
         }
         let (receipt, log) = workspace.run(None, obstacle, Cache::None).await?;
         let found = receipt.verdict_and_findings;
@@ -165,8 +154,7 @@ impl ProvenBuild {
         let root = work.join("files");
         file::create_private_folder(&work)?;
         let (this_build, files) = blocking(|| {
-            let packed = BufReader::new(File::open(output).map_err(FileError::io("read", output))?);
-            unpack(packed, &root).map_err(|it| Failure::usage(format!("cannot read the files of the build: {it}")))?;
+            packed::extract(output, &root)?;
             manifest_of(self.order.clone(), &Brief::of_build(build), &root, &work, builder)
         })?;
         if let Some((_, first)) = &self.first {
@@ -222,50 +210,6 @@ fn check_same(first: &ManifestV1, this_build: &ManifestV1) -> Result<(), Failure
     }
 }
 
-/// The shell script that packs the brief's files into the output, each as path, size and content. The paths are quoted
-/// so that the shell expands only `*` and `?`.
-fn packing(build: &ReleaseBuildV1) -> String {
-    let quoted =
-        |it: &Text| format!("'{}'", it.as_str().replace('\'', r"'\''").replace('*', "'*'").replace('?', "'?'"));
-    let paths = Vec::from_iter(build.paths().map(quoted)).join(" ");
-    format!(
-        r#"for it in {paths}; do
-    [ ! -f "$it" ] || {{ printf '%s\000' "$it" "$(wc -c <"$it")" && cat <"$it"; }} || exit
-done >"$REDLATCH_OUTPUT" && echo 'redlatch: the command has passed'"#
-    )
-}
-
-/// Reads a path or a size, which ends with a zero byte.
-fn field(packed: &mut impl BufRead) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    packed.take(FIELD_BYTES_MAX).read_until(0, &mut bytes)?;
-    if bytes.pop() != Some(0) {
-        return Err(io::ErrorKind::InvalidData.into());
-    }
-    String::from_utf8(bytes).map_err(io::Error::other)
-}
-
-/// Unpacks the output of the `packing` script. The output is untrusted, so this writes only plain files, and only below
-/// `root`.
-fn unpack(mut packed: impl BufRead, root: &Path) -> io::Result<()> {
-    for _ in 0..=ENTRIES_MAX {
-        if packed.fill_buf()?.is_empty() {
-            return Ok(());
-        }
-        let name = field(&mut packed)?;
-        if name.is_empty() || !Path::new(&name).components().all(|it| matches!(it, Component::Normal(_))) {
-            return Err(io::Error::other("a path leaves the checkout"));
-        }
-        let path = root.join(name);
-        let bytes = field(&mut packed)?.trim().parse::<u64>().map_err(io::Error::other)?;
-        fs::create_dir_all(path.parent().unwrap_or(root))?;
-        if io::copy(&mut packed.by_ref().take(bytes), &mut File::create(path)?)? != bytes {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-    }
-    Err(io::Error::other(format!("the brief matches more than {ENTRIES_MAX} files")))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -291,34 +235,5 @@ mod tests {
         assert!(!accepts(|it| it.artifacts.clear()));
         assert!(!accepts(|it| it.rollback_plan.digest = Digest::ZERO));
         assert!(!accepts(|it| it.provenance.digest = Digest::ZERO));
-    }
-
-    #[test]
-    fn copies_the_matching_files_whatever_their_folder_is_called() {
-        let folder = tempfile::tempdir().unwrap();
-        let [tree, output, copy] = ["it's $HOME", "output", "copy"].map(|it| folder.path().join(it));
-        fs::create_dir(&tree).unwrap();
-        for name in ["a.tar", "b.txt"] {
-            fs::write(tree.join(name), "x\0y").unwrap();
-        }
-        let [command, pattern, sbom, rollback_plan] = ["", "it's $HOME/*.t?r", "none", "none"].map(Text::lossy);
-        let script = packing(&ReleaseBuildV1 { command, artifacts: vec![pattern], sbom, rollback_plan, builders: 1 });
-        let mut shell = std::process::Command::new("/bin/sh");
-        shell.args(["-c", &script]).current_dir(&folder).env("REDLATCH_OUTPUT", &output);
-        assert!(shell.output().unwrap().status.success());
-        unpack(&fs::read(output).unwrap()[..], &copy).unwrap();
-        assert_eq!(fs::read(copy.join("it's $HOME/a.tar")).unwrap(), b"x\0y");
-        assert!(!copy.join("it's $HOME/b.txt").exists());
-    }
-
-    #[test]
-    fn refuses_an_output_that_leaves_its_folder_is_cut_or_has_too_many_files() {
-        let folder = tempfile::tempdir().unwrap();
-        let outside = folder.path().join("outside");
-        let (absolute, many) = (format!("{}|1|x", outside.display()), "a|1|x".repeat(ENTRIES_MAX + 2));
-        for packed in ["../outside|1|x", &absolute, "a|2|x", "a|x|", "a", &many] {
-            assert!(unpack(packed.replace('|', "\0").as_bytes(), &folder.path().join("copy")).is_err(), "{packed}");
-        }
-        assert!(!outside.exists());
     }
 }
