@@ -124,10 +124,12 @@ echo "hosts: npm and pip install through the proxy ($SECONDS s)"
 await servers 'holding 1'
 commit "$get/$unlisted/"
 run land && false
-has run "the check may not reach $unlisted; to permit a host, propose the check with --host"
-# This runner has `setup_network`, but a setup with hosts cannot connect without the proxy.
+has run "the check may not reach $unlisted; to permit a host:"
+# A setup cannot connect without the proxy.
 run propose check other --try --command ls --setup "$get/$unlisted/ --noproxy '*' || $get/$unlisted/" --setup-host "$registry"
-has run "the setup may not reach $unlisted; to permit a host, propose the check with --setup-host"
+has run "redlatch propose check other --setup-host $registry --setup-host $unlisted"
+run propose check learned --try --command ls --setup "$get/$mirror/answer.tgz -o answer.tgz"
+has run "the setup has contacted $mirror, and may reach no other host"
 run propose check silent --try --command "$get/$unlisted/ 2>/dev/null || java --version >/dev/null" --host "$registry"
 has run 'the command prints nothing'
 has servers "connection to $unlisted_port" && false

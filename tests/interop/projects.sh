@@ -31,7 +31,7 @@ try() {
         kill -0 $!
         sleep 0.2
     done
-    grep -qE "^(setup, with|every commit must pass this check, without) the network: .*$1" "$PWD.dev.log"
+    grep -qE "^(setup, with|every commit must pass this check, without the network).*: .*$1" "$PWD.dev.log"
     grep -q '1 test passed; a commit that removes or skips one' "$PWD.dev.log"
     grep -q '^the check "test" passes on main .* and fails if the source files are broken' "$PWD.dev.log"
     if [ -n "${2:-}" ]; then

@@ -22,8 +22,12 @@ pub(crate) const USED_OVERLAY: &str = "the command has run in an overlay of the 
 /// The result of a trial.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trial {
-    /// Digest of the check's definition.
+    /// Digest of the check's definition, with `setup_hosts`.
     pub check: String,
+    /// The hosts that the setup could reach, as a person types them: those that the check has listed, or else those
+    /// that the setup of the default branch has contacted.
+    #[serde(default)]
+    pub setup_hosts: Vec<String>,
     /// What the trial has shown.
     #[serde(with = "Verdict")]
     pub verdict: TrialVerdict,
@@ -48,7 +52,7 @@ impl Trial {
         self.text.lines().next_back() == Some(USED_OVERLAY)
     }
 
-    /// The verdict, if the trial has run exactly this check.
+    /// The verdict, if the trial has run exactly this check. The check must list the trial's `setup_hosts`.
     ///
     /// # Errors
     /// [`Failure`] if the trial has run a different definition of the check.

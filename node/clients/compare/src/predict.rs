@@ -65,7 +65,8 @@ impl<'a> Predictor<'a> {
 
     /// Prints the commands and where they come from, unless the previous commit had the same.
     fn describe(&mut self, first: &FirstCheck) {
-        let setup = first.check.terms.setup_optional.iter().map(|it| format!("setup, with the network: {it}"));
+        let setup = first.check.terms.setup_optional.iter();
+        let setup = setup.map(|it| format!("setup, with access only to the hosts that it uses on the base: {it}"));
         let check = format!("check, without the network: {}", first.check.command);
         let lines = Vec::from_iter(first.notes.iter().cloned().chain(setup).chain([check]));
         if lines != self.described {

@@ -1,6 +1,7 @@
 //! Opens the runner's sandbox, on the system that has one.
 
 use std::path::Path;
+use std::process::ExitCode;
 
 use redlatch_client::Failure;
 use redlatch_client::attest::Sandbox;
@@ -10,6 +11,19 @@ use redlatch_client::attest::Sandbox;
 pub(crate) fn open(settings: toml::Table, folder: &Path) -> Result<Box<dyn Sandbox>, Failure> {
     let config = settings.try_into().map_err(|error| Failure::usage(format!("cannot set up the sandbox: {error}")))?;
     Ok(Box::new(redlatch_runner::sandbox::Bubblewrap::new(config, &[folder], folder)?))
+}
+
+/// A sandbox starts this executable once more, to open the socket of its proxy. Does that work and returns the exit
+/// code if this process is such a start. `main` must call this first.
+#[cfg(target_os = "linux")]
+pub fn listen_if_asked() -> Option<ExitCode> {
+    redlatch_runner::sandbox::listen_if_asked()
+}
+
+/// Returns `None`, because only a sandbox asks.
+#[cfg(not(target_os = "linux"))]
+pub fn listen_if_asked() -> Option<ExitCode> {
+    None
 }
 
 /// Fails, because no check runs without a sandbox.

@@ -280,7 +280,7 @@ pub struct SandboxConfig {
     pub hidden: Vec<PathBuf>,
     /// Whether a command has the host's network. Otherwise it has only a loopback interface of its own.
     pub network: bool,
-    /// Whether the setup of a check has the host's network, even if the check itself does not.
+    /// Has no effect. A setup reaches only the hosts that its check lists, unless `network` is set.
     pub setup_network: bool,
     /// The proxy connects to a listed host with a private or local address only if one of these addresses or networks
     /// includes it.
@@ -333,13 +333,8 @@ mod tests {
     fn the_sample_file_shows_the_default_limits() {
         let sample = Path::new("../../../deploy/config/runner.toml");
         let config: RunnerConfig = load(&Sources::none().file(sample)).expect("valid");
-        let limits = SandboxConfig {
-            toolchains: Vec::new(),
-            setup_network: false,
-            cache: false,
-            environment: BTreeMap::new(),
-            ..config.sandbox
-        };
+        let limits =
+            SandboxConfig { toolchains: Vec::new(), cache: false, environment: BTreeMap::new(), ..config.sandbox };
         assert_eq!(limits, SandboxConfig::default());
         assert_eq!((config.listen, config.mission_time_limit), (Listen::default(), CHECK_SECONDS));
     }

@@ -8,7 +8,7 @@
 //!                      └─ a model's route ───▶ request ─▶ maximum ─▶ journal ─▶ key ─▶ provider ─▶ tokens
 //! ```
 //!
-//! - `address`, `request`, `tokens` and `variables` hold the rules, and do no I/O.
+//! - `address`, `request`, `setup`, `tokens` and `variables` hold the rules, and do no I/O.
 //! - `meter` counts hosts, tokens and cost, and gets the journal's permission for them.
 //! - `allowance` keeps a service's count of tokens on its disk.
 //! - `tunnel` connects to listed hosts, and `race` chooses among the addresses of a host.
@@ -22,6 +22,7 @@ mod denial;
 mod meter;
 mod race;
 mod request;
+mod setup;
 #[cfg(test)]
 mod tests;
 mod tokens;
@@ -52,6 +53,7 @@ use tokio::task::JoinSet;
 pub(crate) use allowance::Allowance;
 use denial::{Body, Denial};
 pub(crate) use meter::{Ledger, Meter, Shortage};
+pub(crate) use setup::SetupRules;
 pub(crate) use tokens::{TokenReader, Tokens, can_refuse, is_free, price_of};
 pub(crate) use tunnel::Dialer;
 pub(crate) use upstream::Upstream;
@@ -71,6 +73,8 @@ type Background = mpsc::UnboundedSender<BoxFuture<'static, ()>>;
 /// What one program may reach.
 pub(crate) struct Proxy {
     pub(crate) hosts: BTreeSet<Endpoint>,
+    /// The further rules, if the program is a setup.
+    pub(crate) setup: Option<SetupRules>,
     pub(crate) dialer: Arc<Dialer>,
     pub(crate) upstream: Option<Arc<Upstream>>,
     /// Whether persons have allowed tools that run at the provider, such as a web search.
@@ -83,6 +87,7 @@ impl Proxy {
     pub(crate) fn new<'a>(hosts: impl IntoIterator<Item = &'a str>, dialer: &Arc<Dialer>) -> Proxy {
         Proxy {
             hosts: hosts.into_iter().filter_map(|it| it.parse().ok()).collect(),
+            setup: None,
             dialer: Arc::clone(dialer),
             upstream: None,
             has_fetch_tools: false,
@@ -100,10 +105,20 @@ impl Proxy {
     /// The program bypasses the proxy for servers that it has started itself, also if it addresses them by the host
     /// name `machine`.
     pub(crate) fn add_variables(&self, variables: &mut BTreeMap<String, String>, machine: Option<&str>) {
-        let listed = self.hosts.iter().filter(|it| !self.is_provider(it)).map(Endpoint::host);
+        // A setup that learns must also send the requests for a mirror on loopback to the proxy.
+        let mirrors = self.setup.iter().filter(|it| it.is_learning).flat_map(|it| &it.mirrors);
+        let listed = self.hosts.iter().chain(mirrors).filter(|it| !self.is_provider(it)).map(Endpoint::host);
         variables::add(variables, &Vec::from_iter(listed), machine);
+        if self.setup.is_some() {
+            // Without it, Node's `fetch` ignores the proxy. Corepack and many install scripts download with it.
+            variables.insert("NODE_USE_ENV_PROXY".to_owned(), "1".to_owned());
+        }
         let url = format!("http://{ADDRESS}");
         variables.extend(self.upstream.iter().flat_map(|it| it.variables(&url, self.has_fetch_tools)));
+    }
+
+    fn is_listed(&self, endpoint: &Endpoint) -> bool {
+        self.hosts.contains(endpoint) || self.setup.as_ref().is_some_and(|it| it.is_learning)
     }
 
     fn is_provider(&self, endpoint: &Endpoint) -> bool {
@@ -171,7 +186,7 @@ impl Proxy {
         let route = match target.parse::<Endpoint>() {
             _ if !is_tunnel && uri.scheme_str() != Some("http") => return Err(Denial::Scheme),
             Ok(it) if self.is_provider(&it) => Err(Denial::Provider(it)),
-            Ok(it) if self.hosts.contains(&it) => self.dialer.route(it, is_tunnel).await,
+            Ok(it) if self.is_listed(&it) => self.dialer.route(it, is_tunnel, self.setup.as_ref()).await,
             Ok(_) | Err(_) => Err(Denial::Unlisted(target.clone())),
         };
         if let Err(Denial::Provider(_) | Denial::Unlisted(_) | Denial::Private(..)) = route {

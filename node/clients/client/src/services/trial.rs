@@ -2,11 +2,14 @@
 //!
 //! The check must pass on the head of the default branch, and must fail on a copy in which every source file is broken
 //! on purpose. The program `redlatch-runner` runs the trial in its sandbox.
+//!
+//! If the check lists no hosts for its setup, the trial first learns them from the setup of that head.
 
 use std::path::{Path, PathBuf};
 
 use redlatch_test_reports::{Outcome, Report};
-use redlatch_types::records::{CheckV1, GateReceiptV1, GateVerdict, ProtectionV1, TestProtection, Text, path_matcher};
+use redlatch_types::endpoint::as_typed;
+use redlatch_types::records::{CheckV1, GateVerdict, ProtectionV1, TestProtection, Text, path_matcher};
 use redlatch_types::{Bytes, Digest};
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +19,7 @@ use crate::escape;
 use crate::failure::Failure;
 use crate::git::{Git, ObjectId};
 use crate::services::attest::isolated::Workspace;
-use crate::services::attest::observe::{REPORTED_FAILURE, REPORTS_VARIABLE};
+use crate::services::attest::observe::{REPORTED_FAILURE, REPORTS_VARIABLE, Seen};
 use crate::services::attest::setup::{SETUP_CACHED, SETUP_FAILED};
 use crate::services::attest::{Attest, Cache, Sandbox};
 use crate::services::source_files::has_source_ending;
@@ -30,6 +33,11 @@ pub const COMMAND: &str = "try";
 
 /// The content of a broken file. It is not valid in any programming language.
 const BROKEN: &[u8] = b") ] } redlatch has broken this file on purpose\n";
+
+/// How many of the source files that the check has not read a trial names.
+const UNREAD_NAMED_MAX: usize = 5;
+/// What follows from a check that tests nothing.
+const PERSONS_DECIDE: &str = "Persons decide each change of code until you repair it.";
 
 /// What `redlatch-runner` needs for a trial.
 #[derive(Serialize, Deserialize)]
@@ -50,7 +58,7 @@ pub struct Request<S> {
 /// shared with a runner's jobs, because the trial fills the sandbox's cache from that branch.
 ///
 /// # Errors
-/// [`Failure`] if the repository does not answer, or if the sandbox does not work.
+/// [`Failure`] if the repository does not answer, if the sandbox does not work, or if the setup needs too many hosts.
 pub async fn run(
     check: &CheckV1,
     protection: ProtectionV1,
@@ -63,23 +71,45 @@ pub async fn run(
     let id = hex::encode(id);
     let attest = Attest::of(check.name.clone(), &check.repository, repo, &id, &check.command, check.time_limit_seconds);
     let mut workspace = Workspace::for_check(check, sandbox, &attest)?;
-    workspace.is_watched = Box::new(|_, _| false);
+    workspace.is_watched = Box::new(|_, path| has_source_ending(path));
     workspace.protection = Some(protection);
     workspace.test_protection = check.options.protection;
     workspace.setup_cache = Some((Digest::ZERO, Bytes(workspace.commit().bytes().to_vec())));
     let head = format!("{branch} ({id:.12})");
     let last_line = if workspace.has_overlay { format!("\n{USED_OVERLAY}") } else { String::new() };
-    let result = |verdict, text: String| Trial {
-        check: check.digest().to_string(),
-        text: format!("the check \"{}\" {text}{last_line}", check.name),
-        verdict,
+    let commit = workspace.commit().clone();
+    let failed_setup = workspace.learn_hosts(&commit).await?;
+    let mut tried = check.clone();
+    // A setup that has failed may need further hosts, so the next trial must learn again.
+    if failed_setup.is_none() {
+        tried.terms.setup_hosts.clone_from(&workspace.terms.setup_hosts);
+    }
+    let setup_hosts = as_typed(&tried.terms.setup_hosts);
+    let hosts_line = if tried == *check {
+        String::new()
+    } else {
+        format!("\nthe setup has contacted {}, and may reach no other host", setup_hosts.join(", "))
     };
+    let (verdict, text) = match failed_setup {
+        Some(log) => (TrialVerdict::HeadFails, failure_text(&head, GateVerdict::Failed, &[SETUP_FAILED], &log)),
+        None => judge(&workspace, check, &head).await?,
+    };
+    let text = format!("the check \"{}\" {text}{hosts_line}{last_line}", check.name);
+    Ok(Trial { check: tried.digest().to_string(), setup_hosts, verdict, text })
+}
+
+/// Runs the check on the workspace's commit, which people know as `head`, and on its broken copy. The text continues a
+/// sentence about the check.
+async fn judge(workspace: &Workspace<'_>, check: &CheckV1, head: &str) -> Result<(TrialVerdict, String), Failure> {
     let ran = workspace.run_other(workspace.commit(), Cache::None).await?;
     if !ran.has_passed() {
-        return Ok(result(TrialVerdict::HeadFails, failure_text(&head, &ran.receipt, &ran.log)));
+        let found = &ran.receipt.verdict_and_findings;
+        let findings = Vec::from_iter(found.findings.iter().map(Text::as_str).filter(|it| *it != SETUP_CACHED));
+        return Ok((TrialVerdict::HeadFails, failure_text(head, found.verdict, &findings, &ran.log)));
     }
-    let listing = workspace.list(&["ls-tree", "-r", "-z", &id]).await?;
-    let broken = match broken_copy(&workspace, &sources(check, &listing))? {
+    let listing = workspace.list(&["ls-tree", "-r", "-z", &workspace.commit().to_string()]).await?;
+    let sources = sources(check, &listing);
+    let broken = match broken_copy(workspace, &sources)? {
         Some(broken) => Some(workspace.run_other(&broken, Cache::None).await?),
         None => None,
     };
@@ -93,21 +123,54 @@ pub async fn run(
             TrialVerdict::BrokenPasses,
             format!(
                 "does not test the commit: it passes on {head}, and also if every source file is broken on purpose. It may \
-                 test an installed copy of the project, or find no tests."
+                 test an installed copy of the project, or find no tests. {PERSONS_DECIDE} Name a command that tests \
+                 the checkout: redlatch propose check {} --command COMMAND",
+                check.name
             ),
         ),
         Some(_) if has_no_tests => (
             TrialVerdict::NoTests,
             format!(
-                "works, but redlatch sees only its exit code: no test has reported a result that redlatch can read. You can \
-                 still land. To repair it, print the format TAP (`1..COUNT`, then `ok 1 - NAME` for each test), or write JUnit \
-                 XML into the folder ${REPORTS_VARIABLE}."
+                "does not report a test on {head}, so redlatch sees only its exit code. {PERSONS_DECIDE} Run the \
+                 tests so that they print the format TAP (`1..COUNT`, then `ok 1 - NAME` for each test), or write \
+                 JUnit XML into the folder ${REPORTS_VARIABLE}. To accept the exit code alone: redlatch propose check \
+                 {} --no-report",
+                check.name
             ),
         ),
         Some(_) => (TrialVerdict::Sound, format!("passes on {head}, and fails if the source files are broken")),
     };
-    let lines = [text, protection_text(check, &report)].into_iter().chain(path_warnings(check, &listing));
-    Ok(result(verdict, Vec::from_iter(lines).join("\n")))
+    let log = if has_no_tests && verdict.is_warning() { log_end(&ran.log) } else { String::new() };
+    let lines = [text + &log, protection_text(check, &report)].into_iter();
+    let lines = lines.chain(unread_text(check, &sources, &ran.seen)).chain(path_warnings(check, &listing));
+    Ok((verdict, Vec::from_iter(lines).join("\n")))
+}
+
+/// Names the source files that neither the setup nor the command has read. `None` if there are none, or if the check
+/// does not observe its reads.
+fn unread_text(check: &CheckV1, sources: &[(&str, &str)], seen: &Seen) -> Option<String> {
+    let Some(reads) = &seen.reads else {
+        return (check.options.protection != TestProtection::Paths).then(|| {
+            format!(
+                "{WARNING}the sandbox cannot see which files the check reads, so persons decide each change of code"
+            )
+        });
+    };
+    let is_exempt = path_matcher(&check.terms.exempt_paths);
+    let is_read = |path: &str| reads.contains_key(path) || seen.setup_reads.contains(path);
+    let paths = sources.iter().map(|(_, path)| *path);
+    let unread = Vec::from_iter(paths.filter(|&it| has_source_ending(it) && !is_read(it) && !is_exempt(it)));
+    let named = Vec::from_iter(unread.iter().take(UNREAD_NAMED_MAX).map(|it| escape::line(it))).join(", ");
+    let more = match unread.len() {
+        0 => return None,
+        1..=UNREAD_NAMED_MAX => String::new(),
+        count => format!(" and {} more source files", count - UNREAD_NAMED_MAX),
+    };
+    Some(format!(
+        "the check has never read {named}{more}; persons decide each change of such a file, unless you name it: \
+         redlatch propose check {} --exempt PATTERN",
+        check.name
+    ))
 }
 
 /// How many tests have run, and what protects them.
@@ -123,10 +186,7 @@ fn protection_text(check: &CheckV1, report: &Report) -> String {
              their names, usually with -v",
             report.summary()
         ),
-        TestProtection::Report => {
-            "while no test reports, a person must also approve each change of a shell script or executable that the check runs"
-                .to_owned()
-        }
+        TestProtection::Report => "while no test reports, persons decide each change of code".to_owned(),
         _ => protection.meaning().to_owned(),
     }
 }
@@ -161,10 +221,8 @@ fn path_warnings(check: &CheckV1, listing: &str) -> Vec<String> {
 }
 
 /// The text for a check that fails on the branch's head, with the likely cause and the end of the log.
-fn failure_text(head: &str, receipt: &GateReceiptV1, log: &[u8]) -> String {
-    let found = &receipt.verdict_and_findings;
-    let findings = Vec::from_iter(found.findings.iter().map(Text::as_str).filter(|it| *it != SETUP_CACHED));
-    let cause = likely_cause(log).unwrap_or(match found.verdict {
+fn failure_text(head: &str, verdict: GateVerdict, findings: &[&str], log: &[u8]) -> String {
+    let cause = likely_cause(log).unwrap_or(match verdict {
         GateVerdict::NothingChecked => "the command prints nothing: make it print what it checks",
         _ if findings.iter().any(|it| it.starts_with(REPORTED_FAILURE)) => {
             "the command hides a failed test; if its output only looks like a report, use --no-report"
@@ -200,4 +258,30 @@ fn broken_copy(workspace: &Workspace<'_>, sources: &[(&str, &str)]) -> Result<Op
     let blob = String::from_utf8_lossy(blob.trim_ascii());
     let entries = String::from_iter(sources.iter().map(|(mode, path)| format!("{mode} {blob}\t{path}\0")));
     Ok(Some(workspace.git().changed_copy(workspace.commit(), entries.as_bytes())?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::propose::Check;
+
+    #[test]
+    fn names_the_sources_that_neither_the_setup_nor_the_command_has_read() {
+        let check = Check {
+            repository: "demo".to_owned(),
+            name: "test".to_owned(),
+            command: "make".to_owned(),
+            time_limit: 600,
+            runners: vec!["runner".to_owned()],
+            ..Check::default()
+        };
+        let mut check = check.record().unwrap();
+        check.terms.exempt_paths = vec![Text::lossy("examples")];
+        let reads = Some([("read.c".to_owned(), 1.0)].into());
+        let seen = Seen { reads, setup_reads: ["built.c".to_owned()].into(), ..Seen::default() };
+        let text = |paths: &str| unread_text(&check, &Vec::from_iter(paths.split(' ').map(|it| ("100644", it))), &seen);
+        assert_eq!(text("read.c built.c examples/a.c"), None);
+        assert!(text("read.c extras.c").unwrap().contains("never read extras.c;"));
+        assert!(text("a.c b.c c.c d.c e.c f.c g.c").unwrap().contains("e.c and 2 more"));
+    }
 }

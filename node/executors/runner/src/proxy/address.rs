@@ -29,6 +29,28 @@ fn is_public_v4(address: Ipv4Addr) -> bool {
     !is_special && !is_local && !address.is_documentation()
 }
 
+/// Whether the address is link-local, or one at which a cloud gives a machine its credentials.
+pub(super) fn is_metadata(address: IpAddr) -> bool {
+    match address.to_canonical() {
+        IpAddr::V4(it) => {
+            matches!(it.octets(), [169, 254, ..] | [100, 100, 100, 200] | [192, 0, 0, _] | [168, 63, 129, 16])
+        }
+        IpAddr::V6(it) => match (it.segments(), it.octets()) {
+            ([0x64, 0xff9b, ..], [.., a, b, c, d]) => is_metadata(Ipv4Addr::new(a, b, c, d).into()),
+            (segments, _) => it.is_unicast_link_local() || matches!(segments, [0xfd00, 0xec2, ..] | [0xfd20, 0xce, ..]),
+        },
+    }
+}
+
+/// Whether the address is reserved for documentation or benchmarks. A VPN or a gateway that intercepts a machine's
+/// traffic answers the lookups of public names with such addresses.
+pub(super) fn is_stand_in(address: IpAddr) -> bool {
+    match address.to_canonical() {
+        IpAddr::V4(it) => it.is_documentation() || matches!(it.octets(), [198, 18 | 19, ..]),
+        IpAddr::V6(_) => false,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -119,6 +119,23 @@ impl Served {
 }
 
 #[tokio::test]
+async fn a_setup_that_learns_reaches_a_mirror_on_loopback_and_no_other_local_server() {
+    let (_mirror, mirror) = server().await;
+    let (_other, other) = server().await;
+    let environment = BTreeMap::from([("INDEX_URL".to_owned(), format!("http://{mirror}/simple"))]);
+    for is_learning in [true, false] {
+        let setup = Some(SetupRules::new(&environment, is_learning));
+        let served = Served::new(Proxy { setup, ..Proxy::new([], &dialer("10.0.0.1", "")) }).await;
+        assert_eq!(served.tunnel(&mirror).await.is_ok(), is_learning);
+        assert!(served.tunnel(&other).await.is_err());
+        assert_eq!(served.proxy.traffic().contacted.len(), usize::from(is_learning));
+        let mut variables = BTreeMap::new();
+        served.proxy.add_variables(&mut variables, None);
+        assert_eq!(variables["NO_PROXY"].contains("127.0.0.0/8"), !is_learning);
+    }
+}
+
+#[tokio::test]
 async fn connects_only_to_a_listed_port_at_a_permitted_address() {
     let ((listed, host), (unlisted, other)) = (server().await, server().await);
     let strict = Served::new(Proxy::new([&*other], &dialer("10.0.0.1", ""))).await;

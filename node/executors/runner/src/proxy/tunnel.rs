@@ -29,10 +29,11 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tower::ServiceExt;
 
-use super::address::is_public;
+use super::address::{is_public, is_stand_in};
 use super::denial::{Body, Denial};
 use super::meter::Meter;
 use super::race::first_connection;
+use super::setup::SetupRules;
 
 /// Time limit for the connection to one address.
 const CONNECT_DEADLINE: Duration = Duration::from_secs(10);
@@ -71,15 +72,23 @@ impl Dialer {
         Ok(Dialer { private: private.iter().map(network).collect::<Result<_, _>>()?, parent: Matcher::from_env() })
     }
 
-    fn permits(&self, address: IpAddr) -> bool {
+    fn permits(&self, endpoint: &Endpoint, address: IpAddr, setup: Option<&SetupRules>) -> bool {
         let address = address.to_canonical();
-        self.private.iter().any(|it| it.contains(&address)) || (is_public(address) && !is_own(address))
+        // `is_own` connects a socket, so ask it only where its answer counts.
+        let is_own = (is_public(address) || is_stand_in(address)) && is_own(address);
+        let is_permitted = self.private.iter().any(|it| it.contains(&address)) || (is_public(address) && !is_own);
+        setup.map_or(is_permitted, |it| it.permits(endpoint, address, is_permitted, is_own))
     }
 
     /// Resolves the host once, and keeps the permitted addresses.
     ///
     /// Behind a company's proxy a failed lookup is no error, because public names often do not resolve there.
-    pub(super) async fn route(&self, endpoint: Endpoint, is_tunnel: bool) -> Result<Route, Denial> {
+    pub(super) async fn route(
+        &self,
+        endpoint: Endpoint,
+        is_tunnel: bool,
+        setup: Option<&SetupRules>,
+    ) -> Result<Route, Denial> {
         let url = format!("{}://{endpoint}", if is_tunnel { "https" } else { "http" });
         let parent = url.parse().ok().and_then(|it| self.parent.intercept(&it));
         let found = match tokio::net::lookup_host(endpoint.to_string()).await {
@@ -87,7 +96,8 @@ impl Dialer {
             Err(_) if parent.is_some() => Vec::new(),
             Err(error) => return Err(Denial::Unreached(endpoint, error.to_string())),
         };
-        let (addresses, refused): (Vec<_>, Vec<_>) = found.into_iter().partition(|it| self.permits(it.ip()));
+        let (addresses, refused): (Vec<_>, Vec<_>) =
+            found.into_iter().partition(|it| self.permits(&endpoint, it.ip(), setup));
         match refused.first() {
             // Behind a company's proxy, one refused address refuses the host: that proxy resolves the name again, and
             // could choose the refused address.

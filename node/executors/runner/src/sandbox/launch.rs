@@ -68,8 +68,6 @@ const MOUNTS: [&str; 9] =
     ["/source", "/check", "/cache", "/next-cache", "/output", "/artifacts", "/installed", "/history", "/watched"];
 /// The name of an overlay's lower layer, inside the temporary folder of a [`Launch`].
 const LOWER: &str = "lower";
-/// Where the runner's executable is mounted in a sandbox with a proxy. It runs there to open the proxy's socket.
-const RUNNER: &str = "/redlatch-runner";
 /// User ids that neither Debian nor systemd gives to an account. If the runner is root, each command runs under one of
 /// these ids.
 const USERS: Range<u32> = 60_600..61_112;
@@ -283,7 +281,7 @@ impl Launch {
     fn bubblewrap(&mut self, config: &SandboxConfig, command: &Program, host: &[Option<PathBuf>; 9]) -> io::Result<()> {
         let memory = command.has_overlay.then(|| self.memory_folder(config)).transpose()?;
         let has_proxy = command.proxy.is_some();
-        let has_network = (config.network || command.has_network) && !has_proxy;
+        let has_network = config.network && !has_proxy;
         self.add([program("bwrap")?]);
         self.add([
             "--die-with-parent",
@@ -312,7 +310,7 @@ impl Launch {
             self.add(["--overlay".into(), memory.join("upper"), memory.join("work"), "/check".into()]);
         }
         if has_proxy {
-            self.add([Path::new("--ro-bind"), &own_program()?, Path::new(RUNNER)]);
+            self.add([Path::new("--ro-bind"), &own_program()?, Path::new(socket::PROGRAM)]);
         }
         self.add(["--remount-ro", "/dev", "--remount-ro", "/", "--chdir", "/", "--"]);
         if let Some(user) = self.user {
@@ -324,7 +322,12 @@ impl Launch {
         self.add([&format!("--nproc={processes}"), &format!("--fsize={}", config.disk_bytes_max), "--core=0"]);
         if has_proxy {
             // Run `redlatch-runner listen` first, and then the command with an empty standard input. See `socket`.
-            self.add(["/bin/sh", "-c", &format!(r#""$0" {} && exec "$@" </dev/null"#, socket::COMMAND), RUNNER]);
+            self.add([
+                "/bin/sh",
+                "-c",
+                &format!(r#""$0" {} && exec "$@" </dev/null"#, socket::COMMAND),
+                socket::PROGRAM,
+            ]);
         }
         Ok(())
     }
@@ -419,7 +422,7 @@ pub(super) fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', r"'\''"))
 }
 
-/// The path of the runner's executable.
+/// The path of this process's executable.
 ///
 /// If an upgrade has replaced the file, Linux appends " (deleted)" to the path. The suffix is removed, because the new
 /// executable works just as well.

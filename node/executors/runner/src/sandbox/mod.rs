@@ -48,18 +48,19 @@ use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world;
 use redlatch_client::attest::{Artifacts, Cache, Hosts, Observer, Sandbox, Setups, Task, TaskEnd};
 use redlatch_client::secret::Masker;
+use redlatch_types::Digest;
 use redlatch_types::endpoint::as_typed;
-use redlatch_types::{Digest, Name};
 use tempfile::TempDir;
 
 use crate::config::SandboxConfig;
-use crate::proxy::{Dialer, Proxy};
+use crate::proxy::{Dialer, Proxy, SetupRules};
 use cgroup::Cgroups;
 use launch::Launch;
 pub(crate) use launch::take_back;
 pub(crate) use log::LiveLog;
 use overlay::Checkout;
 pub(crate) use probe::probe;
+pub use socket::listen_if_asked;
 
 /// Time limit of the commands that test whether the sandbox and overlays work on this host.
 const TRIAL_TIME_LIMIT: Duration = Duration::from_secs(60);
@@ -101,8 +102,6 @@ pub(crate) struct Program {
     pub(crate) output: Option<PathBuf>,
     /// The files of the release that the command checks or reviews.
     pub(crate) artifacts: Option<Artifacts>,
-    /// Whether the command can use the host's network even if `sandbox.network` is off.
-    pub(crate) has_network: bool,
     /// If set, the command reaches other hosts only through this proxy, whatever the network settings say.
     pub(crate) proxy: Option<Arc<Proxy>>,
     /// The archive of what a setup has installed. It is unpacked before the command starts.
@@ -136,7 +135,6 @@ impl Program {
             variables: BTreeMap::new(),
             output: None,
             artifacts: None,
-            has_network: false,
             proxy: None,
             installed: None,
             is_setup: false,
@@ -195,6 +193,9 @@ impl Bubblewrap {
         for (name, _) in config.environment.iter().filter(|(name, value)| logins::is_login(name, value)) {
             tracing::info!("the variable {name} is a login, so only setups get it");
         }
+        if config.setup_network {
+            tracing::warn!("`sandbox.setup_network` has no effect: a setup reaches only its listed hosts");
+        }
         let shared = Shared {
             setups: setup::Store::new(data, &config),
             dialer: Arc::new(Dialer::new(&config.private_addresses)?),
@@ -216,11 +217,15 @@ impl Bubblewrap {
         &self.0.dialer
     }
 
-    /// Creates the proxy for a check or setup that may reach `hosts`. `None` if the list is empty, or if commands can
-    /// use the host's network anyway.
-    pub(crate) fn proxy_for(&self, hosts: &[Name]) -> Option<Arc<Proxy>> {
-        let is_needed = self.is_confined() && !hosts.is_empty();
-        is_needed.then(|| Arc::new(Proxy::new(as_typed(hosts).iter().map(String::as_str), self.dialer())))
+    /// Creates the proxy for a check or setup that may reach `hosts`. `None` for a check without hosts, and if commands
+    /// can use the host's network anyway.
+    fn proxy_for(&self, hosts: &Hosts) -> Option<Arc<Proxy>> {
+        if !self.is_confined() || (hosts.listed.is_empty() && !hosts.is_of_setup()) {
+            return None;
+        }
+        let setup = hosts.is_of_setup().then(|| SetupRules::new(&self.0.config.environment, hosts.is_learning()));
+        let listed = as_typed(&hosts.listed);
+        Some(Arc::new(Proxy { setup, ..Proxy::new(listed.iter().map(String::as_str), self.dialer()) }))
     }
 
     /// Runs a program to its end. Dropping the future ends all its processes and connections.

@@ -22,7 +22,7 @@ use redlatch_client::attest::{Hosts, Setup, SetupEnd, Setups, Task, TaskEnd, sel
 use redlatch_client::git::{Git, ObjectId};
 use redlatch_client::secret::MASK;
 use redlatch_client::{ExitCode, Failure};
-use redlatch_types::{Bytes, Canonical, Digest, Name};
+use redlatch_types::{Bytes, Canonical, Digest};
 use tokio::sync::OnceCell;
 
 use super::launch::quoted;
@@ -39,6 +39,10 @@ const AGE_MAX: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// The file extension of a result. Files with another extension are ignored: they come from earlier builds, which did
 /// not record what a setup uses.
 const ENDING: &str = "result";
+
+/// The note in the log of a failed setup that has sent no request to the proxy.
+const PROXY_UNUSED: &str = "\nredlatch: the setup has not used the proxy, which is its only network: a download must \
+                            follow HTTPS_PROXY, so SSH fails, and so does an unlisted server on loopback\n";
 
 /// Lets several runs wait for one fill. The cell is set when the fill has ended, with or without a result.
 type Fill = Arc<OnceCell<()>>;
@@ -184,13 +188,17 @@ impl Program {
 }
 
 impl Bubblewrap {
-    /// Runs a check or a setup behind a proxy for its hosts, if it lists any.
+    /// Runs a check or a setup behind a proxy for its hosts, if it needs one.
     pub(super) async fn run_behind_proxy(&self, program: Program, hosts: &Hosts) -> Result<TaskEnd, Failure> {
-        let Some(proxy) = self.proxy_for(&hosts.listed) else {
+        let Some(proxy) = self.proxy_for(hosts) else {
             return self.run_program(program).await;
         };
         let mut end = self.run_program(Program { proxy: Some(Arc::clone(&proxy)), ..program }).await?;
-        hosts.record(&proxy.traffic());
+        let traffic = proxy.traffic();
+        hosts.record(&traffic);
+        if hosts.is_of_setup() && !has_passed(&end) && traffic.is_empty() {
+            end.log.extend(PROXY_UNUSED.bytes());
+        }
         // A check that prints nothing must not pass. So clear a log that has only lines caused by the proxy.
         let is_output =
             |line: &str| !line.trim().is_empty() && !line.starts_with("redlatch: the proxy ") && !is_java_notice(line);
@@ -215,18 +223,9 @@ impl Bubblewrap {
         let command = format!("{SET_PATH}\n{}", self_checking(command, Path::new("/check/pipes"))?);
         let script =
             format!("for_cache={}\nsetup={}\n{SCRIPT}", if is_for_cache { "yes" } else { "" }, quoted(&command));
-        let program = Program {
-            has_network: self.0.config.setup_network,
-            is_setup: true,
-            output: Some(archive.clone()),
-            ..Program::new(tree, &script, time_limit)
-        };
+        let program =
+            Program { is_setup: true, output: Some(archive.clone()), ..Program::new(tree, &script, time_limit) };
         Ok((program, archive))
-    }
-
-    /// Whether a setup that lists no hosts can use the host's network.
-    pub(crate) fn has_setup_network(&self) -> bool {
-        self.0.config.setup_network || self.0.config.network
     }
 
     /// Returns the program of a setup that uses no cache, and the file beside `tree` that gets its result.
@@ -235,7 +234,7 @@ impl Bubblewrap {
         tree: &Path,
         time_limit: Duration,
         command: &str,
-        hosts: &[Name],
+        hosts: &Hosts,
     ) -> Result<(Program, PathBuf), Failure> {
         let folder = tree.parent().ok_or_else(|| failed("its checkout is in no folder"))?;
         let (program, archive) = self.setup_program(tree, time_limit, command, folder, false)?;
@@ -248,7 +247,7 @@ impl Bubblewrap {
         let (program, archive) = self.setup_program(task.tree, task.time_limit, &setup.command, folder.path(), true)?;
         let end = self.run_behind_proxy(program, &setup.hosts).await?;
         match facts_in(&end.log).filter(|_| has_passed(&end)) {
-            Some(facts) => self.0.setups.insert(&setup.key, head, &archive, &facts).map_err(failed),
+            Some(facts) => self.0.setups.insert(&setup.result_key(), head, &archive, &facts).map_err(failed),
             None => Ok(()),
         }
     }
@@ -287,11 +286,8 @@ impl Bubblewrap {
             if keeps_packages {
                 program.before += "export keeps_packages=yes\n";
             }
-            let mut end = self.run_behind_proxy(program, &setup.hosts).await?;
+            let end = self.run_behind_proxy(program, &setup.hosts).await?;
             if !has_passed(&end) {
-                if !self.has_setup_network() && setup.hosts.listed.is_empty() {
-                    end.log.extend(b"\nredlatch: the setup has no network on this runner\n");
-                }
                 return Ok((SetupEnd::Failed, end, BTreeSet::new()));
             }
             Uses::of(&facts_in(&end.log).unwrap_or_default())

@@ -3,6 +3,8 @@
 //! Before the command starts, `redlatch-runner listen` runs inside the sandbox. Its standard input is the *channel*, a
 //! Unix socket whose other end the runner holds. It opens the listening socket, sends the descriptor through the
 //! channel, and exits. So no process has to relay bytes, and no other account of the host can reach the proxy.
+//!
+//! That program is the executable that has opened the sandbox. So each such executable must call `listen_if_asked`.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -10,6 +12,7 @@ use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
+use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::world;
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags,
@@ -18,8 +21,18 @@ use rustix::net::{
 
 use crate::proxy::{ADDRESS, Proxy};
 
+/// Where this process's executable is mounted in a sandbox with a proxy.
+pub(super) const PROGRAM: &str = "/redlatch-runner";
 /// The argument that makes the runner's program call [`listen`].
 pub(crate) const COMMAND: &str = "listen";
+
+/// Opens the proxy's socket and returns the exit code, if a sandbox has started this process for that.
+pub fn listen_if_asked() -> Option<std::process::ExitCode> {
+    std::env::args_os().eq([PROGRAM, COMMAND]).then(|| match listen() {
+        Ok(()) => std::process::ExitCode::SUCCESS,
+        Err(error) => Failure::new(ExitCode::Error, format!("cannot open the proxy's socket: {error}")).report(),
+    })
+}
 
 /// Opens the listening socket, and sends it to the runner. Runs inside the sandbox.
 pub(crate) fn listen() -> io::Result<()> {

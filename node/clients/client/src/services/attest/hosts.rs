@@ -1,5 +1,7 @@
 //! The hosts that a check or its setup may reach, and its *traffic*: the hosts that the runner's proxy has permitted or
 //! refused while it ran. The traffic goes into the log and into the check's result.
+//!
+//! A setup that *learns* may reach any host that persons could list. Only the setup of a landed commit learns.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -7,19 +9,52 @@ use std::sync::{Arc, Mutex, PoisonError};
 use redlatch_types::Name;
 use redlatch_types::endpoint::as_typed;
 use redlatch_types::limits::CHECK_HOSTS_MAX;
-use redlatch_types::records::TrafficV1;
+use redlatch_types::records::{CheckTermsV1, Text, TrafficV1};
+
+/// Most bytes of the finding about refused hosts, unless a single name is longer.
+const FINDING_BYTES_MAX: usize = 400;
+
+/// Which command has the hosts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Part {
+    #[default]
+    Check,
+    Setup,
+    LearningSetup,
+}
 
 /// The hosts of one command. All clones record into the same traffic.
 #[derive(Clone, Debug, Default)]
 pub struct Hosts {
     /// The hosts that persons have listed.
     pub listed: Vec<Name>,
+    part: Part,
     traffic: Arc<Mutex<TrafficV1>>,
 }
 
 impl Hosts {
-    pub(super) fn new(listed: &[Name]) -> Hosts {
-        Hosts { listed: listed.to_vec(), traffic: Arc::default() }
+    pub(super) fn of_check(terms: &CheckTermsV1) -> Hosts {
+        Hosts { listed: terms.hosts.clone(), ..Hosts::default() }
+    }
+
+    /// The hosts of the setup in these terms.
+    pub fn of_setup(terms: &CheckTermsV1) -> Hosts {
+        Hosts { listed: terms.setup_hosts.clone(), part: Part::Setup, ..Hosts::default() }
+    }
+
+    pub(super) fn learning() -> Hosts {
+        Hosts { part: Part::LearningSetup, ..Hosts::default() }
+    }
+
+    /// Whether the command is a setup. A setup gets a proxy even if it lists no host, so that its log can name the
+    /// hosts that it needs.
+    pub fn is_of_setup(&self) -> bool {
+        self.part != Part::Check
+    }
+
+    /// Whether the command is a setup that learns.
+    pub fn is_learning(&self) -> bool {
+        self.part == Part::LearningSetup
     }
 
     /// Adds what a proxy has permitted and refused.
@@ -35,15 +70,41 @@ impl Hosts {
         traffic
     }
 
-    /// The lines for the end of the log, which say which hosts were contacted and which were refused.
-    ///
-    /// `part` is "setup" or "check", and `option` is the command-line option that permits a host for that part. If the
-    /// run has failed, the lines also say how to permit the refused hosts.
-    pub(super) fn log_lines(&self, part: &str, option: &str, has_failed: bool) -> String {
-        let TrafficV1 { contacted, refused, is_cut } = self.traffic();
-        // The proxy refuses even a listed host if its address is private and the runner does not allow that address.
-        let (listed, unlisted): (BTreeSet<_>, BTreeSet<_>) =
-            refused.into_iter().partition(|it| self.listed.contains(it));
+    /// The refused hosts: those that were refused for their address, and those that are not listed.
+    fn refused(&self) -> (BTreeSet<Name>, BTreeSet<Name>) {
+        self.traffic().refused.into_iter().partition(|it| self.is_learning() || self.listed.contains(it))
+    }
+
+    /// The command that proposes the check with further hosts. It repeats the listed hosts, because a named list
+    /// replaces the old one.
+    fn proposal(&self, check: Option<&Name>, further: &BTreeSet<Name>) -> String {
+        let option = if self.is_of_setup() { "--setup-host" } else { "--host" };
+        let hosts = as_typed(&self.listed).into_iter().chain(as_typed(further));
+        let options = String::from_iter(hosts.map(|it| format!(" {option} {it}")));
+        format!("redlatch propose check {}{options}", check.map_or("NAME", Name::as_str))
+    }
+
+    fn part_name(&self) -> &'static str {
+        if self.is_of_setup() { "setup" } else { "check" }
+    }
+
+    /// The finding of a failed run about the hosts that are not listed. `None` if the proxy has refused no such host.
+    pub(super) fn finding(&self, check: Option<&Name>) -> Option<Text> {
+        let (_, unlisted) = self.refused();
+        let names = as_typed(&unlisted);
+        let first = names.first()?;
+        let start = format!("the {} may not reach", self.part_name());
+        let whole = format!("{start} {}; to permit a host: {}", names.join(", "), self.proposal(check, &unlisted));
+        let short = || format!("{start} {first}; the log names each refused host, and the command that proposes it");
+        Some(Text::lossy(&if whole.len() <= FINDING_BYTES_MAX { whole } else { short() }))
+    }
+
+    /// The lines for the end of the log, which say which hosts were contacted and which were refused. If the run has
+    /// failed, they also say how to permit the refused hosts for the check with this name.
+    pub fn log_lines(&self, check: Option<&Name>, has_failed: bool) -> String {
+        let TrafficV1 { contacted, is_cut, .. } = self.traffic();
+        let (private, unlisted) = self.refused();
+        let part = self.part_name();
         let line = |what: &str, hosts: &BTreeSet<Name>, remedy: &str| {
             let names = as_typed(hosts).join(", ");
             let remedy = if has_failed { remedy } else { "" };
@@ -51,10 +112,10 @@ impl Hosts {
         };
         let lines = [
             line("has contacted", &contacted, ""),
-            line("may not reach", &unlisted, &format!("; to permit a host, propose the check with {option} HOST")),
+            line("may not reach", &unlisted, &format!("; to permit a host:\n  {}", self.proposal(check, &unlisted))),
             line(
                 "may not reach the address of",
-                &listed,
+                &private,
                 "; list it in the runner's `sandbox.private_addresses` (see `getent hosts NAME`)",
             ),
             is_cut.then(|| format!("redlatch: the {part} has asked for more hosts, which the proxy has refused\n")),
@@ -65,17 +126,32 @@ impl Hosts {
 
 #[cfg(test)]
 mod tests {
+    use redlatch_types::endpoint::parse_all;
+
     use super::*;
 
     #[test]
     fn cuts_the_refused_hosts_and_names_the_option_only_after_a_failure() {
-        let hosts = Hosts::default();
+        let hosts = Hosts::of_setup(&CheckTermsV1::default());
         let refused = (0..=CHECK_HOSTS_MAX).map(|it| Name::new(&format!("host{it}")).expect("a name")).collect();
         hosts.record(&TrafficV1 { refused, ..TrafficV1::default() });
         assert_eq!(hosts.traffic().refused.len(), CHECK_HOSTS_MAX);
         for has_failed in [false, true] {
-            let lines = hosts.log_lines("setup", "--setup-host", has_failed);
+            let lines = hosts.log_lines(None, has_failed);
             assert!(lines.contains("more hosts") && lines.contains("--setup-host") == has_failed, "{lines}");
         }
+        assert!(hosts.finding(None).unwrap().as_str().contains("host0; the log names"));
+    }
+
+    #[test]
+    fn the_command_for_a_refused_host_keeps_the_listed_hosts() {
+        let names = |host: &str| parse_all(&[host.to_owned()]).unwrap();
+        let hosts = Hosts::of_setup(&CheckTermsV1 { setup_hosts: names("old.example"), ..CheckTermsV1::default() });
+        let check = Name::new("test").unwrap();
+        assert_eq!(hosts.finding(Some(&check)), None);
+        hosts.record(&TrafficV1 { refused: BTreeSet::from_iter(names("new.example:80")), ..TrafficV1::default() });
+        let command = "redlatch propose check test --setup-host old.example --setup-host new.example:80";
+        assert!(hosts.log_lines(Some(&check), true).contains(command));
+        assert!(hosts.finding(Some(&check)).unwrap().as_str().ends_with(command));
     }
 }

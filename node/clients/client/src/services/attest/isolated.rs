@@ -5,6 +5,8 @@
 //! the command needs besides the commit, such as a setup or hosts. The *protected head* is the commit at the tip of the
 //! protected branch. That commit has landed, so it is trusted to fill caches, and a candidate is not.
 
+mod learn;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,7 +21,7 @@ use redlatch_types::records::{
     BlockScopeV1, BlockV1, CheckTermsV1, CheckV1, GateReceiptV1, GateVerdict, ProtectionV1, TestProtection, Text,
     candidate_digest,
 };
-use redlatch_types::{Bytes, Canonical, Digest, Envelope};
+use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name};
 use tempfile::TempDir;
 
 use super::ci::{self, CiReader};
@@ -174,6 +176,8 @@ pub(crate) struct Workspace<'a> {
     pub(crate) build: Option<BuildOutput>,
     /// What the command needs besides the files of the commit.
     pub(crate) terms: CheckTermsV1,
+    /// The named check that has these terms. `None` for a command that borrows them.
+    check_name: Option<Name>,
     /// Says what the sandbox observes.
     pub(crate) test_protection: TestProtection,
     /// Whether commands get an overlay of the checkout.
@@ -188,7 +192,8 @@ pub(crate) struct Workspace<'a> {
     pub(crate) setup_cache: Option<(Digest, Bytes)>,
     /// Reads the result, if the terms name the forge's CI.
     pub(crate) ci: Option<Arc<dyn CiReader>>,
-    /// Collects the network traffic of all runs in this clone.
+    /// Collects the network traffic of all runs in this clone, if the terms list a host. The journal accepts no traffic
+    /// of other checks.
     pub(crate) all_hosts: Hosts,
     /// Keeps the files of the checkout for the next job. Declared before `folder`, so that it is dropped first.
     files: KeptFiles,
@@ -215,6 +220,7 @@ impl<'a> Workspace<'a> {
         let overlay = if check.options.allows_overlay { sandbox.with_overlay() } else { None };
         let mut workspace = Workspace::fetch_for(overlay.unwrap_or(sandbox), overlay.is_some(), attest)?;
         workspace.terms = check.terms.clone();
+        workspace.check_name = Some(check.name.clone());
         Ok(workspace)
     }
 
@@ -248,6 +254,7 @@ impl<'a> Workspace<'a> {
             artifacts: None,
             build: None,
             terms: CheckTermsV1::default(),
+            check_name: None,
             test_protection: TestProtection::Paths,
             has_overlay,
             is_watched: Box::new(|_, _| true),
@@ -508,8 +515,8 @@ impl<'a> Workspace<'a> {
             let receipt = receipt(attest, command, candidate, run_findings, run.environment);
             return Ok(Ran { receipt, log: run.log, seen: Seen::default() });
         }
-        let hosts = Hosts::new(&self.terms.hosts);
-        let setup_hosts = Hosts::new(&self.terms.setup_hosts);
+        let hosts = Hosts::of_check(&self.terms);
+        let setup_hosts = Hosts::of_setup(&self.terms);
         let prepared = async {
             if let Some(obstacle) = obstacle {
                 return Err(obstacle);
@@ -531,14 +538,18 @@ impl<'a> Workspace<'a> {
         seen.add_to(&mut run_findings);
         // Append the lines about hosts only after the verdict is known, so that they do not count as output of the
         // command.
-        for (hosts, part, option) in [(setup_hosts, "setup", "--setup-host"), (hosts, "check", "--host")] {
-            let lines = hosts.log_lines(part, option, run_findings.verdict == GateVerdict::Failed);
+        let has_failed = run_findings.verdict == GateVerdict::Failed;
+        for hosts in [&setup_hosts, &hosts] {
+            let lines = hosts.log_lines(self.check_name.as_ref(), has_failed);
             if !lines.is_empty() && !run.log.ends_with(b"\n") {
                 run.log.push(b'\n');
             }
             run.log.extend(lines.bytes());
-            self.all_hosts.record(&hosts.traffic());
+            if self.terms.has_hosts() {
+                self.all_hosts.record(&hosts.traffic());
+            }
         }
+        run_findings.findings.extend(setup_hosts.finding(self.check_name.as_ref()).filter(|_| has_failed));
         run_findings.log_digest = Digest::of(&run.log);
         run_findings.log_bytes = run.log.len() as u64;
         if let Some(end) = setup_end {

@@ -4,7 +4,7 @@
 //! head*, the commit at the tip of the protected branch, may fill the cache. The runner's sandbox implements `Setups`.
 //!
 //! ```text
-//!   protected head ──setup, with the network──▶ cache, by the digests of the dependency files
+//!   protected head ──setup, behind the proxy──▶ cache, by the digests of the dependency files
 //!   candidate with the same dependency files  ◀── a copy, if it changes nothing that the setup has read
 //!   any other candidate ──a setup of its own──▶ thrown away after the check
 //! ```
@@ -57,7 +57,7 @@ pub struct Setup {
     pub command: String,
     /// The files of the commit by whose content the result is cached.
     pub dependency_files: Vec<String>,
-    /// The hosts that the setup may reach. If the list is not empty, the setup has no other network access.
+    /// The hosts that the setup may reach. It has no other network access.
     pub hosts: Hosts,
     /// The key of the setup's result in the cache.
     pub key: Digest,
@@ -103,7 +103,21 @@ impl SetupEnd {
     }
 }
 
+/// The key of a setup that lists `hosts`. `key` is the key of the same setup without hosts.
+pub(super) fn key_with_hosts(key: Digest, hosts: &[Name]) -> Digest {
+    if hosts.is_empty() { key } else { Digest::of_parts(&[&key.0, &hosts.to_vec().to_canonical()]) }
+}
+
 impl Setup {
+    /// The key under which a fill stores its result, once the setup has run. A setup that learns gets the key of a
+    /// setup that lists the contacted hosts, so it need not run again.
+    pub fn result_key(&self) -> Digest {
+        if !self.hosts.is_learning() {
+            return self.key;
+        }
+        key_with_hosts(self.key, &Vec::from_iter(self.hosts.traffic().contacted))
+    }
+
     /// The setup for a commit, or `None` if the terms have no setup. `listing` is the commit's output of
     /// `git ls-tree -r -z`. `owner` is part of the cache key, so different owners share no cached result.
     pub(super) fn of(terms: &CheckTermsV1, owner: Digest, listing: &str) -> Option<Setup> {
@@ -114,13 +128,11 @@ impl Setup {
         let listed = String::from_iter(entries.iter().map(|(id, path)| format!("{id}\t{path}\0")));
         Some(Setup {
             command: command.to_string(),
-            hosts: Hosts::new(&terms.setup_hosts),
-            key: Digest::of_parts(&[
-                &owner.0,
-                &command.to_canonical(),
-                &terms.setup_hosts.to_canonical(),
-                listed.as_bytes(),
-            ]),
+            hosts: Hosts::of_setup(terms),
+            key: key_with_hosts(
+                Digest::of_parts(&[&owner.0, &command.to_canonical(), listed.as_bytes()]),
+                &terms.setup_hosts,
+            ),
             dependency_files: entries.iter().map(|(_, path)| (*path).to_owned()).collect(),
             cached_commit: None,
         })

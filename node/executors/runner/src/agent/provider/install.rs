@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use redlatch_base::file::FileError;
 use redlatch_base::world::Monotonic;
+use redlatch_client::attest::Hosts;
 use redlatch_client::duty::{Assignment, Packet};
 use redlatch_client::{Failure, escape};
 use redlatch_types::records::{CheckTermsV1, WorkTermsV1};
@@ -82,7 +83,8 @@ impl Provider {
         self.show(assignment.id, &format!("redlatch: the setup of the check runs: {}\n", escape::line(command)));
         // The setup gets half of the run's time, so that the program still has time if the setup hangs.
         let time_limit = Duration::from_secs(run_seconds) / 2;
-        let (mut program, archive) = self.sandbox.lone_setup(tree, time_limit, command, &check.setup_hosts)?;
+        let hosts = Hosts::of_setup(check);
+        let (mut program, archive) = self.sandbox.lone_setup(tree, time_limit, command, &hosts)?;
         program.variables.insert(EXECUTION_VARIABLE.to_owned(), assignment.id.to_string());
         let proxy = program.proxy.clone();
         let end = self.sandbox.run_program(program).await;
@@ -94,13 +96,12 @@ impl Provider {
             Err(limit) => limit.clone(),
         };
         let last = String::from_utf8_lossy(&end.log[end.log.len().saturating_sub(super::REASON_BYTES)..]);
-        let advice = match proxy {
-            Some(proxy) => proxy.meter.notes().into_iter().find(|it| !last.contains(it.as_str())).unwrap_or_default(),
-            None if self.sandbox.has_setup_network() => String::new(),
-            None => {
-                "It has no network here: list its registry with --setup-host, or set `sandbox.setup_network`".into()
-            }
-        };
+        let mut advice = String::new();
+        if let Some(proxy) = proxy {
+            hosts.record(&proxy.traffic());
+            advice.extend(proxy.meter.notes().into_iter().find(|it| !last.contains(it.as_str())));
+            advice += &hosts.log_lines(None, true);
+        }
         Err(failure(format!("{cause}\n{}\n{advice}", last.trim_end()).trim_end()))
     }
 }

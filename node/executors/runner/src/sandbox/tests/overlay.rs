@@ -120,7 +120,8 @@ fn only_a_check_that_allows_an_overlay_gets_one() {
 
 #[test]
 fn a_check_and_its_setup_read_the_linked_history_and_keep_hard_links() {
-    let (sandbox, _data) = sandbox(|_| {});
+    // Without the network, the setup would get a proxy, whose socket this test's executable cannot open.
+    let (sandbox, _data) = sandbox(|it| it.network = true);
     let setup = "git fsck && [ ! -e .git/objects/info/alternates ] && touch ~/package && ln ~/package installed";
     let command = "git fsck && [ installed -ef ~/package ] && [ -d /history ] && [ ! -w /history ] && sh f*/code.sh";
     let trial = try_check(&sandbox, setup, command, true);

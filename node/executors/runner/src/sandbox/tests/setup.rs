@@ -85,13 +85,12 @@ impl Commit<'_> {
 }
 
 #[test]
-fn only_the_setup_has_the_network_and_only_if_the_operator_allows_it() {
+fn a_setup_has_the_network_only_if_every_command_has_it() {
     let host = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let connect = format!("bash -c ': </dev/tcp/127.0.0.1/{}'", host.local_addr().expect("an address").port());
-    let (how, log) = Commit::new(&sandbox(|it| it.setup_network = true).0, &connect, "").run(&connect);
-    assert!(how == SetupEnd::Ran && log.contains("refused"), "{how:?} {log}");
-    let (how, log) = Commit::new(&sandbox(|_| {}).0, &connect, "").run("echo check");
-    assert!(how == SetupEnd::Failed && log.contains("the setup has no network"), "{how:?} {log}");
+    assert_eq!(Commit::new(&sandbox(|it| it.network = true).0, &connect, "").run("true").0, SetupEnd::Ran);
+    let (how, log) = Commit::new(&sandbox(|it| it.setup_network = true).0, &connect, "").run("true");
+    assert!(how == SetupEnd::Failed && log.contains("refused"), "{how:?} {log}");
 }
 
 #[test]
@@ -218,7 +217,7 @@ fn a_program_of_the_setup_serves_a_worker_but_replaces_no_program_of_the_operato
         assert!(end.status.is_ok_and(|it| it.success()), "{log}");
         log
     };
-    let (program, archive) = sandbox.lone_setup(&commit.tree, time_limit, setup, &[]).expect("a setup");
+    let (program, archive) = sandbox.lone_setup(&commit.tree, time_limit, setup, &Hosts::default()).expect("a setup");
     log_of(program);
 
     let mut worker = Program::new(&commit.tree, "tac lock; of-project; of-home", time_limit);
