@@ -1,6 +1,7 @@
 //! An agent's tools on a real organism: restarts, repeats, stops and outages. tests/interop/agents.sh runs other
 //! people's clients.
 
+mod dry_run;
 mod stopped;
 
 use std::io::{BufRead, BufReader, Read};

@@ -33,6 +33,7 @@ async function call(name: string, values: Arguments, state = "done"): Promise<Re
 
 await call("status", {});
 execSync("echo true > typescript.test && git add typescript.test && git commit -q -m typescript");
+assert.match(JSON.stringify((await call("land", { dry_run: true })).untrusted_data.dry_run), /"verdict":"alone"/);
 const { landing, intent } = (await call("land", {})).untrusted_data;
 await call("wait", { landing });
 assert.match(String((await call("check_log", {})).untrusted_data.end), /typescript.test/);

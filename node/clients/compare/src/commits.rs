@@ -1,8 +1,9 @@
 //! Finds the commits to compare in the user's clone.
 
 use std::path::Path;
+use std::process::{Command, Stdio};
 
-use redlatch_client::git::{Git, GitError, ObjectId, USUAL_DEFAULTS};
+use redlatch_client::git::{self, Git, GitError, ObjectId, USUAL_DEFAULTS};
 use redlatch_client::{Failure, escape};
 
 const DEEPEN: &str = "this clone is shallow: run git fetch --unshallow, or let the CI fetch the whole history";
@@ -14,6 +15,19 @@ pub(crate) struct Repository {
     pub(crate) path: String,
 }
 
+/// Fails if the user's own git refuses the current folder. Our calls ignore who owns a clone, and a clone's settings
+/// can name programs.
+fn check_accepted() -> Result<(), Failure> {
+    let asked = Command::new("git").args(["rev-parse", "--git-dir"]).stdin(Stdio::null()).output();
+    let output = asked.map_err(GitError::Start)?;
+    if output.status.success() {
+        return Ok(());
+    }
+    let reason = git::reason(&String::from_utf8_lossy(&output.stderr));
+    Err(Failure::usage(format!("your git refuses this clone: {reason}"))
+        .hint("if you trust the account that owns it, add its folder to git's setting safe.directory"))
+}
+
 impl Repository {
     pub(crate) fn here() -> Result<Repository, Failure> {
         let git = Git::in_folder(Path::new("."));
@@ -21,7 +35,11 @@ impl Repository {
             Err(GitError::Failed { stderr, .. }) => {
                 Err(Failure::usage(format!("there is no clone here: {stderr}")).hint("go to a clone of your project"))
             }
-            found => Ok(Repository { path: found?, git }),
+            found => {
+                let path = found?;
+                check_accepted()?;
+                Ok(Repository { path, git })
+            }
         }
     }
 

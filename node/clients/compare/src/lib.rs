@@ -13,6 +13,8 @@
 mod annotations;
 mod cache;
 mod commits;
+mod defined;
+mod local;
 mod predict;
 mod sandbox;
 mod text;
@@ -23,15 +25,22 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::{NonEmptyStringValueParser, RangedU64ValueParser};
+use redlatch_admin::dev::FirstCheck;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::Access;
 use redlatch_client::answer::{Decimal, Fate, Prediction, Predictions, ReasonCount};
+use redlatch_client::git::ObjectId;
 use redlatch_client::{Failure, environment};
 use redlatch_terminal::output::{self, waiting};
 use redlatch_terminal::{Common, Done};
+use redlatch_types::pattern::Pattern;
+use redlatch_types::records::Text;
 
 use crate::commits::Repository;
+use crate::defined::Defined;
+pub use crate::local::local_sandbox;
 use crate::predict::Predictor;
+pub use crate::sandbox::listen_if_asked;
 
 /// The exit code if a person would decide.
 const ASKS: u8 = 6;
@@ -53,12 +62,17 @@ pub struct Compare {
     /// The command that runs the tests. Default: the one of the project's CI, or the usual one for its files.
     #[arg(long, value_name = "COMMAND", value_parser = NonEmptyStringValueParser::new())]
     check: Option<String>,
-    /// The command that installs the dependencies, with the network; '' for none. Default: as for --check.
+    /// The command that installs the dependencies; '' for none. Default: as for --check.
     #[arg(long, value_name = "COMMAND")]
     setup: Option<String>,
+    /// A file or folder that may change without a person although the check does not read it; may be repeated.
+    #[arg(long = "exempt", value_name = "PATTERN", value_parser = pattern)]
+    exempt_paths: Vec<Text>,
     /// Also write the reasons to this file, as a code quality report for GitLab.
     #[arg(long, value_name = "FILE")]
     code_quality: Option<PathBuf>,
+    #[command(flatten)]
+    defined: Defined,
 }
 
 impl Compare {
@@ -91,10 +105,14 @@ impl Compare {
         if self.head == "HEAD" && repository.has_uncommitted_changes()? {
             output::note("WARNING: your uncommitted changes are left out");
         }
-        let mut predictor = self.predictor(&repository)?;
-        let first = predictor.check_of(&base)?;
-        waiting::show("running the check");
-        let prediction = predictor.predict(&first, [&base, &head]).await?;
+        let prediction = if let Some(prediction) = self.defined.predict(&repository, [&base, &head]).await? {
+            prediction
+        } else {
+            let mut predictor = self.predictor(&repository)?;
+            let first = self.check_of(&predictor, &base)?;
+            waiting::show("running the check");
+            predictor.predict(&first, [&base, &head]).await?
+        };
         waiting::hide();
         if environment::text("GITHUB_ACTIONS").as_deref() == Some("true") {
             annotations::of_github(&prediction).iter().for_each(|it| output::note(it));
@@ -119,7 +137,7 @@ impl Compare {
         for (done, (parent, commit)) in steps.iter().enumerate() {
             waiting::show(&text::progress_bar(done, steps.len()));
             // An old commit may have no tests yet, or dependencies that are gone.
-            let failure = match predictor.check_of(parent) {
+            let failure = match self.check_of(&predictor, parent) {
                 Err(failure) => failure,
                 Ok(first) => match predictor.predict(&first, [parent, commit]).await {
                     Err(failure) if failure.code == ExitCode::Unavailable => failure,
@@ -142,6 +160,19 @@ impl Compare {
     fn predictor<'a>(&'a self, repository: &'a Repository) -> Result<Predictor<'a>, Failure> {
         Predictor::new(repository, self.check.as_deref(), self.setup.as_deref())
     }
+
+    /// The check of `base`, with the exempt paths.
+    fn check_of(&self, predictor: &Predictor<'_>, base: &ObjectId) -> Result<FirstCheck, Failure> {
+        let mut first = predictor.check_of(base)?;
+        first.check.terms.exempt_paths.extend(self.exempt_paths.iter().cloned());
+        Ok(first)
+    }
+}
+
+/// Refuses an invalid pattern, because it would match every path.
+fn pattern(typed: &str) -> Result<Text, String> {
+    Pattern::new(typed).map_err(|it| it.to_string())?;
+    Text::new(typed).map_err(|it| it.to_string())
 }
 
 /// Counts the verdicts, and the causes of the questions.

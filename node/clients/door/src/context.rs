@@ -51,6 +51,8 @@ pub(crate) struct Door {
     pub(crate) wait: Duration,
     /// One permit for each landing that the server may work on at the same time.
     pub(crate) landings: Arc<Semaphore>,
+    /// The one permit for a dry run, which runs the agent's code on this machine.
+    pub(crate) dry_runs: Arc<Semaphore>,
     /// The agent's latest activity, such as `land main`. The organism's manifest shows it.
     pub(crate) activity: watch::Sender<String>,
     /// The cases of track records that were counted so far, so that only the first count reads the whole journal.
@@ -82,6 +84,7 @@ impl Door {
             client: client.with_ingress(ingress),
             wait: Duration::from_secs(options.wait),
             landings: Arc::new(Semaphore::new(LANDINGS_MAX)),
+            dry_runs: Arc::new(Semaphore::new(1)),
             activity: watch::Sender::new("connected".to_owned()),
             ingress,
             ledger: Mutex::default(),

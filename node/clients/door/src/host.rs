@@ -7,6 +7,7 @@ use clap::ValueEnum;
 /// the short list of `mcp --few-tools` may lack these tools.
 pub(crate) const INSTRUCTION: &str = "\
 redlatch guards this repository. To get a commit on a protected branch, call redlatch's tool `land`, and not `git push`.
+To learn first whether a commit would land alone, ask a person or fail, call `land` with `dry_run`.
 Begin with the tool `status`. If the tool `north` is listed, ask it where to start a task, before you search files.
 If the tool `actions` is listed, call it before you deploy or publish anything: it names what redlatch can run for you.
 Every answer has a `state`, and `next` names the next call.

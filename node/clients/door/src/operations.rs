@@ -5,6 +5,7 @@
 
 pub(crate) mod brain;
 pub(crate) mod call;
+mod dry_run;
 pub(crate) mod inspect;
 pub(crate) mod landing;
 pub(crate) mod mission;

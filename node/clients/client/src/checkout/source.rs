@@ -3,6 +3,7 @@
 //!
 //! If that repository is the user's own partial clone, this module also fetches the files that the clone lacks.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -58,18 +59,34 @@ pub(crate) fn complete_own_clone(repo: &str, commit: &ObjectId, reporter: &Repor
     let Some(git) = folder(repo).map(|it| Git::in_folder(&it)).filter(|it| it.promisor().is_some()) else {
         return Ok(());
     };
-    let ask_for_git_dir = ["rev-parse", "--path-format=absolute", "--git-common-dir"];
-    // Ask plain git for the repository of the current folder. Git refuses a folder that belongs to another user, unless
-    // the caller has declared it safe.
-    let callers_git_dir = Command::new("git").args(ask_for_git_dir).stdin(Stdio::null()).output();
-    let repo_git_dir = git.run(&ask_for_git_dir)?;
-    if callers_git_dir.is_ok_and(|it| it.stdout == repo_git_dir) {
+    if is_callers_clone(&git)? {
         let count = git.fetch_files(&[&commit.to_string()])?;
         if count > 0 {
             reporter.detail(format!("fetched {count} objects that the partial clone lacked"));
         }
     }
     Ok(())
+}
+
+/// Whether the caller works in this repository, and the caller's own git accepts it.
+fn is_callers_clone(git: &Git) -> Result<bool, GitError> {
+    let ask_for_git_dir = ["rev-parse", "--path-format=absolute", "--git-common-dir"];
+    // Ask plain git for the repository of the current folder. Git refuses a folder that belongs to another user, unless
+    // the caller has declared it safe.
+    let callers_git_dir = Command::new("git").args(ask_for_git_dir).stdin(Stdio::null()).output();
+    let repo_git_dir = git.run(&ask_for_git_dir)?;
+    Ok(callers_git_dir.is_ok_and(|it| it.stdout == repo_git_dir))
+}
+
+/// The option that `fetch` and `ls-remote` need if `repo` is the caller's clone, and another account owns it.
+///
+/// The sending side of a local fetch checks the owner again. It gets no `safe.directory` from the command line or the
+/// variables, and an entry for the clone's folder does not cover the git folder.
+pub(crate) fn upload_pack(repo: &str) -> Option<&'static str> {
+    let folder = folder(repo)?;
+    let is_of_other_account = folder.metadata().ok()?.uid() != rustix::process::geteuid().as_raw();
+    let is_accepted = is_of_other_account && is_callers_clone(&Git::in_folder(&folder)).is_ok_and(|it| it);
+    is_accepted.then_some("--upload-pack=git -c 'safe.directory=*' upload-pack")
 }
 
 /// The id of the commit that `repo` knows by this name. `None` if `repo` has no such name.
@@ -93,7 +110,9 @@ fn resolve(name: &str, repo: &str) -> Result<Option<String>, Failure> {
 
 /// Name and object id of each ref whose name ends with one of the patterns.
 pub(crate) fn refs(repo: &str, patterns: &[String]) -> Result<Vec<(String, String)>, Failure> {
-    let mut arguments = vec!["ls-remote", "--end-of-options", repo];
+    let mut arguments = vec!["ls-remote"];
+    arguments.extend(upload_pack(repo));
+    arguments.extend(["--end-of-options", repo]);
     arguments.extend(patterns.iter().map(String::as_str));
     let listed = Git::in_folder(Path::new(".")).for_remote().run(&arguments)?;
     let listed = String::from_utf8_lossy(&listed);

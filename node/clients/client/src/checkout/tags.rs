@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::records::TAGS;
 
+use super::source::upload_pack;
 use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectId};
 
@@ -28,7 +29,10 @@ pub(crate) fn add(
 /// Asks `source` for its tags. Changes nothing in the clone.
 pub(crate) fn list(clone: &Git, source: &str) -> Result<Vec<u8>, GitError> {
     let (remote, source) = super::connected(&clone.folder().join(".git"), source);
-    remote.run(&["ls-remote", "--tags", "--end-of-options", &source])
+    let mut arguments = vec!["ls-remote", "--tags"];
+    arguments.extend(upload_pack(&source));
+    arguments.extend(["--end-of-options", source.as_str()]);
+    remote.run(&arguments)
 }
 
 /// Like [`add`], with the output of [`list`].
@@ -72,6 +76,7 @@ pub(crate) fn add_listed(
         // Skip git's checks of the tag objects. A protected tag can never be replaced, so a malformed old tag would
         // fail every later check.
         let mut fetch = vec!["-c", "fetch.fsckObjects=false", "fetch", "--stdin"];
+        fetch.extend(upload_pack(&source));
         fetch.extend(super::FETCH_OPTIONS);
         fetch.push(&source);
         remote.run_with_input(&fetch, annotated_refspecs.concat().as_bytes())?;

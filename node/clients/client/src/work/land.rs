@@ -22,6 +22,7 @@
 //! 4. `answer` describes the moved branch. After a failure, `retries` decides whether another attempt follows.
 
 mod answer;
+mod basis;
 mod branch;
 mod checks;
 mod direct;
@@ -53,6 +54,7 @@ use crate::failure::{Failure, Unsuccessful};
 use crate::intent::cause::Circumstances;
 use crate::progress::Progress;
 use answer::Ending;
+pub use basis::Basis;
 use plan::{Caller, Plan};
 use retries::{AttemptOptions, FailedAttempt, Retries, Retry};
 use route::{AllowedRoutes, Route};

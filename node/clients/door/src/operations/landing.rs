@@ -11,7 +11,7 @@
 //! ```
 //!
 //! With a landing queue, the task only submits a request and watches it. The landing then finishes even if this server
-//! has exited.
+//! has exited. A dry run has a task and a record too, but never an event id, so only a call restarts it.
 
 use std::fs::File;
 use std::path::Path;
@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::answer::{Landed, Location, Queue};
+use redlatch_client::answer::{Fate, Landed, Location, Queue};
 use redlatch_client::git::Git;
 use redlatch_client::intent::NOT_WANTED;
 use redlatch_client::{ExitCode, Failure, FailureCause, Progress, Refusal, Reporter, Step, land, refused};
@@ -29,6 +29,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use super::dry_run::{self, Predicted};
 use super::inspect::Nothing;
 use super::store::{Slot, Store};
 use crate::context::{Door, LANDINGS_MAX};
@@ -59,6 +60,9 @@ pub(crate) struct Land {
     /// Let persons decide if you have no permission to land this alone.
     #[serde(default)]
     ask: bool,
+    /// Only run the checks here, and predict the result. Nothing lands.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    dry_run: bool,
     /// Number of a pull request to land, in place of `commit`.
     #[schemars(range(max = u32::MAX))]
     pull_request: Option<u32>,
@@ -91,6 +95,9 @@ pub(crate) struct Landing {
     /// Where the commit is, once it has landed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     location: Option<Location>,
+    /// The result of a dry run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    dry_run: Option<Box<Predicted>>,
 }
 
 /// The stored state of one landing.
@@ -115,6 +122,13 @@ struct Record {
     end: Option<Reply<Landing>>,
 }
 
+/// How a task has succeeded.
+enum Ending {
+    Landed(Box<Landed>),
+    /// The result of a dry run on this branch.
+    Predicted(String, Box<Predicted>),
+}
+
 /// Why a call looks at a landing.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
@@ -130,8 +144,8 @@ enum Purpose {
 pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Landing>, Failure> {
     let store = Store::open(&door.client)?;
     let git = Git::in_folder(Path::new("."));
-    if request.pull_request.is_some() && (request.rebase || request.commit.is_some()) {
-        return Err(usage("`pull_request` takes no `commit` and no `rebase`"));
+    if request.pull_request.is_some() && (request.rebase || request.dry_run || request.commit.is_some()) {
+        return Err(usage("`pull_request` takes no `commit`, no `rebase` and no `dry_run`"));
     }
     let commit = git.named_commit(request.commit.as_ref().map_or("HEAD", |it| &it.0))?.0.to_string();
     let is_of_clone = request.pull_request.is_none();
@@ -163,6 +177,7 @@ pub(crate) async fn land(door: Arc<Door>, mut request: Land) -> Result<Reply<Lan
         progress: String::new(),
         check_failed: false,
         location: None,
+        dry_run: None,
     };
     let asked = Record {
         request,
@@ -277,9 +292,15 @@ async fn intent_state(door: &Door, record: &Record) -> Result<String, Failure> {
 
 /// Starts the task that lands the commit. The task holds `lock` until the record has its end.
 fn start(door: &Arc<Door>, slot: &Slot, lock: File, record: Record) -> Result<(), Failure> {
-    let permit = Arc::clone(&door.landings).try_acquire_owned().map_err(|_| {
-        Failure::new(ExitCode::Unavailable, format!("this server works on {LANDINGS_MAX} landings already"))
-    })?;
+    let is_dry_run = record.request.dry_run;
+    let (permits, work) = if is_dry_run {
+        (&door.dry_runs, "another dry run".to_owned())
+    } else {
+        (&door.landings, format!("{LANDINGS_MAX} landings"))
+    };
+    let permit = Arc::clone(permits)
+        .try_acquire_owned()
+        .map_err(|_| Failure::new(ExitCode::Unavailable, format!("this server works on {work} already")))?;
     let request = record.request()?;
     let record = Record { end: None, ..record };
     slot.write(&record)?;
@@ -296,21 +317,27 @@ fn start(door: &Arc<Door>, slot: &Slot, lock: File, record: Record) -> Result<()
     let client = door.client.with_reporter(Reporter::new(move |progress| update(&|record| record.note(&progress))));
     let door = Arc::clone(door);
     world::spawn(async move {
-        let landed = async {
+        let ending = async {
             door.check_agent(client.deadline()).await?;
-            Ok::<_, Failure>(client.land(&request).await?)
+            if is_dry_run {
+                let (reference, predicted) = dry_run::predict(&door.client, &request).await?;
+                return Ok(Ending::Predicted(reference, Box::new(predicted)));
+            }
+            Ok::<_, Failure>(Ending::Landed(Box::new(client.land(&request).await?)))
         };
-        let landed = landed.await;
+        let ending = ending.await;
         update_record(&|record| {
-            if let Ok(answer) = &landed {
+            if let Ok(Ending::Landed(answer)) = &ending {
                 record.landing.intent = Some(answer.intent.to_string());
             }
-            record.end = Some(match &landed {
-                Ok(answer) => record.landed(answer),
+            record.end = Some(match &ending {
+                Ok(Ending::Landed(answer)) => record.landed(answer),
+                Ok(Ending::Predicted(reference, predicted)) => record.predicted(reference, predicted),
                 Err(failure) => record.failed(failure),
             });
         });
-        drop((lock, permit));
+        // A call sees the end once the lock is free, and may then need the permit.
+        drop((permit, lock));
     });
     Ok(())
 }
@@ -382,7 +409,9 @@ impl Record {
 
     fn waiting(&self) -> Reply<Landing> {
         let persons_decide = self.waits_for_persons && self.landing.intent.is_some();
-        let text = if !persons_decide {
+        let text = if self.request.dry_run {
+            "The dry run goes on. Wait for it."
+        } else if !persons_decide {
             "The landing goes on. Wait for it."
         } else if self.landing.request.is_some() {
             "Persons decide. Tell your user. The landing goes on without you."
@@ -414,6 +443,36 @@ impl Record {
             progress: "landed".to_owned(),
             location: Some(location.clone()),
             ..self.landing.clone()
+        };
+        Reply::new(State::Done, landing, next)
+    }
+
+    /// Returns the reply for a dry run with a verdict. Unless the commit fails, the advice is the same landing for real.
+    fn predicted(&self, reference: &str, predicted: &Predicted) -> Reply<Landing> {
+        let landing = Landing {
+            reference: Some(reference.to_owned()),
+            progress: "nothing has landed".to_owned(),
+            dry_run: Some(Box::new(predicted.clone())),
+            ..self.landing.clone()
+        };
+        let real = json!(Land {
+            commit: Some(GitName(landing.commit.clone())),
+            reference: Some(GitName(reference.to_owned())),
+            dry_run: false,
+            ..self.request.clone()
+        });
+        let next = match predicted.verdict {
+            Fate::Alone => Next::call(
+                "Nothing has landed. The checks would ask no person, but permissions and owners are not predicted. This call lands the commit.",
+                "land",
+                real,
+            ),
+            Fate::Ask => Next::call(
+                "Nothing has landed. Persons would decide, and `dry_run.reasons` says why. If the task needs these changes, this call lands the commit.",
+                "land",
+                real,
+            ),
+            Fate::Fails => Next::say("The landing would fail, and `dry_run` says why. Repair the code, and commit."),
         };
         Reply::new(State::Done, landing, next)
     }
