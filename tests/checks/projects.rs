@@ -38,8 +38,11 @@ pub(super) fn stop(dev: Landing) {
 fn only_a_landed_head_fills_the_cache_of_a_setup_and_other_dependencies_get_their_own() {
     let folder = StateFolder::new("setup");
     let clone = project(&folder);
-    let options = ["--repo", ".", "--check", "sh check.sh", "--setup", SETUP];
-    let first = dev(&clone, &options, &["setup, with the network", "the setup runs first", "sees only its exit code"]);
+    let options = ["--repo", ".", "--check", "sh check.sh", "--setup", SETUP, "--exempt", "**"];
+    let first = dev(&clone, &options, &["the hosts that it uses in its trial", "the setup runs first"]);
+    let printed = first.0.output();
+    let (before_ready, _) = printed.split_once("\nready; ").expect("ready");
+    assert!(before_ready.contains("sees only its exit code"), "{printed}");
     let land = |file: &str, text: &str, setup: &str| {
         clone.commit(file, text);
         clone.run("land").assert_exit(0, &[setup]);
@@ -81,7 +84,7 @@ fn only_a_landed_head_fills_the_cache_of_a_setup_and_other_dependencies_get_thei
 }
 
 #[test]
-fn dev_takes_the_commands_from_the_job_that_tests() {
+fn dev_propose_and_admit_take_the_commands_from_the_job_that_tests_and_try_them() {
     let folder = StateFolder::new("workflow");
     let clone = project(&folder);
     let workflow = "
@@ -115,6 +118,15 @@ jobs:
     clone.run("land").assert_exit(0, &[]);
     clone.commit("code.sh", "false\n");
     clone.run("land").assert_exit(REFUSED, &["its base passes"]);
+
+    let operator = |line: &str| Answer::of(&mut clone.command("operator", line));
+    let tried = [&notes[..], &["trying the check", "sees only its exit code"]].concat();
+    operator("propose check second").assert_exit(0, &tried);
+    operator("propose check third --no-try").assert_exit(0, &["going on without a trial", "--setup-host"]);
+    let gated = clone.organism.join("repositories/demo.git");
+    let admit = format!("admit web-gate --new gate --repository web={} --for runner", gated.display());
+    operator(&admit).assert_exit(0, &tried);
+    operator("propose check test --repository web --time-limit 60 --no-try").assert_exit(0, &["without a trial"]);
     stop(running);
 }
 
@@ -160,6 +172,8 @@ fn the_trial_warns_of_a_useless_check_and_each_option_changes_the_organism_or_is
         "sh check.sh",
         "--setup",
         SETUP,
+        "--exempt",
+        "result",
         "--no-network",
         "--worker",
         "echo done >result",
@@ -174,8 +188,8 @@ fn the_trial_warns_of_a_useless_check_and_each_option_changes_the_organism_or_is
     assert_eq!(running.0.output().matches("adding the p").count(), 1, "only the phone is new");
     let rules = clone.json("anna", "governance");
     assert_eq!(rules["human_keys"].as_array().expect("a list").iter().filter(|it| it["person"] == "anna").count(), 2);
-    warns("works, but");
-    assert!(clone.run("status").out.contains("no test has reported a result that redlatch can read"));
+    warns("does not report a test");
+    assert!(clone.run("status").out.contains("redlatch sees only its exit code"));
     let brief = "goal = 'g'\n[[steps]]\nwork = 'w'\n[[steps]]\nphase = 'acceptance'\ncommand = 'sh check.sh'\n";
     std::fs::write(folder.path().join("brief.toml"), brief).expect("writable");
     clone.json("agent", "mission new ../brief.toml");

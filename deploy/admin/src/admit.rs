@@ -228,15 +228,16 @@ async fn get_decided(
     arguments: &Admit,
     approvers: &[&SubjectId],
 ) -> Result<AdmissionFile, Failure> {
-    let until = Monotonic::now().plus(time_limit(arguments.wait));
     // If the configuration lacks an address that the newcomer needs, fail before persons decide.
     public_file::contacts(&client, folder, newcomer.enrolment.role)?;
+    let options = Box::pin(with_tried_check(&client, folder, newcomer, &arguments.options)).await?;
+    let until = Monotonic::now().plus(time_limit(arguments.wait));
     loop {
         let rules = client.in_force().await?;
         rules.check_admission_level("an admission")?;
         let circumstances = Circumstances::of(&client, &rules).await?;
         let now = client.signed_status().await?.record().state_time;
-        let (admission, payload) = change::of(newcomer, &arguments.options, &rules, client.rosters(), now)?;
+        let (admission, payload) = change::of(newcomer, &options, &rules, client.rosters(), now)?;
         let Some(payload) = payload else {
             client.reporter().notice(format!(
                 "{} is admitted already; --renew asks persons for a later end",
@@ -276,6 +277,25 @@ async fn get_decided(
         client.reporter().notice("proposing the admission again: a change to the organism came between");
         client.follow().await?;
     }
+}
+
+/// If the admission adds a repository, returns the options with its first check as it will bind. Otherwise returns
+/// them unchanged.
+async fn with_tried_check(
+    client: &Client,
+    folder: Option<&Path>,
+    newcomer: &Newcomer,
+    options: &Options,
+) -> Result<Options, Failure> {
+    let [(name, Some(url))] = &options.repositories[..] else {
+        return Ok(options.clone());
+    };
+    let rules = client.in_force().await?;
+    if newcomer.enrolment.role != PartyRole::Gate || repositories(&rules).contains(name) {
+        return Ok(options.clone());
+    }
+    let tried = options.first_rules.tried((name, url.as_str()), &options.subjects, &rules, folder, client.reporter());
+    Ok(Options { first_rules: tried.await?, ..options.clone() })
 }
 
 /// Waits until a node reports the admission, and returns the file for the newcomer. If the newcomer is a node or

@@ -22,10 +22,8 @@ mod process;
 mod processes;
 mod project;
 mod record;
-pub(crate) mod survey;
 mod tether;
-mod toolchains;
-pub mod trial;
+mod trial;
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -62,7 +60,7 @@ pub(crate) use processes::start_parties;
 pub use processes::{Processes, start, stop};
 
 /// How long the command waits for the trial of the check before it prints "ready". A longer trial continues in the
-/// background.
+/// background, unless the setup still needs its hosts.
 const TRIAL_WAIT: Duration = Duration::from_secs(20);
 
 /// How long the command waits for the service of a git gate before it prints "ready".
@@ -132,7 +130,11 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
         persons::add_at_start(folder, &mut passkeys, operator).await?;
         arguments.add_services(actions.as_deref(), &mut processes, operator).await?;
         // `None` while the trial still runs. `Some(None)` if it has ended without a new verdict.
-        let trial_result = world::timeout(TRIAL_WAIT, &mut own_trial).await.ok();
+        let trial_result = if trial::must_learn_hosts(folder, operator).await? {
+            Some((&mut own_trial).await)
+        } else {
+            world::timeout(TRIAL_WAIT, &mut own_trial).await.ok()
+        };
         if trial_result.is_none() {
             output::note(
                 "the setup or the check is still running; you need not wait for its result, which follows here",

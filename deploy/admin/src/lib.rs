@@ -19,6 +19,7 @@
 pub mod admit;
 mod advised;
 mod approvers;
+pub mod check;
 pub mod dev;
 pub mod doctor;
 pub mod firewall;

@@ -23,6 +23,7 @@ mod root_key;
 mod settings;
 #[cfg(test)]
 mod tests;
+mod trial;
 mod units;
 
 use redlatch_client::Failure;

@@ -1,14 +1,18 @@
 //! The first rules of a new repository: its protected refs, its check, and whether persons approve changes or single
 //! commits. `redlatch admit` proposes these rules in the same intent as the admission of the repository's git gate.
 
+use std::path::Path;
+
 use clap::Args;
-use redlatch_client::Failure;
 use redlatch_client::in_force::InForce;
 use redlatch_client::propose::{CHECK_SECONDS, Check, Protection};
+use redlatch_client::{Failure, Reporter};
 use redlatch_types::records::{ActorKind, CheckOptions, CheckV1, ConstitutionV1, ProtectionV1, TestProtection};
 use redlatch_types::{Digest, Name, SubjectId};
 
 use super::subjects::enrolled;
+use crate::check::survey::Survey;
+use crate::check::trial;
 
 /// Name of the first check.
 const CHECK_NAME: &str = "test";
@@ -20,12 +24,18 @@ pub struct FirstRules {
     /// and tags.
     #[arg(long, value_name = "PREFIX")]
     pub protect: Vec<String>,
-    /// The command that every landing in a new repository must pass, such as "make test". The runners among --for run it.
+    /// The command that every landing in a new repository must pass, such as "make test"; '' for none. The runners
+    /// among --for run it. Default, if there is such a runner: the usual one for the project's files.
     #[arg(long, value_name = "COMMAND")]
     pub check: Option<String>,
-    /// The command that installs the dependencies of that check, such as "npm ci". It has the network.
-    #[arg(long, value_name = "COMMAND", requires = "check")]
+    /// The command that installs the dependencies of that check, such as "npm ci". Default: none with
+    /// --check, otherwise the usual one.
+    #[arg(long, value_name = "COMMAND")]
     pub setup: Option<String>,
+    /// A host that the setup may reach, such as a package registry; may be repeated. Default: the hosts that it uses in
+    /// its trial.
+    #[arg(long = "setup-host", value_name = "HOST[:PORT]")]
+    pub setup_hosts: Vec<String>,
     /// In a new repository, let an approval of a change hold when the branch moves. Default: persons approve one commit.
     #[arg(long)]
     pub approve_changes: bool,
@@ -34,6 +44,44 @@ pub struct FirstRules {
 impl FirstRules {
     pub(super) fn is_empty(&self) -> bool {
         *self == FirstRules::default()
+    }
+
+    /// Returns these rules with the check as it will bind. Takes missing commands from the repository at `url`, tries
+    /// the check, and adds the hosts that its setup has used. `organism` is the folder of a development organism.
+    pub(super) async fn tried(
+        &self,
+        (name, url): (&Name, &str),
+        users: &[SubjectId],
+        rules: &InForce,
+        organism: Option<&Path>,
+        reporter: &Reporter,
+    ) -> Result<FirstRules, Failure> {
+        let mut complete = self.clone();
+        if self.check.is_none()
+            && !runners(users, rules).is_empty()
+            && let Some((command, setup)) = Survey::of(url).take_commands(self.setup.as_deref(), reporter)
+        {
+            complete.check = Some(command);
+            complete.setup = Some(setup);
+        }
+        let Some(check) = complete.named_check(name, users, rules)? else {
+            if self.setup.is_some() || !self.setup_hosts.is_empty() {
+                return Err(Failure::usage(format!("--setup and --setup-host need a check, and {name} gets none"))
+                    .hint("name its command with --check, and a runner with --for"));
+            }
+            if self.check.is_none() {
+                reporter.notice(format!("{name} gets no check; for one, give --check, and a runner with --for"));
+            }
+            return Ok(FirstRules { check: None, ..complete });
+        };
+        let protection = self.protection(name)?.unwrap_or_else(|| rules.constitution.protection_of(name));
+        let result = trial::run_here(&check, url, protection, organism, reporter).await;
+        if let Some(tried) = trial::conclude(&check, result, reporter)
+            && complete.setup_hosts.is_empty()
+        {
+            complete.setup_hosts = tried.setup_hosts;
+        }
+        Ok(complete)
     }
 
     /// The next constitution, with these rules for the repository `name`. `None` if no option sets a rule.
@@ -61,8 +109,18 @@ impl FirstRules {
     /// then proposes nothing, so it would silently ignore other rules.
     pub(super) fn check_in_force(&self, name: &Name, users: &[SubjectId], rules: &InForce) -> Result<(), Failure> {
         let current = &rules.constitution;
+        // Without --setup-host, the hosts in force come from the trial.
+        let is_same = |typed: &CheckV1, check: &CheckV1| {
+            let mut check = check.clone();
+            if self.setup_hosts.is_empty() {
+                check.terms.setup_hosts.clear();
+            }
+            check == *typed
+        };
         let are_in_force = self.protection(name)?.is_none_or(|it| current.protections.contains(&it))
-            && self.named_check(name, users, rules)?.is_none_or(|it| current.checks.contains(&it))
+            && self
+                .named_check(name, users, rules)?
+                .is_none_or(|it| current.checks.iter().any(|old| is_same(&it, old)))
             && (!self.approve_changes || current.change_approvals.contains(name));
         if !are_in_force {
             return Err(Failure::usage(format!("the gate is admitted already, and {name} has other rules")).hint(
@@ -77,15 +135,12 @@ impl FirstRules {
         (!self.protect.is_empty()).then(|| protection.with_tags().record().map_err(Failure::usage)).transpose()
     }
 
-    /// The check that `--check` describes, or `None` without that option. The runners among `users` run it.
+    /// The check that `--check` describes, or `None` without a command. The runners among `users` run it.
     fn named_check(&self, name: &Name, users: &[SubjectId], rules: &InForce) -> Result<Option<CheckV1>, Failure> {
-        let Some(command) = &self.check else {
+        let Some(command) = self.check.as_ref().filter(|it| !it.is_empty()) else {
             return Ok(None);
         };
-        let mut runners = Vec::from_iter(users.iter().map(ToString::to_string));
-        runners.retain(|name| enrolled(rules, name).is_some_and(|it| it.actor_kind == ActorKind::Runner));
-        runners.sort();
-        runners.dedup();
+        let runners = runners(users, rules);
         if runners.is_empty() {
             return Err(Failure::usage(format!("the check of {name} has no runner")).hint("name a runner with --for"));
         }
@@ -94,6 +149,7 @@ impl FirstRules {
             name: CHECK_NAME.to_owned(),
             command: command.clone(),
             setup: self.setup.clone().unwrap_or_default(),
+            setup_hosts: self.setup_hosts.clone(),
             time_limit: CHECK_SECONDS,
             runners,
             ..Check::default()
@@ -105,4 +161,13 @@ impl FirstRules {
             .map(Some)
             .map_err(Failure::usage)
     }
+}
+
+/// The enrolled runners among `users`, sorted.
+fn runners(users: &[SubjectId], rules: &InForce) -> Vec<String> {
+    let mut runners = Vec::from_iter(users.iter().map(ToString::to_string));
+    runners.retain(|name| enrolled(rules, name).is_some_and(|it| it.actor_kind == ActorKind::Runner));
+    runners.sort();
+    runners.dedup();
+    runners
 }

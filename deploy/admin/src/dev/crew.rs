@@ -21,7 +21,8 @@ use zeroize::Zeroizing;
 
 use super::grow;
 use super::process::run_tool;
-use super::toolchains::{Variables, outermost};
+use crate::check::toolchains::{Variables, outermost};
+use crate::check::trial::read_service;
 use crate::found::configs::runner;
 use crate::found::init::configs;
 use crate::found::provider::{CHOICES, Provider, REVIEWER, WORKER};
@@ -181,7 +182,7 @@ pub(super) async fn admit_new(organism: &Path, members: &[Member], operator: &Co
         // The new service gets the repositories and the sandbox of the first runner.
         let member_config: ClientConfig = config::load(&load(&member.name))?;
         let runner_config: ClientConfig = config::load(&load("runner"))?;
-        let (_, sandbox) = grow::read_service(&organism.join("clients/runner/runner.toml"))?;
+        let (_, sandbox) = read_service(&organism.join("clients/runner/runner.toml"))?;
         let member_config = ClientConfig { repositories: runner_config.repositories, ..member_config };
         let service =
             runner::config(member_config, sandbox.try_into().unwrap_or_default(), configs::listen()?.diagnostics);

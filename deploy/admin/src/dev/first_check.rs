@@ -8,7 +8,7 @@ use redlatch_types::records::CheckV1;
 use toml::Table;
 
 use super::project::Project;
-use super::survey::Survey;
+use crate::check::survey::Survey;
 
 /// The check of a new organism.
 pub struct FirstCheck {

@@ -6,7 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use redlatch_base::config::{self, Sources};
+use redlatch_base::config;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world::Monotonic;
@@ -16,13 +16,14 @@ use redlatch_client::{Client, Failure, Reporter};
 use redlatch_terminal::{Common, output};
 use redlatch_types::IntentDigest;
 use redlatch_types::records::CheckV1;
-use toml::{Table, Value};
+use toml::Table;
 
 use super::project::{CHECK, Project};
 use super::record::made_for;
-use super::survey::Survey;
-use super::toolchains::{PROJECT_VARIABLES, end_offline_use};
 use crate::approvers::{self, APPROVAL_TIMEOUT};
+use crate::check::survey::Survey;
+use crate::check::toolchains::{PROJECT_VARIABLES, end_offline_use};
+use crate::check::trial::read_service;
 use crate::found::configs::runner::Sandbox;
 use crate::found::init::Shape;
 use crate::kinds::{RUNNER, configurations, nodes};
@@ -127,13 +128,6 @@ pub(super) async fn change_rules(folder: &Path, project: &Project, operator: &Co
     Ok(())
 }
 
-/// The settings of a runner, worker or reviewer, and their section `[sandbox]`.
-pub(crate) fn read_service(file: &Path) -> Result<(Table, Table), Failure> {
-    let settings: Table = config::load(&Sources::none().file(file))?;
-    let sandbox = settings.get("sandbox").and_then(Value::as_table).cloned();
-    Ok((settings, sandbox.unwrap_or_default()))
-}
-
 /// Updates the sandbox of each runner, worker and reviewer. Returns the configuration files that have changed.
 ///
 /// Each sandbox gets the network access that the options ask for. With `--repo`, or if an option changes the check or
@@ -168,16 +162,13 @@ pub(super) fn change_sandboxes(
             sandbox.cache |= surveyed.cache;
         }
         let has_setup = check.is_some_and(|it| !it.setup.is_empty());
-        // A file from an earlier release lacks this key. Its setup gets the network, as in a new organism.
-        let lacks_key = !old.contains_key("setup_network");
-        sandbox.setup_network |= lacks_key;
         if sandbox.network || has_setup {
             end_offline_use(&mut sandbox);
         }
         // Begin with the old section, to keep the keys that `Sandbox` does not have, such as the limits.
         let mut new = old.clone();
         new.extend(Table::try_from(sandbox).unwrap_or_default());
-        let is_update_wanted = survey.is_some() || project.network().is_some() || (has_setup && lacks_key);
+        let is_update_wanted = survey.is_some() || project.network().is_some();
         let environment_differs = old.get("environment").is_some_and(|it| Some(it) != new.get("environment"));
         if (is_update_wanted && new != old) || environment_differs {
             settings.insert("sandbox".to_owned(), new.into());

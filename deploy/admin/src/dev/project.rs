@@ -21,7 +21,7 @@ use redlatch_types::records::{CheckOptions, TestProtection};
 
 use super::copy::copy;
 use super::record::{REPO_FILE, identity, is_made_for};
-use super::survey::Survey;
+use crate::check::survey::Survey;
 use crate::found::configs::FORGE_FILE;
 use crate::found::configs::verifiers::GitHost;
 use crate::found::init::{self, Shape};
@@ -41,7 +41,7 @@ pub(super) struct Project {
     /// The command that every landing must pass, such as "make test". Default: the usual one for the project's files.
     #[arg(long, value_name = "COMMAND")]
     check: Option<String>,
-    /// The command that installs the dependencies before the check, with the network; '' for none. Default: the usual one
+    /// The command that installs the dependencies before the check; '' for none. Default: the usual one
     /// for the project's files.
     #[arg(long, value_name = "COMMAND")]
     setup: Option<String>,
@@ -63,8 +63,8 @@ pub(super) struct Project {
     /// Give the check the content of Git LFS files in place of their pointers.
     #[arg(long)]
     lfs: bool,
-    /// A host that the setup may reach, such as a package registry; may be repeated. It then has no other network. ''
-    /// removes the list.
+    /// A host that the setup may reach, such as a package registry; may be repeated. Default: the hosts that it
+    /// uses in its trial. '' learns them again.
     #[arg(long = "setup-host", value_name = "HOST[:PORT]", conflicts_with = "network")]
     setup_hosts: Vec<String>,
     /// A host that the check itself may reach; may be repeated. '' removes the list.
@@ -124,7 +124,7 @@ impl Project {
         shape.more_runners = self.runner_names().skip(1).collect();
         shape.checks = vec![check.record().map_err(usage)?];
         let absolute = std::path::absolute(folder).map_err(FileError::io("find", folder))?;
-        shape.sandbox = Some(survey.sandbox(&absolute, &check, self.network));
+        shape.sandbox = Some(survey.sandbox(&absolute, &check, self.network, &output::reporter()));
         if let Some(protection) = self.protection(&check.repository) {
             shape.protections = vec![protection.record().map_err(usage)?];
         }
@@ -208,7 +208,8 @@ impl Project {
 
     /// Whether the user has given any option that defines the check.
     pub(super) fn defines_check(&self) -> bool {
-        let has_list = [&self.paths, &self.hosts, &self.setup_hosts, &self.exempt_paths].iter().any(|it| !it.is_empty());
+        let has_list =
+            [&self.paths, &self.hosts, &self.setup_hosts, &self.exempt_paths].iter().any(|it| !it.is_empty());
         self.check.is_some() || self.setup.is_some() || has_list || self.lfs || self.report || self.no_report
     }
 

@@ -21,7 +21,7 @@ use super::Dialogue;
 use super::host::{self, FORGE_AUTHORITY, PARTIES, TOKEN, own_file};
 use super::parties::{self, GUEST, RUNNERS};
 use super::settings::{ServerSettings, invalid};
-use crate::dev::survey::Survey;
+use crate::check::survey::Survey;
 use crate::found::configs::runner::Sandbox;
 use crate::found::configs::verifiers::GitHost;
 use crate::found::install::service::git_settings;
@@ -102,16 +102,17 @@ pub(super) fn first_check(
     clone: &Path,
     reporter: &Reporter,
 ) -> Result<(Check, Sandbox), Failure> {
-    let survey = Survey::of(&clone.to_string_lossy());
-    if settings.check.is_none() {
-        survey.notes().into_iter().for_each(|it| reporter.notice(it));
-    }
-    let (command, setup) = survey.usual_commands();
+    let mut survey = Survey::of(&clone.to_string_lossy());
+    let setup = settings.setup.as_deref();
+    let (command, setup) = match &settings.check {
+        Some(command) => (command.clone(), setup.map_or(survey.usual_commands().1, str::to_owned)),
+        None => survey.take_commands(setup, reporter).unwrap_or_default(),
+    };
     let check = Check {
         repository: settings.realm(),
         name: "test".to_owned(),
-        command: settings.check.clone().unwrap_or(command),
-        setup: settings.setup.clone().unwrap_or(setup),
+        command,
+        setup,
         setup_hosts: settings.setup_host.clone(),
         exempt_paths: settings.exempt.clone(),
         time_limit: CHECK_SECONDS,

@@ -18,8 +18,9 @@ use super::host::{
     self, AUTHORITY, BUNDLE, FORGE_AUTHORITY, OWN, PARTIES, READY_TIMEOUT, RESTORING, SANDBOX, own_file,
 };
 use super::settings::{ServerSettings, invalid};
-use super::{Dialogue, backup, builds, forge, parties, root_key, units};
+use super::{Dialogue, backup, builds, forge, parties, root_key, trial, units};
 use crate::advised::check_confirmed;
+use crate::check::trial::conclude;
 use crate::found::one_server::{self, RepositoryRules};
 use crate::found::{Agree, BootChoice, PartyRole, Start, agree, start};
 use crate::invite::{self, CONSOLE_FOLDER};
@@ -58,7 +59,7 @@ pub async fn found(request: &FoundServer, dialogue: &impl Dialogue, reporter: &R
     let admin_token = must_connect.then(|| ask_tokens(&settings, is_connected, dialogue)).transpose()?;
     match &admin_token {
         Some(token) if !is_signed => {
-            let rules = confirm_terms(&settings, token, dialogue, reporter)?;
+            let rules = Box::pin(confirm_terms(&settings, token, dialogue, reporter)).await?;
             units::prepare(&settings)?;
             sign(&settings, rules, dialogue, reporter).await?;
         }
@@ -142,22 +143,32 @@ fn ask_tokens(
     Ok(administrator)
 }
 
-/// Derives the repository's first rules from its files, and shows what the root will sign. Returns the rules if the
-/// administrator confirms them.
-fn confirm_terms(
+/// Derives the repository's first rules from its files, tries the check, and shows what the root will sign. Returns the
+/// rules if the administrator confirms them.
+async fn confirm_terms(
     settings: &ServerSettings,
     token: &str,
     dialogue: &impl Dialogue,
     reporter: &Reporter,
 ) -> Result<RepositoryRules, Failure> {
-    let fetched = forge::fetch(settings, token)?;
+    // The trial needs the branch's history, as a runner does.
+    let extent = if settings.has_runners() { "--single-branch" } else { "--depth=1" };
+    let fetched = forge::fetch_with(settings, token, extent)?;
     let clone = fetched.path().join("clone");
-    let (check, sandbox) = forge::first_check(settings, &clone, reporter)?;
+    let (mut check, sandbox) = forge::first_check(settings, &clone, reporter)?;
     let mut refs = settings.protect.clone();
     if refs.is_empty() {
         refs.push(Git::of_directory(&clone).line(&["symbolic-ref", "HEAD"]).map_err(invalid)?);
     }
     let refs = Protection { refs, ..Protection::default() }.with_tags().refs;
+    let untried = forge::rules(settings, check.clone(), refs.clone())?;
+    let result = trial::run(settings, &untried, &sandbox, fetched.path(), reporter).await;
+    if let Some(tried) = conclude(&untried.check, result, reporter)
+        && check.setup_hosts.is_empty()
+    {
+        check.setup_hosts = tried.setup_hosts;
+    }
+    let or_none = |text: &str| if text.is_empty() { "none".to_owned() } else { text.to_owned() };
     let autonomy = if settings.allow_autonomy { "can earn the right to land alone" } else { "never land alone" };
     let upgrades = match settings.boot_policy.unwrap_or_default() {
         BootChoice::Alarm => "need no approval",
@@ -171,7 +182,8 @@ fn confirm_terms(
         ("repository", settings.url().to_owned()),
         ("protected", format!("only the relay will move the refs that begin with {}", refs.join(", "))),
         ("check", check.command.clone()),
-        ("setup", if check.setup.is_empty() { "none".to_owned() } else { check.setup.clone() }),
+        ("setup", or_none(&check.setup)),
+        ("setup hosts", or_none(&check.setup_hosts.join(", "))),
     ]));
     let rules = forge::rules(settings, check, refs)?;
     check_confirmed(dialogue.confirm("found", "to go on")?, "founded")?;

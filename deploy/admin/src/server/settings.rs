@@ -43,10 +43,11 @@ pub(super) struct ServerSettings {
     /// The command that every landing must pass. Default: the usual one for the project's files.
     #[arg(long, value_name = "COMMAND")]
     pub(super) check: Option<String>,
-    /// The command that installs the check's dependencies, with the network; '' for none. Default: the usual one.
+    /// The command that installs the check's dependencies; '' for none. Default: the usual one.
     #[arg(long, value_name = "COMMAND")]
     pub(super) setup: Option<String>,
-    /// A host that the setup may reach, such as a package registry; may be repeated. It then has no other network.
+    /// A host that the setup may reach, such as a package registry; may be repeated. Default: the hosts that it
+    /// uses in its trial.
     #[arg(long, value_name = "HOST[:PORT]")]
     pub(super) setup_host: Vec<String>,
     /// A file or folder that may change without persons although no check reads it; may be repeated.

@@ -9,7 +9,6 @@ mod owners;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use redlatch_admin::dev::trial;
 use redlatch_base::text::pasted_id;
 use redlatch_client::Failure;
 use redlatch_client::lookup::ShortId;
@@ -322,7 +321,10 @@ struct Swap {
 
 pub(crate) async fn run(arguments: Propose, common: &Common) -> Done {
     let Propose { ttl, event_id, future, .. } = arguments;
-    let is_tried = matches!(&arguments.change, Kind::Check(it) if it.is_tried);
+    let trial_choice = match &arguments.change {
+        Kind::Check(it) => Some(it.trial_choice()),
+        _ => None,
+    };
     let proposal = Proposal { ttl, event_id, is_for_future: future };
     let change = arguments.change(common).await?;
     if matches!(
@@ -337,17 +339,13 @@ pub(crate) async fn run(arguments: Propose, common: &Common) -> Done {
     ) {
         common.check_not_guessed()?;
     }
-    let edit = match &change {
-        Change::EditCheck(edit) if is_tried => edit,
+    let (edit, choice) = match (&change, trial_choice) {
+        (Change::EditCheck(edit), Some(choice)) => (edit, choice),
         _ => return proposal.submit(&change, common).await,
     };
-    // Only `propose check --try` gets here. Try the check on this machine, which also decides whether runners may use
-    // an overlay. Then propose the check together with the trial's verdict.
     let client = common.client("operator")?;
-    let try_check = async |check: &_| trial::try_check(&client, check, common.dir.as_deref()).await;
-    let (edit, result) = client.choose_checkout(edit, try_check).await?;
-    trial::report(&result);
-    let answer = client.propose_tried(&edit, async |it: &_| result.verdict_on(it), proposal.terms()).await?;
+    let proposing = redlatch_admin::check::propose(&client, edit, choice, common.dir.as_deref(), proposal.terms());
+    let answer = Box::pin(proposing).await?;
     common.print_answered(&answer, redlatch_terminal::proposal::text)
 }
 

@@ -40,7 +40,6 @@ pub(crate) struct Sandbox {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) hidden: Vec<PathBuf>,
     pub(crate) network: bool,
-    pub(crate) setup_network: bool,
     pub(crate) cache: bool,
     pub(crate) environment: BTreeMap<String, String>,
 }

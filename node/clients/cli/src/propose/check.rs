@@ -2,6 +2,7 @@
 //! removes a check, or changes the named settings of a check that is in force.
 
 use clap::{Args, ValueEnum};
+use redlatch_admin::check::TrialChoice;
 use redlatch_client::Failure;
 use redlatch_client::propose::{self, Change, Check, CheckEdit};
 use redlatch_types::Name;
@@ -13,7 +14,7 @@ pub(super) struct NamedCheck {
     /// Name of the check, such as test. If that check is in force, it keeps every setting that no option names. An
     /// option that may be repeated replaces its whole list, and '' returns the list to its default.
     name: Name,
-    /// The command, such as "make test".
+    /// The command, such as "make test". Default for a new check: the project's own, with its setup.
     #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
     command: Option<String>,
     /// Remove the check.
@@ -35,7 +36,7 @@ pub(super) struct NamedCheck {
     /// the default: the scripts in command and setup, and the usual settings of their programs in every folder.
     #[arg(long = "path", value_name = "PATTERN")]
     paths: Vec<String>,
-    /// The command that installs the dependencies, such as "npm ci". It runs before the check, with the network. ''
+    /// The command that installs the dependencies, such as "npm ci". It runs before the check. ''
     /// removes the setup.
     #[arg(long, value_name = "COMMAND")]
     setup: Option<String>,
@@ -43,7 +44,8 @@ pub(super) struct NamedCheck {
     /// files of the setup's programs.
     #[arg(long = "dependency-path", value_name = "PATTERN", conflicts_with = "ci")]
     dependency_paths: Vec<String>,
-    /// A host that the setup may reach, such as a package registry; may be repeated. It then has no other network.
+    /// A host that the setup may reach, such as a package registry; may be repeated. Default: the hosts that it
+    /// uses in its trial.
     #[arg(long = "setup-host", value_name = "HOST[:PORT]", conflicts_with = "ci")]
     setup_hosts: Vec<String>,
     /// A host that the command may reach; may be repeated. The default port is 443.
@@ -71,10 +73,13 @@ pub(super) struct NamedCheck {
     /// Take this setting from the check in force; may be repeated.
     #[arg(long, value_name = "SETTING", conflicts_with = "remove")]
     unset: Vec<Setting>,
-    /// Try the check on this machine first: on the default branch, and on a copy with broken source files. Persons see the result.
-    /// If the check passes in an overlay of the checkout, runners use one in place of the slower copy.
+    /// Try the check on this machine even if its commands and hosts are unchanged, and fail if no trial can run. If the
+    /// check passes in an overlay of the checkout, runners use one in place of the slower copy.
     #[arg(long = "try", conflicts_with = "remove")]
-    pub(super) is_tried: bool,
+    is_tried: bool,
+    /// Propose the check without a trial. Its setup then reaches only the hosts that you name.
+    #[arg(long, conflicts_with = "is_tried")]
+    no_try: bool,
     #[command(flatten)]
     by_ci: CiOptions,
 }
@@ -136,6 +141,14 @@ pub(crate) struct TestOptions {
 }
 
 impl NamedCheck {
+    pub(super) fn trial_choice(&self) -> TrialChoice {
+        match (self.is_tried, self.no_try) {
+            (true, _) => TrialChoice::Always,
+            (_, true) => TrialChoice::Never,
+            _ => TrialChoice::IfNeeded,
+        }
+    }
+
     /// The change to propose.
     pub(super) fn change(self) -> Result<Change, Failure> {
         let repository = self.repository.map(|it| it.to_string()).unwrap_or_default();
@@ -152,8 +165,9 @@ impl NamedCheck {
             };
         // Only a trial allows an overlay.
         let overlay = switch(self.is_tried, Setting::Overlay)?.filter(|_| !self.is_tried);
-        let unchanged = CheckEdit { repository, name, ..CheckEdit::default() };
         let edit = CheckEdit {
+            repository,
+            name,
             command: self.command,
             ci: self.by_ci.named(),
             refs: self.refs,
@@ -172,12 +186,7 @@ impl NamedCheck {
             tries: switch(self.tries.is_some(), Setting::Tries)?.map(|_| self.tries),
             lfs: switch(self.lfs, Setting::Lfs)?,
             overlay,
-            ..unchanged.clone()
         };
-        if edit == unchanged && !self.is_tried {
-            return Err(Failure::usage(format!("no option says what the check {} is to do", edit.name))
-                .hint("define it with --command, or name the settings to change: see redlatch propose check --help"));
-        }
         Ok(Change::EditCheck(edit))
     }
 }

@@ -40,15 +40,13 @@ use redlatch_base::file;
 use redlatch_base::world::Monotonic;
 use redlatch_journal::IndexKey;
 use redlatch_journal::decide::names_every_ground;
-use redlatch_journal::summary::TrialVerdict;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::INTENT_TTL_MS_MAX;
 use redlatch_types::records::{
-    ActionPayload, AmendPayload, AuthorityVariant, AutonomyGrantV1, CheckV1, ClientIdentityV1, ExternalResource,
-    GrantPayload, HumanKeyV1, KeyPayload, Mode, PromotionPayload, ResetPayload, SubjectPayload, SwapPayload, Text,
-    Tier,
+    ActionPayload, AmendPayload, AuthorityVariant, AutonomyGrantV1, ClientIdentityV1, ExternalResource, GrantPayload,
+    HumanKeyV1, KeyPayload, Mode, PromotionPayload, ResetPayload, SubjectPayload, SwapPayload, Text, Tier,
 };
 use redlatch_types::{AutonomyEpoch, Canonical, Digest, EventId, GroundNumber, IntentDigest, Name, SubjectId};
 
@@ -62,6 +60,7 @@ use crate::in_force::InForce;
 use crate::intent::frozen::fetch_intent;
 use crate::intent::watch::Watch;
 use crate::progress::Reporter;
+use crate::trial_result::Trial;
 
 use crate::govern::deciders;
 use crate::intent;
@@ -69,7 +68,7 @@ use crate::intent;
 pub use block::Block;
 pub use builds::{Build, Builds};
 pub use change::{Change, Promotion, Swap};
-pub use check::{CHECK_SECONDS, Check, Protects};
+pub use check::{CHECK_SECONDS, Check, Protects, lacks_setup_hosts};
 pub use check_edit::CheckEdit;
 pub use ci::Ci;
 pub use defining_paths::usual_paths;
@@ -106,32 +105,41 @@ impl Client {
     /// # Errors
     /// [`Failure`] if the change is not valid, if the journal refuses it, or if no node answers.
     pub async fn propose(&self, change: &Change, terms: Terms) -> Result<Answered<Proposed>, Failure> {
-        self.propose_with(change, Vec::new(), terms).await
+        self.propose_with(change, change.content(), Vec::new(), terms).await
     }
 
-    /// Runs a new or changed check once through `trial`, and proposes the check with the verdict of that run. Persons
+    /// Proposes a new or changed check, with the verdict of its trial and the hosts that the trial has learned. Persons
     /// see the verdict as a statement of the proposer, not as a proof.
     ///
+    /// `edit` is the tried edit, which may add to the `typed` one. Only `typed` identifies the request, so a repeat
+    /// with the same event id gets the first outcome, whatever its own trial shows.
+    ///
     /// # Errors
-    /// The [`Failure`] of the trial, or the errors of [`Client::propose`].
+    /// [`Failure`] if the trial has run another check, or the errors of [`Client::propose`].
     pub async fn propose_tried(
         &self,
+        typed: &CheckEdit,
         edit: &CheckEdit,
-        trial: impl AsyncFnOnce(&CheckV1) -> Result<TrialVerdict, Failure>,
+        trial: Option<&Trial>,
         terms: Terms,
     ) -> Result<Answered<Proposed>, Failure> {
+        let Some(trial) = trial else {
+            return self.propose_with(&Change::EditCheck(edit.clone()), typed.content(), Vec::new(), terms).await;
+        };
+        let edit = edit.with_hosts_of(trial);
         let in_force = self.for_call().await?.in_force().await?;
         let record = check::completed(edit.applied(&in_force)?, &in_force)?;
-        let evidence = trial(&record).await?.evidence(&record);
+        let evidence = trial.verdict_on(&record)?.evidence(&record);
         if record.terms.is_empty() {
             self.reporter().notice("warning: persons do not see the trial of a check without a setup and test paths");
         }
-        self.propose_with(&Change::EditCheck(edit.clone()), vec![evidence], terms).await
+        self.propose_with(&Change::EditCheck(edit), typed.content(), vec![evidence], terms).await
     }
 
     async fn propose_with(
         &self,
         change: &Change,
+        content: Content,
         evidence: Vec<Digest>,
         terms: Terms,
     ) -> Result<Answered<Proposed>, Failure> {
@@ -152,7 +160,7 @@ impl Client {
             }
             Ok((proposed, executor))
         };
-        let answer = freeze(client, change.content(), action, evidence, terms).await;
+        let answer = freeze(client, content, action, evidence, terms).await;
         answer.map_err(|it| client.with_event_id(it))
     }
 }

@@ -285,6 +285,11 @@ impl Check {
     }
 }
 
+/// Whether the check has a setup, but lists no hosts for it. Such a setup has no network until a trial learns them.
+pub fn lacks_setup_hosts(check: &CheckV1) -> bool {
+    check.terms.setup_optional.is_some() && check.terms.setup_hosts.is_empty()
+}
+
 /// Returns the next constitution, in which `check` is added or replaces the check of the same name.
 ///
 /// If `check` has no command and no `ci`, the check of that name is removed instead.

@@ -3,13 +3,14 @@
 //! The check keeps every setting that the edit does not name. Only what belongs to a replaced command or setup goes
 //! with it: the default paths, and the overlay that a trial has allowed.
 
-use redlatch_types::records::ForgeCiV1;
+use redlatch_types::records::{CheckV1, ForgeCiV1};
 
-use super::check::{CHECK_SECONDS, Check, Protects, runners};
+use super::check::{CHECK_SECONDS, Check, Protects, amended, lacks_setup_hosts, runners};
 use super::{Ci, dependency_paths};
 use crate::client::request::Content;
 use crate::failure::Failure;
 use crate::in_force::InForce;
+use crate::trial_result::Trial;
 
 /// The settings that a proposal names for a check. They have the meaning of the fields of [`Check`].
 ///
@@ -60,12 +61,44 @@ pub struct CheckEdit {
 }
 
 impl CheckEdit {
+    /// Whether the edit names no setting.
+    pub fn names_nothing(&self) -> bool {
+        *self == CheckEdit { repository: self.repository.clone(), name: self.name.clone(), ..CheckEdit::default() }
+    }
+
+    /// The check in force that this edit changes. `None` for a new check.
+    ///
+    /// # Errors
+    /// [`Failure`] if the edit names no repository of the organism.
+    pub fn current<'a>(&self, in_force: &'a InForce) -> Result<Option<&'a CheckV1>, Failure> {
+        let repository = in_force.named_repository(&self.repository)?;
+        let mut checks = in_force.constitution.checks.iter();
+        Ok(checks.find(|it| it.repository.as_str() == repository && it.name.as_str() == self.name))
+    }
+
+    /// The resulting check, if it needs a trial: its command, setup or hosts are new, or its setup has no hosts. `None`
+    /// also for an invalid edit, because the proposal reports that fault.
+    pub fn check_to_try(&self, in_force: &InForce) -> Option<CheckV1> {
+        let any_time = 0;
+        // `amended` puts the edited check last.
+        let new = amended(&self.applied(in_force).ok()?, in_force, any_time).ok()?.checks.pop()?;
+        let is_unchanged = self.current(in_force).ok()?.is_some_and(|old| {
+            (&old.command, &old.terms.setup_optional) == (&new.command, &new.terms.setup_optional)
+                && (&old.terms.hosts, &old.terms.setup_hosts) == (&new.terms.hosts, &new.terms.setup_hosts)
+        });
+        (new.terms.ci_optional.is_none() && (!is_unchanged || lacks_setup_hosts(&new))).then_some(new)
+    }
+
+    /// This edit with the hosts that the setup could reach in the trial, if there are any.
+    pub(super) fn with_hosts_of(&self, trial: &Trial) -> CheckEdit {
+        let hosts = if trial.setup_hosts.is_empty() { &self.setup_hosts } else { &trial.setup_hosts };
+        CheckEdit { setup_hosts: hosts.clone(), ..self.clone() }
+    }
+
     /// The check that results from this edit under the rules in force. It may still lack default paths and runners.
     pub(super) fn applied(&self, in_force: &InForce) -> Result<Check, Failure> {
         let repository = in_force.named_repository(&self.repository)?;
-        let mut checks = in_force.constitution.checks.iter();
-        let found = checks.find(|it| it.repository.as_str() == repository && it.name.as_str() == self.name);
-        let mut old = match found {
+        let mut old = match self.current(in_force)? {
             Some(check) => Check::with_same_paths(check),
             None => Check { repository, name: self.name.clone(), time_limit: CHECK_SECONDS, ..Check::default() },
         };
@@ -126,6 +159,7 @@ impl CheckEdit {
                 ci: self.ci.clone(),
                 setup: String::new(),
                 hosts: Vec::new(),
+                exempt_paths: Vec::new(),
                 lfs: false,
                 protection: None,
                 ..check
@@ -186,7 +220,6 @@ impl CheckEdit {
 mod tests {
     use redlatch_types::limits::LATEST_LEVEL;
 
-    use super::super::check::amended;
     use super::super::usual_test_paths;
     use super::*;
 
@@ -222,15 +255,36 @@ mod tests {
         }
     }
 
-    /// The check that is in force once persons have approved these edits, one after the other.
-    fn after(edits: &[CheckEdit]) -> Result<Check, Failure> {
+    /// The rules once persons have approved these edits, one after the other.
+    fn rules_after(edits: &[CheckEdit]) -> Result<InForce, Failure> {
         let world = redlatch_kit::World::with_runner_at(LATEST_LEVEL);
         let rules = redlatch_model::view::in_force(&world.state.authority).expect("founded");
         let mut in_force = InForce::read(&rules).expect("readable");
         for edit in edits {
             in_force.constitution = amended(&edit.applied(&in_force)?, &in_force, 1)?;
         }
-        Ok(Check::of(in_force.constitution.checks.last().expect("a check")))
+        Ok(in_force)
+    }
+
+    fn after(edits: &[CheckEdit]) -> Result<Check, Failure> {
+        Ok(Check::of(rules_after(edits)?.constitution.checks.last().expect("a check")))
+    }
+
+    #[test]
+    fn only_new_commands_or_hosts_and_a_setup_without_hosts_need_a_trial() {
+        let longer = CheckEdit { time_limit: Some(90), ..edit() };
+        let without_hosts = CheckEdit { setup_hosts: texts(""), ..edit() };
+        for (earlier, next, is_tried) in [
+            (vec![], command("make"), true),
+            (vec![unusual()], command("sh old.sh"), false),
+            (vec![unusual()], longer.clone(), false),
+            (vec![unusual()], command("make"), true),
+            (vec![unusual()], CheckEdit { setup: Some("cargo fetch".to_owned()), ..edit() }, true),
+            (vec![unusual()], CheckEdit { hosts: texts("c.example"), ..edit() }, true),
+            (vec![unusual(), without_hosts], longer, true),
+        ] {
+            assert_eq!(next.check_to_try(&rules_after(&earlier).unwrap()).is_some(), is_tried, "{next:?}");
+        }
     }
 
     #[test]

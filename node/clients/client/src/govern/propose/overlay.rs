@@ -15,8 +15,8 @@ use crate::progress::Reporter;
 use crate::trial_result::Trial;
 
 impl Client {
-    /// Tries the check that results from an edit. Returns the edit with its overlay option set, and the result of the
-    /// trial. Both are meant for [`Client::propose_tried`].
+    /// Tries the check that results from an edit. Returns the edit with its overlay option and the learned hosts, and
+    /// the result of the trial. Both are meant for [`Client::propose_tried`].
     ///
     /// The trial runs a second time, with a copy, only if the default branch fails the check in an overlay.
     ///
@@ -36,8 +36,9 @@ impl Client {
             if may_use_overlay { choose(try_with, self.reporter()).await? } else { (false, try_with(false).await?) };
         // Make the result name the check that is returned. On a machine that cannot mount an overlay, the two differ:
         // the tried check allowed an overlay, but ran with a copy, so the returned check allows no overlay.
-        result.check = record(allows_overlay)?.digest().to_string();
-        Ok((with_overlay(allows_overlay), result))
+        let chosen = with_overlay(allows_overlay).with_hosts_of(&result);
+        result.check = completed(chosen.applied(&in_force)?, &in_force)?.digest().to_string();
+        Ok((chosen, result))
     }
 }
 
@@ -82,7 +83,8 @@ mod tests {
                 tries.borrow_mut().push(allows_overlay);
                 let last_line = if can_mount && allows_overlay { USED_OVERLAY } else { "" };
                 let verdict = if allows_overlay { first_verdict } else { Sound };
-                Ok(Trial { check: String::new(), verdict, text: format!("check test\n{last_line}") })
+                let text = format!("check test\n{last_line}");
+                Ok(Trial { check: String::new(), verdict, text, setup_hosts: Vec::new() })
             };
             let (allows_overlay, trial) =
                 futures::executor::block_on(choose(try_with, &Reporter::default())).expect("a trial");

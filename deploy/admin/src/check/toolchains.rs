@@ -13,7 +13,7 @@ use redlatch_project::Names;
 use crate::found::configs::runner::Sandbox;
 
 /// Reads a variable of the user.
-pub(super) type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
+pub(crate) type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// Variables that name the folder of a toolchain, each with its default in the home folder.
 const ROOTS: [(&str, Option<&str>); 6] = [
@@ -43,15 +43,15 @@ const NETWORK_VARIABLES: [&str; 15] = [
     "GOPROXY",
 ];
 /// The variables of a sandbox whose values depend on the project and its check.
-pub(super) const PROJECT_VARIABLES: [&str; 4] = ["CARGO_HOME", "CARGO_NET_OFFLINE", "CARGO_TARGET_DIR", "PYTHONPATH"];
+pub(crate) const PROJECT_VARIABLES: [&str; 4] = ["CARGO_HOME", "CARGO_NET_OFFLINE", "CARGO_TARGET_DIR", "PYTHONPATH"];
 
 /// What must be known about the user's machine to compute a sandbox.
-pub(super) struct Host<'a> {
-    pub(super) variables: Variables<'a>,
+pub(crate) struct Host<'a> {
+    pub(crate) variables: Variables<'a>,
     /// The work trees of the user's clone, with symbolic links resolved.
-    pub(super) trees: &'a [PathBuf],
-    pub(super) names: &'a Names,
-    pub(super) organism: &'a Path,
+    pub(crate) trees: &'a [PathBuf],
+    pub(crate) names: &'a Names,
+    pub(crate) organism: &'a Path,
 }
 
 impl Host<'_> {
@@ -71,7 +71,7 @@ impl Host<'_> {
 
     /// Whether a sandbox may show this folder. It must contain neither the organism nor the home folder, and must not
     /// be part of the project.
-    pub(super) fn may_show(&self, folder: &Path) -> bool {
+    pub(crate) fn may_show(&self, folder: &Path) -> bool {
         !self.organism.starts_with(folder) && !self.home().starts_with(folder) && self.in_project(folder).is_none()
     }
 
@@ -81,7 +81,7 @@ impl Host<'_> {
     }
 
     /// The sandbox for a check with this command and setup. `network` says whether the command itself may download.
-    pub(super) fn sandbox(&self, command: &str, setup: &str, network: bool) -> Sandbox {
+    pub(crate) fn sandbox(&self, command: &str, setup: &str, network: bool) -> Sandbox {
         let home = self.home();
         let listed = self.path_folders();
         let path = listed.iter().map(|it| self.in_project(it).unwrap_or(it.clone()));
@@ -125,7 +125,7 @@ impl Host<'_> {
         let (inner, outer) =
             installations.into_iter().partition(|it| self.trees.iter().any(|tree| it.starts_with(tree)));
         let toolchains = [outer, inner].map(|folders| outermost(folders, |it| self.may_show(it))).concat();
-        Sandbox { toolchains, hidden, network, setup_network: true, cache: is_cargo || is_go || network, environment }
+        Sandbox { toolchains, hidden, network, cache: is_cargo || is_go || network, environment }
     }
 
     /// The user's variables that are passed on to a check. Each tuple has the name, the value, and any path that the
@@ -174,7 +174,7 @@ impl Host<'_> {
 }
 
 /// Lets cargo download again: removes the variables that make it work offline from the user's `CARGO_HOME`.
-pub(super) fn end_offline_use(sandbox: &mut Sandbox) {
+pub(crate) fn end_offline_use(sandbox: &mut Sandbox) {
     let registry = sandbox.environment.get("CARGO_HOME").map(|it| Path::new(it).join("registry"));
     if registry.is_some_and(|it| sandbox.toolchains.contains(&it) || !it.exists()) {
         sandbox.environment.retain(|name, _| !["CARGO_HOME", "CARGO_NET_OFFLINE"].contains(&name.as_str()));
@@ -241,7 +241,7 @@ fn is_system(path: &Path) -> bool {
 
 /// Keeps the folders that exist, are allowed, and are not system folders. Then drops each folder that lies inside
 /// another folder of the result.
-pub(super) fn outermost(folders: Vec<PathBuf>, is_allowed: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
+pub(crate) fn outermost(folders: Vec<PathBuf>, is_allowed: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
     let plain = folders.iter().map(|it| it.components().collect::<PathBuf>());
     let folders: BTreeSet<PathBuf> = plain.filter(|it| it.exists() && !is_system(it) && is_allowed(it)).collect();
     let is_outermost = |it: &&PathBuf| !it.ancestors().skip(1).any(|above| folders.contains(above));

@@ -1,15 +1,14 @@
-//! Reads the files on the default branch of the user's project. From this *survey*, `redlatch dev` and the setup of a
-//! server derive the commands of the check, and the sandbox in which the check runs.
+//! Reads the files on the default branch of the user's project. From this *survey* come the commands of the
+//! check, and the sandbox in which the check runs.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use redlatch_client::environment;
 use redlatch_client::git::{Git, USUAL_DEFAULTS};
 use redlatch_client::propose::Check;
+use redlatch_client::{Reporter, environment, escape};
 use redlatch_project::{Commands, Files, Names, Omission, Origin, Project, Reason};
-use redlatch_terminal::output;
 use redlatch_types::records::TEXT_LEN_MAX;
 
 use super::toolchains::Host;
@@ -23,7 +22,7 @@ const SHOWN_CHARS_MAX: usize = 80;
 /// What was found on the default branch of a project. A repository that cannot be read gives an empty survey.
 #[derive(Default)]
 pub(crate) struct Survey {
-    pub(super) commands: Commands,
+    pub(crate) commands: Commands,
     /// The job of a CI file from which the commands come.
     origin: Option<Origin>,
     omissions: Vec<Omission>,
@@ -103,7 +102,7 @@ impl Survey {
     }
 
     /// Uses the guessed commands if the project's build files have yielded no check.
-    pub(super) fn accept_guess(&mut self) {
+    pub(crate) fn accept_guess(&mut self) {
         if let Some(guess) = self.guess.take().filter(|_| self.commands.check.is_empty()) {
             self.commands = guess;
         }
@@ -112,6 +111,22 @@ impl Survey {
     /// The usual check and its setup. Each may be empty.
     pub(crate) fn usual_commands(&self) -> (String, String) {
         (self.commands.check.clone(), self.commands.setup.clone())
+    }
+
+    /// The usual check and its setup, for a user who names no command. `setup` replaces the usual setup. Reports the
+    /// commands, and what they leave out. `None` if the files do not tell how the tests run.
+    pub(crate) fn take_commands(&mut self, setup: Option<&str>, reporter: &Reporter) -> Option<(String, String)> {
+        self.accept_guess();
+        self.notes().into_iter().for_each(|it| reporter.notice(it));
+        let (command, usual_setup) = self.usual_commands();
+        if command.is_empty() {
+            return None;
+        }
+        if setup.is_none() && !usual_setup.is_empty() {
+            reporter.notice(format!("setup, from the project's files: {}", escape::line(&usual_setup)));
+        }
+        reporter.notice(format!("check, from the project's files: {}", escape::line(&command)));
+        Some((command, setup.map_or(usual_setup, str::to_owned)))
     }
 
     /// Sentences that say where the usual commands come from, and what they leave out.
@@ -130,11 +145,11 @@ impl Survey {
         notes.extend(self.omissions.chunk_by(|a, b| a.reason == b.reason).map(describe));
         if !self.commands.left_out.is_empty() {
             let folders = self.commands.left_out.join(", ");
-            notes.push(format!("WARNING: the check may not test the projects in {folders}; --check can name them"));
+            notes.push(format!("WARNING: the check may not test the projects in {folders}; a command of your own can"));
         }
         if !self.commands.passed_over.is_empty() {
             notes.push(format!(
-                "WARNING: the project also has {}, which is not used; if its tests need that, give --check and --setup",
+                "WARNING: the project also has {}, which is not used; if its tests need that, name the commands",
                 self.commands.passed_over.join(", ")
             ));
         }
@@ -151,20 +166,19 @@ impl Survey {
         let host = Host { variables: &variables, trees: &[], names: &self.names, organism: Path::new("/etc/redlatch") };
         let may_download = false;
         let Sandbox { cache, environment, .. } = host.sandbox(&check.command, &check.setup, may_download);
-        let setup_network = !check.setup.is_empty() && check.setup_hosts.is_empty();
-        Sandbox { setup_network, cache, environment, ..Sandbox::default() }
+        Sandbox { cache, environment, ..Sandbox::default() }
     }
 
-    pub(super) fn host<'a>(&'a self, organism: &'a Path) -> Host<'a> {
+    pub(crate) fn host<'a>(&'a self, organism: &'a Path) -> Host<'a> {
         Host { variables: &environment::text, trees: &self.trees, names: &self.names, organism }
     }
 
     /// The sandbox for a check of this project. Tells the user which installed copies of the project it hides.
-    pub(crate) fn sandbox(&self, organism: &Path, check: &Check, network: bool) -> Sandbox {
+    pub(crate) fn sandbox(&self, organism: &Path, check: &Check, network: bool, reporter: &Reporter) -> Sandbox {
         let may_download = network || !check.hosts.is_empty();
         let sandbox = Sandbox { network, ..self.host(organism).sandbox(&check.command, &check.setup, may_download) };
         for copy in sandbox.hidden.iter().filter(|it| !self.trees.contains(it)) {
-            output::note(&format!(
+            reporter.notice(format!(
                 "the check does not see {}, which is an installed copy of the project",
                 copy.display()
             ));
@@ -196,6 +210,7 @@ fn describe(omissions: &[Omission]) -> String {
         Reason::OtherToolchain => "left out, because it needs another toolchain",
         Reason::UnknownAction => "left out, because redlatch does not know the action",
         Reason::OwnToolchain => "replaced by the programs of this machine",
+        Reason::OnlyDefaultBranch => "left out, because it runs only on the default branch",
         Reason::MayFail => "left out, because the job ignores its failure",
         Reason::NoTest => "left out, because it runs no tests",
         Reason::AfterTests => "left out, because it follows the tests and builds nothing",
