@@ -136,7 +136,7 @@ impl Steps<'_> {
                 contexts["env"][name] = "${{ env }}".into();
             }
             let variables = [outer, &variables(&step["env"], &mut contexts)].concat();
-            if self.count > PARTS_MAX || !may_hold(&step["if"], &contexts) {
+            if self.count > PARTS_MAX {
                 continue;
             }
             let setting = |key: &str| text(&interpolate(step.get(key).unwrap_or(&defaults[key]), &contexts));
@@ -144,6 +144,12 @@ impl Steps<'_> {
             let mut script = setting("run");
             let shell = setting("shell");
             let label = action.split('@').next().filter(|it| !it.is_empty()).unwrap_or(&script).to_owned();
+            if !may_hold(&step["if"], &contexts) {
+                if holds_on_default_branch(&step["if"], &contexts) {
+                    self.omit(&label, Reason::OnlyDefaultBranch);
+                }
+                continue;
+            }
             let mut folder = setting("working-directory");
             // A job may go on after a failure only to upload a report, and fail later.
             let outcome = format!("steps.{}.outcome", text(&step["id"]));
@@ -239,6 +245,16 @@ impl Steps<'_> {
         }
         String::new()
     }
+}
+
+/// Whether a condition may hold after a push to a default branch with a usual name.
+fn holds_on_default_branch(condition: &Value, contexts: &Value) -> bool {
+    ["refs/heads/main", "refs/heads/master"].into_iter().any(|branch| {
+        let mut contexts = contexts.clone();
+        contexts["github"]["event_name"] = "push".into();
+        contexts["github"]["ref"] = branch.into();
+        may_hold(condition, &contexts)
+    })
 }
 
 /// The members of a mapping, with their expressions evaluated.

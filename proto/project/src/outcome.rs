@@ -55,6 +55,8 @@ pub enum Reason {
     UnknownAction,
     /// The step installs a toolchain. The commands use this machine's instead.
     OwnToolchain,
+    /// The step runs only after a push to the default branch.
+    OnlyDefaultBranch,
     /// The job ignores a failure of this step.
     MayFail,
     /// The step runs no tests: it lints, uploads, publishes or reports coverage.

@@ -118,6 +118,8 @@ impl Planner<'_> {
     fn export(&mut self, variables: &Variables) -> Vec<String> {
         let mut texts = Vec::new();
         let mut derived = Vec::new();
+        let mut last_places = BTreeMap::new();
+        last_places.extend(variables.iter().enumerate().map(|(at, it)| (&it.0, at)));
         for (at, (name, value)) in variables.iter().enumerate() {
             // Colours disturb the readers of reports, and the sandbox has its own places for caches and programs.
             let is_place = has_part("dir folder home path", name) || (value.contains('/') && !value.contains("://"));
@@ -129,7 +131,7 @@ impl Planner<'_> {
             // GitLab fills such a variable from the project's settings.
             let is_passed_on =
                 self.job.expands_variables && value.trim_matches(['$', '{', '}']) == name && value != *name;
-            if is_unwanted || !is_variable_name(name) || variables[at + 1..].iter().any(|it| it.0 == *name) {
+            if is_unwanted || !is_variable_name(name) || last_places.get(name) != Some(&at) {
                 continue;
             } else if let Some(reason) = unknown_reason(&value).or(is_passed_on.then_some(Reason::Secret)) {
                 self.unknown.insert(name.clone(), reason);
@@ -181,6 +183,8 @@ impl Planner<'_> {
             let mut assigned = assigned.filter(|it| is_assignment(it)).filter_map(|it| it.split('=').next());
             if line.step.is_none() && assigned.any(|name| mentions(&line.text, name)) {
                 self.omit(&line.text, Reason::UnknownValue);
+            } else if line.step.is_none() && !step.folder.starts_with(['/', '$']) {
+                lines.push(Line { text: with_folder(&line.text, &line.folder), ..line });
             } else {
                 lines.push(line);
             }
@@ -420,10 +424,11 @@ impl Planner<'_> {
             }
         }
         // A run with an empty log does not pass, and a project's own script or a redirected test may print nothing.
+        // The word is not `ok`, which would count as a passed test after a plan of TAP.
         let is_own = |it: &Line| it.is_plain && self.files.paths.contains(&join(&it.folder, it.command().path()));
         let mut tests = self.lines.iter().filter(|it| it.kind == Kind::Test);
         if tests.all(|it| is_own(it) || it.text.contains(" >") || is_assignment(it.command().path())) {
-            let text = "echo ok".to_owned();
+            let text = "echo finished".to_owned();
             check.push(Line { step: None, text, kind: Kind::Other, ..self.lines[first_test].clone() });
         }
         (setup, check)
@@ -519,6 +524,17 @@ impl Line {
         let is_builtin = command.first().is_empty() || has_word(". exec exit trap eval", command.first());
         self.kind == Kind::Context || !self.is_plain || is_builtin
     }
+}
+
+/// Adapts a statement of a step in `folder` that names its working directory, so that it can run at the top.
+fn with_folder(text: &str, folder: &str) -> String {
+    let is_plain = folder.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it));
+    if folder.is_empty() || !is_plain {
+        return text.to_owned();
+    }
+    let same = text.replace("$(pwd)", "${PWD}");
+    let same = if mentions(&same, "PWD") { same.replace("$PWD", "${PWD}") } else { same };
+    same.replace("${PWD}", &format!("${{PWD}}/{folder}"))
 }
 
 /// Whether a text uses this variable.

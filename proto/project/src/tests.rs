@@ -98,7 +98,7 @@ fn moves_every_download_into_the_setup() {
     for (scripts, setup_end, check) in [
         (&["cargo +stable test", "cargo +nightly test", "cargo check"][..], "cargo fetch", "cargo test && cargo check"),
         (&["go get -t ./... && go test ./..."], "go mod download", "go test ./..."),
-        (&["ci/test"], "cargo fetch", "export GITHUB_ACTIONS=true && ci/test && echo ok"),
+        (&["ci/test"], "cargo fetch", "export GITHUB_ACTIONS=true && ci/test && echo finished"),
         (&["make cover"], "go mod download && pip install -r tools.txt", "make cover"),
         (&["npm run verify", "npm run check"], "npm install", "npm run verify"),
         (&["corepack enable", "pnpm i", "pnpm build\npnpm vitest"], "pnpm && pnpm i", "pnpm build && pnpm vitest"),
@@ -159,8 +159,8 @@ fn keeps_the_steps_and_variables_that_decide_whether_a_job_passes() {
 - {run: exit 1, if: steps.a.outcome == 'failure'}";
     for (job, check) in [
         ("steps: [run: make lint check]", "make lint check"),
-        ("steps: [run: ci/install-and-test.sh]", "ci/install-and-test.sh && echo ok"),
-        ("steps: [run: go test > out, run: diff out expected]", "go test > out && diff out expected && echo ok"),
+        ("steps: [run: ci/install-and-test.sh]", "ci/install-and-test.sh && echo finished"),
+        ("steps: [run: go test > out, run: diff out expected]", "go test > out && diff out expected && echo finished"),
         ("steps: [run: echo A=1 >> $GITHUB_ENV, {run: make test, if: env.A == 1}]", "export A=1 && make test"),
         ("env: {TEST_DOCKER: 1, PIP_CACHE_DIR: a}\nsteps: [run: make test]", "export TEST_DOCKER=1 && make test"),
         (fails_later, "make test"),
@@ -287,4 +287,16 @@ fn ends_on_files_that_call_themselves_or_have_the_wrong_types() {
     ] {
         assert_eq!(with_job(job, &[action, gitlab]).origin, None, "{job}");
     }
+}
+
+#[test]
+fn names_a_step_that_runs_only_on_the_default_branch() {
+    let job = "steps: [run: make test, {run: make slow-test, if: github.ref == 'refs/heads/master'}]";
+    assert!(omissions(&with_job(job, &[])).contains(&(Reason::OnlyDefaultBranch, "make slow-test")));
+}
+
+#[test]
+fn a_variable_for_later_steps_keeps_the_folder_of_its_step() {
+    let job = "steps: [{run: echo LIB=$PWD/lib >> $GITHUB_ENV, working-directory: api}, run: make test]";
+    assert_eq!(commands(&with_job(job, &[])).1, "export LIB=${PWD}/api/lib && make test");
 }
