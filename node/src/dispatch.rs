@@ -45,6 +45,7 @@ struct Runner {
     jobs: Vec<Vec<u8>>,
     /// Ids of the running jobs that are still in their setup.
     in_setup: Vec<Vec<u8>>,
+    progress: Vec<v1::JobProgress>,
     /// Ids of the jobs that the runner cannot run now.
     skipped: Vec<Vec<u8>>,
     announcement: Option<v1::Announcement>,
@@ -255,6 +256,7 @@ impl Dispatch {
             heard_at: now,
             jobs,
             in_setup,
+            progress: request.progress,
             skipped: request.skipped,
             announcement: request.announcement,
         };
@@ -271,6 +273,12 @@ impl Dispatch {
         let has_job = |ids: &[Vec<u8>]| ids.iter().any(|id| id[..] == job.0);
         let runner = self.alive().find(|it| has_job(&it.jobs))?;
         Some((&runner.name, has_job(&runner.in_setup)))
+    }
+
+    /// How far a running job has come, according to its runner.
+    pub(crate) fn progress_of(&self, job: &Digest) -> Option<&v1::JobProgress> {
+        let runner = self.alive().find(|it| it.jobs.iter().any(|id| id[..] == job.0))?;
+        runner.progress.iter().find(|it| it.id[..] == job.0)
     }
 
     /// The live runners that have not skipped this job.

@@ -17,6 +17,8 @@ const REPORT_AGE_MAX: Duration = Duration::from_secs(60);
 const BACKUP_ERROR_AGE_MAX: Duration = Duration::from_secs(2 * 24 * 3_600);
 /// Most faults of one party.
 const FAULTS_MAX: usize = 64;
+/// Most flaky tests of one runner.
+const FLAKY_TESTS_MAX: usize = 32;
 /// Most listed subjects of which only the certificate is known. The earliest expiries come first.
 const CERTIFICATES_MAX: usize = 64;
 
@@ -103,8 +105,8 @@ impl Reports {
     }
 }
 
-/// Keeps only the faults, disk, certificate and binary of an untrusted report, and limits their sizes. Drops everything
-/// else, such as a claimed number of open REDs.
+/// Keeps only the faults, flaky tests, disk, certificate and binary of an untrusted report, and limits their sizes.
+/// Drops everything else, such as a claimed number of open REDs.
 pub(crate) fn bounded(report: v1::PartyReport) -> v1::PartyReport {
     let cut = |text: &str| Text::lossy(text).to_string();
     let faults = report.faults.iter().take(FAULTS_MAX).map(|it| v1::Fault {
@@ -118,6 +120,7 @@ pub(crate) fn bounded(report: v1::PartyReport) -> v1::PartyReport {
     });
     v1::PartyReport {
         faults: faults.collect(),
+        flaky_tests: report.flaky_tests.iter().take(FLAKY_TESTS_MAX).map(|it| cut(it)).collect(),
         disk: cut(&report.disk),
         binary: report.binary.map(|it| v1::Binary { version: cut(&it.version), build_id: cut(&it.build_id) }),
         certificate: report.certificate.map(|it| v1::Certificate { refused_reload: cut(&it.refused_reload), ..it }),

@@ -154,8 +154,8 @@ impl<E: Engine> Authority for AuthorityService<E> {
     }
 
     async fn checks(&self, request: Request<v1::ChecksRequest>) -> Result<Response<v1::ChecksResponse>, Status> {
-        self.caller(&request, Access::Enrolled)?;
-        checks::checks(&self.0, request.get_ref()).map(Response::new)
+        let caller = self.caller(&request, Access::Enrolled)?;
+        checks::checks(&self.0, &caller, request.get_ref()).map(Response::new)
     }
 
     async fn evidence(&self, request: Request<v1::EvidenceRequest>) -> Result<Response<v1::EvidenceResponse>, Status> {

@@ -28,6 +28,13 @@ impl Team {
         self.organism.propose_and_approve(&Vec::from_iter(["check", "test"].into_iter().chain(options.split(' '))));
     }
 
+    /// Approves a landing whose check has failed before, and passes now.
+    fn approve_late_pass(&self, mut landing: Landing) {
+        landing.wait_for("waiting for 1 approval");
+        assert!(self.clone.approve().contains("it has passed only in try"));
+        landing.assert_exit(0, &["CI reports success"]);
+    }
+
     fn branches(&self) -> String {
         let format = "--format=%(objectname) %(refname:lstrip=2)";
         git(&self.organism.bare(), &["for-each-ref", format, "refs/heads/redlatch-ci"])
@@ -103,7 +110,7 @@ fn only_the_pinned_writer_counts(team: &Team) {
     team.clone.run("land").assert_exit(REFUSED, &["does not accept the token of the runner"]);
     // GitHub answers so for a commit that it does not have yet.
     team.forge.stored().faults.push_back((422, ""));
-    team.clone.run("land").assert_exit(0, &[]);
+    team.approve_late_pass(team.clone.landing("", ""));
 
     team.define("--ci github --status e2e --from 9 --path check.sh --time-limit 1");
     let url = format!("/statuses/{}", team.clone.commit("by-account", ""));
@@ -112,7 +119,7 @@ fn only_the_pinned_writer_counts(team: &Team) {
     team.show("ci_statuses", &status, json!([{ "creator": { "id": 2 } }, { "context": "a" }, { "url": "" }, shared]));
     team.clone.run("land").assert_exit(REFUSED, &["time limit of 1 s", "no result"]);
     team.show("ci_statuses", &status, json!([{ "state": "failure" }, {}]));
-    team.clone.run("land").assert_exit(0, &[]);
+    team.approve_late_pass(team.clone.landing("", ""));
 }
 
 fn only_the_workflow_of_the_push_counts(team: &Team) {
@@ -124,7 +131,11 @@ fn only_the_workflow_of_the_push_counts(team: &Team) {
             { "head_sha": team.clone.landed("main") }, { "head_branch": "topic" },
         ]);
         team.show("workflow_runs", &team.started_run(""), runs);
-        landing.assert_exit(if word == "success" { 0 } else { REFUSED }, &[&format!("CI reports {word}")]);
+        if word == "success" {
+            team.approve_late_pass(landing);
+        } else {
+            landing.assert_exit(REFUSED, &[&format!("CI reports {word}")]);
+        }
         assert_eq!(team.branches(), "");
     }
     assert_eq!(team.clone.landed("main"), commit);

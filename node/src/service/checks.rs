@@ -16,7 +16,7 @@ use redlatch_store::{Engine, StorageFault};
 use redlatch_types::event::Event;
 use redlatch_types::limits::RUN_LIVE_LOG_BYTES_MAX;
 use redlatch_types::records::{ActorKind, GateReceiptV1};
-use redlatch_types::{Canonical, Digest, Envelope, SubjectId};
+use redlatch_types::{Canonical, Digest, Envelope, Name, SubjectId};
 use tonic::Status;
 
 use super::{NodeContext, digest};
@@ -47,6 +47,7 @@ pub(super) struct Reported {
 /// The jobs and results of a candidate.
 pub(super) fn checks<E: Engine>(
     context: &NodeContext<E>,
+    caller: &PeerIdentity,
     request: &v1::ChecksRequest,
 ) -> Result<v1::ChecksResponse, Status> {
     check_leads(context)?;
@@ -55,7 +56,12 @@ pub(super) fn checks<E: Engine>(
         let all = state.authority.checks.values();
         let dispatch = context.dispatch();
         let of_candidate = all.filter(|it| it.request.land.candidate_digest() == candidate);
-        of_candidate.map(|it| listed(&state.authority, &dispatch, it)).collect()
+        let describe = |job: &CheckJob| {
+            let repository = &job.request.land.resource.repository;
+            let with_log = request.with_logs && may_read_logs(&state.authority, caller, repository);
+            listed(&state.authority, &dispatch, job, with_log)
+        };
+        of_candidate.map(describe).collect()
     });
     let (results, is_cut) = results(context, candidate).map_err(|fault| answer::storage_status(&fault))?;
     Ok(v1::ChecksResponse {
@@ -72,8 +78,17 @@ pub(super) fn checks<E: Engine>(
     })
 }
 
+/// A log can show code, so only persons, operators and subjects with the scope of its repository may read it.
+fn may_read_logs(authority: &Authority, caller: &PeerIdentity, repository: &Name) -> bool {
+    let subject = authority.governance.as_ref().and_then(|it| it.enrolled(&caller.name.parse().ok()?));
+    !caller.role.is_fixed()
+        && subject.is_some_and(|it| {
+            matches!(it.actor_kind, ActorKind::Human | ActorKind::Operator) || it.scopes.contains(repository)
+        })
+}
+
 /// Describes one job. It is `void` if it can no longer be run, or if its passing result no longer counts.
-fn listed(authority: &Authority, dispatch: &Dispatch, job: &CheckJob) -> v1::CheckJob {
+fn listed(authority: &Authority, dispatch: &Dispatch, job: &CheckJob, with_log: bool) -> v1::CheckJob {
     let governance = authority.governance.as_ref();
     let check = governance.and_then(|it| it.requested_check(&job.request));
     let (running, is_in_setup) = dispatch.runner_of(&try_id(job)).unzip();
@@ -95,6 +110,7 @@ fn listed(authority: &Authority, dispatch: &Dispatch, job: &CheckJob) -> v1::Che
     };
     let runner = job.result.as_ref().map(|it| &it.runner).or(running);
     let stop = authority.check_stopped_by(&job.request.land, &job.requester);
+    let progress = dispatch.progress_of(&try_id(job)).filter(|_| state == "running");
     v1::CheckJob {
         id: job.request.job_id().0.to_vec(),
         name: check.map(|it| it.name.to_string()).unwrap_or_default(),
@@ -104,6 +120,8 @@ fn listed(authority: &Authority, dispatch: &Dispatch, job: &CheckJob) -> v1::Che
         stopped_by: stop.map_or("", |it| it.code()).to_owned(),
         has_runner: dispatch.willing(&try_id(job)).into_iter().any(may_run),
         is_in_setup: state == "running" && has_setup && is_in_setup == Some(true),
+        running_ms: progress.map(|it| it.running_ms),
+        log_end: progress.filter(|_| with_log).map(|it| it.log_end.clone()).unwrap_or_default(),
     }
 }
 
@@ -185,6 +203,11 @@ fn work_now<E: Engine>(
     if request.in_setup.len() > request.running.len() || request.in_setup.iter().any(|it| it.len() != 32) {
         return Err(NoAnswer::Invalid.status("only a running job can be in its setup".to_owned()));
     }
+    let is_too_long = |it: &v1::JobProgress| it.id.len() != 32 || it.log_end.len() > RUN_LIVE_LOG_BYTES_MAX;
+    if request.progress.len() > request.running.len() || request.progress.iter().any(is_too_long) {
+        let text = format!("only a running job has a log, of at most {RUN_LIVE_LOG_BYTES_MAX} bytes");
+        return Err(NoAnswer::Invalid.status(text));
+    }
     if request.announcement.as_ref().is_some_and(|it| it.encoded_len() > ANNOUNCEMENT_BYTES_MAX) {
         return Err(NoAnswer::Invalid.status(format!("an announcement has at most {ANNOUNCEMENT_BYTES_MAX} bytes")));
     }
@@ -208,18 +231,13 @@ fn work_now<E: Engine>(
     answer.ok_or_else(|| NoAnswer::Denied.status(format!("{} is not an enrolled runner", caller.name)))
 }
 
-/// Lists the workers and reviewers, with their logs about the current run.
-///
-/// A log can show code, so only persons, operators and subjects with the scope of the run's repository get the logs.
+/// Lists the workers and reviewers, with their logs about the current run if the caller may read those.
 pub(super) fn crew<E: Engine>(context: &NodeContext<E>, caller: &PeerIdentity) -> Result<v1::CrewResponse, Status> {
     check_leads(context)?;
     let readable_run = context.raft.read(|state| {
         let authority = &state.authority;
-        let subject = authority.governance.as_ref()?.enrolled(&caller.name.parse().ok()?)?;
         let run = authority.mission(authority.mission_in_slot()?)?.work.run.as_ref()?;
-        let may_read = matches!(subject.actor_kind, ActorKind::Human | ActorKind::Operator)
-            || subject.scopes.contains(&run.terms.branch.repository);
-        (may_read && !caller.role.is_fixed()).then(|| run.clone())
+        may_read_logs(authority, caller, &run.terms.branch.repository).then(|| run.clone())
     });
     Ok(v1::CrewResponse { members: context.dispatch().crew(readable_run.as_ref()) })
 }

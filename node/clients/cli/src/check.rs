@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use redlatch_client::answer::{CheckTry, CommitChecks};
-use redlatch_client::checks::CheckedCommit;
+use redlatch_client::checks::{CheckedCommit, running_time};
 use redlatch_client::describe::quote_item;
 use redlatch_client::escape;
 use redlatch_client::lookup::ShortId;
@@ -18,7 +18,7 @@ pub(crate) enum CheckCommand {
     Show(Commit),
     /// Print the log of a check.
     Log {
-        /// Digest of the log, or its first digits. Default: the last failed try of the commit, or else its last try.
+        /// Digest of the log, or its first digits. Default: a running try, the last failed one, or else the last one.
         digest: Option<ShortId>,
         #[command(flatten)]
         of: Commit,
@@ -77,7 +77,8 @@ fn table(answer: &CommitChecks) -> String {
         let runner = it.runner.clone().unwrap_or_default();
         let log = it.log_digest.clone().unwrap_or_default();
         let findings = Vec::from_iter(it.findings.iter().map(|it| quote_item(it)));
-        vec![it.check.clone(), it.number.to_string(), it.state.clone(), runner, log, findings.join("; ")]
+        let state = it.running_ms.map_or_else(|| it.state.clone(), |ms| format!("running for {}", running_time(ms.0)));
+        vec![it.check.clone(), it.number.to_string(), state, runner, log, findings.join("; ")]
     };
     let rows: Vec<Vec<String>> = answer.tries.iter().map(row).collect();
     let cut_note = if answer.is_cut { "the commit has more tries than these\n" } else { "" };

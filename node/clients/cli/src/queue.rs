@@ -58,7 +58,7 @@ pub(crate) async fn run(arguments: QueueArguments, common: &Common) -> Done {
     let client = common.client(if is_review { "approver" } else { "operator" })?;
     let entry = match arguments.command {
         None => {
-            let queue = client.queue().await?;
+            let queue = client.timed_queue().await?;
             let mut text = String::new();
             if common.output != Format::Json {
                 text = table(&queue.entries, &client.commit_titles(&queue.entries).await);
@@ -69,7 +69,10 @@ pub(crate) async fn run(arguments: QueueArguments, common: &Common) -> Done {
             }
             return common.print(&queue, |_| text);
         }
-        Some(QueueCommand::Show { request }) => client.landing_request(client.find_request(&request).await?).await,
+        Some(QueueCommand::Show { request }) => {
+            let entry = client.landing_request(client.find_request(&request).await?).await?;
+            Ok(client.with_check_times(entry).await)
+        }
         Some(QueueCommand::Remove { request, reason, may_ask_again: false }) => {
             client.remove_request(client.find_request(&request).await?, &reason).await
         }

@@ -2,10 +2,11 @@
 //!
 //! A *try* is one run of a check. The leader lists the tries with the runners' receipts. A receipt has only the digest
 //! of its log. The log itself is in the gated repository: first under a ref of its own, and later in an *archive*, a
-//! commit that holds many logs.
+//! commit that holds many logs. While a check runs, the leader has the end of its output.
 
 pub(crate) mod cause;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -68,25 +69,28 @@ impl Client {
         let listed = client.ask(async |left| client.nodes.checks(candidate, left).await).await?;
 
         let mut tries: Vec<CheckTry> = Vec::new();
-        let mut add_try = |check: String, state: String, runner: String, receipt: Option<GateReceiptV1>| {
-            let plain = receipt.iter().flat_map(GateReceiptV1::plain_findings).map(str::to_owned);
-            let reasons = receipt.iter().flat_map(reasons_for_persons).map(|it| it.to_string());
-            tries.push(CheckTry {
-                number: Decimal(tries.iter().filter(|it| it.check == check).count() as u64 + 1),
-                check,
-                state,
-                runner: Some(runner).filter(|it| !it.is_empty()),
-                findings: plain.chain(reasons).collect(),
-                log_digest: receipt.as_ref().map(|it| it.verdict_and_findings.log_digest.to_string()),
-            });
-        };
+        let mut add_try =
+            |check: String, state: String, runner: String, receipt: Option<GateReceiptV1>, ms: Option<u64>| {
+                let plain = receipt.iter().flat_map(GateReceiptV1::plain_findings).map(str::to_owned);
+                let reasons = receipt.iter().flat_map(reasons_for_persons).map(|it| it.to_string());
+                tries.push(CheckTry {
+                    number: Decimal(tries.iter().filter(|it| it.check == check).count() as u64 + 1),
+                    check,
+                    state,
+                    runner: Some(runner).filter(|it| !it.is_empty()),
+                    findings: plain.chain(reasons).collect(),
+                    log_digest: receipt.as_ref().map(|it| it.verdict_and_findings.log_digest.to_string()),
+                    running_ms: ms.map(Decimal),
+                });
+            };
         for result in listed.results {
             if let Some(it) = receipt_in(&result.receipt) {
-                add_try(it.gate_id.to_string(), it.verdict_and_findings.verdict.to_string(), result.runner, Some(it));
+                let state = it.verdict_and_findings.verdict.to_string();
+                add_try(it.gate_id.to_string(), state, result.runner, Some(it), None);
             }
         }
         for job in listed.jobs.into_iter().filter(|it| matches!(it.state.as_str(), "waiting" | "running")) {
-            add_try(job.name, job.state, job.runner, None);
+            add_try(job.name, job.state, job.runner, None, job.running_ms);
         }
         Ok(CommitChecks { repository: name.to_string(), commit: commit.to_string(), tries, is_cut: listed.is_cut })
     }
@@ -115,8 +119,28 @@ impl Client {
         self.checks(&CheckedCommit { commit, ..of.clone() }).await
     }
 
-    /// Fetches the log with this digest. Without a digest, fetches the log of the commit's last failed try, or of its
-    /// last try if no try has failed.
+    /// The output so far of the check that has run for the longest time on a commit. `None` if no check runs, or if the
+    /// last try of another check has failed.
+    async fn live_log(&self, checks: &CommitChecks) -> Result<Option<CheckLog>, Failure> {
+        let last_tries = BTreeMap::from_iter(checks.tries.iter().map(|it| (&it.check, it)));
+        let has_failed = last_tries.values().any(|it| it.log_digest.is_some() && it.state != "passed");
+        let is_live = !has_failed && checks.tries.iter().any(|it| it.running_ms.is_some());
+        let Some(candidate) = candidate_of(&checks.repository, &checks.commit).filter(|_| is_live) else {
+            return Ok(None);
+        };
+        let client = &self.for_call().await?;
+        let listed = client.ask(async |left| client.nodes.live_checks(candidate, left).await).await?;
+        let running = listed.jobs.into_iter().filter_map(|it| Some((it.running_ms?, it)));
+        Ok(running.max_by_key(|(ms, _)| *ms).map(|(ms, job)| {
+            let text =
+                format!("check {} has run for {}; this is the end of its log so far", job.name, running_time(ms));
+            self.reporter().notice(text);
+            CheckLog { log_digest: String::new(), log: String::from_utf8_lossy(&job.log_end).into_owned() }
+        }))
+    }
+
+    /// Fetches the log with this digest. Without a digest, fetches the output so far of a running check, or else the
+    /// log of the commit's last failed try, or else that of its last try.
     ///
     /// # Errors
     /// [`Failure`] if there is no such log, or if the log's bytes do not match the digest.
@@ -124,7 +148,11 @@ impl Client {
         let digest = match digest {
             Some(digest) => digest,
             None => {
-                let tries = self.latest_checks(of).await?.tries;
+                let checks = self.latest_checks(of).await?;
+                if let Some(log) = self.live_log(&checks).await? {
+                    return Ok(log);
+                }
+                let tries = checks.tries;
                 // For each try that has ended: whether it has failed, and the digest of its log.
                 let ended =
                     tries.iter().filter_map(|it| Some((it.state != "passed", it.log_digest.as_ref()?.parse().ok()?)));
@@ -141,6 +169,24 @@ impl Client {
         let remote = Remote::find(client, (&signer, &in_force), &git, of.repository.as_ref(), &of.repo)?;
         let bytes = read_log(&git, &remote.address, &digest).await?;
         Ok(CheckLog { log_digest: digest.to_string(), log: String::from_utf8_lossy(&bytes).into_owned() })
+    }
+}
+
+/// The end of the hint for a failed check, if the failure has used up a try. Only then does its receipt name a tree.
+pub(crate) fn later_pass(receipt: &GateReceiptV1) -> &'static str {
+    if receipt.evidence_refs.is_empty() { "" } else { "; persons decide a later pass of the same files" }
+}
+
+/// The digest by which the leader lists the checks of a commit, from the texts of an answer.
+pub(crate) fn candidate_of(repository: &str, commit: &str) -> Option<Digest> {
+    Some(candidate_digest(&repository.parse::<Name>().ok()?, &Bytes(hex::decode(commit).ok()?)))
+}
+
+/// For how long a check has run, such as `2 min 5 s`.
+pub fn running_time(ms: u64) -> String {
+    match ms / 1_000 {
+        seconds @ 0..60 => format!("{seconds} s"),
+        seconds => format!("{} min {} s", seconds / 60, seconds % 60),
     }
 }
 

@@ -11,9 +11,21 @@ use super::{ATTEMPT_TIMEOUT, CallError, Client, Nodes};
 impl Nodes {
     /// Returns the leader's jobs and results for a candidate, unproven.
     pub async fn checks(&self, candidate: Digest, time_left: Duration) -> Result<v1::ChecksResponse, CallError> {
+        self.ask_checks(v1::ChecksRequest { candidate: candidate.0.to_vec(), with_logs: false }, time_left).await
+    }
+
+    /// Like [`Nodes::checks`], with the output of the running jobs.
+    pub async fn live_checks(&self, candidate: Digest, time_left: Duration) -> Result<v1::ChecksResponse, CallError> {
+        self.ask_checks(v1::ChecksRequest { candidate: candidate.0.to_vec(), with_logs: true }, time_left).await
+    }
+
+    async fn ask_checks(
+        &self,
+        request: v1::ChecksRequest,
+        time_left: Duration,
+    ) -> Result<v1::ChecksResponse, CallError> {
         let ask = async |client: &mut Client, it| client.checks(it).await;
-        let candidate = candidate.0.to_vec();
-        Ok(self.ask(v1::ChecksRequest { candidate }, time_left, ask).await?.1)
+        Ok(self.ask(request, time_left, ask).await?.1)
     }
 
     /// Returns the evidence for an action, or the release candidates, unproven.

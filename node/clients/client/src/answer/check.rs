@@ -25,7 +25,7 @@ pub struct CheckTry {
     pub check: String,
     /// Counts the tries of this check on this commit, from 1.
     pub number: Decimal,
-    /// `waiting`, `running`, `passed`, `failed` or `nothing_checked`.
+    /// `waiting`, `running`, `passed`, `failed`, `nothing_checked` or `not_run`.
     pub state: String,
     /// Name of the runner.
     pub runner: Option<String>,
@@ -33,12 +33,14 @@ pub struct CheckTry {
     pub findings: Vec<String>,
     /// SHA-256 of the log. `None` until the try has ended.
     pub log_digest: Option<String>,
+    /// For how many milliseconds the try has run. `None` unless it is running.
+    pub running_ms: Option<Decimal>,
 }
 
 /// `check log`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct CheckLog {
-    /// SHA-256 of the log.
+    /// SHA-256 of the log. Empty if the check still runs: `log` is then the end of its output so far.
     pub log_digest: String,
     /// The log. Bytes that are not UTF-8 are replaced.
     pub log: String,

@@ -386,7 +386,7 @@ structures! {
     ListedBlock { repository, name, branch, paths, boundary_version, contract_version, resolution_hash, checks, summary, risk }
     BlockCheck { name, command, receipt }
     CommitChecks { repository, commit, tries, is_cut }
-    CheckTry { check, number, state, runner, findings, log_digest }
+    CheckTry { check, number, state, runner, findings, log_digest, running_ms }
     CheckLog { log_digest, log }
     Prediction { base, commit, subject, verdict, setup, check, findings, reasons, log }
     Predictions { commits, alone, ask, fails, causes }

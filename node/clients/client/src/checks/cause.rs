@@ -9,6 +9,10 @@ pub(crate) const BASE_FAILS: &str = "its base fails too";
 /// The runner's finding if a check's setup fails on the commit and on its base. The command has then not run, for a
 /// reason outside the commit.
 pub(crate) const SETUP_OUTAGE: &str = "the setup fails on its base too";
+/// How the runner's finding begins that names the failed tests which are flaky.
+pub(crate) const FLAKY: &str = "known as flaky: ";
+/// The runner's finding if it has ended a check before the check's time limit.
+pub(crate) const ENDED_EARLY: &str = "that is far longer than usual, and no verdict";
 
 /// Pairs of texts to search in a log, in lower case, and the usual cause with its remedy. The first pair that matches
 /// is used.

@@ -16,6 +16,8 @@ mod pins;
 mod servers;
 mod verifiers;
 
+use std::collections::BTreeSet;
+
 use redlatch_base::world;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1::{self, ClusterResponse};
@@ -32,6 +34,9 @@ use crate::node_status::{NODE_TIMEOUT, Reported, ask_nodes, report, reports_of_l
 pub use crate::node_status::of_nodes;
 pub use backup::report_backup;
 pub use overview::Overview;
+
+/// How many flaky tests the status names.
+const FLAKY_NAMED_MAX: usize = 10;
 
 impl Client {
     /// Asks all nodes and the other parties that this subject may ask, and judges the organism's health.
@@ -61,6 +66,7 @@ impl Client {
         let outages = outages.filter(|it| it.effect == Effect::Unavailable);
         let hints = outages.map(|it| format!("{}. {}", it.text, it.next));
         status.hints.extend(hints);
+        status.hints.extend(flaky_hint(observed.reports.values()));
         Ok((status, rules))
     }
 }
@@ -104,6 +110,15 @@ fn quarantine_hint(nodes: &[Node], answers: &[Result<ClusterResponse, CallError>
              each node's node.toml, and restart it"
         )
     })
+}
+
+/// Returns a hint that names the tests which runners know as flaky, if there are any.
+fn flaky_hint<'a>(reports: impl Iterator<Item = &'a v1::PartyReport>) -> Option<String> {
+    let tests = BTreeSet::from_iter(reports.flat_map(|it| &it.flaky_tests).map(String::as_str));
+    let named = Vec::from_iter(tests.iter().copied().take(FLAKY_NAMED_MAX)).join("; ");
+    let more = if tests.len() > FLAKY_NAMED_MAX { "; and more" } else { "" };
+    (!tests.is_empty())
+        .then(|| format!("repair these flaky tests, which fail and pass on the same files: {named}{more}"))
 }
 
 /// Returns a hint if the program of this worker or reviewer can reach any host.

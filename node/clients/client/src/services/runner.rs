@@ -14,6 +14,7 @@ mod coverage;
 mod dry_run;
 mod early_fetch;
 mod expected;
+mod history;
 mod judge;
 mod measure;
 mod not_run;
@@ -35,6 +36,7 @@ use redlatch_link::rebuild::{BuildError, Rebuild};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
+use redlatch_types::limits::COVERAGE_LEVEL;
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{
     BlockScopeV1, CheckJobV1, CheckRequestV1, CheckedV1, EvidenceActV1, GateReceiptV1, GateVerdict, GitRef,
@@ -52,10 +54,11 @@ pub use release::ProvenRelease;
 pub use review::{Material, ProvenLanding};
 
 use crate::checkout::source;
-use crate::checks::cause::{SETUP_OUTAGE, has_finding};
+use crate::checks::cause::{ENDED_EARLY, SETUP_OUTAGE, has_finding};
 use crate::client::Client;
 use crate::failure::{Culprit, Failure, refused};
 use crate::services::attest::isolated::{Ran, Workspace};
+use crate::services::attest::setup::SETUP_FAILED;
 use crate::services::attest::{Attest, Cache, CiReader, Sandbox, ci};
 use crate::services::duty::through_outage;
 
@@ -84,7 +87,7 @@ pub struct ProvenJob {
     feature_level: u64,
     /// The commit from which the runner has last filled the [cache](ProvenJob::cache_key) of this job.
     pub cached_commit: Option<Bytes>,
-    /// What the runner knows about the job's base.
+    /// What the runner knows from its earlier jobs.
     pub recent: RecentResults,
     /// Reads the CI of the repository's forge, if the runner's operator has configured that.
     pub ci: Option<Arc<dyn CiReader>>,
@@ -205,7 +208,7 @@ impl ProvenJob {
         let mut tries = 1;
         loop {
             let mut ran = workspace.run_on(workspace.commit(), None, obstacle.clone(), cache).await?;
-            self.recent.compare_with_base(&self.job, workspace, cache, &mut ran.receipt).await?;
+            self.compare_with_base(workspace, cache, &mut ran).await?;
             if tries == SETUP_TRIES_MAX || Monotonic::now() > until || !has_finding(&ran.receipt, SETUP_OUTAGE) {
                 return Ok(ran);
             }
@@ -250,22 +253,39 @@ impl ProvenJob {
     async fn run(&self, workspace: &mut Workspace<'_>) -> Result<(GateReceiptV1, Vec<Vec<u8>>), Failure> {
         let Examined { ran, judged, blocks, .. } = self.examine(workspace).await?;
         let test_list = self.keep_report(&ran);
+        let is_flaky = self.has_only_flaky_failures(&ran);
         let mut receipt = ran.receipt;
         receipt.check_optional = Some(self.checked(blocks, workspace));
         receipt.artifact_digests.extend(test_list.as_deref().map(Digest::of));
-        if self.job.check.options.tries.is_some() && !has_finding(&receipt, SETUP_OUTAGE) {
-            // The journal counts the failures of such a check for each tree, so the receipt names the tree. There is no
-            // tree only if the repository lacks the commit.
-            match workspace.git().line(&["rev-parse", &format!("{}^{{tree}}", workspace.commit())]) {
+        if not_run::is_ended_early(&self.job.check, &receipt) {
+            receipt.verdict_and_findings.verdict = GateVerdict::NotRun;
+            receipt.verdict_and_findings.findings.push(Text::lossy(ENDED_EARLY));
+        } else if self.is_try(&receipt) {
+            // The journal counts the tries for each tree, so the receipt names the tree. There is no tree only if the
+            // repository lacks the commit.
+            match base::tree_of(workspace.git(), &self.job.request.land.new) {
                 Ok(tree) => receipt.evidence_refs.push(Digest::of(tree.as_bytes())),
                 Err(error) if receipt.environment_digest != Digest::ZERO => return Err(error.into()),
                 lacking @ Err(_) => lacking.ignore("the receipt already says that the repository lacks the commit"),
             }
         }
         let mut logs = judged.add_to(&mut receipt, self.feature_level);
+        if let Some(notes) = receipt.check_optional.as_mut().and_then(|it| it.notes_optional.as_mut()) {
+            notes.is_flaky = is_flaky;
+        }
         logs.push(ran.log);
         logs.extend(test_list.filter(|it| (1..=LOG_BYTES_MAX).contains(&(it.len() as u64))));
         Ok((receipt, logs))
+    }
+
+    /// Whether a run uses up a try. An outage never does. Unless persons have set the number of tries, only a run whose
+    /// command has started does.
+    fn is_try(&self, receipt: &GateReceiptV1) -> bool {
+        let has_started = receipt.environment_digest != Digest::ZERO && !has_finding(receipt, SETUP_FAILED);
+        match self.job.check.options.tries {
+            Some(_) => !has_finding(receipt, SETUP_OUTAGE),
+            None => self.feature_level >= COVERAGE_LEVEL && has_started,
+        }
     }
 
     /// The part of a receipt that ties it to this job. `Judged::add_to` completes it.
@@ -330,8 +350,10 @@ impl ProvenJob {
         } else {
             Cache::Replace(self.cache_key())
         };
-        let (receipt, _) = workspace.run(None, None, cache).await?;
-        Ok(receipt.verdict_and_findings.verdict)
+        self.remember_landing(workspace.git(), &head);
+        let ran = workspace.run_other(workspace.commit(), cache).await?;
+        self.remember_run(workspace.git(), &head, &ran);
+        Ok(ran.receipt.verdict_and_findings.verdict)
     }
 }
 
@@ -423,15 +445,37 @@ impl Client {
         Ok(rules.grounds.iter().any(|it| reach.meets(&it.scopes)))
     }
 
-    /// The commit that may fill the cache of the job's setup: the journal's head of the protected branch. For a job
-    /// outside the queue, that head must also be the job's base. A job of the queue gets the head even if its own base
-    /// has not landed. `None` if there is no such commit.
-    async fn protected_base(&self, proven: &ProvenJob) -> Option<Bytes> {
-        // Only the cache of a setup needs the head.
-        proven.job.check.terms.setup_optional.as_ref()?;
-        let client = self.for_call().await.ok()?;
-        let head = client.protected_head(&proven.base_branch()).await.ok()?;
-        head.filter(|it| it == proven.job.request.base_commit() || proven.job.requested_optional.is_some())
+    /// The journal's head of the protected branch on which a job is based. `None` if it is unknown.
+    async fn journal_head(&self, proven: &ProvenJob) -> Option<Bytes> {
+        self.for_call().await.ok()?.protected_head(&proven.base_branch()).await.ok()?
+    }
+
+    /// Fetches the commit of a job, and learns what the journal knows about its base.
+    async fn job_workspace<'a>(
+        &self,
+        proven: &ProvenJob,
+        sandbox: &'a dyn Sandbox,
+        attest: &'a Attest,
+    ) -> Result<Workspace<'a>, Failure> {
+        let CheckJobV1 { request, check, requested_optional, .. } = &proven.job;
+        let base = request.base_commit();
+        let head = self.journal_head(proven).await;
+        // The head may fill the cache of the setup. For a job outside the queue, it must also be the job's base. A job
+        // of the queue gets the head even if its own base has not landed.
+        let may_fill =
+            |it: &Bytes| check.terms.setup_optional.is_some() && (it == base || requested_optional.is_some());
+        let mut workspace = proven.workspace(sandbox, attest, head.clone().filter(may_fill))?;
+        workspace.test_protection = check.options.protection;
+        if let Some(head) = &head {
+            proven.remember_landing(workspace.git(), head);
+        }
+        if workspace.test_protection == TestProtection::Report
+            && proven.recent.reports.get(check, base).is_none()
+            && let Some(report) = self.signed_report(proven, workspace.git()).await
+        {
+            proven.recent.reports.insert(check, base, report);
+        }
+        Ok(workspace)
     }
 
     /// Runs a named check, pushes its log and its receipt, and reports the result, whether it has passed or not.
@@ -439,21 +483,27 @@ impl Client {
     /// # Errors
     /// [`Failure`] if no result could be recorded in the journal.
     pub async fn run_check(&self, proven: &ProvenJob, sandbox: &dyn Sandbox) -> Result<GateVerdict, Failure> {
-        let attest = proven.attest(&hex::encode(&proven.job.request.land.new.0));
-        let base = proven.job.request.base_commit();
-        let of_base = proven.attest(&hex::encode(&base.0));
+        let patient = proven.attest(&hex::encode(&proven.job.request.land.new.0));
+        let usual = Attest { time_limit: proven.seconds_allowed(), ..patient.clone() };
+        let of_base = proven.attest(&hex::encode(&proven.job.request.base_commit().0));
         let ran = async {
-            let mut workspace = proven.workspace(sandbox, &attest, self.protected_base(proven).await)?;
-            let check = &proven.job.check;
-            workspace.test_protection = check.options.protection;
-            if workspace.test_protection == TestProtection::Report
-                && proven.recent.reports.get(check, base).is_none()
-                && let Some(report) = self.signed_report(proven, workspace.git()).await
-            {
-                proven.recent.reports.insert(check, base, report);
+            let mut attest = &usual;
+            loop {
+                let mut workspace = self.job_workspace(proven, sandbox, attest).await?;
+                let (receipt, logs) = proven.run(&mut workspace).await?;
+                let is_ended_early = receipt.verdict_and_findings.verdict == GateVerdict::NotRun;
+                // A setup has no usual time, because it rarely runs. And the usual time may have grown since the start.
+                if is_ended_early
+                    && (has_finding(&receipt, SETUP_FAILED) || proven.seconds_allowed() > usual.time_limit)
+                {
+                    attest = &patient;
+                } else if is_ended_early && !proven.has_sound_base(self.journal_head(proven).await.as_ref()) {
+                    let text = "the check takes far longer than usual, but its base has neither passed nor landed";
+                    return Err(Failure::new(ExitCode::Unavailable, text));
+                } else {
+                    return Ok((workspace, receipt, logs));
+                }
             }
-            let (receipt, logs) = proven.run(&mut workspace).await?;
-            Ok((workspace, receipt, logs))
         };
         let (workspace, receipt, logs) = match Box::pin(ran).await {
             Ok(ran) => ran,

@@ -25,6 +25,7 @@ pub use crate::intent::request_end::describe_end;
 pub use redlatch_journal::queue::{Entry, Step};
 
 use crate::answer::{Queue, QueueEntry};
+use crate::checks::{candidate_of, running_time};
 use crate::client::request::Request;
 use crate::client::{Client, Signer};
 use crate::escape;
@@ -138,6 +139,35 @@ impl Client {
             entries: listing.entries.iter().map(|it| listing.describe(it)).collect(),
             carriers: listing.carriers,
         })
+    }
+
+    /// Like [`Client::queue`], with [the times of the running checks](Client::with_check_times).
+    ///
+    /// # Errors
+    /// [`Failure`] if no leader answers.
+    pub async fn timed_queue(&self) -> Result<Queue, Failure> {
+        let Queue { entries, carriers } = self.queue().await?;
+        let timed = entries.into_iter().map(|it| self.with_check_times(it));
+        Ok(Queue { entries: futures::future::join_all(timed).await, carriers })
+    }
+
+    /// Adds to the summary of a request for how long its checks have run. Adds nothing if the leader does not answer.
+    pub async fn with_check_times(&self, mut entry: QueueEntry) -> QueueEntry {
+        for job in self.jobs_of(&entry).await.unwrap_or_default() {
+            if let Some(ms) = job.running_ms {
+                entry.summary += &format!("; {} has run for {}", escape::line(&job.name), running_time(ms));
+            }
+        }
+        entry
+    }
+
+    /// The jobs of a request that waits for its checks.
+    async fn jobs_of(&self, entry: &QueueEntry) -> Option<Vec<v1::CheckJob>> {
+        let commit = entry.commit.as_ref().filter(|_| entry.state == "checks")?;
+        let candidate = candidate_of(&entry.repository, commit)?;
+        let client = self.for_call().await.ok()?;
+        let listed = client.ask(async |left| client.nodes.checks(candidate, left).await).await.ok()?;
+        Some(listed.jobs)
     }
 
     /// One landing request, whether it is open or has ended.

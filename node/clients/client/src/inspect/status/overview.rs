@@ -202,7 +202,7 @@ async fn fetch_waiting(
         return (vec![TOO_FEW_NODES.to_owned()], None);
     }
     let (intents, queue, missions) =
-        futures::join!(in_time(client.intents()), in_time(client.queue()), fetch_missions(client));
+        futures::join!(in_time(client.intents()), in_time(client.timed_queue()), fetch_missions(client));
     let intents = intents.map(|it| it.answer);
     let kind = client.genesis.kind;
     let ground_numbers = Vec::from_iter(rules.iter().flat_map(|it| &it.grounds).map(|it| it.number.to_string()));

@@ -1,5 +1,9 @@
-//! A failure of the runner itself is no verdict, so the job stays open. But one commit must not hold up the queue for
-//! ever: after three such failures, while the check passes on the base, the runner reports `not_run`, and persons decide.
+//! The two cases in which a runner reports `not_run`. That is no verdict: persons decide, and the queue goes on.
+//!
+//! After a failure of the runner itself, the job stays open. But one commit must not hold up the queue for ever, so the
+//! runner gives up after three such failures, if the check passes on the base.
+//!
+//! The runner also *ends early* a check that takes far longer than usual. The check may hang, or may only be slow.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -7,12 +11,13 @@ use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::Monotonic;
-use redlatch_types::limits::STOP_LEVEL;
-use redlatch_types::records::{GateReceiptV1, GateVerdict};
+use redlatch_types::limits::{COVERAGE_LEVEL, STOP_LEVEL};
+use redlatch_types::records::{CheckV1, GateReceiptV1, GateVerdict};
 use redlatch_types::{Bytes, Digest};
 
 use super::ProvenJob;
 use crate::failure::Failure;
+use crate::govern::propose::CHECK_SECONDS;
 use crate::services::attest::isolated::{Ran, Workspace};
 use crate::services::attest::{Attest, Cache, Sandbox};
 
@@ -20,6 +25,28 @@ use crate::services::attest::{Attest, Cache, Sandbox};
 const FAILURES_MAX: u32 = 3;
 /// How long failures are remembered after the last one.
 const AGE_MAX: Duration = Duration::from_secs(60 * 60);
+/// How many times its usual time a check may take.
+const USUAL_TIME_FACTOR: u64 = 10;
+/// No check is ended early before this many seconds.
+const EARLY_SECONDS_MIN: u64 = 120;
+
+/// After how many seconds a check ends, if persons have given it this time limit. Only the default can be shortened.
+fn end_after(limit_seconds: u64, usual_ms: Option<u64>) -> u64 {
+    usual_ms.filter(|_| limit_seconds == CHECK_SECONDS).map_or(limit_seconds, |it| {
+        it.div_ceil(1_000).saturating_mul(USUAL_TIME_FACTOR).clamp(EARLY_SECONDS_MIN, CHECK_SECONDS)
+    })
+}
+
+/// Whether a finding says that the sandbox has stopped a command before this time limit.
+fn is_stop_before(finding: &str, limit_seconds: u64) -> bool {
+    let seconds = finding.strip_prefix("stopped at the time limit of ").and_then(|it| it.strip_suffix(" s"));
+    seconds.and_then(|it| it.parse::<u64>().ok()).is_some_and(|it| it < limit_seconds)
+}
+
+/// Whether the runner has ended this run early.
+pub(super) fn is_ended_early(check: &CheckV1, receipt: &GateReceiptV1) -> bool {
+    check.terms.ci_optional.is_none() && receipt.plain_findings().any(|it| is_stop_before(it, check.time_limit_seconds))
+}
 
 /// For each check and commit, the number of failures and the time of the last one.
 type Counts = BTreeMap<(Digest, Bytes), (u32, Monotonic)>;
@@ -48,6 +75,22 @@ pub(super) struct NotRun<'a> {
 }
 
 impl ProvenJob {
+    /// After how many seconds the runner ends the job's command. A forge's CI has a queue, and so no usual time.
+    pub(super) fn seconds_allowed(&self) -> u64 {
+        let check = &self.job.check;
+        let may_end_early = self.feature_level >= COVERAGE_LEVEL && check.terms.ci_optional.is_none();
+        let usual_ms = self.recent.history().usual_ms(check, self.cached_commit.is_some());
+        end_after(check.time_limit_seconds, usual_ms.filter(|_| may_end_early))
+    }
+
+    /// Whether the job's commit can be the cause of an early end. It need not be if the queue has built the commit on
+    /// another request, which may hang itself. `head` is the journal's head of the branch.
+    pub(super) fn has_sound_base(&self, head: Option<&Bytes>) -> bool {
+        self.job.requested_optional.is_none()
+            || head.is_none_or(|it| it == self.job.request.base_commit())
+            || self.has_base_passed()
+    }
+
     /// Counts a failure of this job. Returns the result `not_run` if that is due, and otherwise the failure. `of_base`
     /// describes the check on the job's base.
     pub(super) async fn give_up<'a>(
@@ -81,6 +124,26 @@ impl ProvenJob {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_check_ends_after_ten_times_its_usual_time_unless_persons_have_set_a_limit() {
+        for (limit, usual_ms, seconds) in [
+            (CHECK_SECONDS, None, CHECK_SECONDS),
+            (CHECK_SECONDS, Some(2_000), 120),
+            (CHECK_SECONDS, Some(13_001), 140),
+            (CHECK_SECONDS, Some(u64::MAX), CHECK_SECONDS),
+            (600, Some(2_000), 600),
+            (1, Some(2_000), 1),
+        ] {
+            assert_eq!(end_after(limit, usual_ms), seconds);
+        }
+    }
+
+    #[test]
+    fn only_a_stop_before_the_time_limit_is_early() {
+        let findings = ["stopped at the time limit of 120 s", "stopped at the time limit of 600 s", "exit code 1"];
+        assert_eq!(findings.map(|it| is_stop_before(it, 600)), [true, false, false]);
+    }
 
     #[test]
     fn counts_each_commit_by_itself() {

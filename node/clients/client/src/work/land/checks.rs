@@ -21,8 +21,8 @@ use redlatch_types::{Bytes, Canonical, Digest, Name, Refusal, SubjectId};
 use super::COMMAND_TTL_MS;
 use super::evidence::Evidence;
 use super::plan::{Caller, Plan};
-use crate::checks::cause::{BASE_FAILS, SETUP_OUTAGE, has_finding, likely_cause};
-use crate::checks::{log_end, read_log, reasons_for_persons, receipt_in};
+use crate::checks::cause::{BASE_FAILS, ENDED_EARLY, FLAKY, SETUP_OUTAGE, has_finding, likely_cause};
+use crate::checks::{later_pass, log_end, read_log, reasons_for_persons, receipt_in, running_time};
 use crate::client::request::Request;
 use crate::failure::{Failure, FailureCause, refused};
 use crate::intent::cause::Cause;
@@ -52,7 +52,7 @@ pub(super) struct Collector<'a> {
     open: Vec<(&'a CheckV1, CheckRequestV1)>,
     /// What was last reported about each check, and when.
     reported: BTreeMap<Name, (String, Monotonic)>,
-    /// The passed jobs that were reported.
+    /// The passed jobs that were reported, and the receipts of the flaky failures that were reported.
     shown: BTreeSet<Vec<u8>>,
     checked: Checked,
     /// What the passed receipts say about the blocks.
@@ -165,8 +165,12 @@ impl<'a> Collector<'a> {
         for check in rules.constitution.possible_checks_of(&land.resource) {
             for job in listed.jobs.iter().filter(|it| it.name == check.name.as_str()) {
                 match (job.state.as_str(), receipt_in(&job.receipt)) {
-                    ("passed", Some(receipt)) => self.passed(check, job, &listed, receipt),
+                    ("passed", Some(receipt)) => {
+                        self.report_flaky(check, &listed);
+                        self.passed(check, job, &listed, receipt);
+                    }
                     ("waiting" | "running", _) => {
+                        self.report_flaky(check, &listed);
                         if !job.has_runner && unserved.is_none() {
                             unserved = Some(self.no_runner(check).await);
                         }
@@ -268,6 +272,13 @@ impl<'a> Collector<'a> {
                 self.open.push((check, request));
                 continue;
             };
+            if receipt.is_flaky() && check.options.tries.is_none() && tries_of(&check.name, listed).count() == 1 {
+                // The journal allows one more try, as it does in the queue.
+                self.report_flaky(check, listed);
+                self.request(&request).await?;
+                self.open.push((check, request));
+                continue;
+            }
             if job.state != "passed" {
                 return Err(self.failed(&receipt, &describe(&receipt, &job.runner, listed)).await);
             }
@@ -275,6 +286,16 @@ impl<'a> Collector<'a> {
             self.checked.evidence.push(Evidence::of_runner(job.receipt.clone()));
         }
         Ok(unserved)
+    }
+
+    /// Tells the user once that a check runs again, if only flaky tests have failed in its first try.
+    fn report_flaky(&mut self, check: &CheckV1, listed: &v1::ChecksResponse) {
+        let Some(first) = tries_of(&check.name, listed).next().filter(GateReceiptV1::is_flaky) else { return };
+        if self.shown.insert(first.to_canonical()) {
+            let names = first.plain_findings().find_map(|it| it.strip_prefix(FLAKY)).unwrap_or_default();
+            let text = crate::escape::line(&format!("has failed only in flaky tests, so it runs again: {names}"));
+            self.caller.client.report(Progress::Check(check.name.clone(), text));
+        }
     }
 
     /// Reports a passed job to the user, and notes its receipt. Does so only once for each job.
@@ -311,7 +332,10 @@ impl<'a> Collector<'a> {
         };
         let last = self.reported.get(&check.name);
         if last.is_none_or(|(reported, at)| *reported != state || at.elapsed() >= REPORT_INTERVAL) {
-            self.caller.client.report(Progress::Check(check.name.clone(), state.clone()));
+            let long_ms = job.running_ms.filter(|it| Duration::from_millis(*it) >= REPORT_INTERVAL / 2);
+            let time = long_ms.map(|it| format!(" (for {}; see redlatch check log)", running_time(it)));
+            let text = format!("{state}{}", time.unwrap_or_default());
+            self.caller.client.report(Progress::Check(check.name.clone(), text));
             self.reported.insert(check.name.clone(), (state, Monotonic::now()));
         }
     }
@@ -332,6 +356,7 @@ impl<'a> Collector<'a> {
             ));
         }
         let advice = match (has_finding(receipt, BASE_FAILS), cause) {
+            (false, _) if receipt.is_flaky() => "only flaky tests have failed, so run redlatch land again".to_owned(),
             (false, _) => "repair it, commit, and run redlatch land again".to_owned(),
             (true, None) => {
                 "the check fails without your change too, so the environment or the branch is at fault".to_owned()
@@ -342,19 +367,27 @@ impl<'a> Collector<'a> {
             GateVerdict::NothingChecked => {
                 "a command that prints nothing has checked nothing: make it print what it checks".to_owned()
             }
+            GateVerdict::NotRun if has_finding(receipt, ENDED_EARLY) => format!(
+                "repair a test that hangs, or else let persons decide: redlatch land --waive {}; the whole log: redlatch check log {log}",
+                receipt.gate_id
+            ),
             GateVerdict::NotRun => format!(
                 "the runner is at fault, so let persons decide: redlatch land --waive {}; the whole log: redlatch check log {log}",
                 receipt.gate_id
             ),
-            _ => format!("{advice}; the whole log: redlatch check log {log}"),
+            _ => format!("{advice}{}; the whole log: redlatch check log {log}", later_pass(receipt)),
         })
     }
 }
 
+/// The receipts of a check's tries, oldest first.
+fn tries_of(check: &Name, listed: &v1::ChecksResponse) -> impl Iterator<Item = GateReceiptV1> {
+    listed.results.iter().filter_map(|it| receipt_in(&it.receipt)).filter(move |it| it.gate_id == *check)
+}
+
 /// Where a check has run, how long it took, and what its runner has found.
 fn describe(receipt: &GateReceiptV1, runner: &str, listed: &v1::ChecksResponse) -> String {
-    let results = listed.results.iter().filter_map(|it| receipt_in(&it.receipt));
-    let tries = results.filter(|it| it.gate_id == receipt.gate_id).count();
+    let tries = tries_of(&receipt.gate_id, listed).count();
     let found = &receipt.verdict_and_findings;
     let seconds = found.ended_at_clock.saturating_sub(found.started_at_clock).div_ceil(1_000);
     let again = if tries > 1 { format!(", try {tries} of this commit") } else { String::new() };

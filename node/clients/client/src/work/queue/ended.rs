@@ -15,7 +15,7 @@ use redlatch_types::{Canonical, Digest, Refusal};
 
 use super::{describe_end, described};
 use crate::answer::QueueEntry;
-use crate::checks::receipt_in;
+use crate::checks::{later_pass, receipt_in};
 use crate::client::Client;
 use crate::failure::{Failure, FailureCause};
 use crate::intent::cause::NODE_TIMEOUT;
@@ -56,7 +56,13 @@ impl Client {
         let mut summary = describe_end(end);
         let next = match (end.cause, end.refusal_optional) {
             (RequestEnd::Landed, _) => None,
-            (RequestEnd::CheckFailed, _) => Some("repair it, commit, and run redlatch land again".to_owned()),
+            (RequestEnd::CheckFailed, _) => {
+                let receipt = end.receipt_optional.as_ref().and_then(|it| receipt_in(&it.to_canonical()));
+                Some(format!(
+                    "repair it, commit, and run redlatch land again{}",
+                    receipt.as_ref().map_or("", later_pass)
+                ))
+            }
             (RequestEnd::Conflict, _) => {
                 let address = self.config().address_of(branch.repository.as_str()).unwrap_or("origin");
                 Some(conflict_hint(Path::new("."), address, branch.reference.as_str()))
