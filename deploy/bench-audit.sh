@@ -22,7 +22,7 @@ is_proven() { fetch && audit; }
 git init --quiet --initial-branch main project
 cd project
 commit 0
-redlatch dev ../organism --ready-within 600 --repo . --check 'cat file' >../dev.log 2>&1 &
+redlatch dev ../organism --ready-within 600 --repo . --check 'cat file' --exempt '**' >../dev.log 2>&1 &
 await grep -qs '^ready' ../dev.log
 for number in $(seq "$wanted"); do
     commit "$number"

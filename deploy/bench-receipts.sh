@@ -91,7 +91,7 @@ measure() {
 git init --quiet --initial-branch main project
 cd project
 commit 0
-redlatch dev ../organism --ready-within 600 --repo . --check 'cat file' >../dev.log 2>&1 &
+redlatch dev ../organism --ready-within 600 --repo . --check 'cat file' --exempt '**' >../dev.log 2>&1 &
 dev=$!
 await grep -qs '^ready' ../dev.log
 allow_appends >../rules.log 2>&1 || fail

@@ -210,7 +210,7 @@ fn checked_organism(what: &str, runners: &[&str]) -> (Organism, Checkout) {
     for name in runners {
         first.json("operator", &format!("admit {name} --new runner"));
     }
-    organism.propose_and_approve(&["check", "test", "--command", "sh check.sh", "--no-report", "--exempt", "**"]);
+    organism.propose_and_approve(&["check", "test", "--command", "sh check.sh", "--no-report", "--exempt=**", "--no-try"]);
     assert_eq!(organism.status()["unchecked_repositories"], json!([]));
     let clone = Checkout::of(&organism, "agent");
     (organism, clone)
@@ -463,7 +463,7 @@ fn a_check_survives_its_runner_and_the_leader_and_ends_with_a_red_or_a_change() 
     commit_held_test(&organism, &clone, "b");
     let mut landing = clone.landing("", "running on second");
     let setup = format!("until [ -e {} ]; do sleep 0.1; done", organism.path("signals/setup"));
-    organism.propose_and_approve(&["check", "test", "--command", "sh ./check.sh", "--setup", &setup]);
+    organism.propose_and_approve(&["check", "test", "--command", "sh ./check.sh", "--setup", &setup, "--no-try"]);
     second.wait_for_metric("redlatch_runner_jobs_total{end=\"cancelled\"} 1");
     let setup_line = format!("running the setup on second: {setup}");
     landing.wait_for(&setup_line);

@@ -240,7 +240,7 @@ fn an_unlisted_gate_claims_nothing(organism: &Organism) {
 }
 
 fn an_unlisted_runner_reports_no_check(organism: &Organism) -> Runner {
-    organism.propose_and_approve(&["check", "test", "--command", "ls"]);
+    organism.propose_and_approve(&["check", "test", "--command", "ls", "--exempt=**", "--no-try"]);
     let runner = Runner::start(organism, "runner", "runner");
     organism.land(&organism.commit("unchecked"), 1).assert_exit(UNAVAILABLE, &[]);
     runner.wait_for_metric("redlatch_builds_unlisted_count 1");

@@ -166,6 +166,7 @@ fn what_is_no_verdict_has_another_exit_code_and_a_remedy() {
     let run = |clone: &Checkout, arguments: &[&str]| Answer::of(&mut compare(clone, arguments));
     run(&clone, &[]).assert_exit(2, &["cannot tell how the tests", "--check"]);
     run(&clone, &["--last", "2"]).assert_exit(2, &["cannot tell how the tests"]);
+    run(&clone, &[CHECK, "--exempt", "/a"]).assert_exit(2, &["--exempt"]);
     run(&clone, &[CHECK, "mian"]).assert_exit(2, &["no commit named"]);
     run(&clone, &[CHECK, "HEAD"]).assert_exit(2, &["nothing to compare"]);
     clone.git("branch -m develop");
@@ -175,4 +176,23 @@ fn what_is_no_verdict_has_another_exit_code_and_a_remedy() {
     run(&shallow, &[CHECK]).assert_exit(2, &["git fetch --unshallow"]);
     shallow.commit("notes.md", "1");
     run(&shallow, &[CHECK]).assert_exit(0, &[]);
+}
+
+#[test]
+fn works_in_the_clone_of_another_account_only_if_git_accepts_it() {
+    // Only root can give files away.
+    if !rustix::process::geteuid().is_root() {
+        return;
+    }
+    let folder = StateFolder::new("compare-owner");
+    let clone = project(&folder);
+    clone.commit("NOTES.md", "Notes\n");
+    Answer::of(Command::new("chown").args(["-R", "12345"]).arg(&clone.folder)).assert_exit(0, &[]);
+    let run = |safe: &Path| {
+        let mut tool = compare(&clone, &[CHECK]);
+        tool.env("GIT_CONFIG_GLOBAL", "/dev/null").env("GIT_CONFIG_NOSYSTEM", "1").env("GIT_CONFIG_COUNT", "1");
+        Answer::of(tool.env("GIT_CONFIG_KEY_0", "safe.directory").env("GIT_CONFIG_VALUE_0", safe))
+    };
+    run(Path::new("/other")).assert_exit(2, &["your git refuses this clone", "safe.directory"]);
+    run(&clone.folder).assert_exit(0, &[]);
 }

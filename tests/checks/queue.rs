@@ -500,7 +500,7 @@ fn nothing_is_built_ahead_of_the_first_landing_on_a_branch() {
     let source = organism.path("work/main");
     Checkout::new(source.clone().into(), organism.organism_folder());
     git(&organism.bare(), &["-c", "core.hooksPath=/dev/null", "fetch", "-q", &source, "HEAD:refs/heads/main"]);
-    organism.propose_and_approve(&["check", "test", "--command", "sh check.sh", "--no-report"]);
+    organism.propose_and_approve(&["check", "test", "--command", "sh check.sh", "--no-report", "--exempt=**"]);
     let clone = Checkout::of(&organism, "agent");
     let _service = organism.watch();
     let [first, second] = ["a", "b"].map(|it| detach(&clone, "--rebase", it, it));

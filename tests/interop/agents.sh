@@ -41,7 +41,8 @@ command = ["wc", "-l", "{text}"]
 inputs.text = { file = "text" }
 once_within = "1h"
 END
-redlatch dev ../organism --ready-within 600 --repo . --check 'sh check.sh' --actions ../actions.toml >../dev.log 2>&1 &
+redlatch dev ../organism --ready-within 600 --repo . --check 'sh check.sh' --exempt '**' \
+    --actions ../actions.toml >../dev.log 2>&1 &
 await ../dev.log 'ready; commit'
 redlatch --dir ../organism attach claude
 until grep -q calls/count <<<"$(redlatch --dir ../organism effect actions)"; do kill -0 $!; done

@@ -63,7 +63,7 @@ mkdir site
 sed -i "s|https://git.example.com/infra.git|$work/organism/repositories/demo.git|; s|^credentials = .*|credentials = ['TF_VAR_password']|" actions/opentofu.toml
 sed -i "s|https://registry.example.com/|$registry|" actions/npm.toml
 sed -i "s|/srv/site|$work/site|" actions/mcp.toml
-redlatch dev organism --ready-within 600 --repo project --check 'echo ok' --actions actions >dev.log 2>&1 &
+redlatch dev organism --ready-within 600 --repo project --check 'echo ok' --exempt '**' --actions actions >dev.log 2>&1 &
 await 'ready; commit' cat dev.log
 credentials=organism/clients/effector/credentials
 (umask 077 && echo the-password-of-the-operator >"$credentials/TF_VAR_password" &&

@@ -56,7 +56,7 @@ command = ["ls", "{files}"]
 END
 export CHECK='PYTHONPATH=src python3 -m unittest'
 reviewer='echo "{\"verdict\": \"APPROVE\", \"summary\": \"The change is small and tested.\"}"'
-redlatch dev ../organism --ready-within 600 --repo . --check "$CHECK" --actions ../actions.toml \
+redlatch dev ../organism --ready-within 600 --repo . --check "$CHECK" --exempt '**' --actions ../actions.toml \
     --runners 2 --reviewer "$reviewer" >../dev.log 2>&1 &
 await ../dev.log 'ready; '
 if [ -n "${CLONE:-}" ]; then

@@ -44,7 +44,7 @@ start_organism() {
     local pid config address dev watcher targets=
     git init --quiet --initial-branch main clone
     echo first >clone/file && git -C clone add . && git -C clone commit --quiet -m first
-    redlatch dev organism --ready-within 600 --repo clone --check ls >dev.log 2>&1 &
+    redlatch dev organism --ready-within 600 --repo clone --check ls --exempt '**' >dev.log 2>&1 &
     dev=$!
     await grep -qs ^ready dev.log
     for pid in $(pgrep --parent $dev); do

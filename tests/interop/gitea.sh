@@ -34,7 +34,7 @@ hooks_refuse_the_forge() {
 }
 
 only_the_relay_moves_main() {
-    start dev.log redlatch dev organism --ready-within 600 --repo "$url" --check 'ls && test ! -e broken' --protect main --relay \
+    start dev.log redlatch dev organism --ready-within 600 --repo "$url" --check 'ls && test ! -e broken' --exempt '**' --protect main --relay \
         --token-file relay.token --authority ca.pem -- --admin-token-file administrator.token --forge gitea --yes
     await 'organism land' cat dev.log
     git clone --quiet "$url" clone

@@ -97,7 +97,8 @@ commit true
 setup="npm ci && sed -n 's/^ca=//p' .npmrc | xargs printf %b >~/tls.pem && PIP_CONFIG_FILE=/dev/null $python -m pip install"
 setup+=" --disable-pip-version-check --cert ~/tls.pem --index-url https://$registry/simple --target .venv answer"
 
-redlatch dev ../organism --ready-within 600 --repo . --check 'sh check.sh' --setup "$setup" --setup-host "$registry" >../first.log 2>&1 &
+redlatch dev ../organism --ready-within 600 --repo . --check 'sh check.sh' --exempt '**' \
+    --setup "$setup" --setup-host "$registry" >../first.log 2>&1 &
 await first 'the check "test" '
 has first "setup, with access only to $registry"
 await first "the setup may not reach the address of $registry"

@@ -89,7 +89,7 @@ done
 env PATH="$(dirname "$AGENT_CLIENTS")/providers/node_modules/.bin:$(dirname "$(command -v node)"):/usr/bin:/bin" \
     {ANTHROPIC,OPENAI,GEMINI}_API_KEY="$key" ANTHROPIC_AUTH_TOKEN="$key" {ANTHROPIC,GOOGLE_GEMINI}_BASE_URL=$model \
     OPENAI_BASE_URL=$model/v1 HTTPS_PROXY=$unlisted NO_PROXY=127.0.0.1 \
-    "$(command -v redlatch)" dev organism --ready-within 600 --repo project --check ls "${crew[@]}" >dev.log 2>&1 &
+    "$(command -v redlatch)" dev organism --ready-within 600 --repo project --check ls --exempt '**' "${crew[@]}" >dev.log 2>&1 &
 await grep -qs '^ready' dev.log
 export REDLATCH_DIR="$work/organism"
 [ "$(grep -czxE "HTTPS_PROXY=$unlisted|NO_PROXY=127.0.0.1" "/proc/$(cat organism/run/worker.pid)/environ")" -eq 2 ]

@@ -65,7 +65,7 @@ gates = [{ name = "rehearsal", command = "ls" }, { name = "windows" }]
 END
 git add . && git commit --quiet -m first
 cp ../packages/* . && echo SPDXVersion >sbom
-redlatch dev ../organism --ready-within 600 --repo . --check ls --actions ../actions.toml \
+redlatch dev ../organism --ready-within 600 --repo . --check ls --exempt '**' --actions ../actions.toml \
     --reviewer 'echo "{\"verdict\": \"APPROVE\", \"summary\": \"fine\"}"' >../dev.log 2>&1 &
 awaited=$!
 eventually has ^ready dev

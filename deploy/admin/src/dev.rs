@@ -17,6 +17,7 @@ mod first_check;
 mod grow;
 mod guests;
 mod level;
+mod local;
 mod persons;
 mod process;
 mod processes;
@@ -54,6 +55,7 @@ pub use crate::kinds::nodes;
 pub use agents::own_agent;
 pub use child::{Child, stop_now};
 pub use first_check::FirstCheck;
+pub use local::local_settings;
 pub use process::{Process, Program, check_sandbox};
 #[cfg(feature = "host")]
 pub(crate) use processes::start_parties;

@@ -83,7 +83,7 @@ pub struct Files<'a> {
 /// The commands for a project. Each may be empty.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Commands {
-    /// Installs the dependencies, with the network.
+    /// Installs the dependencies, and may download them.
     pub setup: String,
     /// Runs the tests, without the network.
     pub check: String,

@@ -76,7 +76,7 @@ founds() {
 lands() {
     local landing
     # The check passes only in the sandbox, which hides the runner's keys.
-    passes as olga propose check test --command 'ls && test ! -e /etc/redlatch'
+    passes as olga propose check test --command 'ls && test ! -e /etc/redlatch' --exempt '**'
     approve
     git clone --quiet "$url" clone
     (cd clone && commit first)

@@ -38,7 +38,8 @@ services_run_as_in_pods() {
     cp agent.token pods/build/etc
     expect 0 runner.toml "${installing[@]}" --repository "demo=$origin/team/demo.git" --token-file agent.token --authority /ca.pem
 
-    admit_pod gate shop-gate --repository "shop=$url" --for agent --for build --protect main --check 'ls && test ! -e /etc/redlatch'
+    admit_pod gate shop-gate --repository "shop=$url" --for agent --for build --protect main --check 'ls && test ! -e /etc/redlatch' \
+        --exempt '**'
     cp relay.token pods/shop-gate/etc && cp team.token pods/shop-gate/tmp
     expect 0 gate.toml "${installing[@]}" --connect "$url" -- --forge gitea --yes --authority /ca.pem \
         --token-file relay.token --admin-token-file /tmp/team.token

@@ -4,7 +4,7 @@
 a_second_repository_joins() {
     local url="$origin/team/web.git" folder="$REDLATCH_DIR/clients/web-gate" before
     local admit=(redlatch -o json --as operator admit "$folder/web-gate.enrol" --repository "web=$url" --for agent --protect main)
-    local rules=(--for runner --check 'ls && test ! -e broken' --approve-changes)
+    local rules=(--for runner --check 'ls && test ! -e broken' --exempt '**' --approve-changes)
     cd "$work"
     api team POST user/repos '{"name":"web","auto_init":true,"private":true}' >answer
     api team PUT repos/team/web/collaborators/agent '{"permission":"write"}'

@@ -36,6 +36,9 @@ pub struct FirstRules {
     /// its trial.
     #[arg(long = "setup-host", value_name = "HOST[:PORT]")]
     pub setup_hosts: Vec<String>,
+    /// Files that may change although the check does not read them, such as "examples"; may be repeated.
+    #[arg(long = "exempt", value_name = "PATTERN")]
+    pub exempt_paths: Vec<String>,
     /// In a new repository, let an approval of a change hold when the branch moves. Default: persons approve one commit.
     #[arg(long)]
     pub approve_changes: bool,
@@ -65,8 +68,8 @@ impl FirstRules {
             complete.setup = Some(setup);
         }
         let Some(check) = complete.named_check(name, users, rules)? else {
-            if self.setup.is_some() || !self.setup_hosts.is_empty() {
-                return Err(Failure::usage(format!("--setup and --setup-host need a check, and {name} gets none"))
+            if self.setup.is_some() || !self.setup_hosts.is_empty() || !self.exempt_paths.is_empty() {
+                return Err(Failure::usage(format!("--setup, --setup-host and --exempt need a check, and {name} gets none"))
                     .hint("name its command with --check, and a runner with --for"));
             }
             if self.check.is_none() {
@@ -150,6 +153,7 @@ impl FirstRules {
             command: command.clone(),
             setup: self.setup.clone().unwrap_or_default(),
             setup_hosts: self.setup_hosts.clone(),
+            exempt_paths: self.exempt_paths.clone(),
             time_limit: CHECK_SECONDS,
             runners,
             ..Check::default()

@@ -306,6 +306,9 @@ fn command() -> clap::Command {
 }
 
 fn main() -> ExitCode {
+    if let Some(code) = redlatch_compare::listen_if_asked() {
+        return code;
+    }
     version::set_commit(option_env!("SOURCE_COMMIT"));
     redlatch_base::sha256::use_ring();
     if let Err(error) = private_memory::protect() {

@@ -22,11 +22,9 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fmt::Display;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::{fs, io};
 
-use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
 use redlatch_link::fetch_checks::{checked_fetch, is_verdict_of_fetch};
@@ -115,17 +113,6 @@ pub(crate) fn check_out(git: &Git, id: &ObjectId, format: ObjectFormat) -> Resul
     }
 }
 
-/// Checks out a fetched commit as a clone does: with the conversions of its attributes, and the content of Git LFS.
-///
-/// # Errors
-/// The errors of [`check_out`], and a failure if `source` does not provide the Git LFS content.
-pub(crate) fn check_out_for_build(git: &Git, source: &str, id: &ObjectId, format: ObjectFormat) -> Result<(), Failure> {
-    check_out(git, id, format)?;
-    let content = LfsFiles::of(git, &id.to_string())?.download(source)?;
-    convert(git, &id.to_string())?;
-    Ok(content.write_files()?)
-}
-
 /// Changes a checkout to the files of a commit or tree, for a program that edits them with git and `git-lfs`. Downloads
 /// all Git LFS content first, so no file changes if a download fails.
 ///
@@ -165,22 +152,6 @@ fn has_attributes(listed: &[u8]) -> bool {
     listed.split(|byte| *byte == 0).any(|it| it.ends_with(b".gitattributes"))
 }
 
-/// Removes the folder of a check. A command may have left read-only folders in it, as Go's module cache does.
-pub(crate) fn remove(work: &Path, reporter: &Reporter) {
-    let mut folders = vec![work.to_owned()];
-    while let Some(folder) = folders.pop() {
-        fs::set_permissions(&folder, fs::Permissions::from_mode(0o700))
-            .ignore("if this fails, the removal reports the cause");
-        let entries = fs::read_dir(&folder).into_iter().flatten().flatten();
-        let inner = entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir()));
-        folders.extend(inner.map(|it| it.path()));
-    }
-    if let Err(error) = fs::remove_dir_all(work) {
-        let work = work.display();
-        reporter.notice(format!("cannot remove the checkout {work}: {error}"));
-    }
-}
-
 /// Returns a `Git` with which the git directory `directory` can call `source`, and the address to use for `source`. If
 /// `source` is a local path, that address is the absolute path.
 ///
@@ -199,7 +170,10 @@ pub(crate) fn fetch(tree: &Path, source: &str, id: &impl Display, reporter: &Rep
     let source_folder = Path::new(source).canonicalize().ok();
     let (git, source) = connected(&tree.join(".git"), source);
     let id_text = id.to_string();
-    let fetched = git.success(&checked_fetch(&[&FETCH_OPTIONS[..], &[&source, &id_text]].concat()));
+    let mut options: Vec<&str> = Vec::from_iter(source::upload_pack(&source));
+    options.extend(FETCH_OPTIONS);
+    options.extend([source.as_str(), id_text.as_str()]);
+    let fetched = git.success(&checked_fetch(&options));
     // If the source is a local clone with an incomplete history, this is the git command that fetches the rest.
     let completing_command = || Git::in_folder(source_folder.as_deref()?).completing_command();
     match fetched {

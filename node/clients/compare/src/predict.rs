@@ -56,7 +56,7 @@ impl<'a> Predictor<'a> {
 
     async fn run(&self, first: &FirstCheck, base: &ObjectId, commit: &ObjectId) -> Result<DryRunEnd, Failure> {
         let repo = &self.repository.path;
-        let sandbox = sandbox::open(first.sandbox.clone(), &self.cache.folder)?;
+        let sandbox = sandbox::open(first.sandbox.clone(), &[], &self.cache.folder)?;
         let reports = &self.cache.reports(&first.sandbox)?;
         let mut end = Box::pin(DryRun { check: &first.check, repo, base, commit, reports }.run(&*sandbox)).await?;
         end.reasons.extend(verifiers::objections(repo, base, commit).await?);

@@ -7,14 +7,17 @@ use std::collections::BTreeMap;
 use redlatch_base::routine::Routines;
 use redlatch_base::{Ignore, world};
 use redlatch_client::in_force::InForce;
+use redlatch_client::runner::RecentResults;
 use redlatch_client::{Client, Failure, access};
+use redlatch_proto::v1::PartyReport;
 use redlatch_service::diagnostics::{Probe, Probes, keep_reporting};
 use redlatch_types::Name;
 use tokio::sync::Notify;
 
 /// Probes and reports for ever. `job_failed` starts the next round of probes early.
-pub(crate) async fn run(client: &Client, routines: &Routines, job_failed: &Notify) {
-    let reports = keep_reporting(routines, |report| client.send_report(report));
+pub(crate) async fn run(client: &Client, routines: &Routines, recent: &RecentResults, job_failed: &Notify) {
+    let with_flaky_tests = |report: PartyReport| PartyReport { flaky_tests: recent.flaky_tests(), ..report };
+    let reports = keep_reporting(routines, |report| client.send_report(with_flaky_tests(report)));
     tokio::select! {
         biased;
         () = probe(client, Probes::new(routines), job_failed) => {}

@@ -33,6 +33,8 @@ const CHECKS: Plan = Plan { patience: Duration::ZERO, quotes_servers: true, ..Pl
 const DISCONNECTED_MAX: Duration = Duration::from_secs(60);
 /// Most skipped jobs that one call to the leader lists.
 const SKIPPED_MAX: usize = 512;
+/// Most bytes of the logs of all running checks in one call to the leader.
+const LOGS_BYTES_MAX: usize = 128 * 1_024;
 
 /// Jobs that have ended: passed, failed, cancelled by a stop or a change, or unreported and left to other runners.
 /// Labels: `end`.
@@ -53,6 +55,11 @@ pub trait Worker: Send + Sync + 'static {
     /// Whether the leader should show a running job as being in its setup.
     fn is_in_setup(&self, _job: &Kind) -> bool {
         false
+    }
+
+    /// The time and the output so far of a running check, without the job's id.
+    fn progress(&self, _job: &Kind) -> Option<v1::JobProgress> {
+        None
     }
 
     /// Runs a job and reports its result. Returns whether the job has passed. An error says why no result has reached
@@ -149,6 +156,7 @@ impl Pull {
                 has_room: self.running.len() < self.slots,
                 announcement: self.worker.announcement(),
                 in_setup,
+                progress: self.progress(),
             };
             let has_duties = request.announcement.is_some() && !self.running.is_empty();
             let asked_at = Monotonic::now();
@@ -170,6 +178,17 @@ impl Pull {
             let waited = if self.running.is_empty() { asked_at.elapsed() } else { Duration::ZERO };
             world::sleep(POLL_INTERVAL.saturating_sub(waited)).await;
         }
+    }
+
+    /// The progress of the running checks, which share the room for logs.
+    fn progress(&self) -> Vec<v1::JobProgress> {
+        let of_job = |(id, job): (&Vec<u8>, &Job)| {
+            let mut progress = self.worker.progress(&job.kind)?;
+            let excess = progress.log_end.len().saturating_sub(LOGS_BYTES_MAX / self.running.len());
+            progress.log_end.drain(..excess);
+            Some(v1::JobProgress { id: id.clone(), ..progress })
+        };
+        self.running.iter().filter_map(of_job).collect()
     }
 
     /// Removes and counts the jobs whose tasks have finished. A job without a result is skipped for a while.

@@ -13,7 +13,7 @@ use crate::config::{RunnerConfig, SandboxConfig};
 use crate::measure::Measuring;
 use crate::proxy::Dialer;
 use crate::pull::{Pull, Worker};
-use crate::sandbox::{Bubblewrap, probe, socket};
+use crate::sandbox::{Bubblewrap, listen_if_asked, probe};
 use crate::trial::of_client;
 use crate::worker::ClientWorker;
 use futures::future::BoxFuture;
@@ -38,6 +38,9 @@ const STOP_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs the program `redlatch-runner` with the arguments of this process.
 pub fn main() -> std::process::ExitCode {
+    if let Some(code) = listen_if_asked() {
+        return code;
+    }
     match &Vec::from_iter(std::env::args_os())[..] {
         [_, command, request] if command == redlatch_client::trial::COMMAND => {
             match crate::trial::run(request.as_ref()) {
@@ -45,10 +48,6 @@ pub fn main() -> std::process::ExitCode {
                 Err(failure) => failure.report(),
             }
         }
-        [_, command] if command == socket::COMMAND => match socket::listen() {
-            Ok(()) => std::process::ExitCode::SUCCESS,
-            Err(error) => Failure::new(ExitCode::Error, format!("cannot open the proxy's socket: {error}")).report(),
-        },
         [_, command] if command == "probe" => match print_probe() {
             Ok(()) => std::process::ExitCode::SUCCESS,
             Err(error) => Failure::new(ExitCode::Error, format!("cannot print the result: {error}")).report(),

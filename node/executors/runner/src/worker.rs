@@ -8,7 +8,7 @@
 //! check's cache. Only landed commits fill caches, so an unapproved commit cannot leave files in a cache.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
@@ -20,6 +20,7 @@ use redlatch_client::in_force::InForce;
 use redlatch_client::runner::{EvidenceJob, ProvenJob, RecentResults, fetch_history};
 use redlatch_client::{Client, Failure};
 use redlatch_link::nodes::Nodes;
+use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;
 use redlatch_types::records::GateVerdict;
 use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name};
@@ -29,7 +30,7 @@ use crate::config::RunnerConfig;
 use crate::measure::Measuring;
 use crate::probes;
 use crate::pull::Worker;
-use crate::sandbox::{Bubblewrap, IN_SETUP};
+use crate::sandbox::{Bubblewrap, PROGRESS, Progress};
 
 /// How often the runner reads the rules, to learn of new repositories and of the evidence rule.
 const RULES_INTERVAL: Duration = Duration::from_secs(5);
@@ -59,8 +60,8 @@ pub struct ClientWorker {
     /// For each cache, the last job that has passed, whose commit may land. The list is ordered from oldest to newest.
     passed: Mutex<Vec<Passed>>,
     recent: RecentResults,
-    /// Whether each running check is in its setup, by its index key.
-    in_setup: Mutex<BTreeMap<Vec<u8>, Weak<AtomicBool>>>,
+    /// The progress of each running check, by its index key.
+    progress: Mutex<BTreeMap<Vec<u8>, Weak<Progress>>>,
     /// The number of running jobs.
     busy: AtomicUsize,
     /// Notified when a job ends without a result.
@@ -92,14 +93,15 @@ impl Drop for Busy<'_> {
 impl ClientWorker {
     /// A worker without jobs.
     pub fn new(client: Client, sandbox: Bubblewrap, config: RunnerConfig, measuring: Measuring) -> ClientWorker {
+        let recent = RecentResults::in_file(config.data.join("history.json"));
         ClientWorker {
             client,
             sandbox,
             config,
             measuring,
             passed: Mutex::default(),
-            recent: RecentResults::default(),
-            in_setup: Mutex::default(),
+            recent,
+            progress: Mutex::default(),
             busy: AtomicUsize::new(0),
             job_failed: Notify::new(),
             cache_due: Notify::new(),
@@ -128,15 +130,20 @@ impl ClientWorker {
         }
     }
 
-    /// Creates the flag that says whether a check is in its setup, and registers it for `is_in_setup`.
-    ///
-    /// If the check has a setup, the flag starts as true, so the checkout before the setup counts too.
-    fn setup_flag(&self, key: Vec<u8>, proven: &ProvenJob) -> Arc<AtomicBool> {
-        let flag = Arc::new(AtomicBool::new(proven.job.check.terms.setup_optional.is_some()));
-        let mut flags = self.in_setup.lock().unwrap_or_else(PoisonError::into_inner);
-        flags.retain(|_, it| it.strong_count() > 0);
-        flags.insert(key, Arc::downgrade(&flag));
-        flag
+    /// Creates the progress of a check, and registers it for `progress_of`.
+    fn new_progress(&self, key: Vec<u8>, proven: &ProvenJob) -> Arc<Progress> {
+        let progress = Arc::new(Progress::new(proven.job.check.terms.setup_optional.is_some()));
+        let mut all = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|_, it| it.strong_count() > 0);
+        all.insert(key, Arc::downgrade(&progress));
+        progress
+    }
+
+    fn progress_of(&self, job: &Kind) -> Option<Arc<Progress>> {
+        let Kind::Check(key) = job else {
+            return None;
+        };
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner).get(key).and_then(Weak::upgrade)
     }
 
     /// Runs the check job with this index key, and reports its result. Returns whether the check has passed.
@@ -156,7 +163,7 @@ impl ClientWorker {
                 .ignore("the timeout only ends the wait");
             self.client.run_check(&proven, &self.sandbox).await
         };
-        let run = IN_SETUP.scope(self.setup_flag(key, &proven), Box::pin(run));
+        let run = PROGRESS.scope(self.new_progress(key, &proven), Box::pin(run));
         let verdict = within(check.time_limit_seconds, run).await?;
         let microseconds = begun.elapsed().as_micros();
         tracing::info!(repository = %check.repository, check = %check.name, %verdict, microseconds, "reported a check");
@@ -206,7 +213,7 @@ impl ClientWorker {
         let worker = Arc::clone(&self);
         tasks.spawn(async move { worker.fetch_histories(sender.subscribe()).await });
         let worker = Arc::clone(&self);
-        tasks.spawn(async move { probes::run(&worker.client, &routines, &worker.job_failed).await });
+        tasks.spawn(async move { probes::run(&worker.client, &routines, &worker.recent, &worker.job_failed).await });
         self.fill_caches().await;
     }
 
@@ -342,11 +349,11 @@ impl Worker for ClientWorker {
     }
 
     fn is_in_setup(&self, job: &Kind) -> bool {
-        let Kind::Check(key) = job else {
-            return false;
-        };
-        let flags = self.in_setup.lock().unwrap_or_else(PoisonError::into_inner);
-        flags.get(key).and_then(Weak::upgrade).is_some_and(|it| it.load(Ordering::Relaxed))
+        self.progress_of(job).is_some_and(|it| it.is_in_setup())
+    }
+
+    fn progress(&self, job: &Kind) -> Option<v1::JobProgress> {
+        self.progress_of(job).map(|it| it.report())
     }
 
     fn run(&self, job: Kind) -> BoxFuture<'_, Result<bool, String>> {

@@ -71,15 +71,6 @@ pub fn processes() -> Vec<super::Process> {
     Vec::new()
 }
 
-/// Refuses. A check could leave processes behind, because macOS gives every orphan to launchd.
-///
-/// # Errors
-/// Always.
-pub fn adopt_orphans() -> io::Result<()> {
-    let text = "macOS cannot do that, so checks run only on Linux";
-    Err(io::Error::new(io::ErrorKind::Unsupported, text))
-}
-
 /// Always false: macOS has no file that lists the ignored signals.
 pub fn ignores_signal(_number: i32) -> bool {
     false

@@ -34,9 +34,9 @@ pub(crate) use system::{DENY_DEBUGGERS_HINT, deny_debuggers};
 pub(crate) use system::{OWN_DESCRIPTORS, VIRTUAL_FILES};
 
 #[cfg(target_os = "macos")]
-pub use macos::{adopt_orphans, command_lines, ignores_signal, mounts, processes};
+pub use macos::{command_lines, ignores_signal, mounts, processes};
 #[cfg(all(target_os = "linux", not(madsim)))]
-pub use proc::{adopt_orphans, command_lines, ignores_signal, mounts, processes};
+pub use proc::{command_lines, ignores_signal, mounts, processes};
 
 /// A process of this machine.
 #[cfg(not(madsim))]

@@ -1,8 +1,8 @@
 //! What Linux tells about processes and mounts in `/proc`.
 
-use std::{fs, io};
+use std::fs;
 
-use rustix::process::{self, Pid};
+use rustix::process::Pid;
 
 use super::Process;
 
@@ -37,11 +37,6 @@ pub fn command_lines() -> Vec<(u32, Vec<String>)> {
         Some((id, String::from_utf8_lossy(&line).split_terminator('\0').map(str::to_owned).collect()))
     };
     fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(read).collect()
-}
-
-/// Makes this process the parent of all orphans among its descendants.
-pub fn adopt_orphans() -> io::Result<()> {
-    Ok(process::set_child_subreaper(Some(process::getpid()))?)
 }
 
 /// Whether this process ignores the signal with this number.

@@ -20,8 +20,8 @@ words! {
         /// The command succeeded, but nothing shows that it checked anything. This counts as a
         /// failure.
         3 NothingChecked "nothing_checked",
-        /// The runner itself has failed three times on this commit, but not on its base. In the landing queue, persons
-        /// then decide. Elsewhere this counts as a failure.
+        /// The check took far longer than usual, or the runner itself has failed three times on this commit, but not on
+        /// its base. In the landing queue, persons then decide. Elsewhere this counts as a failure.
         4 NotRun "not_run",
     }
 }

@@ -34,7 +34,7 @@ impl Authority {
 
     /// The notes that tell persons why checks are waived that the agent has not waived.
     pub(crate) fn not_run_notes(&self, entry: &Entry) -> Vec<NoteV1> {
-        let text = "the runner has failed three times on this change, but not on its base";
+        let text = "the check took far longer than usual, or the runner has failed three times on this change alone";
         let note = |log: &Digest| LandingNote::new(NoteKind::NotRun, text, Some(*log));
         self.not_run(entry).map(|(name, log)| NoteV1::Remark(name.clone(), note(log))).collect()
     }

@@ -61,7 +61,7 @@ fn persons_decide_a_change_that_the_runner_cannot_check_and_the_queue_goes_on() 
     let request = world.ask("agent", 2);
     try_once(&mut world, request, |it| it.verdict_and_findings.verdict = GateVerdict::NotRun);
     let text = frozen_text(&mut world, request);
-    assert!(text.contains("WAIVED check: unit") && text.contains("not on its base"), "{text}");
+    assert!(text.contains("WAIVED check: unit") && text.contains("on this change alone"), "{text}");
     assert_eq!(world.phase(request), "persons");
     let next = world.ask("worker", 4);
     assert!(!world.carry_to(next, "landed").contains("persons"));

@@ -16,18 +16,14 @@ pub(crate) const ENDED_EARLY: &str = "that is far longer than usual, and no verd
 
 /// Pairs of texts to search in a log, in lower case, and the usual cause with its remedy. The first pair that matches
 /// is used.
-const CAUSES: [(&[&str], &str); 12] = [
+const CAUSES: [(&[&str], &str); 11] = [
     (
         &["may not reach the address of"],
         "a listed host has a private address: the runner's operator can list it in `sandbox.private_addresses`",
     ),
     (
         &["to permit a host"],
-        "the proxy has refused a host: list it with --setup-host for the setup, or with --host for the command",
-    ),
-    (
-        &["the setup has no network"],
-        "the runner gives the setup no network: list its registry with --setup-host, or the operator can set `sandbox.setup_network`",
+        "the proxy has refused a host: the end of the log has the command that proposes it",
     ),
     (
         &["no space left on device", "bytes of memory", "file size limit"],
@@ -101,7 +97,6 @@ mod tests {
             ("/bin/sh: 1: jest: not found", "a program"),
             ("pyenv: cannot rehash: ~/.pyenv/shims isn't writable", ".venv/bin/pip"),
             ("npm error code EAI_AGAIN", "--network"),
-            ("EAI_AGAIN\nredlatch: the setup has no network", "setup_network"),
         ] {
             assert!(likely_cause(log.as_bytes()).is_some_and(|it| it.contains(remedy)), "{log}");
         }

@@ -24,8 +24,9 @@ mod logins;
 mod observe;
 mod overlay;
 mod probe;
+mod progress;
 mod setup;
-pub(crate) mod socket;
+mod socket;
 #[cfg(test)]
 mod tests;
 mod uses;
@@ -60,6 +61,7 @@ pub(crate) use launch::take_back;
 pub(crate) use log::LiveLog;
 use overlay::Checkout;
 pub(crate) use probe::probe;
+pub(crate) use progress::{PROGRESS, Progress};
 pub use socket::listen_if_asked;
 
 /// Time limit of the commands that test whether the sandbox and overlays work on this host.
@@ -69,11 +71,6 @@ const TRIAL_TIME_LIMIT: Duration = Duration::from_secs(60);
 pub(crate) const END_FILE: &str = ".git/redlatch/end";
 /// How long a program may take to end after `END_FILE` was created. Meanwhile its proxy forwards no model calls.
 const END_TIME_LIMIT: Duration = Duration::from_secs(120);
-
-tokio::task_local! {
-    /// Whether the last program that a job has started is a setup.
-    pub(crate) static IN_SETUP: Arc<AtomicBool>;
-}
 
 /// A check, or the program of a worker or reviewer.
 pub(crate) struct Program {
@@ -230,16 +227,15 @@ impl Bubblewrap {
 
     /// Runs a program to its end. Dropping the future ends all its processes and connections.
     pub(crate) async fn run_program(&self, program: Program) -> Result<TaskEnd, redlatch_client::Failure> {
-        IN_SETUP
-            .try_with(|it| it.store(program.is_setup, Ordering::Relaxed))
-            .ignore("only a setup has this task-local value");
+        // Only the job of a check has a progress.
+        let live = PROGRESS.try_with(|it| it.start(program.is_setup)).unwrap_or_else(|_| Arc::clone(&program.live));
         // A setup always gets a copy. To observe its reads, the access times of all files are reset, and an overlay
         // would have to copy each file for that.
         let has_overlay = matches!(self.1, Checkout::Overlay) && !program.is_setup;
         // Mask the logins in every log, because a setup can leave them in a file for the next command.
         let secrets = logins::secrets(&self.0.config.environment);
         let masker = program.masker.clone().with(secrets.iter().map(String::as_str));
-        let end = self.supervise(Program { has_overlay, masker, ..program }).await;
+        let end = self.supervise(Program { has_overlay, masker, live, ..program }).await;
         end.map_err(|error| Failure::new(ExitCode::Error, format!("the sandbox does not work: {error}")).into())
     }
 

@@ -23,8 +23,8 @@ use crate::proxy::{ADDRESS, Proxy};
 
 /// Where this process's executable is mounted in a sandbox with a proxy.
 pub(super) const PROGRAM: &str = "/redlatch-runner";
-/// The argument that makes the runner's program call [`listen`].
-pub(crate) const COMMAND: &str = "listen";
+/// The argument that makes that program call `listen`.
+pub(super) const COMMAND: &str = "listen";
 
 /// Opens the proxy's socket and returns the exit code, if a sandbox has started this process for that.
 pub fn listen_if_asked() -> Option<std::process::ExitCode> {
@@ -35,7 +35,7 @@ pub fn listen_if_asked() -> Option<std::process::ExitCode> {
 }
 
 /// Opens the listening socket, and sends it to the runner. Runs inside the sandbox.
-pub(crate) fn listen() -> io::Result<()> {
+fn listen() -> io::Result<()> {
     let listener = std::net::TcpListener::bind(ADDRESS)?;
     let sockets = [listener.as_fd()];
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];

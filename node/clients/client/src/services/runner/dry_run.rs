@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
 use redlatch_test_reports::{Outcome, Report};
+use redlatch_types::endpoint::as_typed;
 use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::{CheckJobV1, CheckRequestV1, CheckV1, GitRef, LandPayload, ProtectionV1, Text};
 use redlatch_types::{Bytes, Digest, EventId};
@@ -33,8 +34,8 @@ pub struct DryRun<'a> {
     pub base: &'a ObjectId,
     /// A descendant of the base.
     pub commit: &'a ObjectId,
-    /// The folder that keeps the tests of passed runs, so that a base need not run again. It must belong to one
-    /// configuration of the sandbox.
+    /// The folder that keeps the tests of passed runs and the hosts of setups, so that a base need not run again. It
+    /// must belong to one configuration of the sandbox.
     pub reports: &'a Path,
 }
 
@@ -60,6 +61,7 @@ impl DryRun<'_> {
         let attest = job.attest(&self.commit.to_string());
         let mut workspace = job.workspace(sandbox, &attest, Some(base.clone()))?;
         workspace.test_protection = self.check.options.protection;
+        Box::pin(workspace.recall_or_learn_hosts(self.base, self.reports)).await?;
         let kept = fs::read_to_string(self.report_file(base)?).ok().and_then(|it| Report::from_list(&it));
         if let Some(report) = kept {
             job.recent.reports.insert(self.check, base, report);
@@ -76,6 +78,9 @@ impl DryRun<'_> {
             }
         }
         let mut findings = Vec::from_iter(ran.receipt.plain_findings().map(str::to_owned));
+        if !workspace.terms.setup_hosts.is_empty() {
+            findings.push(format!("the setup may reach only {}", as_typed(&workspace.terms.setup_hosts).join(", ")));
+        }
         if !ran.has_passed() {
             let reasons = vec![Reason::naming(ReasonCause::CheckFailed, failure_text(&ran), &[])];
             return Ok(DryRunEnd { findings, reasons, log: String::from_utf8_lossy(&ran.log).into_owned() });
