@@ -31,6 +31,15 @@ pub(crate) fn is_update(name: &str, old: &str, new: &str) -> bool {
     if name == "setup.cfg" { settings(old) == settings(new) } else { code(old) == code(new) }
 }
 
+/// The text of the file with this name without its descriptions. A file that is not known here stays as it is.
+pub(crate) fn without_descriptions(name: &str, text: &str) -> String {
+    match name {
+        "setup.cfg" => settings(text).join("\n"),
+        _ if is_known(name) => code(text).join("\n"),
+        _ => text.to_owned(),
+    }
+}
+
 fn is_descriptive(key: &str) -> bool {
     is_among(key, DESCRIPTIVE_KEYS)
 }

@@ -52,7 +52,10 @@ pub(crate) fn objections(name: &str, old: &str, new: &str) -> Vec<String> {
 /// Reads the packages of the lock file with this name. `None` if its format is not understood.
 fn packages(name: &str, text: &str) -> Option<BTreeSet<Package>> {
     match name {
-        "go.sum" => Some(text.lines().filter_map(of_go).collect()),
+        "go.sum" | "go.work.sum" => Some(text.lines().filter_map(of_go).collect()),
+        _ if name == "Gemfile.lock" || name.ends_with(".gemfile.lock") => Some(of_bundler(text)),
+        "Pipfile.lock" => of_pipenv(&document(".json", text)?),
+        "composer.lock" => of_composer(&document(".json", text)?),
         "yarn.lock" => Some(of_yarn(text)),
         "pnpm-lock.yaml" => Some(of_pnpm(text).into_iter().chain(local_of_pnpm(text)).collect()),
         "bun.lock" | "bun.lockb" => None,
@@ -66,6 +69,52 @@ fn packages(name: &str, text: &str) -> Option<BTreeSet<Package>> {
 fn of_go(line: &str) -> Option<Package> {
     let mut words = line.split_whitespace().map(str::to_owned);
     Some(Package { name: words.next()?, version: words.next()?, source: String::new() })
+}
+
+/// Reads a `Gemfile.lock`. A section such as `GEM` or `GIT` names its source in lines with two spaces, and its gems in
+/// lines with four.
+fn of_bundler(text: &str) -> BTreeSet<Package> {
+    let mut all = BTreeSet::new();
+    let mut source = String::new();
+    for line in text.lines() {
+        match line.len() - line.trim_start().len() {
+            0 => line.clone_into(&mut source),
+            2 if line.contains(':') => {
+                source.push_str(line);
+                // A source counts even without a gem, and also after its gems.
+                all.insert(Package { name: "source".to_owned(), source: source.clone(), version: String::new() });
+            }
+            4 => {
+                let (name, version) = line.trim().split_once(' ').unwrap_or((line.trim(), ""));
+                all.insert(Package { name: name.to_owned(), source: source.clone(), version: version.to_owned() });
+            }
+            _ => {}
+        }
+    }
+    all
+}
+
+/// Reads a `Pipfile.lock`. Each table except `_meta` lists packages.
+fn of_pipenv(lock: &Value) -> Option<BTreeSet<Package>> {
+    let tables = lock.as_object()?.iter().filter(|(key, _)| *key != "_meta").filter_map(|(_, it)| it.as_object());
+    let package = |(name, entry): (&String, &Value)| {
+        let origin = ["index", "git", "hg", "svn", "bzr", "ref", "file", "path"].map(|it| entry[it].to_string());
+        let source = format!("{origin:?} {}", lock["_meta"]["sources"]);
+        Package { name: name.clone(), source, version: text(&entry["version"]) }
+    };
+    Some(tables.flatten().map(package).collect())
+}
+
+/// Reads a `composer.lock`. The address of an archive ends with its commit, which changes with the version.
+fn of_composer(lock: &Value) -> Option<BTreeSet<Package>> {
+    let entries = lock["packages"].as_array()?.iter().chain(lock["packages-dev"].as_array().into_iter().flatten());
+    let package = |entry: &Value| {
+        let address = text(&entry["dist"]["url"]);
+        let archive = address.trim_end_matches(|it: char| it.is_ascii_hexdigit());
+        let source = format!("{} {archive} {}", entry["source"]["url"], entry["type"]);
+        Package { name: text(&entry["name"]), source, version: text(&entry["version"]) }
+    };
+    Some(entries.map(package).collect())
 }
 
 fn of_toml(entry: &Value) -> Package {

@@ -48,7 +48,7 @@ pub(crate) fn is_update(name: &str, old: &str, new: &str) -> bool {
 }
 
 /// Whether the value under these keys is unchanged, except for descriptions, archive lists and higher versions.
-fn is_kept(keys: &[&str], old: Option<&Value>, new: Option<&Value>) -> bool {
+pub(crate) fn is_kept(keys: &[&str], old: Option<&Value>, new: Option<&Value>) -> bool {
     // The last key, if it is in a table that describes the package itself.
     let own_key = keys.split_last().filter(|(_, table)| OWN_TABLES.contains(table)).map(|(key, _)| *key);
     match (old, new) {
@@ -69,7 +69,7 @@ fn is_kept(keys: &[&str], old: Option<&Value>, new: Option<&Value>) -> bool {
 }
 
 /// The version without a suffix such as `.dev` or `-rc.1`.
-fn release(version: &str) -> &str {
+pub(crate) fn release(version: &str) -> &str {
     let end = version.find(|it: char| !it.is_ascii_digit() && !".v".contains(it));
     version[..end.unwrap_or(version.len())].trim_end_matches('.')
 }
@@ -106,7 +106,7 @@ fn is_raised(keys: &[&str], old: &str, new: &str) -> bool {
 
 /// Splits a Python requirement such as `a[b]>=1.2; python_version<"3.9"` into the name with its extras, the version
 /// bounds, and the environment marker after the `;`.
-fn requirement(text: &str) -> (&str, &str, &str) {
+pub(crate) fn requirement(text: &str) -> (&str, &str, &str) {
     let (text, marker) = text.split_once(';').unwrap_or((text, ""));
     let (name, versions) = text.split_at(text.find(['<', '>', '=', '~', '!', '@']).unwrap_or(text.len()));
     (name.trim(), versions, marker)

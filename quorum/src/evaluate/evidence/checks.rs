@@ -2,12 +2,13 @@
 //! calls this module after it has verified the signatures of the receipts.
 //!
 //! Only the results of commands are taken on a runner's word. From its own clone, the verifier computes again which
-//! blocks the landing touches, whether it *redefines* a check (changes what the check does), and whether it weakens the
-//! *old tests* (the tests of the base commit).
+//! blocks the landing touches, whether it *redefines* a check (changes what the check does), whether it changes
+//! *guarded* files (packages, CI definitions and the settings of agents), and whether it weakens the *old tests* (the
+//! tests of the base commit).
 
-use redlatch_old_tests::lists_dependencies;
+use redlatch_old_tests::Criteria;
 use redlatch_types::PublicKey;
-use redlatch_types::records::{BlockScopeV1, CheckV1, CheckedV1, GateReceiptV1, LandPayload, NoteKind};
+use redlatch_types::records::{BlockScopeV1, CheckV1, CheckedV1, GateReceiptV1, LandPayload, NoteKind, path_matcher};
 
 use super::{Case, LandingRefs, ObjectId, Quarantine, Report};
 use crate::evaluate::NoReport;
@@ -47,45 +48,66 @@ pub(super) async fn judge(
                 .against
                 .push(format!("the runner of check {name} has signed other touched blocks or resolution hashes"));
         }
-        // Both the receipt and the intent must declare a redefinition. The intent repeats what the receipt in the
-        // journal says, and the evidence can contain other receipts for the same check.
-        let is_declared = checked.is_redefined && intent.redefined_checks.contains(name);
-        match redefinition(quarantine, landing, check, &paths, ObjectId::new(&base.0)).await? {
-            Some(cause) if !is_declared => {
-                report.against.push(format!("{cause}, but the runner has signed that it has not"))
-            }
-            Some(cause) => report.seen.push(cause),
-            None if check.first_defining(paths.iter().map(String::as_str)).is_some() => {
-                report
-                    .seen
-                    .push(format!("the manifests of check {name} only have higher versions or other descriptions"));
-            }
-            None => report.seen.push(format!("no file that defines the check \"{name}\" has changed")),
-        }
-        judge_tests(quarantine, case, landing, (check, checked), &paths, report).await?;
+        let is_test = path_matcher(&check.terms.test_paths);
+        let is_defining = path_matcher(&check.defining_paths);
+        let criteria = Criteria {
+            is_test: &is_test,
+            is_defining: &is_defining,
+            reads_sources: check.reads_sources(),
+            // From the feature level of these rules on, the journal accepts only receipts with typed notes.
+            is_covering: checked.notes_optional.is_some(),
+        };
+        judge_definition(quarantine, case, landing, (check, checked, criteria), &paths, report).await?;
+        judge_tests(quarantine, case, landing, (check, checked, criteria), &paths, report).await?;
     }
     Ok(())
 }
 
-/// Returns a sentence that says why a landing that changes `paths` redefines the check, or `None` if it does not. The
-/// runner can know further reasons, because it runs the check.
-async fn redefinition(
+/// Reports whether a landing that changes `paths` redefines the check or changes guarded files, and objects if the
+/// intent does not declare that. The runner can know further reasons, because it runs the check.
+async fn judge_definition(
     quarantine: &Quarantine,
+    case: &Case,
     landing: LandingRefs<'_>,
-    check: &CheckV1,
+    (check, checked, criteria): (&CheckV1, &CheckedV1, Criteria<'_>),
     paths: &[String],
-    base: Option<ObjectId>,
-) -> Result<Option<String>, NoReport> {
-    // A changed manifest or lock file is judged by its content, because a higher version is not a redefinition.
-    if let Some(base) = base
-        && check.reads_sources()
-        && paths.iter().any(|path| lists_dependencies(path))
+    report: &mut Report,
+) -> Result<(), NoReport> {
+    let name = &check.name;
+    let intent = case.intent();
+    let defining = check.first_defining(paths.iter().map(String::as_str));
+    let mut redefinition = defining.map(|it| format!("{it} defines check {name} and has changed"));
+    // Some files are judged by their content, because a higher version is not a redefinition.
+    let has_definition = criteria.compares_definition(paths);
+    if let Some(base) = ObjectId::new(&checked.base_commit.0)
+        && (has_definition || criteria.compares_guarded(paths))
     {
-        let found = quarantine.compare_files(check, landing, &base).await?.redefinition;
-        return Ok(found.map(|it| format!("check {} has changed: {it}", check.name)));
+        let compared = quarantine.compare_files(criteria, landing, &base).await?;
+        if has_definition {
+            redefinition = compared.redefinition.map(|it| format!("check {name} has changed: {it}"));
+        }
+        match compared.guarded {
+            Some(cause) if intent.has_note(name.as_str(), NoteKind::Guarded) => report.seen.push(cause),
+            Some(cause) => report.against.push(format!("{cause}, but the intent does not say so for check {name}")),
+            None => {}
+        }
     }
-    let path = check.first_defining(paths.iter().map(String::as_str));
-    Ok(path.map(|it| format!("{it} defines check {} and has changed", check.name)))
+    // Both the receipt and the intent must declare a redefinition. The intent repeats what the receipt in the journal
+    // says, and the evidence can contain other receipts for the same check.
+    let is_declared = checked.is_redefined && intent.redefined_checks.contains(name);
+    match redefinition {
+        Some(cause) if !is_declared => {
+            report.against.push(format!("{cause}, but the runner has signed that it has not"))
+        }
+        Some(cause) => report.seen.push(cause),
+        None if defining.is_some() => {
+            report
+                .seen
+                .push(format!("the files that define check {name} only have higher versions or other descriptions"));
+        }
+        None => report.seen.push(format!("no file that defines the check \"{name}\" has changed")),
+    }
+    Ok(())
 }
 
 /// Reports whether the landing weakens the old tests of a check, and objects if the intent does not declare that.
@@ -94,7 +116,7 @@ async fn judge_tests(
     quarantine: &Quarantine,
     case: &Case,
     landing: LandingRefs<'_>,
-    (check, checked): (&CheckV1, &CheckedV1),
+    (check, checked, criteria): (&CheckV1, &CheckedV1, Criteria<'_>),
     paths: &[String],
     report: &mut Report,
 ) -> Result<(), NoReport> {
@@ -115,12 +137,13 @@ async fn judge_tests(
     let Some(base) = base else {
         return Ok(());
     };
-    let compared = quarantine.compare_files(check, landing, &base).await?;
+    let compared = quarantine.compare_files(criteria, landing, &base).await?;
     // In the second run, the runner runs the base's tests against the candidate. It then signs the digest of the log.
     let lacks_second_run =
         signed_base.is_some() && compared.needs_second_run && signed.is_some_and(|it| it.log_digest_optional.is_none());
     let missing_run = lacks_second_run.then(|| "the base's tests have not run".to_owned());
-    let reason = compared.weakening.or_else(|| signed?.reasons().pop()).or(missing_run);
+    let weakening = compared.weakening.filter(|_| !check.terms.old_tests_may_change);
+    let reason = weakening.or_else(|| signed?.reasons().pop()).or(missing_run);
     let is_declared = case.intent().has_note(name.as_str(), NoteKind::Weakened);
     match reason {
         Some(reason) if is_declared => report.seen.push(format!("the tests of check {name} are weakened: {reason}")),

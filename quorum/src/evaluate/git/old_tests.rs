@@ -1,7 +1,6 @@
-//! Compares the tests and the manifests of a candidate with those of its base.
+//! Compares the tests, the defining paths and the guarded files of a candidate with those of its base.
 
-use redlatch_old_tests::{FILE_BYTES_MAX, TestFiles};
-use redlatch_types::records::{CheckV1, path_matcher};
+use redlatch_old_tests::{Criteria, FILE_BYTES_MAX};
 
 use super::base::LISTING_BYTES_MAX;
 use super::command::GitFault;
@@ -16,13 +15,15 @@ pub(in crate::evaluate) struct Compared {
     pub(in crate::evaluate) weakening: Option<String>,
     /// Why the candidate redefines the check.
     pub(in crate::evaluate) redefinition: Option<String>,
+    /// How the candidate changes packages, CI definitions or the settings of agents.
+    pub(in crate::evaluate) guarded: Option<String>,
 }
 
 impl Quarantine {
     /// Computes what an honest runner has computed. Both commits must be fetched.
     pub(in crate::evaluate) async fn compare_files(
         &self,
-        check: &CheckV1,
+        criteria: Criteria<'_>,
         landing: LandingRefs<'_>,
         base: &ObjectId,
     ) -> Result<Compared, NoReport> {
@@ -35,12 +36,7 @@ impl Quarantine {
                     listing.ok_or(GitFault::TooMany { what: "bytes in the list of files", max: LISTING_BYTES_MAX })?,
                 );
             }
-            let is_test = path_matcher(&check.terms.test_paths);
-            let mut files =
-                TestFiles::new(&listings[0], &listings[1], &is_test).ok_or(GitFault::Unreadable("ls-tree"))?.lenient();
-            if check.reads_sources() {
-                files = files.with_sources();
-            }
+            let mut files = criteria.files(&listings[0], &listings[1]).ok_or(GitFault::Unreadable("ls-tree"))?;
             let mut objects = self.candidate(landing).await?;
             while let Some(name) = files.next_blob() {
                 let id = ObjectId::of_line(name.as_bytes()).ok_or(GitFault::Unreadable("ls-tree"))?;
@@ -51,8 +47,9 @@ impl Quarantine {
             self.keep(objects);
             Ok(Compared {
                 needs_second_run: files.needs_second_run(),
-                weakening: files.weakened().filter(|_| !check.terms.old_tests_may_change),
-                redefinition: files.redefinition(&path_matcher(&check.defining_paths)),
+                weakening: files.weakened(),
+                redefinition: files.redefinition(criteria.is_defining),
+                guarded: files.guarded(),
             })
         };
         self.repairing(base.format(), compared).await

@@ -1,7 +1,7 @@
 //! The evaluator `evidence` compares the old and the new test files again.
 
 use redlatch_kit::journal::unit_check;
-use redlatch_types::records::{NoteV1, OldTestsV1, TestFinding};
+use redlatch_types::records::{CheckNotesV1, LandingNote, NoteKind, NoteV1, OldTestsV1, TestFinding};
 
 use super::*;
 
@@ -57,4 +57,42 @@ async fn rejects_what_a_runner_hides_about_the_old_tests() {
     assert!(judge(grown, false, |it| *it = None).await.contains("other changed test paths"));
     let unrun = judge(changed, true, |it| it.as_mut().expect("signed").log_digest_optional = None);
     assert!(unrun.await.ends_with("the base's tests have not run"));
+}
+
+#[tokio::test]
+async fn rejects_a_guarded_file_that_the_intent_does_not_declare() {
+    let world = World::new();
+    let path = "requirements.txt";
+    let old = world.commit(&[(path, b"six==1\n")], &[]);
+    let judge = async |text: &[u8], has_typed_notes: bool, is_declared: bool| {
+        let new = world.commit(&[(path, text)], &[&old]);
+        let check = unit_check();
+        world.offer(&new);
+        let [from, to] = [&old, &new].map(|it| hex::decode(it).expect("hex"));
+        let checked = CheckedV1 {
+            definition_digest: check.digest(),
+            notes_optional: has_typed_notes.then(CheckNotesV1::default),
+            base_commit: Bytes(from.clone()),
+            is_redefined: false,
+            request_id: EventId(Digest::ZERO),
+            blocks: Vec::new(),
+            traffic_optional: None,
+            old_tests_optional: None,
+        };
+        let file = receipt(&new, &key(7), |it| it.check_optional = Some(checked));
+        attach(&world, &file);
+        let mut case = changed_case(&from, &to, vec![Digest::of(&file)], |intent, _| {
+            let note = NoteV1::Remark(check.name.clone(), LandingNote::new(NoteKind::Guarded, "a", None));
+            intent.set_notes(Vec::from_iter(is_declared.then_some(note)), redlatch_types::limits::LATEST_LEVEL);
+        });
+        case.checks = vec![(check, BTreeSet::from([key(7).public_key()]))];
+        let config = EvidenceConfig { constitution_runners: Some(true), ..EvidenceConfig::default() };
+        let evaluator = config.evaluator(&world.quarantine(), scope().organism_id).expect("valid");
+        evaluator.evaluate(&case).await.expect("looked").against.join("; ")
+    };
+    assert_eq!(judge(b"six==2\n", true, false).await, "");
+    assert_eq!(judge(b"seven\n", true, true).await, "");
+    assert_eq!(judge(b"seven\n", false, false).await, "", "a lower feature level guards nothing");
+    let hidden = judge(b"seven\n", true, false).await;
+    assert!(hidden.starts_with("requirements.txt adds the package seven, but the intent does not say so"), "{hidden}");
 }

@@ -5,7 +5,8 @@
 //!
 //! A package manifest, such as `Cargo.toml`, is a default path if it can switch tests off, run a program or name a
 //! source of packages. Lock files and requirements files are not default paths. From feature level 11 on,
-//! `redlatch-old-tests` reads what has changed in a manifest or a lock file.
+//! `redlatch-old-tests` reads what has changed in a manifest or a lock file. From level 12 on, it judges these and
+//! requirements files for every check, whatever its defining paths.
 
 use std::collections::BTreeSet;
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use redlatch_old_tests::{FILE_BYTES_MAX, TestFiles, lists_dependencies};
+use redlatch_old_tests::{Criteria, FILE_BYTES_MAX};
+use redlatch_types::limits::COVERAGE_LEVEL;
 use redlatch_types::records::{CheckV1, path_matcher};
 
 use crate::failure::Failure;
@@ -26,6 +27,10 @@ const FAILURE_ENDS: [&str; 3] = [" FAILED", "<<< FAILURE!", "<<< ERROR!"];
 pub(super) struct Compared {
     /// Why the commit redefines the check.
     pub(super) redefinition: Option<String>,
+    /// How the commit changes packages, CI definitions or the settings of agents.
+    pub(super) guarded: Option<String>,
+    /// The changed defining paths that are no redefinition if the commit also passes with the base's version of them.
+    pub(super) build_files: Vec<String>,
     /// The weakened tests, removals first.
     pub(super) weakenings: Vec<String>,
     /// A child of the commit with the base's tests, if those need a run.
@@ -38,6 +43,7 @@ pub(super) async fn compare(
     check: &CheckV1,
     base: Option<&ObjectId>,
     changed: &[String],
+    feature_level: u64,
 ) -> Compared {
     let defining = check.first_defining(changed.iter().map(String::as_str));
     let by_paths = Compared {
@@ -45,20 +51,34 @@ pub(super) async fn compare(
         ..Compared::default()
     };
     let has_tests = check.changed_tests(changed).is_some();
-    let has_dependencies = check.reads_sources() && changed.iter().any(|it| lists_dependencies(it));
-    let Some(base) = base.filter(|_| has_tests || has_dependencies) else {
+    let is_test = path_matcher(&check.terms.test_paths);
+    let is_defining = path_matcher(&check.defining_paths);
+    let criteria = Criteria {
+        is_test: &is_test,
+        is_defining: &is_defining,
+        reads_sources: check.reads_sources(),
+        is_covering: feature_level >= COVERAGE_LEVEL,
+    };
+    let has_definition = criteria.compares_definition(changed);
+    let has_guarded = criteria.compares_guarded(changed);
+    let Some(base) = base.filter(|_| has_tests || has_definition || has_guarded) else {
         return by_paths;
     };
-    match compare_files(workspace.git(), check, [base, workspace.commit()], has_tests).await {
-        Ok(compared) if has_dependencies => compared,
+    match compare_files(workspace.git(), check, criteria, [base, workspace.commit()], has_tests).await {
+        Ok(compared) if has_definition => compared,
         Ok(compared) => Compared { redefinition: by_paths.redefinition, ..compared },
-        Err(it) => Compared { weakenings: vec![format!("the tests cannot be compared: {}", it.text)], ..by_paths },
+        Err(it) => Compared {
+            weakenings: vec![format!("the tests cannot be compared: {}", it.text)],
+            guarded: has_guarded.then(|| "the guarded files cannot be compared".to_owned()),
+            ..by_paths
+        },
     }
 }
 
 async fn compare_files(
     git: &Git,
     check: &CheckV1,
+    criteria: Criteria<'_>,
     [base, commit]: [&ObjectId; 2],
     has_tests: bool,
 ) -> Result<Compared, Failure> {
@@ -70,12 +90,7 @@ async fn compare_files(
         }
         listings.push(listing);
     }
-    let is_test = path_matcher(&check.terms.test_paths);
-    let mut files =
-        TestFiles::new(&listings[0], &listings[1], &is_test).ok_or(GitError::Unreadable("ls-tree"))?.lenient();
-    if check.reads_sources() {
-        files = files.with_sources();
-    }
+    let mut files = criteria.files(&listings[0], &listings[1]).ok_or(GitError::Unreadable("ls-tree"))?;
     while let Some(id) = files.next_blob() {
         let arguments = ["cat-file", "blob", id];
         let (content, is_cut) = git.run_limited(&arguments, FILE_BYTES_MAX + 1, READ_TIMEOUT).await?;
@@ -83,8 +98,12 @@ async fn compare_files(
             files.supply(id, &content);
         }
     }
-    let mut compared =
-        Compared { redefinition: files.redefinition(&path_matcher(&check.defining_paths)), ..Compared::default() };
+    let mut compared = Compared {
+        redefinition: files.redefinition(criteria.is_defining),
+        guarded: files.guarded(),
+        build_files: files.build_files(),
+        ..Compared::default()
+    };
     if has_tests && !check.terms.old_tests_may_change {
         compared.weakenings = files.weakenings();
     }
@@ -127,8 +146,6 @@ fn failed_tests(log: &[u8]) -> Option<String> {
 mod tests {
     use std::fs;
 
-    use redlatch_types::records::Text;
-
     use super::*;
     use crate::git::ObjectFormat;
 
@@ -152,15 +169,20 @@ mod tests {
         let new = commit(&[("src", "new"), ("tests/a", "new"), ("tests/b/c", "new")]);
         let tree = |id: &ObjectId| git.line(&["rev-parse", &format!("{id}^{{tree}}")]).expect("a tree");
         let mut check = redlatch_kit::journal::unit_check();
-        check.terms.test_paths = vec![Text::lossy("tests")];
+        let criteria = Criteria {
+            is_test: &|it| it.starts_with("tests/"),
+            is_defining: &|_| false,
+            reads_sources: false,
+            is_covering: true,
+        };
         for (may_change, change) in [(false, &["tests/b is removed", "tests/a has changed"][..]), (true, &[])] {
             check.terms.old_tests_may_change = may_change;
-            let compared = compare_files(&git, &check, [&base, &new], true).await.expect("compared");
+            let compared = compare_files(&git, &check, criteria, [&base, &new], true).await.expect("compared");
             assert_eq!(compared.restored.as_ref().map(tree), Some(tree(&expected)));
             assert_eq!(compared.weakenings, change);
         }
-        check.terms.test_paths = vec![Text::lossy("tests/b/c")];
-        let compared = compare_files(&git, &check, [&base, &new], true).await.expect("compared");
+        let criteria = Criteria { is_test: &|it| it == "tests/b/c", ..criteria };
+        let compared = compare_files(&git, &check, criteria, [&base, &new], true).await.expect("compared");
         assert_eq!((compared.restored, compared.weakenings.len()), (None, 0));
     }
 
