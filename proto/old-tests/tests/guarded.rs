@@ -67,7 +67,8 @@ fn every_change_of_the_settings_of_agents_goes_to_persons() {
 fn a_workflow_may_only_raise_its_languages_and_actions() {
     let workflow = "on: push # always\njobs:\n  test:\n    timeout-minutes: 10\n    strategy:\n      matrix:\n        \
         python-version: [\"3.9\", '3.10']\n        node:\n        - 18\n        - 20\n    steps:\n    \
-        - uses: a1/b@v3\n    - uses: c/d@0123abc # v1.2.0\n      with:\n        go-version: 1.21.x\n    - run: |\n        # one\n        \
+        - uses: a1/b@v3\n    - uses: c/d@0123abc # v1.2.0\n      with:\n        go-version: 1.21.x\n    \
+        - run: |\n        # one\n        \
         python: 3.1\n    - run: make\n        test\n    - name: \"a # b\"\n";
     let alone = [
         "always => ever",
