@@ -2,7 +2,18 @@
 //! tests, because it ends the test run early or selects only some tests.
 
 use crate::syntax::Language::{self, Go, Java, JavaScript, Python, Rust};
-use crate::syntax::{Node, flat};
+use crate::syntax::{Node, flat, is_among};
+
+/// The assertions of unittest, without their prefix `assert`.
+const UNITTEST_ASSERTIONS: &str = "Equal NotEqual True False Is IsNot IsNone IsNotNone In NotIn IsInstance \
+    NotIsInstance AlmostEqual NotAlmostEqual Greater GreaterEqual Less LessEqual Regex NotRegex CountEqual \
+    MultiLineEqual SequenceEqual ListEqual TupleEqual SetEqual DictEqual Raises RaisesRegex Warns WarnsRegex Logs \
+    NoLogs IsSubclass NotIsSubclass HasAttr NotHasAttr StartsWith NotStartsWith EndsWith NotEndsWith";
+
+/// Whether `unittest.TestCase` has an assertion of this name.
+pub(crate) fn is_unittest_assertion(name: &str) -> bool {
+    name.strip_prefix("assert").is_some_and(|it| is_among(it, UNITTEST_ASSERTIONS))
+}
 
 /// Whether the nodes contain an assertion.
 pub(crate) fn asserts(statement: &[Node<'_>]) -> bool {

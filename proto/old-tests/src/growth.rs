@@ -1,8 +1,10 @@
 //! Recognises an old statement that has only grown: by rows in a table of cases, or by assertions at the end of a test.
 //!
 //! Such a test still demands all that it has demanded before, so a lenient comparison does not report it as changed.
+//! A covering comparison also accepts the statements of `insertions.rs` before the end.
 
 use crate::calls::{asserts, switch_in};
+use crate::insertions::{Insertions, inner_block};
 use crate::syntax::Language::{self, Go, Java, JavaScript, Python, Rust};
 use crate::syntax::{BLOCK, Node, flat, is_among, statements};
 use crate::tables::Tables;
@@ -22,6 +24,16 @@ const OK_UNIT: [&str; 5] = ["Ok", "(", "(", "", ""];
 pub(crate) struct Growth<'a> {
     language: Language,
     tables: Tables<'a>,
+    is_covering: bool,
+}
+
+/// A block of an old test that may get more statements.
+#[derive(Clone, Copy)]
+struct Block<'n> {
+    node: &'n Node<'n>,
+    /// Whether the test ends with this block, so that no old assertion runs after it.
+    is_body: bool,
+    insertions: Option<&'n Insertions<'n>>,
 }
 
 /// Returns the body, if the statement is a test that is expected to pass. `None` for every other statement.
@@ -42,8 +54,8 @@ pub(crate) fn test_body<'n, 'a>(nodes: &'n [Node<'a>], language: Language) -> Op
 }
 
 impl<'a> Growth<'a> {
-    pub(crate) fn of(old: &[Node<'a>], language: Language) -> Growth<'a> {
-        Growth { language, tables: Tables::of(old, language) }
+    pub(crate) fn of(old: &[Node<'a>], language: Language, is_covering: bool) -> Growth<'a> {
+        Growth { language, tables: Tables::of(old, language), is_covering }
     }
 
     /// Whether the statement `new` demands all that `old` demands.
@@ -51,6 +63,8 @@ impl<'a> Growth<'a> {
         let (old_cases, old_rest) = self.split_cases(old);
         let (new_cases, new_rest) = self.split_cases(new);
         let body = test_body(old, self.language).filter(|it| !self.returns_its_verdict(old, it));
+        let insertions = body.filter(|_| self.is_covering).and_then(|it| Insertions::of(it, self.language));
+        let body = body.map(|node| Block { node, is_body: true, insertions: insertions.as_ref() });
         has_all(&old_cases, &new_cases) && self.is_same_or_grown(&old_rest, &new_rest, body)
     }
 
@@ -78,16 +92,16 @@ impl<'a> Growth<'a> {
         (cases, rest)
     }
 
-    /// Whether the nodes differ only by more rows in tables, and by more assertions at the end of `body`.
-    fn is_same_or_grown(&self, old: &[&Node<'_>], new: &[&Node<'_>], body: Option<&Node<'_>>) -> bool {
+    /// Whether the nodes differ only by more rows in tables, and by more statements in `body`.
+    fn is_same_or_grown(&self, old: &[&Node<'_>], new: &[&Node<'_>], body: Option<Block<'_>>) -> bool {
         let is_kept = |at: usize| {
             let before = old[at];
             let after = new[at];
             if before.text != after.text || !before.is_group() {
                 return before.text == after.text;
             }
-            if body.is_some_and(|it| std::ptr::addr_eq(it, before)) {
-                return self.only_appends(before, after);
+            if let Some(block) = body.filter(|it| std::ptr::addr_eq(it.node, before)) {
+                return self.only_adds(block, after);
             }
             if self.tables.contains(old, at) && has_all(&rows(before), &rows(after)) {
                 return true;
@@ -97,10 +111,10 @@ impl<'a> Growth<'a> {
         old.len() == new.len() && (0..old.len()).all(is_kept)
     }
 
-    /// Whether the new body of a test begins with all statements of the old body. If statements were appended, each
-    /// must be harmless, and the last one must be an assertion.
-    fn only_appends(&self, old: &Node<'_>, new: &Node<'_>) -> bool {
-        let mut old = statements(&old.inner, self.language);
+    /// Whether the new block has all statements of the old block, and only allowed insertions between them. If
+    /// statements were appended to a test, each must be harmless, and the last one must be an assertion.
+    fn only_adds(&self, block: Block<'_>, new: &Node<'_>) -> bool {
+        let mut old = statements(&block.node.inner, self.language);
         let mut new = statements(&new.inner, self.language);
         let is_result = |it: &mut &[Node]| self.language == Rust && flat(it, None) == OK_UNIT;
         // New assertions come before a final `Ok(())`.
@@ -109,13 +123,29 @@ impl<'a> Growth<'a> {
         if old_has_result != new_has_result || new.len() < old.len() {
             return false;
         }
-        let is_kept = |(old, new): (&&[Node], &&[Node])| {
-            self.is_same_or_grown(&Vec::from_iter(*old), &Vec::from_iter(*new), None)
+        let is_kept = |old: &[Node], new: &[Node]| {
+            let inner = block.insertions.and(inner_block(old, self.language));
+            let inner = inner.map(|node| Block { node, is_body: false, ..block });
+            old.len() == new.len() && self.is_same_or_grown(&Vec::from_iter(old), &Vec::from_iter(new), inner)
         };
-        let added = &new[old.len()..];
-        old.iter().zip(&new).all(is_kept)
-            && added.iter().all(|it| self.stays_local(it))
-            && added.last().is_none_or(|it| asserts(it))
+        let may_insert = |previous, new: &[Node]| {
+            self.stays_local(new) && block.insertions.is_some_and(|it| it.allows(previous, new))
+        };
+        let mut rest = new.into_iter();
+        let mut previous = None;
+        for statement in old {
+            loop {
+                match rest.next() {
+                    Some(it) if is_kept(statement, it) => break,
+                    Some(it) if may_insert(previous, it) => {}
+                    _ => return false,
+                }
+            }
+            previous = Some(statement);
+        }
+        let added = rest.as_slice();
+        let is_appended = added.iter().all(|it| self.stays_local(it)) && added.last().is_none_or(|it| asserts(it));
+        (block.is_body && is_appended) || added.iter().all(|it| may_insert(previous, it))
     }
 
     /// Whether an appended statement can neither affect the lines above it nor end a test.

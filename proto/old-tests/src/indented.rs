@@ -57,7 +57,7 @@ pub(crate) fn only_adds_tests(path: &str, old: &[&str], new: &[&str]) -> bool {
 }
 
 /// Skips a copyright notice in a comment `/* … */` at the top of the file. Without such a notice, returns all lines.
-fn after_copyright<'l, 'a>(lines: &'l [&'a str]) -> &'l [&'a str] {
+pub(crate) fn after_copyright<'l, 'a>(lines: &'l [&'a str]) -> &'l [&'a str] {
     let Some(last) = lines.iter().position(|it| it.contains("*/")) else { return lines };
     let comment = lines[..=last].join("\n");
     let text = comment.strip_prefix("/*").and_then(|it| it.strip_suffix("*/")).unwrap_or_default();
@@ -69,12 +69,12 @@ fn after_copyright<'l, 'a>(lines: &'l [&'a str]) -> &'l [&'a str] {
 
 /// Returns the text by which a line is recognised as old: usually the whole trimmed line. For a `def` of Ruby it is
 /// only the method's name, because a second method with the same name replaces the first.
-fn identity(line: &str) -> &str {
+pub(crate) fn identity(line: &str) -> &str {
     line.trim().strip_prefix("def ").map_or(line.trim(), |it| split_word(it.trim_start()).0)
 }
 
 /// Whether a line begins a test in a file with this ending. `context = 1` and `int tests[] = {` do not.
-fn starts_test(ending: &str, line: &str) -> bool {
+pub(crate) fn starts_test(ending: &str, line: &str) -> bool {
     let is_call = |starts: &[&str]| starts.iter().any(|it| line.starts_with(it));
     let is_function = |start: &str| line.strip_prefix(start).is_some_and(|it| split_word(it).1.starts_with('('));
     let is_assignment = split_word(line).1.trim_start_matches(['|', '&', '+', '-']).starts_with('=');
@@ -93,7 +93,7 @@ fn is_test_mark(line: &str) -> bool {
 }
 
 /// The word with which a text begins, and the rest without its leading spaces.
-fn split_word(text: &str) -> (&str, &str) {
+pub(crate) fn split_word(text: &str) -> (&str, &str) {
     let (word, rest) = text.split_at(text.find(|it: char| !it.is_alphanumeric() && it != '_').unwrap_or(text.len()));
     (word, rest.trim_start())
 }
@@ -104,9 +104,13 @@ fn is_annotation(line: &str) -> bool {
     ["[", "#[", "# ", "//", "/**", "* "].iter().any(|it| line.starts_with(it)) || matches!(line, "*" | "*/")
 }
 
+/// The width of the white space with which a line begins.
+pub(crate) fn indent(line: &str) -> usize {
+    line.len() - line.trim_start().len()
+}
+
 /// Counts the lines of the block with which `lines` begins, including its closing line.
-fn block_length(lines: &[&str]) -> usize {
-    let indent = |line: &str| line.len() - line.trim_start().len();
+pub(crate) fn block_length(lines: &[&str]) -> usize {
     let level = indent(lines[0]);
     let inner = lines[1..].iter().take_while(|it| indent(it) > level || it.trim() == "{").count();
     let is_open = inner > 0 || lines[0].ends_with(['{', '|']) || lines[0].ends_with(" do");

@@ -12,27 +12,42 @@
 
 #![forbid(unsafe_code)]
 
+mod additions;
+mod build_scripts;
+mod builds;
 mod calls;
+mod chains;
+mod ci;
+mod criteria;
 mod dependencies;
 mod descriptions;
 mod growth;
+mod guarded;
 mod indented;
 mod inline;
+mod insertions;
+mod line_stubs;
 mod locks;
 mod manifests;
 mod matching;
 mod paths;
 mod quotes;
+mod rebindings;
+mod requirements;
 mod source;
 mod sources;
+mod stubs;
 mod syntax;
 mod tables;
 #[cfg(test)]
 mod tests;
+mod versions;
 
 use std::collections::BTreeMap;
 
+pub use criteria::Criteria;
 pub use dependencies::lists_dependencies;
+pub use guarded::is_guarded;
 use source::{Comparison, Finding};
 pub use sources::RestoredSource;
 use syntax::Language;
@@ -82,6 +97,8 @@ pub struct TestFiles<'a> {
     is_test: Matcher<'a>,
     is_lenient: bool,
     is_covering: bool,
+    /// The check's defining paths, and whether their texts are compared. [`Criteria::files`] sets it.
+    definition: Option<(Matcher<'a>, bool)>,
     /// The test paths that differ.
     changed: Vec<String>,
     /// The Rust source files outside the test paths that differ. They can contain inline tests.
@@ -103,6 +120,7 @@ impl<'a> TestFiles<'a> {
             is_test,
             is_lenient: false,
             is_covering: false,
+            definition: None,
             changed: Vec::new(),
             sources: Vec::new(),
             unread: Vec::new(),
@@ -126,7 +144,10 @@ impl<'a> TestFiles<'a> {
     /// Makes the comparison *covering*: it has the rules of feature level 12, on which verifiers of lower levels would
     /// disagree.
     #[must_use]
-    pub fn covering(self) -> TestFiles<'a> {
+    pub fn covering(mut self) -> TestFiles<'a> {
+        let is_new_ruby = |it: &&String| line_stubs::is_ruby(it) && !self.old.contains_key(*it);
+        let blobs = self.blobs_of(self.changed.iter().filter(is_new_ruby));
+        self.unread.extend(blobs);
         TestFiles { is_covering: true, ..self.lenient() }
     }
 
@@ -198,6 +219,7 @@ impl<'a> TestFiles<'a> {
             }
         }
         found.extend(added.iter().filter_map(|it| Some(Finding::change(self.switches_off(it)?).of(it))));
+        found.extend(added.iter().flat_map(|path| self.stubs_of_new_file(path).into_iter().map(|it| it.of(path))));
         found.extend(self.weakened_sources());
         if self.is_lenient {
             found.sort_by_key(|it| !it.is_removal);
@@ -206,7 +228,7 @@ impl<'a> TestFiles<'a> {
     }
 
     fn comparison(&self, language: Language, is_moved: bool) -> Comparison {
-        Comparison { language, is_moved, is_lenient: self.is_lenient }
+        Comparison { language, is_moved, is_lenient: self.is_lenient, is_covering: self.is_covering }
     }
 
     fn old_tests_in<'s>(&'s self, folder: &'s str) -> impl Iterator<Item = &'s String> {
@@ -236,7 +258,7 @@ impl<'a> TestFiles<'a> {
             (Ok(old), Ok(new)) => (old, new),
             (Err(why), _) | (_, Err(why)) => return vec![Finding::change(why)],
         };
-        match paths::language(from) {
+        let mut found = match paths::language(from) {
             // A Java class has the name of its file, so a renamed file may rename its class too.
             Some(Language::Java) => {
                 let (old_class, _) = paths::stem(from);
@@ -247,7 +269,9 @@ impl<'a> TestFiles<'a> {
             Some(language) => self.comparison(language, from != to).weakened(old, new),
             None if self.keeps_lines(from, old, new) => Vec::new(),
             None => vec![Finding::change("has changed")],
-        }
+        };
+        found.extend(self.added_stubs(from, old, new));
+        found
     }
 
     /// Whether a file that is not compared by statements (test data, or a test in another language) has kept its
@@ -259,6 +283,7 @@ impl<'a> TestFiles<'a> {
         lines(old) == lines(new)
             || json(old).is_some_and(|it| Some(it) == json(new))
             || self.is_lenient && indented::is_known(path) && indented::only_adds_tests(path, &lines(old), &lines(new))
+            || self.is_covering && additions::only_adds(path, &lines(old), &lines(new))
     }
 
     /// Handles an old test file `from` that the candidate lacks. If the file has moved to a path in `added` without any

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::calls::switch_in;
+use crate::calls::{is_unittest_assertion, switch_in};
 use crate::growth::{Growth, test_body};
 use crate::matching::{Item, Unmatched};
 use crate::quotes;
@@ -16,6 +16,9 @@ use crate::syntax::{BLOCK, Node, flat, is_among, parse, statements, tokens};
 /// What unittest and pytest call or read by its name.
 const PYTHON_HOOKS: &str = "pytestmark load_tests run fail failureException setUp setUpClass setUpModule setUpTestData \
     asyncSetUp setup setup_method setup_function setup_class setup_module";
+/// What unittest's assertions call or read, and the hooks that could end a stub only after the old tests have run.
+const PYTHON_COVERED_HOOKS: &str = "_baseAssertEqual _getAssertEqualityFunc _type_equality_funcs addTypeEqualityFunc \
+    subTest tearDownClass tearDownModule teardown_class teardown_module";
 /// Functions of JavaScript that group tests.
 const SUITES: &str = "describe suite context";
 /// Once this many old statements of one block have found no match, the comparison only counts the remaining statements.
@@ -61,6 +64,8 @@ pub(crate) struct Comparison {
     pub(crate) is_moved: bool,
     /// Whether other quotes, another order of tests, more rows and more assertions are harmless.
     pub(crate) is_lenient: bool,
+    /// Whether assertions may be inserted, and whether inherited methods are protected.
+    pub(crate) is_covering: bool,
 }
 
 impl Comparison {
@@ -71,7 +76,7 @@ impl Comparison {
         let new = unified(new);
         match (parse(&old, self.language), parse(&new, self.language)) {
             (Some(old), Some(new)) if flat(&old, None) == flat(&new, None) => Vec::new(),
-            (Some(old), Some(new)) => self.scope(&old, &new, &[], &Growth::of(&old, self.language)),
+            (Some(old), Some(new)) => self.scope(&old, &new, &[], &Growth::of(&old, self.language, self.is_covering)),
             _ => vec![Finding::change("has changed, and its syntax is not understood")],
         }
     }
@@ -151,12 +156,17 @@ impl Comparison {
     }
 
     /// Compares the bodies of two versions of a class, a module or a suite. `siblings` are the old statements around
-    /// it. If a base class is among them, the new body must not redefine the names that the base class uses either.
+    /// it. If a base class is among them, the new body must not redefine the names that the base class uses either. In
+    /// a covering comparison, the same holds for a subclass.
     fn bodies(self, old: &Item, new: &Item, siblings: &[Item], growth: &Growth<'_>) -> Vec<Finding> {
         let (Some(before), Some(after)) = (old.body, new.body) else { return Vec::new() };
         let is_base = |it: &&Item| it.name.is_some_and(|name| old.tokens.contains(&name));
-        let bases = siblings.iter().filter(|it| it.body.is_some() && self.language != JavaScript).filter(is_base);
-        let names = Vec::from_iter(bases.flat_map(|it| used_names(it.nodes)));
+        let is_subclass = |it: &Item| {
+            self.is_covering && it.name != old.name && old.name.is_some_and(|name| it.tokens.contains(&name))
+        };
+        let classes = siblings.iter().filter(|it| it.body.is_some() && self.language != JavaScript);
+        let relatives = classes.filter(|it| is_base(it) || is_subclass(it));
+        let names = Vec::from_iter(relatives.flat_map(|it| used_names(it.nodes)));
         self.scope(&before.inner, &after.inner, &names, growth)
     }
 
@@ -337,6 +347,7 @@ impl Comparison {
             Python => {
                 ["__", "pytest_", "collect_ignore", "_call"].iter().any(|it| name.starts_with(it))
                     || is_among(name, PYTHON_HOOKS)
+                    || self.is_covering && (is_unittest_assertion(name) || is_among(name, PYTHON_COVERED_HOOKS))
             }
             Go => is_among(name, "init SetupSuite SetupTest BeforeTest"),
             Java => is_among(name, "setUp suite run runTest runBare"),

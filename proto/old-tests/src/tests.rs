@@ -1,5 +1,6 @@
 //! Changes that land alone, and changes for persons.
 
+mod covering;
 mod lenient;
 mod sources;
 
@@ -50,6 +51,11 @@ fn weakenings(path: &str, text: &str, edit: &str) -> Vec<String> {
     compared(&[(path, text)], &[(path, &edited(text, edit))], |it| it.lenient().with_sources(), |it| it.weakenings())
 }
 
+/// What the rules of feature level 12 say about an edit.
+fn covered(path: &str, text: &str, edit: &str) -> Vec<String> {
+    compared(&[(path, text)], &[(path, &edited(text, edit))], |it| it.covering().with_sources(), |it| it.weakenings())
+}
+
 /// The rules of all levels must agree about these edits.
 fn judges(path: &str, text: &str, alone: &[&str], for_persons: &[&str]) {
     for (edits, is_weakened) in [(alone, false), (for_persons, true)] {
@@ -57,6 +63,7 @@ fn judges(path: &str, text: &str, alone: &[&str], for_persons: &[&str]) {
             let found = weakened(&[(path, text)], &[(path, &edited(text, edit))]);
             assert_eq!(found.is_some(), is_weakened, "{edit}: {found:?}");
             assert_eq!(!weakenings(path, text, edit).is_empty(), is_weakened, "{edit}");
+            assert_eq!(!covered(path, text, edit).is_empty(), is_weakened, "{edit}");
         }
     }
 }

@@ -6,6 +6,7 @@ use super::*;
 fn judges_leniently(path: &str, text: &str, alone: &[&str], for_persons: &[&str]) {
     for edit in alone {
         assert_eq!(weakenings(path, text, edit), [""; 0], "{edit}");
+        assert_eq!(covered(path, text, edit), [""; 0], "{edit}");
         assert!(weakened(&[(path, text)], &[(path, &edited(text, edit))]).is_some(), "{edit}");
     }
     judges(path, text, &[], for_persons);
