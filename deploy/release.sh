@@ -92,7 +92,7 @@ needs g0-tests cargo cc
 echo "== the installed build $(sha256sum <"$installed" | cut -c-12) starts an organism"
 # No landing happens here, so any check will do. Without a setup, the sandbox shows the crates that cargo has fetched.
 PATH="$path" XDG_STATE_HOME="$work/state" "$installed" dev ../organism --ready-within 300 --repository redlatch \
-    --repo . --check ls --exempt '**' --setup '' --reviewer "$work/scripted-reviewer.sh" --actions ../actions \
+    --repo . --check ls --setup '' --reviewer "$work/scripted-reviewer.sh" --actions ../actions \
     >"$out/logs/dev.log" 2>&1 &
 until grep -qs '^ready' "$out/logs/dev.log"; do
     kill -0 $! 2>/dev/null || { cat "$out/logs/dev.log" >&2 && exit 1; }

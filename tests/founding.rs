@@ -424,11 +424,11 @@ fn fingerprint_option(shown: &str) -> String {
     format!("--fingerprint '{}'", fingerprint(shown))
 }
 
-/// Commits one new file in the agent's work tree.
+/// Commits one new document in the agent's work tree. No check has to read it.
 fn commit(robin: &Machine, name: &str) -> String {
     let who = "-c user.name=robin -c user.email=robin@example.com";
     robin.done(&format!(
-        "git init -q -b main work && cd work && git config remote.origin.url {BARE} && echo {name} > {name} \
+        "git init -q -b main work && cd work && git config remote.origin.url {BARE} && echo {name} > {name}.txt \
          && printf 'test:\\n\\t@echo tested\\n' > Makefile && git add . \
          && git {who} commit -q -m 'add {name}' && git rev-parse HEAD"
     ))

@@ -112,7 +112,7 @@ sed -i 's/^cache = false/cache = true\nprivate_addresses = ["127.0.0.1"]/' ../or
 redlatch dev ../organism --ready-within 600 --host "$registry" --host "$mirror" >../dev.log 2>&1 &
 await dev 'ready; '
 await dev 'the check "test" '
-has dev 'the check "test" works'
+has dev 'the check "test" does not report a test'
 commit "$get/$registry/hold https://$mirror/hold?no"
 run land
 git -C ../organism/repositories/demo.git cat-file --batch-all-objects --batch >../objects

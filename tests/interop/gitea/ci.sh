@@ -30,11 +30,12 @@ END
     ci_status team "$built" failure
     ci_status agent "$built" success
     end_landing 3 https://ci.example/team
-    # The failure of the first try does not end the second one.
+    # The failure of the first try does not end the second one, but persons decide its pass.
     begin_landing 'check e2e' --pr "$first"
     passed="$(ci_commit)"
     ci_status team "$passed" success
     ci_status agent "$passed" failure
+    approve_the_intent_in landing 'it has passed only in try'
     end_landing 0 'check e2e: passed'
     same "$(head_of main)" "$passed" "the commit that has passed lands"
 

@@ -9,7 +9,7 @@ founds() {
     expect 2 'cannot use port 7531' server found
     on ci systemctl stop busy.socket
     rm -f keyboard && mkfifo keyboard
-    server found --name ci.example.com --repository "$url" --forge gitea --person anna --person ben \
+    server found --name ci.example.com --repository "$url" --forge gitea --person anna --person ben --exempt '**' \
         --agent "robin=$(api agent GET user | jq .id)" --notify https://git.example.com:8443/ \
         >media/a/root.key 2>play.log <keyboard &
     job=$!

@@ -102,7 +102,7 @@ pub(super) async fn land_first_commit(
 /// Kills the leader during a landing, after PREPARE. Every journal must still have exactly one marker.
 pub(super) async fn land_while_leader_dies(cluster: &mut DemoCluster, repository: &Repository) -> Result<(), Failure> {
     print_scene("the leader is killed during a landing, right after PREPARE")?;
-    let commit = repository.commit("SECOND", "small\n")?;
+    let commit = repository.commit("SECOND.md", "small\n")?;
     let (leader, term) = cluster.leader().await?;
     let from = cluster.size().await?;
     let mut landing = Landing::start(cluster, repository, &commit, from).await?;

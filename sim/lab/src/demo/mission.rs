@@ -30,8 +30,8 @@ const FIRST_BRIEF: &str = "goal = 'The parser accepts Windows line ends'\n\
     [[steps]]\nland = 'refs/heads/main'\n\
     [[steps]]\nland = 'refs/heads/main'\n\
     [[steps]]\nland = 'refs/heads/main'\n\
-    [[steps]]\ncommand = 'cat PARSER TESTS MANUAL'\n";
-const SECOND_BRIEF: &str = "goal = 'The parser is fast'\n[[steps]]\ncommand = 'cat PARSER'\n";
+    [[steps]]\ncommand = 'cat PARSER.md TESTS.md MANUAL.md'\n";
+const SECOND_BRIEF: &str = "goal = 'The parser is fast'\n[[steps]]\ncommand = 'cat PARSER.md'\n";
 /// Timeout for one event of a mission.
 const EVENT_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -57,11 +57,11 @@ pub(super) async fn play(cluster: &mut DemoCluster, repository: &Repository) -> 
     let mut story = Story { cluster, repository, journal, events: Vec::new() };
     story.propose_two_missions().await?;
     print_scene("the first commit lands, which proves step 1")?;
-    story.land("1", "PARSER").await?;
+    story.land("1", "PARSER.md").await?;
     story.lose_leader_in_branch().await?;
     print_scene("two more commits land, which proves steps 2 and 3")?;
-    story.land("2", "TESTS").await?;
-    let commit = story.land("3", "MANUAL").await?;
+    story.land("2", "TESTS.md").await?;
+    let commit = story.land("3", "MANUAL.md").await?;
     story.stop_and_reset(&commit).await?;
     story.close().await
 }
@@ -108,7 +108,7 @@ impl Story<'_> {
             "--kind",
             "judgement",
             "--judge",
-            "PARSER",
+            "PARSER.md",
             "--claim",
             "the parser may change old files",
         ];

@@ -43,7 +43,7 @@ pub(super) async fn play(cluster: &DemoCluster, repository: &Repository) -> Resu
     print_scene("a RED races a COMMIT: a landing commits, but the demo delays its push like a slow git server")?;
     repository.delay_pushes()?;
     let head = repository.head()?;
-    let commit = repository.commit("THIRD", "small too\n")?;
+    let commit = repository.commit("THIRD.md", "small too\n")?;
     let from = cluster.size().await?;
     let mut landing = Landing::start(cluster, repository, &commit, from).await?;
     landing.read_until(cluster, Milestone::Prepared).await?;
@@ -177,7 +177,7 @@ async fn wait_for_hold(cluster: &DemoCluster, scope: &str) -> Result<(), Failure
 
 /// Shows that a new landing is refused too, even before its check.
 async fn refused_landing(cluster: &DemoCluster, repository: &Repository) -> Result<(), Failure> {
-    let commit = repository.commit("FOURTH", "small as well\n")?;
+    let commit = repository.commit("FOURTH.md", "small as well\n")?;
     let running = landing::type_land(cluster, repository, &commit, &["-o", "json"])?;
     let ran = running.end().await?.expect_exit_code(EXIT_REFUSED)?;
     print_detail("land", ran.error())?;

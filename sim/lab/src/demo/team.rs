@@ -38,7 +38,7 @@ pub(super) async fn play(cluster: &DemoCluster, repository: &Repository) -> Resu
     let journal = Journal::new(cluster.client()?.another_connection()?, cluster.size().await?);
     let mut commits = Vec::new();
     for agent in AGENTS {
-        commits.push(repository.commit(&format!("{agent}.md"), &format!("A note of {agent}.\n"))?);
+        commits.push(repository.commit(&format!("{agent}.txt"), &format!("A note of {agent}.\n"))?);
         repository.step_back()?;
     }
     let mut landings = Vec::new();
@@ -51,7 +51,7 @@ pub(super) async fn play(cluster: &DemoCluster, repository: &Repository) -> Resu
     expect_markers(journal).await?;
     repository.pull()?;
     for agent in AGENTS {
-        let has_landed = repository.work().join(format!("{agent}.md")).is_file();
+        let has_landed = repository.work().join(format!("{agent}.txt")).is_file();
         expect(has_landed, format!("the change of {agent} on the branch"), "none")?;
     }
     held("the branch has all three changes, and each agent asked only once")

@@ -53,7 +53,7 @@ const BRIEF: &str = "goal = 'Leap years follow the Gregorian calendar'\n\
     [[steps]]\nphase = 'acceptance'\ncommand = 'sh test.sh'\n";
 /// The options of `redlatch dev`. The first worker always reports a rate limit.
 const OPTIONS: [[&str; 2]; 4] = [
-    ["--check", "sh test.sh"],
+    ["--check=sh test.sh", "--no-report"],
     ["--worker", "echo scripted rate limit; exit 75"],
     ["--worker", "sh scripted-worker.sh"],
     ["--reviewer", "sh scripted-reviewer.sh"],

@@ -101,7 +101,7 @@ async fn start_idle(tool: &Path) -> Result<Services, Failure> {
     let source = temporary.path().join("source");
     file::create_private_folder(&source)?;
     commits(&source)?;
-    let options = ["--repo".as_ref(), source.as_os_str(), "--check=echo ok".as_ref(), "--exempt=**".as_ref()];
+    let options = ["--repo".as_ref(), source.as_os_str(), "--check".as_ref(), "echo ok".as_ref()];
     Services::start(tool, temporary, &options).await
 }
 
