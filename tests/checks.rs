@@ -210,7 +210,15 @@ fn checked_organism(what: &str, runners: &[&str]) -> (Organism, Checkout) {
     for name in runners {
         first.json("operator", &format!("admit {name} --new runner"));
     }
-    organism.propose_and_approve(&["check", "test", "--command", "sh check.sh", "--no-report", "--exempt=**", "--no-try"]);
+    organism.propose_and_approve(&[
+        "check",
+        "test",
+        "--command",
+        "sh check.sh",
+        "--no-report",
+        "--exempt=**",
+        "--no-try",
+    ]);
     assert_eq!(organism.status()["unchecked_repositories"], json!([]));
     let clone = Checkout::of(&organism, "agent");
     (organism, clone)

@@ -148,7 +148,8 @@ fn annotates_for_github_and_gitlab() {
 fn counts_the_questions_of_the_history_by_cause() {
     let folder = StateFolder::new("compare-last");
     let clone = project(&folder);
-    for (file, text) in [("notes.md", "1"), ("tests/first.test", ": 1\n"), ("tests/first.test", ": 2\n"), ("code", "4")] {
+    for (file, text) in [("notes.md", "1"), ("tests/first.test", ": 1\n"), ("tests/first.test", ": 2\n"), ("code", "4")]
+    {
         clone.commit(file, text);
     }
     let answer = Answer::of(&mut compare(&clone, &[CHECK, "--last", "4", "-o", "json"]));

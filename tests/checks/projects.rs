@@ -8,7 +8,7 @@ const REVIEWER: &str = r#"echo '{"verdict": "APPROVE", "summary": "fine"}'"#;
 
 fn project(folder: &StateFolder) -> Checkout {
     let clone = Checkout::new(folder.path().join("project"), folder.path().join("organism"));
-    clone.commit("requirements.txt", "six\n");
+    clone.commit("requirements.txt", "six==1\n");
     clone.commit("code.sh", "true\n");
     clone.commit("code.test", "sh code.sh && cmp requirements.txt .venv/installed\n");
     clone
@@ -51,7 +51,7 @@ fn only_a_landed_head_fills_the_cache_of_a_setup_and_other_dependencies_get_thei
     land("notes", "1", "the setup ran");
     assert_eq!(cached(), 0);
     land("notes", "2", "setup from the cache");
-    land("requirements.txt", "seven\n", "the setup ran");
+    land("requirements.txt", "six==2\n", "the setup ran");
     assert_eq!(cached(), 1);
     land("notes", "3", "setup from the cache");
     stop(first);

@@ -69,8 +69,10 @@ impl FirstRules {
         }
         let Some(check) = complete.named_check(name, users, rules)? else {
             if self.setup.is_some() || !self.setup_hosts.is_empty() || !self.exempt_paths.is_empty() {
-                return Err(Failure::usage(format!("--setup, --setup-host and --exempt need a check, and {name} gets none"))
-                    .hint("name its command with --check, and a runner with --for"));
+                return Err(Failure::usage(format!(
+                    "--setup, --setup-host and --exempt need a check, and {name} gets none"
+                ))
+                .hint("name its command with --check, and a runner with --for"));
             }
             if self.check.is_none() {
                 reporter.notice(format!("{name} gets no check; for one, give --check, and a runner with --for"));

@@ -2,6 +2,8 @@
 //!
 //! A repository can have several checks, each for its own part. So a file is *untested* only if every check says so.
 
+use std::fmt;
+
 use minicbor::{Decode, Encode};
 
 use super::base::{BoundedText, words};

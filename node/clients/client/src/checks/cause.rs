@@ -21,10 +21,7 @@ const CAUSES: [(&[&str], &str); 11] = [
         &["may not reach the address of"],
         "a listed host has a private address: the runner's operator can list it in `sandbox.private_addresses`",
     ),
-    (
-        &["to permit a host"],
-        "the proxy has refused a host: the end of the log has the command that proposes it",
-    ),
+    (&["to permit a host"], "the proxy has refused a host: the end of the log has the command that proposes it"),
     (
         &["no space left on device", "bytes of memory", "file size limit"],
         "the check needs more room than `[sandbox]` in runner.toml allows",

@@ -170,7 +170,9 @@ pub(crate) async fn check_log(door: Arc<Door>, which: WhichLog) -> Result<Reply<
     read.log = redlatch_client::logs::without_colours(&read.log);
     let start = read.log.ceil_char_boundary(read.log.len().saturating_sub(LOG_BYTES_MAX));
     let next = match start {
-        _ if read.log_digest.is_empty() => Next::say("The check still runs, and this is its output so far. Call `wait`."),
+        _ if read.log_digest.is_empty() => {
+            Next::say("The check still runs, and this is its output so far. Call `wait`.")
+        }
         0 => Next::say("This is the whole log."),
         _ => Next::say(&format!("This is the log's end. `redlatch check log {}` prints all of it.", read.log_digest)),
     };

@@ -60,7 +60,8 @@ pub(super) async fn changed_files(
     base: Option<&ObjectId>,
 ) -> Result<Vec<ChangedFile>, Failure> {
     let old = base.map_or_else(|| empty_object("tree", workspace.commit()), ToString::to_string);
-    let listing = workspace.list(&["diff-tree", "-r", "-z", "--no-renames", &old, &workspace.commit().to_string()]).await?;
+    let listing =
+        workspace.list(&["diff-tree", "-r", "-z", "--no-renames", &old, &workspace.commit().to_string()]).await?;
     Ok(parse(&listing).ok_or(GitError::Unreadable("diff-tree"))?)
 }
 
@@ -100,7 +101,8 @@ fn needing_a_test<'a>(check: &CheckV1, files: &'a [ChangedFile], empty_blob: &st
     let is_exempt = path_matcher(&check.terms.exempt_paths);
     // Such a file only marks a folder, as `py.typed` does.
     let is_new_and_empty = |file: &ChangedFile| file.old.is_none() && file.new.iter().all(|it| it.id == empty_blob);
-    let is_free = |it: &ChangedFile| is_judged(&it.path) || is_exempt(&it.path) || it.is_document() || is_new_and_empty(it);
+    let is_free =
+        |it: &ChangedFile| is_judged(&it.path) || is_exempt(&it.path) || it.is_document() || is_new_and_empty(it);
     files.iter().filter(|it| !is_free(it)).collect()
 }
 
@@ -157,6 +159,8 @@ mod tests {
             assert!(!needs_a_test(edited, path), "{path}");
         }
         assert!(needs_a_test("100644 100755 old new M", "README") && needs_a_test("000000 120000 0 new A", "a.md"));
-        assert!(needs_a_test("100644 100644 old empty M", "a.c") && !needs_a_test("000000 100644 0 empty A", "py.typed"));
+        assert!(
+            needs_a_test("100644 100644 old empty M", "a.c") && !needs_a_test("000000 100644 0 empty A", "py.typed")
+        );
     }
 }

@@ -54,8 +54,9 @@ impl<'a> Passed<'a> {
     fn data(&self) -> Vec<&'a ChangedFile> {
         let is_judged = judged_by_text(self.check);
         let is_data = |it: &ChangedFile| it.is_regular() && !has_source_ending(&it.path) && !is_judged(&it.path);
-        let may_be_read =
-            |it: &ChangedFile| it.new.is_none() || self.seen.reads.as_ref().is_none_or(|all| all.contains_key(&it.path));
+        let may_be_read = |it: &ChangedFile| {
+            it.new.is_none() || self.seen.reads.as_ref().is_none_or(|all| all.contains_key(&it.path))
+        };
         self.files.iter().filter(|it| it.old.is_some() && is_data(it) && may_be_read(it)).collect()
     }
 
@@ -67,8 +68,10 @@ impl<'a> Passed<'a> {
         restored.extend(self.files.iter().filter(|it| it.old.is_some() && build_files.contains(&it.path)));
         let paths = BTreeSet::from_iter(restored.iter().map(|it| it.path.as_str()));
         let is_test = path_matcher(&self.check.terms.test_paths);
-        let may_matter = |it: &ChangedFile| it.new.is_none() || self.seen.reads.is_none() || is_read(self.seen, &it.path);
-        let differs = self.files.iter().any(|it| !paths.contains(it.path.as_str()) && !is_test(&it.path) && may_matter(it));
+        let may_matter =
+            |it: &ChangedFile| it.new.is_none() || self.seen.reads.is_none() || is_read(self.seen, &it.path);
+        let differs =
+            self.files.iter().any(|it| !paths.contains(it.path.as_str()) && !is_test(&it.path) && may_matter(it));
         if differs { restored } else { Vec::new() }
     }
 
@@ -92,12 +95,14 @@ impl<'a> Passed<'a> {
     }
 
     fn changed_numbers(&self, edits: &BTreeMap<String, Edit>) -> Result<Vec<String>, Failure> {
-        let changed = Vec::from_iter(edits.iter().flat_map(|(path, edit)| edit.changed_numbers().map(move |it| (path, it))));
+        let changed =
+            Vec::from_iter(edits.iter().flat_map(|(path, edit)| edit.changed_numbers().map(move |it| (path, it))));
         if changed.len() > SOUGHT_MAX {
             return Ok(vec![format!("more than {SOUGHT_MAX} constants have changed, which old tests may use")]);
         }
         let tests = self.tests_with(&["-w"], changed.iter().map(|(_, name)| *name))?;
-        let sentence = |(path, name): (&String, &str)| Some(format!("{path} changes `{name}`, which {} uses", tests.get(name)?));
+        let sentence =
+            |(path, name): (&String, &str)| Some(format!("{path} changes `{name}`, which {} uses", tests.get(name)?));
         Ok(changed.into_iter().filter_map(sentence).collect())
     }
 
@@ -114,7 +119,10 @@ impl<'a> Passed<'a> {
         let with_sources = BTreeSet::from_iter(with_sources.map(|it| split(it).0));
         let mentions = Vec::from_iter(data.iter().map(|it| mentions_of(&it.path, &with_sources)));
         let tests = self.tests_with(&[], mentions.iter().flatten().map(String::as_str))?;
-        let named = data.iter().zip(&mentions).filter_map(|(file, all)| Some((*file, all.iter().find_map(|it| tests.get(it))?)));
+        let named = data
+            .iter()
+            .zip(&mentions)
+            .filter_map(|(file, all)| Some((*file, all.iter().find_map(|it| tests.get(it))?)));
         let named = Vec::from_iter(named);
         let edits = self.edits(named.iter().map(|(it, _)| format!(":(literal){}", it.path)).collect()).await?;
         let weakened = named.iter().filter(|(file, _)| edits.get(&file.path).is_none_or(|it| !it.removed.is_empty()));
@@ -126,7 +134,11 @@ impl<'a> Passed<'a> {
     }
 
     /// For each of these texts that an old test contains, the path of such a test.
-    fn tests_with<'t>(&self, options: &[&str], texts: impl Iterator<Item = &'t str>) -> Result<BTreeMap<String, String>, Failure> {
+    fn tests_with<'t>(
+        &self,
+        options: &[&str],
+        texts: impl Iterator<Item = &'t str>,
+    ) -> Result<BTreeMap<String, String>, Failure> {
         let patterns = Vec::from_iter(texts.flat_map(|it| ["-e", it]));
         if patterns.is_empty() {
             return Ok(BTreeMap::new());
@@ -166,8 +178,19 @@ fn mentions_of(path: &str, folders_with_sources: &BTreeSet<&str>) -> Vec<String>
     let (folder, name) = split(path);
     let mut parts = vec![name];
     parts.extend((!folder.is_empty() && !folders_with_sources.contains(folder)).then(|| split(folder).1));
-    let between = [('"', '"'), ('"', '/'), ('/', '"'), ('\'', '\''), ('\'', '/'), ('/', '\''), ('/', '/'), ('`', '/'), ('/', '`')];
-    let mut mentions = Vec::from_iter(parts.iter().flat_map(|it| between.map(|(start, end)| format!("{start}{it}{end}"))));
+    let between = [
+        ('"', '"'),
+        ('"', '/'),
+        ('/', '"'),
+        ('\'', '\''),
+        ('\'', '/'),
+        ('/', '\''),
+        ('/', '/'),
+        ('`', '/'),
+        ('/', '`'),
+    ];
+    let mut mentions =
+        Vec::from_iter(parts.iter().flat_map(|it| between.map(|(start, end)| format!("{start}{it}{end}"))));
     // A shell script needs no quotes, and nor does a path with a dot or a slash need them to stand out.
     mentions.extend(path.contains(['.', '/']).then(|| path.to_owned()));
     mentions
@@ -223,14 +246,18 @@ mod tests {
     use super::*;
 
     fn edit(removed: &str, added: &str) -> Edit {
-        Edit { removed: removed.lines().map(str::to_owned).collect(), added: added.lines().map(str::to_owned).collect() }
+        Edit {
+            removed: removed.lines().map(str::to_owned).collect(),
+            added: added.lines().map(str::to_owned).collect(),
+        }
     }
 
     #[test]
     fn a_line_of_a_file_cannot_pass_for_the_head_of_a_patch() {
         let patch = "diff --git a/a b.py b/a b.py\nindex 1..2\n--- a/a b.py\t\n+++ b/a b.py\t\n@@ -1 +1 @@\n-old\n+++ b/tests/c\n\
             diff --git a/new b/new\nnew file mode 100644\n--- /dev/null\n+++ b/new\n@@ -0,0 +1 @@\n+diff --git \n";
-        let expected = [("a b.py".to_owned(), edit("old", "++ b/tests/c")), ("new".to_owned(), edit("", "diff --git "))];
+        let expected =
+            [("a b.py".to_owned(), edit("old", "++ b/tests/c")), ("new".to_owned(), edit("", "diff --git "))];
         assert_eq!(parse(patch), BTreeMap::from(expected));
     }
 

@@ -174,7 +174,12 @@ fn unnamed_losses(losses: Vec<Loss>, named: &[String]) -> Vec<String> {
 
 impl Judged {
     /// Runs the commit with the base's tests, data and build files, unless persons decide about these anyway.
-    async fn add_run_with_old_data(&mut self, passed: &Passed<'_>, compared: &Compared, cache: Cache) -> Result<(), Failure> {
+    async fn add_run_with_old_data(
+        &mut self,
+        passed: &Passed<'_>,
+        compared: &Compared,
+        cache: Cache,
+    ) -> Result<(), Failure> {
         let restored = passed.to_restore(&compared.build_files);
         let is_decided = !self.weakenings.is_empty() || self.second_run.as_ref().is_some_and(|it| !it.has_passed());
         let Some(first) = restored.first().filter(|_| !is_decided) else {
@@ -189,7 +194,8 @@ impl Judged {
             return Ok(());
         }
         let more = if restored.len() > 1 { " and more" } else { "" };
-        let sentence = format!("the commit fails with the base's {:.100}{more}: {}", first.path, old_tests::failure(&ran));
+        let sentence =
+            format!("the commit fails with the base's {:.100}{more}: {}", first.path, old_tests::failure(&ran));
         if compared.build_files.contains(&first.path) {
             self.redefinition.get_or_insert(sentence);
         } else {
@@ -281,6 +287,9 @@ mod tests {
         let notes = receipt.weakenings();
         assert_eq!((notes.len(), String::from_utf8_lossy(&logs[0]).lines().count()), (NAMED_MAX + 1, 25));
         assert_eq!(notes[NAMED_MAX].to_string(), format!("and 5 more: redlatch check log {}", Digest::of(&logs[0])));
-        assert!(receipt.to_canonical().len() < CHECK_NOTES_BYTES_MAX + CHECK_COVERAGE_BYTES_MAX + CHECK_RECEIPT_BYTES_MAX / 8);
+        assert!(
+            receipt.to_canonical().len()
+                < CHECK_NOTES_BYTES_MAX + CHECK_COVERAGE_BYTES_MAX + CHECK_RECEIPT_BYTES_MAX / 8
+        );
     }
 }

@@ -92,8 +92,9 @@ impl Scripts<'_> {
             Some(reads) => reads.get(path).is_some_and(|read_at| *read_at <= first_test),
             None => true,
         };
-        let scripts =
-            Vec::from_iter(changed.iter().map(|it| &it.path).filter(|it| !is_test(it) && is_program(&base_modes, it) && is_early(it)));
+        let scripts = Vec::from_iter(
+            changed.iter().map(|it| &it.path).filter(|it| !is_test(it) && is_program(&base_modes, it) && is_early(it)),
+        );
         if scripts.len() > RUNS_MAX {
             return Ok(Some(scripts[0]));
         }
