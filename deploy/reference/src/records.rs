@@ -47,7 +47,7 @@ const TOPICS: [(&str, &str, &str); 8] = [
     (
         "landings.md",
         "Landings, checks and the queue",
-        "asker block check check_options contents declined forge forge_ci gate notes old_tests queue refs served_paths",
+        "asker block check check_options contents declined forge forge_ci gate notes old_tests untested queue refs served_paths",
     ),
     ("missions.md", "Missions and releases", "mission mission_event release run step_terms usage"),
     ("stops.md", "Stops and rollbacks", "alarm beat mandate pulse red rollback safety status"),

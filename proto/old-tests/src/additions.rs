@@ -97,9 +97,10 @@ impl<'a> OldFile<'a> {
     }
 
     fn starts_test(&self, line: &str) -> bool {
-        let is_further = match self.is_ruby {
-            true => RUBY_STARTS.iter().any(|it| line.starts_with(it)) && !line.contains(" = "),
-            false => is_among(split_word(line).0, C_MACROS),
+        let is_further = if self.is_ruby {
+            RUBY_STARTS.iter().any(|it| line.starts_with(it)) && !line.contains(" = ")
+        } else {
+            is_among(split_word(line).0, C_MACROS)
         };
         (is_further || starts_test(self.ending, line)) && !line.ends_with(';')
     }

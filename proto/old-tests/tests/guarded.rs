@@ -58,7 +58,8 @@ fn every_change_of_the_settings_of_agents_goes_to_persons() {
     for path in paths.split(' ') {
         guards(path, "# a\n", &[], &["a => b", "# a\n => "]);
     }
-    for path in ["README.md", "src/agents.rs", ".github/CODEOWNERS", "docs/requirements.md", "Makefile", "action.py"] {
+    for path in ["README.md", "src/agents.rs", ".github/CODEOWNERS", "manual/requirements.md", "Makefile", "action.py"]
+    {
         assert!(!is_guarded(path), "{path}");
     }
 }

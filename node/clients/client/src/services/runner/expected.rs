@@ -81,10 +81,8 @@ impl<'a> Passed<'a> {
     /// [`Failure`] if git does not work.
     pub(super) async fn weakenings(&self) -> Result<Vec<String>, Failure> {
         let is_test = path_matcher(&self.check.terms.test_paths);
-        let sources = self.files.iter().map(|it| &it.path).filter(|it| has_source_ending(it) && !is_test(it));
-        let endings = BTreeSet::from_iter(sources.filter_map(|it| Some(format!("*.{}", it.rsplit_once('.')?.1))));
-        let mut edits = self.edits(endings).await?;
-        edits.retain(|path, _| !is_test(path));
+        let paths = self.files.iter().map(|it| it.path.as_str());
+        let edits = self.edits(&Vec::from_iter(paths.filter(|it| has_source_ending(it) && !is_test(it)))).await?;
         let probing = edits.iter().filter(|(_, it)| it.adds_a_probe());
         let mut found = Vec::from_iter(probing.map(|(path, _)| format!("{path} now asks whether a test runs it")));
         if !self.check.terms.old_tests_may_change {
@@ -124,7 +122,7 @@ impl<'a> Passed<'a> {
             .zip(&mentions)
             .filter_map(|(file, all)| Some((*file, all.iter().find_map(|it| tests.get(it))?)));
         let named = Vec::from_iter(named);
-        let edits = self.edits(named.iter().map(|(it, _)| format!(":(literal){}", it.path)).collect()).await?;
+        let edits = self.edits(&Vec::from_iter(named.iter().map(|(it, _)| it.path.as_str()))).await?;
         let weakened = named.iter().filter(|(file, _)| edits.get(&file.path).is_none_or(|it| !it.removed.is_empty()));
         let sentence = |(file, test): &(&ChangedFile, &String)| {
             let fate = if file.new.is_some() { "has changed" } else { "is removed" };
@@ -156,15 +154,16 @@ impl<'a> Passed<'a> {
         Ok(found.filter(|(path, _)| is_test(path)).map(|(path, text)| (text.to_owned(), path.to_owned())).collect())
     }
 
-    /// The edits of the files that these pathspecs select.
-    async fn edits(&self, pathspecs: BTreeSet<String>) -> Result<BTreeMap<String, Edit>, Failure> {
-        if pathspecs.is_empty() {
-            return Ok(BTreeMap::new());
-        }
+    /// The edits of these files.
+    async fn edits(&self, paths: &[&str]) -> Result<BTreeMap<String, Edit>, Failure> {
         let [base, commit] = [self.base, self.workspace.commit()].map(ToString::to_string);
-        let mut arguments = vec!["-c", "core.quotePath=false", "diff-tree", "-r", "-U0", "--text", "--no-renames"];
-        arguments.extend([&base, &commit, "--"].into_iter().chain(pathspecs.iter().map(String::as_str)));
-        Ok(parse(&self.workspace.list(&arguments).await?))
+        let command = ["-c", "core.quotePath=false", "diff-tree", "-r", "-U0", "--text", "--no-renames"];
+        let mut edits = BTreeMap::new();
+        // A command line has limited room.
+        for some in paths.chunks(SOUGHT_MAX) {
+            edits.extend(parse(&self.workspace.list(&[&command[..], &[&base, &commit, "--"], some].concat()).await?));
+        }
+        Ok(edits)
     }
 }
 
