@@ -54,7 +54,8 @@ run() {
     if [ "$1" = observed ]; then
         script="redlatch_wrapper=\$(cat '$sandbox/wrapper.sh') redlatch_node=\$(cat '$sandbox/reports.cjs')
             redlatch_python=\$(cat '$sandbox/reports.py') redlatch_ruby=\$(cat '$sandbox/reports.rb')
-            . '$sandbox/observe.sh'; redlatch_before report; $script; code=\$?; redlatch_after report; exit \$code"
+            . '$sandbox/index.sh'; . '$sandbox/observe.sh'
+            redlatch_before report; $script; code=\$?; redlatch_after report; exit \$code"
     fi
     (cd "$work/check/tree" && env -i CI=true LANG=C.UTF-8 HOME="$work/check/home" PATH="$search_path" \
         REDLATCH_OUTPUT="$work/records" "${variables[@]}" sh -c "$script") </dev/null 2>&1 | cat >"$work/$1.log" || code=$?

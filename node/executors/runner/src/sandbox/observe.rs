@@ -18,7 +18,7 @@ use tempfile::NamedTempFile;
 use super::launch::quoted;
 use super::{Bubblewrap, Program};
 
-const FUNCTIONS: &str = include_str!("observe.sh");
+const FUNCTIONS: &str = concat!(include_str!("index.sh"), include_str!("observe.sh"));
 /// The files that `observe.sh` writes into the sandbox, each with the shell variable that holds its text.
 const OBSERVERS: [(&str, &str); 4] = [
     ("redlatch_wrapper", include_str!("wrapper.sh")),

@@ -5,7 +5,7 @@
 # reads, `r` with the time and the path of each file that was read, and `f` with the content of each report.
 #
 # `observe.rs` puts the texts of the observers in front, in $redlatch_wrapper, $redlatch_node, $redlatch_python and
-# $redlatch_ruby.
+# $redlatch_ruby. It also puts `index.sh` there.
 redlatch_own=$(cd -P .. && pwd) redlatch_output=${REDLATCH_OUTPUT:?} redlatch_list=${REDLATCH_WATCHED:-}
 unset REDLATCH_OUTPUT REDLATCH_WATCHED
 
@@ -144,6 +144,7 @@ redlatch_reports() {
 # Takes `report` if test tools are to write reports.
 redlatch_before() {
     [ "$1" != report ] || redlatch_enable_reports
+    redlatch_refresh_index "$redlatch_list"
     echo >"$redlatch_own/probe" && touch -a -d @1 "$redlatch_own/probe" && redlatch_watched -exec touch -a -d @1 {} + &&
         cat "$redlatch_own/probe" >/dev/null
     return 0

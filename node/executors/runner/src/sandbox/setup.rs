@@ -31,7 +31,7 @@ use super::{Bubblewrap, Program};
 use crate::config::SandboxConfig;
 use crate::proxy::is_java_notice;
 
-const SCRIPT: &str = include_str!("setup.sh");
+const SCRIPT: &str = concat!(include_str!("index.sh"), include_str!("setup.sh"));
 /// Lets a command use the programs that its setup installs: in a virtual environment, or in the home folder.
 const SET_PATH: &str = r#"PATH="$PWD/.venv/bin:$HOME/.local/bin:$PATH""#;
 /// How long a cached result is used. It expires because toolchains change, and so do dependencies without a lock file.
@@ -41,8 +41,11 @@ const AGE_MAX: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 const ENDING: &str = "result";
 
 /// The note in the log of a failed setup that has sent no request to the proxy.
-const PROXY_UNUSED: &str = "\nredlatch: the setup has not used the proxy, which is its only network: a download must \
-                            follow HTTPS_PROXY, so SSH fails, and so does an unlisted server on loopback\n";
+const PROXY_UNUSED: &str = "\nredlatch: if a download has failed: the setup has not used the proxy, which is its only \
+                            network. A download must follow HTTPS_PROXY, so SSH fails, and so does an unlisted server \
+                            on loopback\n";
+/// The exit code of a shell that cannot find a program.
+const PROGRAM_MISSING: i32 = 127;
 
 /// Lets several runs wait for one fill. The cell is set when the fill has ended, with or without a result.
 type Fill = Arc<OnceCell<()>>;
@@ -196,7 +199,8 @@ impl Bubblewrap {
         let mut end = self.run_program(Program { proxy: Some(Arc::clone(&proxy)), ..program }).await?;
         let traffic = proxy.traffic();
         hosts.record(&traffic);
-        if hosts.is_of_setup() && !has_passed(&end) && traffic.is_empty() {
+        let lacks_program = end.status.as_ref().is_ok_and(|it| it.code() == Some(PROGRAM_MISSING));
+        if hosts.is_of_setup() && !has_passed(&end) && !lacks_program && traffic.is_empty() {
             end.log.extend(PROXY_UNUSED.bytes());
         }
         // A check that prints nothing must not pass. So clear a log that has only lines caused by the proxy.

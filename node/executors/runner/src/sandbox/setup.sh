@@ -34,6 +34,8 @@ if [ -e /installed ] && ! unpack_downloads; then
     chmod -R u+w ~ && find ~ -mindepth 1 -delete && : >/check/downloads || exit
     names | LC_ALL=C comm -z -13 /check/names - | xargs -0r rm -rf || exit
 fi
+# `setup.rs` puts `index.sh` in front.
+redlatch_refresh_index
 if [ -n "${for_cache?}" ]; then
     find . ! -type d -exec touch -h -a -d @1 {} + && times_of_files >/check/times || exit
     # This read must show below. Otherwise the file system records no reads.

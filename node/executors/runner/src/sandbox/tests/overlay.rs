@@ -104,6 +104,7 @@ fn an_overlay_shows_the_reads_of_its_watched_files() {
         Vec::from_iter(observed.reads.expect("the reads").into_keys())
     };
     assert_eq!(reads("cat folder/b", &[b"a", b"caf\xe9", b"folder/b"]), ["folder/b"]);
+    assert_eq!(reads("git status && cat folder/b", &[b"a", b"folder/b"]), ["folder/b"]);
     assert_eq!(reads("cat a folder/b", &[]), [""; 0]);
 }
 

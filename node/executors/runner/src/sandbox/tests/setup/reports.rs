@@ -32,6 +32,20 @@ fn sees_the_reads_of_a_fresh_setup_and_of_a_cached_one() {
 }
 
 #[test]
+fn git_reads_no_unchanged_file_and_still_sees_an_edit() {
+    let (sandbox, _data) = sandbox(|_| {});
+    let look = "git describe --always --dirty >/dev/null && git status --short && git diff";
+    let checked = Commit::new(&sandbox, &format!("{look} && cat a.py"), "new");
+    let command = format!("{look} && echo v2 >lock && git status --short && cat code");
+    let hosts = Hosts::default();
+    let run = sandbox.run_observed(checked.task(&command), &hosts, Some(&checked.setup), false, None);
+    let (_, end, seen) = block_on(run).expect("ran");
+    assert_eq!(String::from_utf8_lossy(&end.log), " M lock\nnew\n");
+    assert_eq!(Vec::from_iter(seen.setup_reads), ["a.py"]);
+    assert_eq!(Vec::from_iter(seen.reads.expect("the reads").into_keys().filter(|it| it != "lock")), ["code"]);
+}
+
+#[test]
 fn reporting_sets_no_variable_of_a_tool_and_collects_an_empty_report() {
     let (sandbox, _data) = sandbox(|_| {});
     let checked = Commit::new(&sandbox, "true", "new");
