@@ -168,6 +168,9 @@ fn what_is_no_verdict_has_another_exit_code_and_a_remedy() {
     run(&clone, &[]).assert_exit(2, &["cannot tell how the tests", "--check"]);
     run(&clone, &["--last", "2"]).assert_exit(2, &["cannot tell how the tests"]);
     run(&clone, &[CHECK, "--exempt", "/a"]).assert_exit(2, &["--exempt"]);
+    let missing = run(&clone, &[CHECK, "--setup=no-such-program"]);
+    missing.assert_exit(UNAVAILABLE, &["the setup fails on the base", "a program is missing"]);
+    assert!(!format!("{missing:?}").contains("proxy"), "{missing:#?}");
     run(&clone, &[CHECK, "mian"]).assert_exit(2, &["no commit named"]);
     run(&clone, &[CHECK, "HEAD"]).assert_exit(2, &["nothing to compare"]);
     clone.git("branch -m develop");

@@ -59,7 +59,7 @@ const CAUSES: [(&[&str], &str); 11] = [
     ),
     (
         &[": not found", "command not found"],
-        "a program is missing in the sandbox: install it with --setup, or have it in PATH when redlatch dev starts",
+        "a program is missing in the sandbox: install it with --setup, or have it in PATH when you start redlatch",
     ),
     (
         &["externally-managed-environment"],

@@ -21,6 +21,8 @@ enum Part {
     Check,
     Setup,
     LearningSetup,
+    /// A setup with the hosts that it has learned on the base. No organism lists them, so nobody can propose more.
+    LearnedSetup,
 }
 
 /// The hosts of one command. All clones record into the same traffic.
@@ -40,6 +42,10 @@ impl Hosts {
     /// The hosts of the setup in these terms.
     pub fn of_setup(terms: &CheckTermsV1) -> Hosts {
         Hosts { listed: terms.setup_hosts.clone(), part: Part::Setup, ..Hosts::default() }
+    }
+
+    pub(super) fn learned(terms: &CheckTermsV1) -> Hosts {
+        Hosts { part: Part::LearnedSetup, ..Hosts::of_setup(terms) }
     }
 
     pub(super) fn learning() -> Hosts {
@@ -75,13 +81,16 @@ impl Hosts {
         self.traffic().refused.into_iter().partition(|it| self.is_learning() || self.listed.contains(it))
     }
 
-    /// The command that proposes the check with further hosts. It repeats the listed hosts, because a named list
-    /// replaces the old one.
-    fn proposal(&self, check: Option<&Name>, further: &BTreeSet<Name>) -> String {
+    /// Continues a sentence about unlisted hosts, with `gap` before the command that proposes them. The command repeats
+    /// the listed hosts, because a named list replaces the old one.
+    fn remedy(&self, check: Option<&Name>, further: &BTreeSet<Name>, gap: &str) -> String {
+        if self.part == Part::LearnedSetup {
+            return "; it gets only the hosts that it uses on the base, and a new one needs a person".to_owned();
+        }
         let option = if self.is_of_setup() { "--setup-host" } else { "--host" };
         let hosts = as_typed(&self.listed).into_iter().chain(as_typed(further));
         let options = String::from_iter(hosts.map(|it| format!(" {option} {it}")));
-        format!("redlatch propose check {}{options}", check.map_or("NAME", Name::as_str))
+        format!("; to permit a host:{gap}redlatch propose check {}{options}", check.map_or("NAME", Name::as_str))
     }
 
     fn part_name(&self) -> &'static str {
@@ -94,8 +103,8 @@ impl Hosts {
         let names = as_typed(&unlisted);
         let first = names.first()?;
         let start = format!("the {} may not reach", self.part_name());
-        let whole = format!("{start} {}; to permit a host: {}", names.join(", "), self.proposal(check, &unlisted));
-        let short = || format!("{start} {first}; the log names each refused host, and the command that proposes it");
+        let whole = format!("{start} {}{}", names.join(", "), self.remedy(check, &unlisted, " "));
+        let short = || format!("{start} {first}; the log names each refused host, and the remedy");
         Some(Text::lossy(&if whole.len() <= FINDING_BYTES_MAX { whole } else { short() }))
     }
 
@@ -112,7 +121,7 @@ impl Hosts {
         };
         let lines = [
             line("has contacted", &contacted, ""),
-            line("may not reach", &unlisted, &format!("; to permit a host:\n  {}", self.proposal(check, &unlisted))),
+            line("may not reach", &unlisted, &self.remedy(check, &unlisted, "\n  ")),
             line(
                 "may not reach the address of",
                 &private,
@@ -141,6 +150,15 @@ mod tests {
             assert!(lines.contains("more hosts") && lines.contains("--setup-host") == has_failed, "{lines}");
         }
         assert!(hosts.finding(None).unwrap().as_str().contains("host0; the log names"));
+    }
+
+    #[test]
+    fn learned_hosts_name_no_command_of_an_organism() {
+        let hosts = Hosts::learned(&CheckTermsV1::default());
+        hosts.record(&TrafficV1 { refused: [Name::new("new.example").unwrap()].into(), ..TrafficV1::default() });
+        for text in [hosts.log_lines(None, true), hosts.finding(None).unwrap().as_str().to_owned()] {
+            assert!(text.contains("new.example; it gets only the hosts") && !text.contains("propose"), "{text}");
+        }
     }
 
     #[test]

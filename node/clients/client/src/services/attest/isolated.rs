@@ -178,6 +178,8 @@ pub(crate) struct Workspace<'a> {
     pub(crate) terms: CheckTermsV1,
     /// The named check that has these terms. `None` for a command that borrows them.
     check_name: Option<Name>,
+    /// Whether the hosts of the setup come from a run on the base, and not from persons.
+    has_learned_hosts: bool,
     /// Says what the sandbox observes.
     pub(crate) test_protection: TestProtection,
     /// Whether commands get an overlay of the checkout.
@@ -255,6 +257,7 @@ impl<'a> Workspace<'a> {
             build: None,
             terms: CheckTermsV1::default(),
             check_name: None,
+            has_learned_hosts: false,
             test_protection: TestProtection::Paths,
             has_overlay,
             is_watched: Box::new(|_, _| true),
@@ -516,7 +519,8 @@ impl<'a> Workspace<'a> {
             return Ok(Ran { receipt, log: run.log, seen: Seen::default() });
         }
         let hosts = Hosts::of_check(&self.terms);
-        let setup_hosts = Hosts::of_setup(&self.terms);
+        let setup_hosts =
+            if self.has_learned_hosts { Hosts::learned(&self.terms) } else { Hosts::of_setup(&self.terms) };
         let prepared = async {
             if let Some(obstacle) = obstacle {
                 return Err(obstacle);

@@ -54,22 +54,23 @@ impl DryRun<'_> {
     /// Runs the check.
     ///
     /// # Errors
-    /// [`Failure`] if there is no verdict: the machine has failed, or the setup fails on the base too.
+    /// [`Failure`] if there is no verdict: the machine has failed, or the setup fails on the base.
     pub async fn run(&self, sandbox: &dyn Sandbox) -> Result<DryRunEnd, Failure> {
         let job = self.job();
         let LandPayload { old: base, new: commit, .. } = &job.job.request.land;
         let attest = job.attest(&self.commit.to_string());
         let mut workspace = job.workspace(sandbox, &attest, Some(base.clone()))?;
         workspace.test_protection = self.check.options.protection;
-        Box::pin(workspace.recall_or_learn_hosts(self.base, self.reports)).await?;
+        if let Some(log) = Box::pin(workspace.recall_or_learn_hosts(self.base, self.reports)).await? {
+            return Err(without_verdict("the setup fails on the base", &log));
+        }
         let kept = fs::read_to_string(self.report_file(base)?).ok().and_then(|it| Report::from_list(&it));
         if let Some(report) = kept {
             job.recent.reports.insert(self.check, base, report);
         }
         let Examined { ran, judged, paths, .. } = job.examine(&mut workspace).await?;
         if has_finding(&ran.receipt, SETUP_OUTAGE) {
-            let failure = Failure::new(ExitCode::Unavailable, format!("{SETUP_OUTAGE}{}", log_end(&ran.log)));
-            return Err(failure.hint(likely_cause(&ran.log).unwrap_or("try again, or name another one with --setup")));
+            return Err(without_verdict(SETUP_OUTAGE, &ran.log));
         }
         job.keep_report(&ran);
         for id in [base, commit] {
@@ -127,6 +128,12 @@ impl DryRun<'_> {
         let tree = Git::in_folder(Path::new(self.repo)).line(&["rev-parse", &name])?;
         Ok(self.reports.join(Digest::of_parts(&[&self.check.digest().0, tree.as_bytes()]).to_string()))
     }
+}
+
+/// The failure for a setup that fails without the change.
+fn without_verdict(text: &str, log: &[u8]) -> Failure {
+    Failure::new(ExitCode::Unavailable, format!("{text}{}", log_end(log)))
+        .hint(likely_cause(log).unwrap_or("try again, or name another setup with --setup"))
 }
 
 /// Says which tests have failed, and whether the change is the cause.

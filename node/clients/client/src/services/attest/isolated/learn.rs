@@ -33,7 +33,7 @@ impl<'a> Workspace<'a> {
     /// If the terms list no hosts for their setup, gives them the hosts that the setup of `head` contacts. `head` must
     /// have landed.
     ///
-    /// Returns the log of the setup if it fails. The terms then have all hosts that it has asked for.
+    /// Returns the log of the setup if it fails. The terms then stay without hosts.
     ///
     /// # Errors
     /// [`Failure`] if the sandbox does not work, or if the setup needs more hosts than a check can list.
@@ -52,8 +52,6 @@ impl<'a> Workspace<'a> {
             if how == SetupEnd::Failed {
                 let limit = end.status.err().map(|it| format!("redlatch: {it}\n")).unwrap_or_default();
                 end.log.extend(format!("\n{limit}{}", setup.hosts.log_lines(None, true)).bytes());
-                let traffic = setup.hosts.traffic();
-                self.terms.setup_hosts = traffic.contacted.union(&traffic.refused).cloned().collect();
                 return Ok(Some(end.log));
             }
         }
@@ -74,11 +72,16 @@ impl<'a> Workspace<'a> {
     }
 
     /// Like [`Workspace::learn_hosts`], but keeps the hosts in `folder`, and uses them again while the cached result of
-    /// their setup serves `head`. A setup that fails is no error, because a later commit may repair it.
-    pub(crate) async fn recall_or_learn_hosts(&mut self, head: &ObjectId, folder: &Path) -> Result<(), Failure> {
+    /// their setup serves `head`.
+    pub(crate) async fn recall_or_learn_hosts(
+        &mut self,
+        head: &ObjectId,
+        folder: &Path,
+    ) -> Result<Option<Vec<u8>>, Failure> {
         let Some((setups, setup)) = self.learning_setup(head).await? else {
-            return Ok(());
+            return Ok(None);
         };
+        self.has_learned_hosts = true;
         let file = folder.join(format!("hosts-{}", setup.key));
         let is_current = |hosts: &Vec<Name>| {
             let key = key_with_hosts(setup.key, hosts);
@@ -87,10 +90,12 @@ impl<'a> Workspace<'a> {
         };
         if let Some(hosts) = read_hosts(&file).filter(is_current) {
             self.terms.setup_hosts = hosts;
-        } else if self.learn_hosts(head).await?.is_none() {
+        } else if let Some(log) = self.learn_hosts(head).await? {
+            return Ok(Some(log));
+        } else {
             file::replace_file(&file, as_typed(&self.terms.setup_hosts).join("\n").as_bytes(), Access::Private)?;
         }
-        Ok(())
+        Ok(None)
     }
 }
 
