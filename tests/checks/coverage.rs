@@ -14,10 +14,15 @@ class Shop(unittest.TestCase):
 
     def test_tax(self):
         self.assertLess(abs(shop.tax(10) - 2), shop.EPS)
+
+    def test_fee(self):
+        for case in pathlib.Path().glob('*.case'):
+            self.assertEqual(shop.fee(), int(case.read_text()))
 ";
 const SHOP: &str = "import helper
 EPS = 0.1
-def bill(prices): return f'total {sum(prices)}\\n'
+def bill(prices): return f'total {sum(prices)}\\n' + open('footer').read()
+def fee(): return 0
 def tax(price): return price * float(open('rate').readline())
 ";
 
@@ -32,6 +37,8 @@ fn project(folder: &StateFolder) -> Checkout {
         ("helper.py", "# Helps.\n"),
         ("extras.py", "# Is never imported.\n"),
         ("rate", "0.2\n"),
+        ("footer", ""),
+        ("zero.case", "0\n"),
     ] {
         clone.commit(file, text);
     }
@@ -50,6 +57,9 @@ fn persons_decide_what_a_pass_does_not_cover() {
         ("rm helper.py; sed -i 1d shop.py", ""),
         ("sed -i s/sum/max/ shop.py; echo 'total 20' >golden/bill.txt", "golden/bill.txt is data of test_shop.py"),
         ("sed -i 's/)}/)}\\\\nbug/' shop.py; echo bug >>golden/bill.txt", "fails with the base's golden/bill.txt"),
+        ("echo bug >>footer; echo bug >>golden/bill.txt", "fails with the base's golden/bill.txt"),
+        ("sed -i s/sum/max/ shop.py; echo 'total 20' >golden/bill.txt; chmod +x golden/*", "is data of test_shop.py"),
+        ("rm zero.case; sed -i 's/return 0/return 1/' shop.py", "fails with the base's zero.case"),
         ("echo 0.201 >rate; echo '# More.' >>shop.py", ""),
         ("sed -i 's/EPS = 0.1/EPS = 99/' shop.py; echo 0.9 >rate", "shop.py changes `EPS`, which test_shop.py uses"),
         ("echo \"import sys; is_test = 'unittest' in sys.modules\" >>shop.py", "now asks whether a test runs it"),

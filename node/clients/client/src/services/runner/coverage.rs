@@ -36,15 +36,22 @@ pub(super) struct ChangedFile {
 
 impl ChangedFile {
     /// Whether no version is a program, a link or a submodule.
-    pub(super) fn is_regular(&self) -> bool {
+    fn is_regular(&self) -> bool {
         self.old.iter().chain(&self.new).all(|it| it.mode == REGULAR_MODE)
+    }
+
+    /// Whether the base has this file, and not as a program, a link or a submodule.
+    pub(super) fn was_regular(&self) -> bool {
+        self.old.as_ref().is_some_and(|it| it.mode == REGULAR_MODE)
     }
 
     fn is_document(&self) -> bool {
         let name = self.path.rsplit('/').next().unwrap_or(&self.path).to_lowercase();
         let is_among = |word: &str, list: &str| list.split(' ').any(|it| it == word);
         let is_by_name = match name.rsplit_once('.') {
-            Some((stem, ending)) => is_among(ending, DOCUMENT_ENDINGS) && stem != "cmakelists",
+            // A library such as `libz.so.1` ends like a manual page.
+            Some((stem, _)) if stem == "cmakelists" || stem.split('.').skip(1).any(|it| it == "so") => false,
+            Some((_, ending)) => is_among(ending, DOCUMENT_ENDINGS),
             None => name.split(['-', '_']).any(|it| is_among(it, DOCUMENT_NAMES)),
         };
         is_by_name && self.is_regular()
@@ -152,10 +159,10 @@ mod tests {
             !needing_a_test(&check, &files, "empty").is_empty()
         };
         let edited = "100644 100644 old new M";
-        for path in "a.c history.py config/prod.yaml Dockerfile a/CMakeLists.txt BUILD .env".split(' ') {
+        for path in "a.c history.py config/prod.yaml Dockerfile a/CMakeLists.txt libz.so.1 BUILD .env".split(' ') {
             assert!(needs_a_test(edited, path), "{path}");
         }
-        for path in "README.md docs/a.PNG LICENSE-MIT ChangeLog .gitignore tests/a.c examples/a.c".split(' ') {
+        for path in "README.md so.1 docs/a.PNG LICENSE-MIT ChangeLog .gitignore tests/a.c examples/a.c".split(' ') {
             assert!(!needs_a_test(edited, path), "{path}");
         }
         assert!(needs_a_test("100644 100755 old new M", "README") && needs_a_test("000000 120000 0 new A", "a.md"));

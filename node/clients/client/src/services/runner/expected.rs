@@ -53,26 +53,39 @@ impl<'a> Passed<'a> {
     /// The old data that the commit changes or deletes. Nothing shows whether the base has read a deleted file.
     fn data(&self) -> Vec<&'a ChangedFile> {
         let is_judged = judged_by_text(self.check);
-        let is_data = |it: &ChangedFile| it.is_regular() && !has_source_ending(&it.path) && !is_judged(&it.path);
+        let is_data = |it: &ChangedFile| it.was_regular() && !has_source_ending(&it.path) && !is_judged(&it.path);
         let may_be_read = |it: &ChangedFile| {
             it.new.is_none() || self.seen.reads.as_ref().is_none_or(|all| all.contains_key(&it.path))
         };
-        self.files.iter().filter(|it| it.old.is_some() && is_data(it) && may_be_read(it)).collect()
+        self.files.iter().filter(|it| is_data(it) && may_be_read(it)).collect()
     }
 
-    /// The files in whose base version the commit must pass too: its changed data, and these `build_files`. Empty if the
-    /// check reads no other changed file, because that run would repeat the base's.
-    pub(super) fn to_restore(&self, build_files: &[String]) -> Vec<&'a ChangedFile> {
-        let mut restored = self.data();
-        restored.retain(|it| it.new.is_some());
-        restored.extend(self.files.iter().filter(|it| it.old.is_some() && build_files.contains(&it.path)));
+    /// The groups of files in whose base version the commit must pass too. The first has its changed data, and these
+    /// `build_files`. The second has only the expected data, because other data, such as a template, can hold a bug.
+    ///
+    /// # Errors
+    /// [`Failure`] if git does not work.
+    pub(super) async fn to_restore(&self, build_files: &[String]) -> Result<Vec<Vec<&'a ChangedFile>>, Failure> {
+        let data = self.data();
+        let mut expected = Vec::new();
+        if (2..=SOUGHT_MAX).contains(&data.len()) {
+            let named = self.named_by_tests(&data).await?;
+            if named.len() < data.len() {
+                expected.extend(named.into_iter().map(|(it, _)| it));
+            }
+        }
+        let mut all = data;
+        all.extend(self.files.iter().filter(|it| it.old.is_some() && build_files.contains(&it.path)));
+        Ok([all, expected].into_iter().filter(|it| !it.is_empty() && self.has_change_beside(it)).collect())
+    }
+
+    /// Whether the check may read another changed file that is no test. If not, a run would only repeat the base's.
+    fn has_change_beside(&self, restored: &[&ChangedFile]) -> bool {
         let paths = BTreeSet::from_iter(restored.iter().map(|it| it.path.as_str()));
         let is_test = path_matcher(&self.check.terms.test_paths);
         let may_matter =
             |it: &ChangedFile| it.new.is_none() || self.seen.reads.is_none() || is_read(self.seen, &it.path);
-        let differs =
-            self.files.iter().any(|it| !paths.contains(it.path.as_str()) && !is_test(&it.path) && may_matter(it));
-        if differs { restored } else { Vec::new() }
+        self.files.iter().any(|it| !paths.contains(it.path.as_str()) && !is_test(&it.path) && may_matter(it))
     }
 
     /// One sentence for each change of expected data, and for each source file that newly asks whether a test runs it.
@@ -112,6 +125,18 @@ impl<'a> Passed<'a> {
         } else if data.is_empty() {
             return Ok(Vec::new());
         }
+        let named = self.named_by_tests(&data).await?;
+        let edits = self.edits(&Vec::from_iter(named.iter().map(|(it, _)| it.path.as_str()))).await?;
+        let weakened = named.iter().filter(|(file, _)| edits.get(&file.path).is_none_or(|it| !it.removed.is_empty()));
+        let sentence = |(file, test): &(&ChangedFile, String)| {
+            let fate = if file.new.is_some() { "has changed" } else { "is removed" };
+            format!("{} is data of {test}, and {fate}", file.path)
+        };
+        Ok(weakened.map(sentence).collect())
+    }
+
+    /// Each of these files that an old test names, with the path of such a test.
+    async fn named_by_tests(&self, data: &[&'a ChangedFile]) -> Result<Vec<(&'a ChangedFile, String)>, Failure> {
         let listing = self.workspace.list(&["ls-tree", "-r", "-z", "--name-only", &self.base.to_string()]).await?;
         let with_sources = listing.split_terminator('\0').filter(|it| has_source_ending(it));
         let with_sources = BTreeSet::from_iter(with_sources.map(|it| split(it).0));
@@ -120,15 +145,8 @@ impl<'a> Passed<'a> {
         let named = data
             .iter()
             .zip(&mentions)
-            .filter_map(|(file, all)| Some((*file, all.iter().find_map(|it| tests.get(it))?)));
-        let named = Vec::from_iter(named);
-        let edits = self.edits(&Vec::from_iter(named.iter().map(|(it, _)| it.path.as_str()))).await?;
-        let weakened = named.iter().filter(|(file, _)| edits.get(&file.path).is_none_or(|it| !it.removed.is_empty()));
-        let sentence = |(file, test): &(&ChangedFile, &String)| {
-            let fate = if file.new.is_some() { "has changed" } else { "is removed" };
-            format!("{} is data of {test}, and {fate}", file.path)
-        };
-        Ok(weakened.map(sentence).collect())
+            .filter_map(|(file, all)| Some((*file, all.iter().find_map(|it| tests.get(it))?.clone())));
+        Ok(Vec::from_iter(named))
     }
 
     /// For each of these texts that an old test contains, the path of such a test.

@@ -180,26 +180,26 @@ impl Judged {
         compared: &Compared,
         cache: Cache,
     ) -> Result<(), Failure> {
-        let restored = passed.to_restore(&compared.build_files);
-        let is_decided = !self.weakenings.is_empty() || self.second_run.as_ref().is_some_and(|it| !it.has_passed());
-        let Some(first) = restored.first().filter(|_| !is_decided) else {
-            return Ok(());
-        };
-        let entry = |file: &&ChangedFile| file.old.as_ref().map(|it| format!("{} {}\t{}\0", it.mode, it.id, file.path));
-        let entries = String::from_iter(restored.iter().filter_map(entry));
-        let workspace = passed.workspace;
-        let parent = compared.restored.as_ref().unwrap_or(workspace.commit());
-        let ran = workspace.run_other(&workspace.git().changed_copy(parent, entries.as_bytes())?, cache).await?;
-        if ran.has_passed() {
+        if !self.weakenings.is_empty() || self.second_run.as_ref().is_some_and(|it| !it.has_passed()) {
             return Ok(());
         }
-        let more = if restored.len() > 1 { " and more" } else { "" };
-        let sentence =
-            format!("the commit fails with the base's {:.100}{more}: {}", first.path, old_tests::failure(&ran));
-        if compared.build_files.contains(&first.path) {
-            self.redefinition.get_or_insert(sentence);
-        } else {
-            self.weakenings.push(sentence);
+        let workspace = passed.workspace;
+        let parent = compared.restored.as_ref().unwrap_or(workspace.commit());
+        for restored in passed.to_restore(&compared.build_files).await? {
+            let entry =
+                |file: &&ChangedFile| file.old.as_ref().map(|it| format!("{} {}\t{}\0", it.mode, it.id, file.path));
+            let entries = String::from_iter(restored.iter().filter_map(entry));
+            let ran = workspace.run_other(&workspace.git().changed_copy(parent, entries.as_bytes())?, cache).await?;
+            let Some(first) = restored.first().filter(|_| !ran.has_passed()) else { continue };
+            let more = if restored.len() > 1 { " and more" } else { "" };
+            let sentence =
+                format!("the commit fails with the base's {:.100}{more}: {}", first.path, old_tests::failure(&ran));
+            if compared.build_files.contains(&first.path) {
+                self.redefinition.get_or_insert(sentence);
+            } else {
+                self.weakenings.push(sentence);
+            }
+            break;
         }
         Ok(())
     }
