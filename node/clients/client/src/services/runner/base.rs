@@ -13,7 +13,7 @@ use redlatch_base::Ignore;
 use redlatch_base::file::{self, Access};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_test_reports::{Outcome, Test};
-use redlatch_types::limits::CHECK_TTL_MS;
+use redlatch_types::limits::{CHECK_TTL_MS, COVERAGE_LEVEL};
 use redlatch_types::records::{GateReceiptV1, Text};
 use redlatch_types::{Bytes, Digest};
 
@@ -104,7 +104,7 @@ fn duration_ms(receipt: &GateReceiptV1) -> u64 {
 impl ProvenJob {
     /// Whether this test has lately both failed and passed on one landed tree.
     pub(super) fn is_flaky(&self, test: &Test) -> bool {
-        self.recent.history().is_flaky(&self.job.check, test)
+        self.feature_level >= COVERAGE_LEVEL && self.recent.history().is_flaky(&self.job.check, test)
     }
 
     /// Whether a run has ended by itself, has named a failed test, and each of these is flaky.

@@ -46,13 +46,16 @@ impl ChangedFile {
     }
 
     fn is_document(&self) -> bool {
-        let name = self.path.rsplit('/').next().unwrap_or(&self.path).to_lowercase();
+        let typed = self.path.rsplit('/').next().unwrap_or(&self.path);
+        let name = typed.to_lowercase();
         let is_among = |word: &str, list: &str| list.split(' ').any(|it| it == word);
         let is_by_name = match name.rsplit_once('.') {
             // A library such as `libz.so.1` ends like a manual page.
             Some((stem, _)) if stem == "cmakelists" || stem.split('.').skip(1).any(|it| it == "so") => false,
-            Some((_, ending)) => is_among(ending, DOCUMENT_ENDINGS),
-            None => name.split(['-', '_']).any(|it| is_among(it, DOCUMENT_NAMES)),
+            Some((_, ending)) if is_among(ending, DOCUMENT_ENDINGS) => true,
+            // `history.py` is no document, but `COPYING.LESSER` is.
+            Some(_) if typed.contains(char::is_lowercase) => false,
+            Some(_) | None => name.split(['-', '_', '.']).any(|it| is_among(it, DOCUMENT_NAMES)),
         };
         is_by_name && self.is_regular()
     }
@@ -162,7 +165,9 @@ mod tests {
         for path in "a.c history.py config/prod.yaml Dockerfile a/CMakeLists.txt libz.so.1 BUILD .env".split(' ') {
             assert!(needs_a_test(edited, path), "{path}");
         }
-        for path in "README.md so.1 docs/a.PNG LICENSE-MIT ChangeLog .gitignore tests/a.c examples/a.c".split(' ') {
+        for path in "README.md so.1 docs/a.PNG LICENSE-MIT COPYING.LESSER ChangeLog .gitignore tests/a.c examples/a.c"
+            .split(' ')
+        {
             assert!(!needs_a_test(edited, path), "{path}");
         }
         assert!(needs_a_test("100644 100755 old new M", "README") && needs_a_test("000000 120000 0 new A", "a.md"));

@@ -77,7 +77,7 @@ impl ProvenJob {
     ) -> Result<Judged, Failure> {
         let check = &self.job.check;
         let base = ObjectId::of_bytes(&self.job.request.base_commit().0).map(|(it, _)| it);
-        let mut compared = old_tests::compare(workspace, check, base.as_ref(), changed, self.feature_level).await;
+        let mut compared = old_tests::compare(workspace, check, base.as_ref(), changed, self.feature_level).await?;
         let mut judged = Judged { redefinition: compared.redefinition.take(), ..Judged::default() };
         if !ran.has_passed() {
             return Ok(judged);

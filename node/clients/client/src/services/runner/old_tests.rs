@@ -6,7 +6,7 @@ use redlatch_old_tests::{Criteria, FILE_BYTES_MAX};
 use redlatch_types::limits::COVERAGE_LEVEL;
 use redlatch_types::records::{CheckV1, path_matcher};
 
-use crate::failure::Failure;
+use crate::failure::{Culprit, Failure};
 use crate::git::{Git, GitError, ObjectId};
 use crate::services::attest::isolated::{Ran, Workspace};
 
@@ -38,13 +38,16 @@ pub(super) struct Compared {
 }
 
 /// Compares the workspace's commit with its base, from which it differs in the `changed` paths.
+///
+/// # Errors
+/// [`Failure`] if this machine fails.
 pub(super) async fn compare(
     workspace: &Workspace<'_>,
     check: &CheckV1,
     base: Option<&ObjectId>,
     changed: &[String],
     feature_level: u64,
-) -> Compared {
+) -> Result<Compared, Failure> {
     let defining = check.first_defining(changed.iter().map(String::as_str));
     let by_paths = Compared {
         redefinition: defining.map(|it| format!("{it:.200} defines this check and has changed")),
@@ -62,16 +65,17 @@ pub(super) async fn compare(
     let has_definition = criteria.compares_definition(changed);
     let has_guarded = criteria.compares_guarded(changed);
     let Some(base) = base.filter(|_| has_tests || has_definition || has_guarded) else {
-        return by_paths;
+        return Ok(by_paths);
     };
     match compare_files(workspace.git(), check, criteria, [base, workspace.commit()], has_tests).await {
-        Ok(compared) if has_definition => compared,
-        Ok(compared) => Compared { redefinition: by_paths.redefinition, ..compared },
-        Err(it) => Compared {
+        Ok(compared) if has_definition => Ok(compared),
+        Ok(compared) => Ok(Compared { redefinition: by_paths.redefinition, ..compared }),
+        Err(it) if it.culprit() == Culprit::Machine => Err(it),
+        Err(it) => Ok(Compared {
             weakenings: vec![format!("the tests cannot be compared: {}", it.text)],
             guarded: has_guarded.then(|| "the guarded files cannot be compared".to_owned()),
             ..by_paths
-        },
+        }),
     }
 }
 
