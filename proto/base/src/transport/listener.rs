@@ -136,11 +136,9 @@ pub async fn serve(
     let config = verify::server_config(&credentials, admission, pin_suffices)
         .map_err(|error| TransportError::Stopped(error.to_string()))?;
     let (drain, draining) = oneshot::channel::<()>();
-    let services = Services {
-        routes,
-        limiter: CallLimiter::new(limits.calls_per_caller_max),
-        draining: draining.map(drop).boxed().shared(),
-    };
+    let draining = draining.map(drop).boxed().shared();
+    let services =
+        Services { routes, limiter: CallLimiter::new(limits.calls_per_caller_max), draining: draining.clone() };
     let (hand_over, connections) = ready_connections();
     // On the RED line, all other roles get a second server with its own queue. Otherwise there is only one queue.
     let (hand_over_others, others) = match pin_suffices {
@@ -163,6 +161,7 @@ pub async fn serve(
             deadline: limits.handshake_deadline,
             hand_over,
             hand_over_others,
+            draining,
         };
         let accept = || accept(&tcp, limits.low_priority);
         let accepting = accept_forever(accept, |stream, peer| handshaker.open(stream, peer));
@@ -186,13 +185,15 @@ pub async fn serve(
     }
 }
 
+/// Resolves when the listener stops.
+type Draining = Shared<BoxFuture<'static, ()>>;
+
 /// What all connections of a listener share.
 #[derive(Clone)]
 struct Services {
     routes: Routes,
     limiter: CallLimiter,
-    /// Resolves when the listener stops.
-    draining: Shared<BoxFuture<'static, ()>>,
+    draining: Draining,
 }
 
 impl Services {
@@ -297,6 +298,7 @@ struct Handshaker {
     hand_over: mpsc::Sender<Connection>,
     /// On the RED line, the queue for all connections except the sentinel's.
     hand_over_others: mpsc::Sender<Connection>,
+    draining: Draining,
 }
 
 impl Handshaker {
@@ -311,6 +313,7 @@ impl Handshaker {
         let credentials = self.credentials.clone();
         let own_validity = credentials.validity();
         let pin_suffices = self.pin_suffices;
+        let while_silent = Some(self.draining.clone());
         world::spawn(async move {
             let mut evicted = evicted;
             let accepted = tokio::select! {
@@ -349,6 +352,7 @@ impl Handshaker {
                             identity,
                             expires_at_ms: leaf.validity().expires_at_ms,
                             tls: Expiring::new(tls, Some(expiring::until_closed(credentials, leaf, closes_at_ms))),
+                            while_silent,
                             _slot: slot,
                         })
                         .await,
@@ -414,6 +418,9 @@ struct Connection {
     identity: PeerIdentity,
     /// The expiry of the peer's certificate.
     expires_at_ms: u64,
+    /// Ends the connection, until the peer has sent its first byte. A client that gives up its call during the handshake
+    /// leaves such a connection, and a stopping server would wait for it.
+    while_silent: Option<Draining>,
     _slot: ConnectionSlot,
 }
 
@@ -445,7 +452,14 @@ impl Connected for Connection {
 
 impl AsyncRead for Connection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.tls).poll_read(cx, buf)
+        let read = Pin::new(&mut self.tls).poll_read(cx, buf);
+        if read.is_ready() {
+            self.while_silent = None;
+        } else if self.while_silent.as_mut().is_some_and(|it| it.poll_unpin(cx).is_ready()) {
+            self.while_silent = None;
+            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+        }
+        read
     }
 }
 

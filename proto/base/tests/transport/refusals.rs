@@ -21,6 +21,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 use tonic::Status;
 
 use crate::certificate_cases::{AcceptAnyCertificate, EMPTY_SETTINGS, PREFACE, provider};
@@ -74,9 +75,8 @@ fn client_params(name: &str) -> CertificateParams {
     leaf(vec![uri(peer(Role::Client, name))])
 }
 
-/// Connects with bare TLS, and sends [`EARLY_BYTES`] right after the client's half of the handshake. Returns the error
-/// that ends the connection.
-async fn error_after_early_data(address: SocketAddr, certificate: Option<&ClientCertificate>) -> io::Error {
+/// Connects with bare TLS.
+async fn connect(address: SocketAddr, certificate: Option<&ClientCertificate>) -> io::Result<TlsStream<TcpStream>> {
     let builder = rustls::ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .expect("a version")
@@ -89,8 +89,24 @@ async fn error_after_early_data(address: SocketAddr, certificate: Option<&Client
     config.alpn_protocols = vec![b"h2".to_vec()];
     let tcp = TcpStream::connect(address).await.expect("the connection must succeed");
     let name = ServerName::try_from("n1").expect("a name");
-    let connector = TlsConnector::from(Arc::new(config));
-    let mut tls = match connector.connect(name, tcp).await {
+    TlsConnector::from(Arc::new(config)).connect(name, tcp).await
+}
+
+#[tokio::test]
+async fn a_client_that_never_speaks_does_not_delay_shutdown() {
+    let root = Authority::root();
+    let files = Files::with_key(&root, &peer(Role::Node, "n1"), &key());
+    let limits = Limits { drain: std::time::Duration::from_secs(600), ..Limits::default() };
+    let running = TestServer::start(&files.load(), &[Role::Client], limits).await;
+    let certificate = client_certificate(&root, &client_params("a"));
+    let mut silent = connect(running.address, Some(&certificate)).await.expect("accepted");
+    silent.read_u8().await.expect("the server must send its settings");
+    running.begin_stop().await.expect("the task must not panic").expect("the server must stop cleanly");
+}
+
+/// Sends [`EARLY_BYTES`] right after the client's half of the handshake. Returns the error that ends the connection.
+async fn error_after_early_data(address: SocketAddr, certificate: Option<&ClientCertificate>) -> io::Error {
+    let mut tls = match connect(address, certificate).await {
         Ok(tls) => tls,
         Err(error) => return error,
     };
