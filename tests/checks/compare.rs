@@ -47,7 +47,7 @@ fn agrees_with_a_landing() {
     let folder = StateFolder::new("compare");
     let clone = project(&folder);
     let running = dev(&clone, &["--repo", ".", CHECK], &[]);
-    let changes: [(&str, i32, &[&str]); 10] = [
+    let changes: [(&str, i32, &[&str]); 11] = [
         ("echo 1 >notes.md", 0, &[]),
         ("echo 1 >unread", ASKS, &["untested"]),
         ("echo 1 >AGENTS.md", ASKS, &["guarded"]),
@@ -57,7 +57,8 @@ fn agrees_with_a_landing() {
         ("echo tests/code.test >skipped", ASKS, &["test_lost"]),
         ("echo true >>check.sh", ASKS, &["check_changed"]),
         ("seq 300000 >large.txt", ASKS, &["too_large"]),
-        ("ln -s /etc/passwd link", REFUSED, &["untested", "rejected"]),
+        ("ln -s /etc/passwd link", ASKS, &["untested", "rejected"]),
+        ("ln -s /etc/passwd tests/link", REFUSED, &["rejected"]),
     ];
     for (change, code, causes) in changes {
         Answer::of(Command::new("sh").args(["-c", change]).current_dir(&clone.folder)).assert_exit(0, &[]);
@@ -69,7 +70,7 @@ fn agrees_with_a_landing() {
             let queue = clone.json("operator", "queue");
             clone.run(&format!("queue remove {}", queue["entries"][0]["request"].as_str().expect("a request")));
         } else {
-            clone.run("land").assert_exit(code, &[]);
+            clone.landing("", "landing commit").assert_exit(code, &[]);
         }
         clone.git(&format!("reset -q --hard {}", clone.landed("main")));
     }

@@ -82,7 +82,8 @@ fn persons_decide_what_a_pass_does_not_cover() {
     clone.commit("extras.py", "no Python\n");
     compared(&clone, &["--check=make test", "--setup=", "--exempt=extras.*"]).assert_exit(0, &[]);
     compared(&clone, &["--check=make test", "--setup=cp extras.py copy"]).assert_exit(0, &[]);
-    compared(&clone, &["--check=cat *.py", "--setup="]).assert_exit(ASKS, &["so nothing has tested extras.py"]);
+    let silent = compared(&clone, &["--check=cat *.py", "--setup="]).json();
+    assert_eq!(silent["reasons"][0]["text"], "no test has reported a pass, so nothing has tested extras.py");
 }
 
 #[test]

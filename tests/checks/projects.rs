@@ -120,7 +120,7 @@ jobs:
     clone.run("land").assert_exit(REFUSED, &["its base passes"]);
 
     let operator = |line: &str| Answer::of(&mut clone.command("operator", line));
-    let tried = [&notes[..], &["trying the check", "sees only its exit code"]].concat();
+    let tried = [&notes[..], &["trying the check", "Persons decide each change of code"]].concat();
     operator("propose check second").assert_exit(0, &tried);
     operator("propose check third --no-try").assert_exit(0, &["going on without a trial", "--setup-host"]);
     let gated = clone.organism.join("repositories/demo.git");

@@ -542,7 +542,9 @@ impl Client {
         let enrolled = subjects.iter().find(|it| it.public_key == public && it.revoked_at_optional.is_none());
         let subject = enrolled.cloned().ok_or_else(|| {
             let path = self.config.signing_key.display();
-            Failure::new(ExitCode::Refused, format!("no subject is enrolled with the key in {path}"))
+            let revoked = subjects.iter().find(|it| it.public_key == public);
+            let cause = revoked.map(|it| format!(", because {} is revoked", it.subject_id)).unwrap_or_default();
+            Failure::new(ExitCode::Refused, format!("no subject is enrolled with the key in {path}{cause}"))
                 .hint("set `signing_key` to the key of an enrolled subject")
         })?;
         let ingress = self.ingress;

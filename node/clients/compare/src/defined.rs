@@ -114,7 +114,7 @@ fn joined(predictions: Vec<Prediction>, is_tested: bool) -> Option<Prediction> {
         whole.log.push_str(&next.log);
     }
     whole.reasons.retain(|it| !(is_tested && is_untested(it)));
-    whole.verdict = whole.reasons.iter().map(|it| it.cause.fate()).max().unwrap_or(Fate::Alone);
+    whole.verdict = Fate::of(&whole.reasons);
     Some(whole)
 }
 

@@ -85,7 +85,7 @@ impl<'a> Predictor<'a> {
             base: base.to_string(),
             commit: head.to_string(),
             subject: self.repository.subject(head)?,
-            verdict: end.reasons.iter().map(|it| it.cause.fate()).max().unwrap_or(Fate::Alone),
+            verdict: Fate::of(&end.reasons),
             setup: first.check.terms.setup_optional.as_ref().map(ToString::to_string).unwrap_or_default(),
             check: first.check.command.to_string(),
             findings: end.findings,

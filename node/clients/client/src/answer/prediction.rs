@@ -102,6 +102,15 @@ pub struct ReasonCount {
     pub commits: Decimal,
 }
 
+impl Fate {
+    /// What these reasons make of a change. If persons decide anyway, the verifiers only advise them.
+    pub fn of(reasons: &[Reason]) -> Fate {
+        let is_for_persons = reasons.iter().any(|it| it.cause.fate() == Fate::Ask);
+        let binding = reasons.iter().filter(|it| !is_for_persons || it.cause != ReasonCause::Rejected);
+        binding.map(|it| it.cause.fate()).max().unwrap_or(Fate::Alone)
+    }
+}
+
 impl ReasonCause {
     /// What such a reason makes of a change.
     pub fn fate(self) -> Fate {
