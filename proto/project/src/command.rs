@@ -1,7 +1,7 @@
 //! Tells what a command of a job does: whether it installs, builds, tests, or cannot run in a sandbox.
 //!
 //! The names in a command give the first answer. If the command starts a script of the repository, a target of its
-//! Makefile or a script of its `package.json`, the commands *behind* it correct that answer.
+//! Makefile, a script of its `package.json` or a task of Poe, the commands *behind* it correct that answer.
 
 use crate::ecosystem::Files;
 use crate::outcome::Reason;
@@ -291,6 +291,11 @@ impl Command {
                 let is_program = scripts.is_empty() && tasks.first().is_some_and(|it| has_word(TEST_PROGRAMS, it));
                 if is_program { vec![tasks.join(" ")] } else { scripts }
             }
+            "poe" => {
+                let project: toml::Table = read("pyproject.toml").parse().unwrap_or_default();
+                let task = |name: &&str| project.get("tool")?.get("poe")?.get("tasks")?.get(name);
+                tasks.first().and_then(task).map(poe_scripts).unwrap_or_default()
+            }
             "make" | "gmake" => {
                 let mut scripts = Vec::new();
                 let mut is_wanted = false;
@@ -311,6 +316,19 @@ impl Command {
                     |it: &String| self.path().ends_with(".sh") || it.lines().take(1).any(|it| has_part("sh bash", it));
                 Vec::from_iter(Some(read(self.path())).filter(is_shell))
             }
+        }
+    }
+}
+
+/// The commands of a task of Poe. In a sequence, a text names another task.
+fn poe_scripts(task: &toml::Value) -> Vec<String> {
+    let text = |key| task.get(key).and_then(toml::Value::as_str);
+    let step = |it: &toml::Value| it.as_str().map_or_else(|| poe_scripts(it), |name| vec![format!("poe {name}")]);
+    match task.get("sequence").unwrap_or(task).as_array() {
+        Some(steps) => steps.iter().flat_map(step).collect(),
+        None => {
+            let command = task.as_str().or(text("cmd")).or(text("shell")).map(str::to_owned);
+            Vec::from_iter(command.or_else(|| Some(format!("poe {}", text("ref")?))))
         }
     }
 }

@@ -80,7 +80,10 @@ impl Project {
             (oddity, lacks, is_special, !name.contains("test"), plan.obstacles.len(), Reverse(plan.tests))
         });
         let Some((job, plan)) = best else {
-            omissions.extend(plans.into_iter().flat_map(|(_, plan)| plan.obstacles));
+            for (job, plan) in plans {
+                let unknown = plan.obstacles.is_empty().then(|| Omission::new(&job.origin.job, Reason::NoKnownTest));
+                omissions.extend(plan.obstacles.into_iter().chain(unknown));
+            }
             return Project { commands: files.commands(), origin: None, omissions: sorted(omissions) };
         };
         // Another row of the same job counts too, if it runs other commands, as a shard does.

@@ -63,6 +63,8 @@ pub enum Reason {
     NoTest,
     /// The command follows the tests, and is no build.
     AfterTests,
+    /// No command of the job is known to run tests.
+    NoKnownTest,
     /// The job also tests, but only one job is taken.
     OtherJob,
 }

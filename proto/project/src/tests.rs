@@ -300,3 +300,12 @@ fn a_variable_for_later_steps_keeps_the_folder_of_its_step() {
     let job = "steps: [{run: echo LIB=$PWD/lib >> $GITHUB_ENV, working-directory: api}, run: make test]";
     assert_eq!(commands(&with_job(job, &[])).1, "export LIB=${PWD}/api/lib && make test");
 }
+
+#[test]
+fn finds_the_tests_behind_a_task_of_poe_and_otherwise_names_the_job() {
+    let tasks =
+        "[tool.poe.tasks]\nunit = 'pytest'\ncheck = ['all']\nall.sequence = [{ ref = 'unit' }]\nverify.cmd = 'true'";
+    let with_task = |name| with_scripts(&[&format!("uv run poe {name}")], &[("pyproject.toml", tasks)]);
+    assert!(commands(&with_task("check")).1.ends_with("poe check"), "{:?}", with_task("check"));
+    assert_eq!(omissions(&with_task("verify")), [(Reason::NoKnownTest, "test")]);
+}

@@ -214,6 +214,7 @@ fn describe(omissions: &[Omission]) -> String {
         Reason::MayFail => "left out, because the job ignores its failure",
         Reason::NoTest => "left out, because it runs no tests",
         Reason::AfterTests => "left out, because it follows the tests and builds nothing",
+        Reason::NoKnownTest => "jobs in which redlatch recognises no test",
         Reason::OtherJob => "other jobs with tests, for which redlatch propose check can add a check",
     });
     let shorten = |omission: &Omission| {

@@ -72,6 +72,7 @@ async fn run_checks(
         let command = check.command.to_string();
         let setup = check.terms.setup_optional.as_ref().map(ToString::to_string).unwrap_or_default();
         let mut predictor = Predictor::new(repository, Some(command.as_str()), Some(setup.as_str()))?;
+        predictor.are_in_force = true;
         let mut first = predictor.check_of(base)?;
         first.check = check;
         hide(&mut first.sandbox, secrets)?;

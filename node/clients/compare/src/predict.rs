@@ -19,6 +19,8 @@ pub(crate) struct Predictor<'a> {
     cache: Cache,
     /// The lines that have last described the check.
     described: Vec<String>,
+    /// Whether the checks are an organism's own, which have had their trial.
+    pub(crate) are_in_force: bool,
 }
 
 impl<'a> Predictor<'a> {
@@ -28,7 +30,14 @@ impl<'a> Predictor<'a> {
         check: Option<&'a str>,
         setup: Option<&'a str>,
     ) -> Result<Predictor<'a>, Failure> {
-        Ok(Predictor { repository, check, setup, cache: Cache::of_account()?, described: Vec::new() })
+        Ok(Predictor {
+            repository,
+            check,
+            setup,
+            cache: Cache::of_account()?,
+            described: Vec::new(),
+            are_in_force: false,
+        })
     }
 
     /// The check that a new organism would get on `base`.
@@ -58,7 +67,11 @@ impl<'a> Predictor<'a> {
         let repo = &self.repository.path;
         let sandbox = sandbox::open(first.sandbox.clone(), &[], &self.cache.folder)?;
         let reports = &self.cache.reports(&first.sandbox)?;
-        let mut end = Box::pin(DryRun { check: &first.check, repo, base, commit, reports }.run(&*sandbox)).await?;
+        let mut end = Box::pin(
+            DryRun { check: &first.check, repo, base, commit, reports, learns_hosts: !self.are_in_force }
+                .run(&*sandbox),
+        )
+        .await?;
         end.reasons.extend(verifiers::objections(repo, base, commit).await?);
         Ok(end)
     }

@@ -37,6 +37,8 @@ pub struct DryRun<'a> {
     /// The folder that keeps the tests of passed runs and the hosts of setups, so that a base need not run again. It
     /// must belong to one configuration of the sandbox.
     pub reports: &'a Path,
+    /// Whether a setup without hosts gets those that it uses on the base, as it would in a trial.
+    pub learns_hosts: bool,
 }
 
 /// What a dry run has found.
@@ -61,7 +63,9 @@ impl DryRun<'_> {
         let attest = job.attest(&self.commit.to_string());
         let mut workspace = job.workspace(sandbox, &attest, Some(base.clone()))?;
         workspace.test_protection = self.check.options.protection;
-        if let Some(log) = Box::pin(workspace.recall_or_learn_hosts(self.base, self.reports)).await? {
+        if self.learns_hosts
+            && let Some(log) = Box::pin(workspace.recall_or_learn_hosts(self.base, self.reports)).await?
+        {
             return Err(without_verdict("the setup fails on the base", &log));
         }
         let kept = fs::read_to_string(self.report_file(base)?).ok().and_then(|it| Report::from_list(&it));
