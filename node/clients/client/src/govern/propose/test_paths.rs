@@ -4,9 +4,11 @@
 ///
 /// `*Test.java` is left out on purpose: patterns ignore letter case, so it would match `Contest.java`. A folder `spec`
 /// can also hold a written specification, so only the source files in that folder are listed.
-const USUAL: [&str; 61] = [
+const USUAL: [&str; 63] = [
     "**/test",
     "**/tests",
+    "**/*_test/**",
+    "**/*_tests/**",
     "**/testdata",
     "**/test_data",
     "**/test-data",
@@ -82,7 +84,7 @@ mod tests {
     #[test]
     fn the_usual_test_paths_cover_tests_and_no_sources() {
         let is_test = path_matcher(&USUAL.map(Text::lossy));
-        let tests = "tests/data/a.json app/tests.py a/b/test_x.py test.js web/src/a.test.tsx a/b.spec.ts \
+        let tests = "api_test/main.c tests/data/a.json app/tests.py a/b/test_x.py test.js web/src/a.test.tsx a/b.spec.ts \
             src/__snapshots__/a.js.snap crates/a/tests/it.rs src/a/tests.rs x/a_test.go x/testdata/in.txt \
             fixtures/a.env spec/fixtures/a.yml core/src/test/java/ATest.java lib/src/integrationTest/kotlin/A.kt";
         for path in tests.split(' ') {

@@ -17,7 +17,7 @@ use crate::services::source_files::has_source_ending;
 /// Most data files or numbers for which the old tests are searched.
 const SOUGHT_MAX: usize = 200;
 /// What code contains if it asks whether a test runs it. A line must have all parts of an entry.
-const TEST_PROBES: [&[&str]; 13] = [
+const TEST_PROBES: [&[&str]; 17] = [
     &["sys.modules", "unittest"],
     &["sys.modules", "pytest"],
     &["PYTEST_CURRENT_TEST"],
@@ -25,6 +25,10 @@ const TEST_PROBES: [&[&str]; 13] = [
     &["env.VITEST"],
     &["NODE_TEST_CONTEXT"],
     &["NODE_ENV", "test"],
+    &["typeof", ".it ", "global"],
+    &["typeof it ", "function"],
+    &["typeof", "describe ", "function"],
+    &["typeof jest"],
     &["cfg!(test)"],
     &["cfg(not(test))"],
     &["testing.Testing()"],
@@ -297,6 +301,7 @@ mod tests {
 
     #[test]
     fn only_a_further_probe_counts() {
+        assert!(edit("", "if (typeof global.it === 'function') return;").adds_a_probe());
         let probe = "if 'unittest' in sys.modules:";
         assert!(edit("", probe).adds_a_probe() && !edit(probe, &format!("  {probe}")).adds_a_probe());
     }
