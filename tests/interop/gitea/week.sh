@@ -14,7 +14,8 @@ a_short_week_breaks_no_promise() {
 
 # SWEEP_CASE chooses other cases: those whose names contain it. SWEEP_CASES and SWEEP_SEED choose a sample of them.
 a_sample_of_the_sweep_breaks_no_promise() {
-    local name names=('emptied gate forge/HEAD' 'approval killed-late gate git push 1')
+    local name names=('emptied gate forge/HEAD' 'approval killed-late gate git push 1'
+        'approval timed-out runner git config 1')
     if [ -n "${SWEEP_CASE:-}" ]; then names=("$SWEEP_CASE"); fi
     api team POST user/repos '{"name":"sweep","private":true}' >"$work/answer"
     redlatch chaos --sweep ${SWEEP_CASES:+"$SWEEP_CASES"} --seed "${SWEEP_SEED:-1}" "${names[@]/#/--case=}" \

@@ -41,6 +41,7 @@ use crate::environment::{self, blocking};
 
 pub(crate) use incomplete::FETCH_OBJECTS;
 use open_calls::OPEN_CALLS;
+pub(crate) use open_calls::as_caller;
 pub use open_calls::report_slow_calls;
 pub use reason::{lines, reason};
 pub use transport::{Obstacle, obstacle, settings_around_caller};

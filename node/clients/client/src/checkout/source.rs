@@ -5,13 +5,12 @@
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 
 use redlatch_base::text::pasted_id;
 
 use crate::escape;
 use crate::failure::Failure;
-use crate::git::{Git, GitError, ObjectFormat, ObjectId, full_ref};
+use crate::git::{Git, GitError, ObjectFormat, ObjectId, as_caller, full_ref};
 use crate::progress::{Progress, Reporter};
 
 /// The folder of a repository on this machine. `None` for a remote repository, and for a folder that does not exist.
@@ -73,7 +72,7 @@ fn is_callers_clone(git: &Git) -> Result<bool, GitError> {
     let ask_for_git_dir = ["rev-parse", "--path-format=absolute", "--git-common-dir"];
     // Ask plain git for the repository of the current folder. Git refuses a folder that belongs to another user, unless
     // the caller has declared it safe.
-    let callers_git_dir = Command::new("git").args(ask_for_git_dir).stdin(Stdio::null()).output();
+    let callers_git_dir = as_caller(&ask_for_git_dir);
     let repo_git_dir = git.run(&ask_for_git_dir)?;
     Ok(callers_git_dir.is_ok_and(|it| it.stdout == repo_git_dir))
 }

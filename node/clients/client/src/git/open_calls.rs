@@ -2,11 +2,15 @@
 //! history does, so it is not killed. But work waits for it, so a service reports it.
 
 use std::collections::BTreeMap;
+use std::io;
+use std::process::{Command, Output, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use redlatch_base::routine::{Plan, Routines};
 use redlatch_base::world::Monotonic;
+
+use crate::environment::blocking;
 
 const PLAN: Plan = Plan { patience: Duration::ZERO, ..Plan::new("git", "") };
 const USUAL_TIME_MAX: Duration = Duration::from_secs(60);
@@ -45,6 +49,12 @@ impl OpenCalls {
             None => Ok(()),
         }
     }
+}
+
+/// Runs plain git in the caller's folder, with the caller's unchanged environment. The first argument is the subcommand.
+pub(crate) fn as_caller(arguments: &[&str]) -> io::Result<Output> {
+    let subcommand = arguments.first().copied().unwrap_or_default().to_owned();
+    OPEN_CALLS.during(subcommand, || blocking(|| Command::new("git").args(arguments).stdin(Stdio::null()).output()))
 }
 
 /// Runs the routine that is overdue while a git call takes unusually long. It needs a task of its own, because a call

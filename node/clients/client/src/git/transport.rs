@@ -8,10 +8,10 @@
 
 use std::ffi::OsString;
 use std::fmt;
-use std::process::{Command, Stdio};
 
 use redlatch_base::exit::ExitCode;
 
+use super::open_calls::as_caller;
 use super::reason::{NO_REMOTE_ANSWER, lines};
 use crate::environment;
 
@@ -87,7 +87,7 @@ const CONNECTION_KEYS: [&str; 7] =
 /// A call in another repository needs the variables, because git would not read these settings there. This function
 /// runs git with the caller's unchanged environment, so that git's check of the repository's owner applies.
 pub fn settings_around_caller() -> Vec<(String, String)> {
-    let listed = Command::new("git").args(["config", "--list", "-z", "--show-scope"]).stdin(Stdio::null()).output();
+    let listed = as_caller(&["config", "--list", "-z", "--show-scope"]);
     let listed = listed.map_or(Vec::new(), |output| output.stdout);
     let caller_count = environment::text("GIT_CONFIG_COUNT").and_then(|count| count.parse().ok());
     as_variables(&String::from_utf8_lossy(&listed), caller_count.unwrap_or(0))
