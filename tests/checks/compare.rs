@@ -134,6 +134,28 @@ fn the_next_command_uses_the_kept_tests_of_its_base() {
 }
 
 #[test]
+fn a_lost_registry_is_no_verdict_although_the_base_has_its_setup_in_the_cache() {
+    let folder = StateFolder::new("compare-outage");
+    let clone = project(&folder);
+    let base = clone.commit("requirements.txt", "six==1\n");
+    let registry = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let url = format!("http://{}/", registry.local_addr().expect("an address"));
+    // It answers only for the base's version.
+    thread::spawn(move || {
+        for mut stream in registry.incoming().flatten() {
+            let lines = std::io::BufRead::lines(std::io::BufReader::new(&stream)).map_while(Result::ok);
+            if String::from_iter(lines.take_while(|it| !it.is_empty())).contains("six==1") {
+                stream.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").ignore("the setup notices");
+            }
+        }
+    });
+    clone.commit("requirements.txt", "six==2\n");
+    let setup = "--setup=curl -fsS $PIP_INDEX_URL$(cat requirements.txt)";
+    let answer = Answer::of(compare(&clone, &[CHECK, setup, &base]).env("PIP_INDEX_URL", url));
+    answer.assert_exit(UNAVAILABLE, &["a host of the setup has not answered"]);
+}
+
+#[test]
 fn annotates_for_github_and_gitlab() {
     let folder = StateFolder::new("compare-forges");
     let clone = project(&folder);

@@ -206,6 +206,9 @@ impl Proxy {
     /// Notes the denial for the program's log, and returns the error response.
     fn refuse(&self, denial: &Denial) -> Response<Body> {
         self.meter.note(denial);
+        if matches!(denial, Denial::Unreached(..)) {
+            self.meter.cut_off();
+        }
         denial.response()
     }
 }

@@ -9,6 +9,9 @@ pub(crate) const BASE_FAILS: &str = "its base fails too";
 /// The runner's finding if a check's setup fails on the commit and on its base. The command has then not run, for a
 /// reason outside the commit.
 pub(crate) const SETUP_OUTAGE: &str = "the setup fails on its base too";
+/// The runner's finding if a setup fails after its proxy has lost one of the setup's hosts. The base may pass all the
+/// same, because its setup comes from the cache.
+pub(crate) const SETUP_CUT_OFF: &str = "a host of the setup has not answered";
 /// How the runner's finding begins that names the failed tests which are flaky.
 pub(crate) const FLAKY: &str = "known as flaky: ";
 /// The runner's finding if it has ended a check before the check's time limit.
@@ -74,6 +77,11 @@ const CAUSES: [(&[&str], &str); 11] = [
 /// Whether a receipt has exactly this finding.
 pub(crate) fn has_finding(receipt: &GateReceiptV1, finding: &str) -> bool {
     receipt.verdict_and_findings.findings.iter().any(|it| it.as_str() == finding)
+}
+
+/// The finding which says that the setup has failed for a reason outside the commit.
+pub(crate) fn setup_outage(receipt: &GateReceiptV1) -> Option<&'static str> {
+    [SETUP_CUT_OFF, SETUP_OUTAGE].into_iter().find(|it| has_finding(receipt, it))
 }
 
 /// Returns the likely cause of a failed check, with the remedy. `None` if the log contains none of the known texts.

@@ -54,7 +54,7 @@ pub use release::ProvenRelease;
 pub use review::{Material, ProvenLanding};
 
 use crate::checkout::source;
-use crate::checks::cause::{ENDED_EARLY, SETUP_OUTAGE, has_finding};
+use crate::checks::cause::{ENDED_EARLY, has_finding, setup_outage};
 use crate::client::Client;
 use crate::failure::{Culprit, Failure, refused};
 use crate::services::attest::isolated::{Ran, Workspace};
@@ -66,7 +66,7 @@ use crate::services::duty::through_outage;
 const DELIVERIES_MAX: usize = 12;
 /// Pause between two deliveries.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
-/// Most attempts to run a check whose setup fails on the base too. Such a failure suggests an outage.
+/// Most attempts to run a check whose setup has an outage.
 const SETUP_TRIES_MAX: u32 = 3;
 /// Pause between two of these tries.
 const SETUP_PAUSE: Duration = Duration::from_secs(10);
@@ -194,8 +194,8 @@ impl ProvenJob {
         }
     }
 
-    /// Runs the check's command on the commit. If that fails, also runs it on the base. Tries again only if the setup
-    /// has failed on both, in which case the command itself has not run.
+    /// Runs the check's command on the commit. If that fails, also runs it on the base. Tries again only after an
+    /// outage of the setup, in which case the command itself has not run.
     async fn run_command(
         &self,
         workspace: &Workspace<'_>,
@@ -209,7 +209,7 @@ impl ProvenJob {
         loop {
             let mut ran = workspace.run_on(workspace.commit(), None, obstacle.clone(), cache).await?;
             self.compare_with_base(workspace, cache, &mut ran).await?;
-            if tries == SETUP_TRIES_MAX || Monotonic::now() > until || !has_finding(&ran.receipt, SETUP_OUTAGE) {
+            if tries == SETUP_TRIES_MAX || Monotonic::now() > until || setup_outage(&ran.receipt).is_none() {
                 return Ok(ran);
             }
             tries += 1;
@@ -283,7 +283,7 @@ impl ProvenJob {
     fn is_try(&self, receipt: &GateReceiptV1) -> bool {
         let has_started = receipt.environment_digest != Digest::ZERO && !has_finding(receipt, SETUP_FAILED);
         match self.job.check.options.tries {
-            Some(_) => !has_finding(receipt, SETUP_OUTAGE),
+            Some(_) => setup_outage(receipt).is_none(),
             None => self.feature_level >= COVERAGE_LEVEL && has_started,
         }
     }

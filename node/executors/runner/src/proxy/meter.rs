@@ -65,6 +65,8 @@ struct Totals {
     usage: UsageV1,
     open_calls: usize,
     shortage: Option<Shortage>,
+    /// Whether a permitted host has not answered, or has broken a connection.
+    is_cut_off: bool,
     notes: Vec<String>,
     models: Vec<String>,
 }
@@ -111,6 +113,15 @@ impl Meter {
                 totals.notes.push(line);
             }
         });
+    }
+
+    /// Notes that a permitted host has not answered, or has broken a connection.
+    pub(super) fn cut_off(&self) {
+        self.totals.send_modify(|it| it.is_cut_off = true);
+    }
+
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.totals.borrow().is_cut_off
     }
 
     /// Keeps the name of a model that the program calls, unless the name is already there.

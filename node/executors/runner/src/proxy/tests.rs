@@ -136,6 +136,26 @@ async fn a_setup_that_learns_reaches_a_mirror_on_loopback_and_no_other_local_ser
 }
 
 #[tokio::test]
+async fn only_a_reset_by_the_host_cuts_a_program_off() {
+    for is_reset in [false, true] {
+        let (listener, host) = server().await;
+        let served = Served::new(proxy_to(&host)).await;
+        let mut program = served.tunnel(&host).await.unwrap();
+        let (mut at_host, _) = listener.accept().await.unwrap();
+        program.write_all(b"?").await.unwrap();
+        // Closing a socket with an unread byte resets it.
+        if is_reset {
+            at_host.peek(&mut [0]).await.unwrap()
+        } else {
+            at_host.read(&mut [0]).await.unwrap()
+        };
+        drop(at_host);
+        rest(program).await;
+        assert_eq!(served.proxy.meter.is_cut_off(), is_reset);
+    }
+}
+
+#[tokio::test]
 async fn connects_only_to_a_listed_port_at_a_permitted_address() {
     let ((listed, host), (unlisted, other)) = (server().await, server().await);
     let strict = Served::new(Proxy::new([&*other], &dialer("10.0.0.1", ""))).await;

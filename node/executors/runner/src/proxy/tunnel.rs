@@ -7,6 +7,7 @@ use std::error::Error;
 use std::io;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -25,7 +26,7 @@ use redlatch_base::exit::{self, ExitCode, Failure};
 use redlatch_base::world;
 use redlatch_types::endpoint::Endpoint;
 use rustls::server::Acceptor;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tower::ServiceExt;
 
@@ -158,6 +159,7 @@ impl Route {
         host.set_nodelay(true)?;
         let (mut from_program, mut to_program) = tokio::io::split(TokioIo::new(program));
         let (mut from_host, mut to_host) = host.split();
+        let is_waiting = AtomicBool::new(true);
         let sent = async {
             let (first, name) = read_hello(&mut from_program).await?;
             // Refuse a TLS handshake for another server name. Many sites share the addresses of a content delivery
@@ -170,10 +172,22 @@ impl Route {
             }
             to_host.write_all(&first).await?;
             tokio::io::copy(&mut from_program, &mut to_host).await?;
+            // Many hosts reset a connection that the program has ended.
+            is_waiting.store(false, Ordering::Relaxed);
             to_host.shutdown().await
         };
         let received = async {
-            tokio::io::copy(&mut from_host, &mut to_program).await?;
+            let mut from_host = BufReader::new(&mut from_host);
+            loop {
+                let part = from_host.fill_buf().await;
+                if part.is_err() && is_waiting.load(Ordering::Relaxed) {
+                    meter.cut_off();
+                }
+                match to_program.write(part?).await? {
+                    0 => break,
+                    count => from_host.consume(count),
+                }
+            }
             to_program.shutdown().await
         };
         futures::future::try_join(sent, received).await.map(drop)

@@ -199,6 +199,7 @@ impl Bubblewrap {
         let mut end = self.run_program(Program { proxy: Some(Arc::clone(&proxy)), ..program }).await?;
         let traffic = proxy.traffic();
         hosts.record(&traffic);
+        hosts.set_cut_off(proxy.meter.is_cut_off());
         let lacks_program = end.status.as_ref().is_ok_and(|it| it.code() == Some(PROGRAM_MISSING));
         if hosts.is_of_setup() && !has_passed(&end) && !lacks_program && traffic.is_empty() {
             end.log.extend(PROXY_UNUSED.bytes());

@@ -4,6 +4,7 @@
 //! A setup that *learns* may reach any host that persons could list. Only the setup of a landed commit learns.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use redlatch_types::Name;
@@ -32,6 +33,7 @@ pub struct Hosts {
     pub listed: Vec<Name>,
     part: Part,
     traffic: Arc<Mutex<TrafficV1>>,
+    is_cut_off: Arc<AtomicBool>,
 }
 
 impl Hosts {
@@ -66,6 +68,15 @@ impl Hosts {
     /// Adds what a proxy has permitted and refused.
     pub fn record(&self, traffic: &TrafficV1) {
         self.traffic.lock().unwrap_or_else(PoisonError::into_inner).add(traffic);
+    }
+
+    /// Says whether, in the last run, a permitted host has not answered or has broken a connection.
+    pub fn set_cut_off(&self, is_cut_off: bool) {
+        self.is_cut_off.store(is_cut_off, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_cut_off(&self) -> bool {
+        self.is_cut_off.load(Ordering::Relaxed)
     }
 
     /// The recorded traffic, cut to the size that the journal accepts in a result.

@@ -32,6 +32,7 @@ use crate::checkout::history::History;
 use crate::checkout::kept::{Entries, KeptFiles};
 use crate::checkout::lfs::LfsFiles;
 use crate::checkout::{self, source, tags};
+use crate::checks::cause::SETUP_CUT_OFF;
 use crate::clone::Remote;
 use crate::environment::together;
 use crate::failure::{Culprit, Failure};
@@ -556,6 +557,9 @@ impl<'a> Workspace<'a> {
         run_findings.findings.extend(setup_hosts.finding(self.check_name.as_ref()).filter(|_| has_failed));
         run_findings.log_digest = Digest::of(&run.log);
         run_findings.log_bytes = run.log.len() as u64;
+        if setup_end == Some(SetupEnd::Failed) && setup_hosts.is_cut_off() {
+            run_findings.findings.push(Text::lossy(SETUP_CUT_OFF));
+        }
         if let Some(end) = setup_end {
             end.add_to(&mut run_findings.findings);
         }

@@ -21,7 +21,7 @@ use super::ProvenJob;
 use super::history::{History, Timing, failed_tests};
 use super::not_run::is_ended_early;
 use super::reports::Reports;
-use crate::checks::cause::{BASE_FAILS, FLAKY, SETUP_OUTAGE, has_finding};
+use crate::checks::cause::{BASE_FAILS, FLAKY, SETUP_OUTAGE, has_finding, setup_outage};
 use crate::escape;
 use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectId};
@@ -160,7 +160,7 @@ impl ProvenJob {
             return Ok(());
         }
         self.remember_run(workspace.git(), &self.job.request.land.new, ran);
-        if ran.has_passed() || is_ended_early(&self.job.check, &ran.receipt) {
+        if ran.has_passed() || is_ended_early(&self.job.check, &ran.receipt) || setup_outage(&ran.receipt).is_some() {
             return Ok(());
         }
         let of_base = self.try_base(workspace, cache, ran).await?;

@@ -14,7 +14,7 @@ use redlatch_types::{Bytes, Digest, EventId};
 
 use super::{Examined, ProvenJob, RecentResults};
 use crate::answer::{Reason, ReasonCause};
-use crate::checks::cause::{BASE_FAILS, SETUP_OUTAGE, has_finding, likely_cause};
+use crate::checks::cause::{BASE_FAILS, has_finding, likely_cause, setup_outage};
 use crate::checks::log_end;
 use crate::failure::Failure;
 use crate::git::{Git, ObjectId};
@@ -73,8 +73,8 @@ impl DryRun<'_> {
             job.recent.reports.insert(self.check, base, report);
         }
         let Examined { ran, judged, paths, .. } = job.examine(&mut workspace).await?;
-        if has_finding(&ran.receipt, SETUP_OUTAGE) {
-            return Err(without_verdict(SETUP_OUTAGE, &ran.log));
+        if let Some(outage) = setup_outage(&ran.receipt) {
+            return Err(without_verdict(outage, &ran.log));
         }
         job.keep_report(&ran);
         for id in [base, commit] {

@@ -15,6 +15,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use redlatch_base::exit::ExitCode;
 use redlatch_base::world;
 use redlatch_gate::push::LOG_BYTES_MAX;
 use redlatch_test_reports::{Loss, Report};
@@ -30,6 +31,7 @@ use super::old_tests::Compared;
 use super::scripts::Scripts;
 use super::{ProvenJob, old_tests};
 use crate::answer::ReasonCause;
+use crate::checks::cause::setup_outage;
 use crate::escape;
 use crate::failure::Failure;
 use crate::git::ObjectId;
@@ -86,7 +88,7 @@ impl ProvenJob {
         judged.guarded = compared.guarded.take();
         judged.paths_digest = check.changed_tests(changed);
         if let Some(restored) = &compared.restored {
-            judged.second_run = Some(workspace.run_other(restored, cache).await?);
+            judged.second_run = Some(run_copy(workspace, restored, cache).await?);
         }
         let reports = [ran].into_iter().chain(&judged.second_run).filter_map(|it| it.seen.report.as_ref().ok());
         let retried = BTreeSet::from_iter(reports.flat_map(Report::retried).filter(|it| !self.is_flaky(it)));
@@ -160,6 +162,15 @@ impl ProvenJob {
     }
 }
 
+/// Runs a changed copy of the commit. An outage of its setup must not read as a failure of the old tests.
+async fn run_copy(workspace: &Workspace<'_>, copy: &ObjectId, cache: Cache) -> Result<Ran, Failure> {
+    let ran = workspace.run_other(copy, cache).await?;
+    match setup_outage(&ran.receipt) {
+        Some(outage) => Err(Failure::new(ExitCode::Unavailable, outage)),
+        None => Ok(ran),
+    }
+}
+
 /// One sentence for each loss. Leaves out a missing test whose removal is already in `named`, the sentences from the
 /// comparison of the test files.
 fn unnamed_losses(losses: Vec<Loss>, named: &[String]) -> Vec<String> {
@@ -189,7 +200,7 @@ impl Judged {
             let entry =
                 |file: &&ChangedFile| file.old.as_ref().map(|it| format!("{} {}\t{}\0", it.mode, it.id, file.path));
             let entries = String::from_iter(restored.iter().filter_map(entry));
-            let ran = workspace.run_other(&workspace.git().changed_copy(parent, entries.as_bytes())?, cache).await?;
+            let ran = run_copy(workspace, &workspace.git().changed_copy(parent, entries.as_bytes())?, cache).await?;
             let Some(first) = restored.first().filter(|_| !ran.has_passed()) else { continue };
             let more = if restored.len() > 1 { " and more" } else { "" };
             let sentence =

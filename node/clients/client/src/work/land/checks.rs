@@ -21,7 +21,7 @@ use redlatch_types::{Bytes, Canonical, Digest, Name, Refusal, SubjectId};
 use super::COMMAND_TTL_MS;
 use super::evidence::Evidence;
 use super::plan::{Caller, Plan};
-use crate::checks::cause::{BASE_FAILS, ENDED_EARLY, FLAKY, SETUP_OUTAGE, has_finding, likely_cause};
+use crate::checks::cause::{BASE_FAILS, ENDED_EARLY, FLAKY, has_finding, likely_cause, setup_outage};
 use crate::checks::{later_pass, log_end, read_log, reasons_for_persons, receipt_in, running_time};
 use crate::client::request::Request;
 use crate::failure::{Failure, FailureCause, refused};
@@ -348,7 +348,7 @@ impl<'a> Collector<'a> {
             Ok(bytes) => (log_end(&bytes), likely_cause(&bytes)),
             Err(failure) => (format!("\n{}", failure.text), None),
         };
-        if has_finding(receipt, SETUP_OUTAGE) {
+        if setup_outage(receipt).is_some() {
             let text = format!("unavailable: check {} could not start {result}{end}", receipt.gate_id);
             let cause = cause.map(|it| format!("likely {it}; ")).unwrap_or_default();
             return Failure::new(ExitCode::Unavailable, text).hint(format!(
