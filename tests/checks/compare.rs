@@ -153,6 +153,8 @@ fn a_lost_registry_is_no_verdict_although_the_base_has_its_setup_in_the_cache() 
     let setup = "--setup=curl -fsS $PIP_INDEX_URL$(cat requirements.txt)";
     let answer = Answer::of(compare(&clone, &[CHECK, setup, &base]).env("PIP_INDEX_URL", url));
     answer.assert_exit(UNAVAILABLE, &["a host of the setup has not answered"]);
+    let own_fault = compared(&clone, &[CHECK, "--setup=grep six==1 requirements.txt", &base]).json();
+    assert_eq!(own_fault["reasons"][0]["text"], "the setup fails, so no test has run");
 }
 
 #[test]

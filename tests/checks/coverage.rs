@@ -103,7 +103,9 @@ fn a_file_is_untested_only_if_no_check_has_tested_it() {
     clone.run("land").assert_exit(0, &[]);
 
     clone.commit("extras.py", "no Python\n");
-    assert!(shown_to_persons(&clone).contains("persons decide: test: the check has never read extras.py"));
+    assert!(
+        shown_to_persons(&clone).contains("persons decide: test: the check has never read extras.py; if it needs no")
+    );
     assert!(propose(&["test", "--exempt", "extras.py"]).contains("may change untested: extras.py"));
     clone.commit("extras.py", "# Is exempt.\n");
     clone.run("land").assert_exit(0, &[]);

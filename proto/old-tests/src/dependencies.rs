@@ -77,6 +77,15 @@ impl TestFiles<'_> {
             && self.texts_of(path).is_some_and(|(old, new)| builds::is_update(path, old, new))
     }
 
+    /// For each new package of a manifest, the end of a sentence that begins with the path. None unless the comparison
+    /// is covering.
+    pub(crate) fn added_packages(&self, path: &str) -> impl Iterator<Item = String> + use<> {
+        let (_, name) = paths::split(path);
+        let texts = self.texts_of(path).filter(|_| self.is_covering && is_among(name, manifests::NAMES));
+        let added = texts.map(|(old, new)| manifests::added_packages(name, old, new)).unwrap_or_default();
+        added.into_iter().map(|it| format!("adds the package {it:.80}"))
+    }
+
     /// Lists the ways in which one changed file redefines the check. Empty if the change is harmless.
     fn causes_in(&self, path: &str, is_defining: Matcher<'_>) -> Vec<String> {
         let (folder, name) = paths::split(path);
@@ -84,7 +93,8 @@ impl TestFiles<'_> {
             if self.is_updated(path) || self.has_only_versions(path) {
                 return Vec::new();
             }
-            return vec![format!("{path} defines this check and has changed")];
+            let added = self.added_packages(path).map(|it| format!("{path} {it}"));
+            return [format!("{path} defines this check and has changed")].into_iter().chain(added).collect();
         }
         // Any other file matters only if it is the lock file of a manifest that defines the check.
         if !locks::manifest_of(name).is_some_and(|it| is_defining(&format!("{folder}{it}"))) {

@@ -100,6 +100,6 @@ impl TestFiles<'_> {
             (Kind::Manifest, Some(_)) => "can name packages, and changes more than versions and descriptions",
             (Kind::Lock | Kind::Manifest, None) => "can name packages, and is new, removed, or cannot be compared",
         };
-        vec![objection.to_owned()]
+        [objection.to_owned()].into_iter().chain(self.added_packages(path)).collect()
     }
 }

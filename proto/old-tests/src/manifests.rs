@@ -3,6 +3,8 @@
 //! An update changes only descriptions, the list of published files, and version numbers, which may only rise. It does
 //! not change the version of a test tool. An update does not count as a new definition of a check.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use crate::syntax::is_among;
@@ -65,6 +67,30 @@ pub(crate) fn is_kept(keys: &[&str], old: Option<&Value>, new: Option<&Value>) -
         }
         (Some(Value::String(old)), Some(Value::String(new))) => is_raised(keys, old, new),
         _ => false,
+    }
+}
+
+/// The packages on which only the new version of a manifest in JSON or TOML depends.
+pub(crate) fn added_packages(name: &str, old: &str, new: &str) -> Vec<String> {
+    let [old, new] = [old, new].map(|text| document(name, text).map(|it| packages(&it, false)).unwrap_or_default());
+    new.difference(&old).cloned().collect()
+}
+
+/// The names in all lists of dependencies below a value. `is_list` says that the value is such a list, or groups them.
+fn packages(value: &Value, is_list: bool) -> BTreeSet<String> {
+    let of_entry = |(key, inner): (&String, &Value)| {
+        if is_list && !inner.is_array() {
+            BTreeSet::from([key.clone()])
+        } else {
+            packages(inner, is_list || key.to_lowercase().contains("dependenc"))
+        }
+    };
+    match value {
+        Value::Object(entries) => entries.iter().flat_map(of_entry).collect(),
+        Value::Array(entries) if is_list => {
+            entries.iter().filter_map(Value::as_str).map(|it| requirement(it).0.to_owned()).collect()
+        }
+        _ => BTreeSet::new(),
     }
 }
 
@@ -155,4 +181,18 @@ fn is_update_of_modules(old: &str, new: &str) -> bool {
         }
     }
     old.len() == new.len()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_only_the_new_packages() {
+        let npm = r#"{"dependencies": {"ajv": "2", "left-pad": "1"}, "scripts": {"test": "true"}}"#;
+        assert_eq!(added_packages("package.json", r#"{"dependencies": {"ajv": "1"}}"#, npm), ["left-pad"]);
+        let python = "project.dependencies = ['six>=2', 'attrs']\ndependency-groups.test = ['tox>=4']";
+        assert_eq!(added_packages("pyproject.toml", "project.dependencies = ['six>=1']", python), ["attrs", "tox"]);
+        assert_eq!(added_packages("Cargo.toml", "", "dev-dependencies.syn = { version = '2' }"), ["syn"]);
+    }
 }

@@ -109,8 +109,9 @@ pub(crate) async fn decline(arguments: Decline, common: &Common) -> Done {
 /// digits.
 async fn client_and_intent(typed: &ShortId, yes: bool, common: &Common) -> Result<(Client, IntentDigest), Failure> {
     if yes && typed.whole::<IntentDigest>().is_none() {
-        return Err(Failure::new(ExitCode::Usage, "--yes needs the whole digest of the intent")
-            .hint("give all 64 digits, or leave out --yes and read the intent"));
+        return Err(Failure::new(ExitCode::Usage, "--yes needs the whole digest of the intent").hint(
+            "give all 64 digits, which `redlatch -o json intent list` prints, or leave out --yes and read the intent",
+        ));
     }
     let client = client_of_person(yes, common)?;
     let intent = client.find_intent_to_answer(typed).await?;

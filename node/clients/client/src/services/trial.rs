@@ -182,7 +182,7 @@ fn protection_text(check: &CheckV1, report: &Report) -> String {
         }
         TestProtection::Report if report.count(Outcome::Passed) > 0 => format!(
             "{}; a commit needs a person's approval if it passes with fewer tests, or changes a script that starts them\n\
-             redlatch can only count these tests; to let it notice which one is missing, make the test command print \
+             redlatch can only count some or all of them; to let it notice which one is missing, make the test command print \
              their names, usually with -v",
             report.summary()
         ),

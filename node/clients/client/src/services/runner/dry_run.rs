@@ -20,6 +20,7 @@ use crate::failure::Failure;
 use crate::git::{Git, ObjectId};
 use crate::services::attest::Sandbox;
 use crate::services::attest::isolated::Ran;
+use crate::services::attest::setup::SETUP_FAILED;
 
 /// The finding of a passed run without a passed test.
 const NO_TESTS: &str = "no test has reported a result, so redlatch sees only the exit code";
@@ -142,6 +143,9 @@ fn without_verdict(text: &str, log: &[u8]) -> Failure {
 
 /// Says which tests have failed, and whether the change is the cause.
 fn failure_text(ran: &Ran) -> String {
+    if has_finding(&ran.receipt, SETUP_FAILED) {
+        return "the setup fails, so no test has run".to_owned();
+    }
     let failed = super::old_tests::failed_tests_of(ran).map(|it| format!(": {it}")).unwrap_or_default();
     match (has_finding(&ran.receipt, BASE_FAILS), likely_cause(&ran.log)) {
         (false, _) => format!("the check fails{failed}"),

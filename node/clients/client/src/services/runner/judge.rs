@@ -234,9 +234,11 @@ impl Judged {
 
     /// Writes all findings into a receipt of a named check, and returns the logs that they name.
     pub(super) fn add_to(self, receipt: &mut GateReceiptV1, feature_level: u64) -> Vec<Vec<u8>> {
+        // One removed file can lose more tests than a receipt names, so it comes before them.
+        let (removals, edits): (Vec<_>, Vec<_>) = self.weakenings.iter().partition(|it| it.ends_with(" is removed"));
         // Escape each sentence. It contains names that the commit's author has chosen, and it appears in the text that
         // persons approve.
-        let sentences = self.losses.iter().chain(&self.weakenings).chain(&self.retries);
+        let sentences = removals.into_iter().chain(&self.losses).chain(edits).chain(&self.retries);
         let mut named = Vec::from_iter(sentences.map(|it| escape::line(it)));
         let mut logs = Vec::new();
         let mut full_list = (named.join("\n") + "\n").into_bytes();
@@ -283,6 +285,16 @@ mod tests {
     use redlatch_types::records::UntestedCause;
 
     use super::*;
+
+    #[test]
+    fn a_removed_file_is_named_before_the_tests_that_it_loses() {
+        let signed = gate_receipt(&World::with_check(), 1, |_| {}, RUNNER).open::<GateReceiptV1>().expect("signed");
+        let mut receipt = signed.record().clone();
+        let losses = vec!["no longer runs: a".to_owned(); NAMED_MAX];
+        let weakenings = vec!["a.test is removed".to_owned()];
+        Judged { losses, weakenings, ..Judged::default() }.add_to(&mut receipt, COVERAGE_LEVEL);
+        assert_eq!(receipt.weakenings()[0].to_string(), "a.test is removed");
+    }
 
     #[test]
     fn a_receipt_names_as_many_weakened_tests_as_fit_and_a_log_has_the_rest() {

@@ -17,7 +17,7 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{
-    ActionPayload, AutonomyGrantV1, LandingMethod, QueueActV1, RequestEnd, RequestEndV1, Text,
+    ActionPayload, AutonomyGrantV1, LandingMethod, NoteKind, QueueActV1, RequestEnd, RequestEndV1, Text,
 };
 use redlatch_types::{Digest, IntentDigest, Refusal, TransactionId};
 
@@ -226,7 +226,11 @@ impl<'a> Follower<'a> {
                 // The checks have reported the other notes.
                 let notes = watch.record().notes().into_iter();
                 let notes = notes.filter(|(_, it)| it.kind.is_warning() && !it.kind.is_of_one_receipt());
-                let notes = notes.map(|(name, it)| crate::escape::line(&format!("{name}: {it}")));
+                let notes = notes.map(|(name, it)| {
+                    let hint = format!("; if it needs no test: redlatch propose check {name} --exempt PATTERN");
+                    let hint = if it.kind == NoteKind::Untested { hint.as_str() } else { "" };
+                    crate::escape::line(&format!("{name}: {it}{hint}"))
+                });
                 for reason in canary_pause.into_iter().chain(watch.earlier_decline()).chain(notes) {
                     self.caller.client.reporter().notice(format!("persons decide: {reason}"));
                 }
