@@ -247,3 +247,13 @@ fn documents_and_go_may_raise_the_version_of_their_language() {
     let texts = ["[dependencies]\na = \"1\"\n", "[dependencies]\na = \"2\"\n"];
     assert_eq!(compared(DEFINING, "Cargo.toml", texts, |it| it.build_files()), [""; 0], "needs no further run");
 }
+
+#[test]
+fn persons_read_the_name_of_a_new_package_from_level_12_on() {
+    let texts = [r#"{"dependencies": {}}"#, r#"{"dependencies": {"left-pad": "1"}}"#];
+    let names_it = |found: Option<String>| found.is_some_and(|it| it.ends_with("adds the package left-pad"));
+    let redefinition = |criteria| compared(criteria, "package.json", texts, |it| it.redefinition(&|_| true));
+    assert!(names_it(redefinition(DEFINING)));
+    assert!(names_it(compared(OTHER, "package.json", texts, |it| it.guarded())));
+    assert!(!names_it(redefinition(Criteria { is_covering: false, ..DEFINING })));
+}
