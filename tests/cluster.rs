@@ -5,6 +5,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use redlatch_link::nodes::CallError;
+use redlatch_proto::v1::leaf_at::At;
 use redlatch_tests::caller::{Caller, Signer, random};
 use redlatch_tests::cluster::{Cluster, STEP_TIMEOUT};
 use redlatch_tests::journal::{agreed_journal, load, submit};
@@ -167,10 +169,12 @@ fn a_node_without_a_majority_reports_no_status_and_accepts_nothing() {
     }
     let timeout = Duration::from_secs(5);
     assert!(caller.status(&leader, timeout).is_none(), "without a majority there must be no status");
+    let nodes = caller.nodes();
+    let leaf = caller.run(nodes.leaf(At::Position(u64::MAX), timeout));
+    assert!(matches!(leaf, Err(CallError::Unavailable(_))), "the majority may have this leaf: {leaf:?}");
     let signer = Signer::agent(&cluster);
     let event = EventId(random());
     let command = signer.freeze(status.record().state_time, event);
-    let nodes = caller.nodes();
     let submitted = caller.run(submit(&nodes, &signer, event, &command, timeout));
     assert!(submitted.is_err(), "{submitted:?}");
     let answer = cluster.tool(&["status"]);

@@ -117,7 +117,7 @@ impl<E: Engine> Authority for AuthorityService<E> {
 
     async fn leaf(&self, request: Request<v1::LeafRequest>) -> Result<Response<v1::JournalLeaf>, Status> {
         self.caller(&request, access::to_leaf(request.get_ref().leaf.as_ref()))?;
-        let answer = read::leaf(&self.0, request.into_inner())?;
+        let answer = read::leaf(&self.0, request.into_inner()).await?;
         Ok(Response::new(answer))
     }
 

@@ -19,6 +19,7 @@ use tonic::Status;
 
 use super::NodeContext;
 use super::checks::check_leads;
+use super::read::read_point;
 
 /// How long after its last call a gate's service counts as running.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
@@ -80,6 +81,10 @@ pub(super) async fn queue<E: Engine>(
                 .raft
                 .read(|state| step_errors.replace(&state.authority.queue, &caller.name, &request.repository, errors));
         }
+    }
+    // A new leader may not have applied all requests yet. Callers that poll see them a moment later.
+    if request.known_version.is_empty() && !request.is_carrying {
+        read_point(context).await?;
     }
     let mut applied_positions = context.raft.watch_applied_position();
     let until = Monotonic::now().plus(allowed_wait.max(CHANGE_WAIT));

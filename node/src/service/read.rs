@@ -137,9 +137,18 @@ async fn wait_for_leaf<E: Engine>(context: &NodeContext<E>, at: &v1::leaf_at::At
     }
 }
 
-/// One leaf of this node's journal.
-pub(super) fn leaf<E: Engine>(context: &NodeContext<E>, request: v1::LeafRequest) -> Result<v1::JournalLeaf, Status> {
-    let position = locate(context, &selector(request.leaf)?)?.ok_or_else(absent)?;
+/// One leaf of this node's journal. Callers act on "absent", so that answer needs a read point.
+pub(super) async fn leaf<E: Engine>(
+    context: &NodeContext<E>,
+    request: v1::LeafRequest,
+) -> Result<v1::JournalLeaf, Status> {
+    let at = selector(request.leaf)?;
+    let position = if let Some(position) = locate(context, &at)? {
+        position
+    } else {
+        read_point(context).await?;
+        locate(context, &at)?.ok_or_else(absent)?
+    };
     let leaf = context.raft.leaf(position).map_err(|fault| answer::storage_status(&fault))?.ok_or_else(absent)?;
     Ok(v1::JournalLeaf { position, leaf })
 }

@@ -368,7 +368,7 @@ impl Nodes {
     /// Returns the position and the bytes of one leaf, unproven.
     ///
     /// # Errors
-    /// [`CallError`]; [`CallError::Absent`] if the asked node does not have the leaf.
+    /// [`CallError`]; [`CallError::Absent`] if the journal did not have the leaf when the call began.
     pub async fn leaf(&self, leaf: v1::leaf_at::At, deadline: Duration) -> Result<(u64, Vec<u8>), CallError> {
         let request = v1::LeafRequest { leaf: Some(v1::LeafAt { at: Some(leaf) }) };
         let ask = async |client: &mut Client, it| client.leaf(it).await;
