@@ -32,7 +32,7 @@ impl ClientConfig {
 
     /// Whether `redlatch dev` holds the lock of its folder. `None` if it has never run there. The probe takes a shared
     /// lock for a moment, and a starting `dev` waits for that.
-    fn is_locked(&self) -> Option<bool> {
+    pub(crate) fn is_locked(&self) -> Option<bool> {
         let lock = File::open(self.development_folder()?.join("run/dev.lock")).ok()?;
         Some(lock.try_lock_shared().is_err())
     }

@@ -59,6 +59,7 @@ impl Client {
             status.hints.extend(backup::hint(&status));
         }
         status.judge(rules.as_ref(), &observed);
+        client.config().adapt_to_dev(&mut status.problems);
         // Add the unlisted builds of services only after `judge`, because such an alarm alone is not a problem. If the
         // boot policy refuses a service, that service reports a fault, which `judge` has seen.
         status.unlisted_builds.extend(rules.iter().flat_map(|it| builds::alarms(it, &observed)));
