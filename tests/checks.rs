@@ -456,8 +456,9 @@ fn a_check_survives_its_runner_and_the_leader_and_ends_with_a_red_or_a_change() 
         refs.join(&commit).exists().then_some(())
     });
 
+    let mut landing = clone.landing("", "waiting for a runner: none asks for the check test");
     let mut first = Runner::start(&organism, "runner", "runner");
-    let mut landing = clone.landing("", "running on runner");
+    landing.wait_for("running on runner");
     let second = Runner::start(&organism, "second", "second");
     first.process.kill();
     landing.wait_for("running on second");

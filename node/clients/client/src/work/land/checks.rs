@@ -32,6 +32,8 @@ use crate::progress::Progress;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a landing waits while no runner asks for work, or no node answers.
 pub(super) const OUTAGE_WAIT: Duration = Duration::from_secs(30);
+/// How long a check waits before the user learns that it is unserved. A new leader needs a moment to hear the runners.
+const UNSERVED_NOTICE_DELAY: Duration = Duration::from_secs(3);
 /// How often a check that takes long is reported again.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -54,6 +56,8 @@ pub(super) struct Collector<'a> {
     reported: BTreeMap<Name, (String, Monotonic)>,
     /// The passed jobs that were reported, and the receipts of the flaky failures that were reported.
     shown: BTreeSet<Vec<u8>>,
+    /// The checks that were reported as unserved.
+    unserved: BTreeSet<Name>,
     checked: Checked,
     /// What the passed receipts say about the blocks.
     scopes: Vec<BlockScopeV1>,
@@ -133,6 +137,7 @@ impl<'a> Collector<'a> {
             open: Vec::new(),
             reported: BTreeMap::new(),
             shown: BTreeSet::new(),
+            unserved: BTreeSet::new(),
             checked,
             scopes: Vec::new(),
         }
@@ -319,7 +324,7 @@ impl<'a> Collector<'a> {
         }
     }
 
-    /// Reports the state of a check when it changes, and now and then while it lasts.
+    /// Reports the state of a check when it changes, and now and then while it lasts. Warns once if it is unserved.
     fn report(&mut self, check: &CheckV1, job: &v1::CheckJob) {
         let setup = check.terms.setup_optional.as_ref().filter(|_| job.is_in_setup);
         let state = match (job.runner.as_str(), setup) {
@@ -331,6 +336,11 @@ impl<'a> Collector<'a> {
             }
         };
         let last = self.reported.get(&check.name);
+        let has_waited = last.is_some_and(|(_, at)| at.elapsed() >= UNSERVED_NOTICE_DELAY);
+        if !job.has_runner && has_waited && self.unserved.insert(check.name.clone()) {
+            let text = format!("waiting for a runner: none asks for the check {}; see redlatch status", check.name);
+            self.caller.client.reporter().notice(text);
+        }
         if last.is_none_or(|(reported, at)| *reported != state || at.elapsed() >= REPORT_INTERVAL) {
             let long_ms = job.running_ms.filter(|it| Duration::from_millis(*it) >= REPORT_INTERVAL / 2);
             let time = long_ms.map(|it| format!(" (for {}; see redlatch check log)", running_time(it)));
