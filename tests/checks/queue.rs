@@ -189,11 +189,15 @@ fn persons_approve_a_change_once(organism: &Organism, clone: &Checkout) {
     clone.git("commit -q --amend -m overtaking");
     until(clone, &text(&clone.json(&clone.subject, "land --detach --rebase")["request"]), "landed");
     let first = approve(clone, &overtaken);
-    assert_ne!(until(clone, &overtaken, "persons")["intent"], first, "the touched file has changed");
+    let second = text(&until(clone, &overtaken, "persons")["intent"]);
+    assert_ne!(second, first, "the touched file has changed");
+    let decline = |id: &str| Answer::of(&mut clone.command("approver", &format!("decline {id} --reason late --yes")));
+    decline(&first).assert_exit(REFUSED, &["persons now answer intent", &second]);
     let comments = format!("queue send-back {overtaken} --comment e:1:why --comment shorter");
     clone.run(&comments).assert_exit(REFUSED, &["unauthorized"]);
     clone.json("approver", &comments);
     landing.assert_exit(REFUSED, &["e:1:why", "shorter"]);
+    decline(&second).assert_exit(REFUSED, &["nothing is left to decline"]);
 }
 
 #[test]

@@ -4,10 +4,10 @@
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::Monotonic;
 use redlatch_types::records::Text;
-use redlatch_types::{EventId, IntentDigest};
+use redlatch_types::{EventId, IntentDigest, Refusal};
 
 use super::person::Answer;
-use super::{Confirm, Decider};
+use super::{Confirm, Decider, fetch_intent};
 use crate::answer::Declined;
 use crate::client::Client;
 use crate::client::request::Content;
@@ -48,7 +48,17 @@ impl Client {
     pub async fn decline(&self, request: &Decline, confirm: impl Confirm) -> Result<Declined, Failure> {
         let client = &self.for_call().await?;
         let answer = decline(client, request, confirm).await;
-        answer.map_err(|it| client.with_event_id(it))
+        let Err(mut failure) = answer else { return answer };
+        // The usual hint of a refusal is for the proposer. A person needs to know what has become of the intent.
+        if failure.refusal.is_some()
+            && let Ok(intent) = fetch_intent(client, request.intent).await
+        {
+            let is_over = matches!(failure.refusal, Some(Refusal::UnknownIntent | Refusal::StaleHead));
+            let over =
+                is_over.then(|| format!("nothing is left to decline: see redlatch intent show {}", request.intent));
+            failure.hint = client.replacement_hint(&intent).await.or(over).or(failure.hint);
+        }
+        Err(client.with_event_id(failure))
     }
 }
 
