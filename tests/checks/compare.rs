@@ -178,11 +178,16 @@ fn counts_the_questions_of_the_history_by_cause() {
         clone.commit(file, text);
     }
     let answer = Answer::of(&mut compare(&clone, &[CHECK, "--last", "4", "-o", "json"]));
-    answer.assert_exit(0, &[]);
+    answer.assert_exit(0, &["(1 of 4)\n", "(4 of 4)\n"]);
     let history = answer.json();
     assert_eq!(["alone", "ask", "fails"].map(|it| &history[it]), ["1", "2", "1"]);
     assert_eq!(history["causes"], json!([{"cause": "test_changed", "commits": "2"}]));
     assert_eq!(history["commits"][0]["subject"], "notes.md");
+
+    // The table cuts this subject after a blank.
+    git(&clone.folder, &["commit", "-q", "--amend", "-m", &"word ".repeat(12)]);
+    let table = Answer::of(&mut compare(&clone, &[CHECK, "--last", "1"])).out;
+    assert!(table.contains("word word") && !table.contains("\\u{20}"), "{table}");
 }
 
 #[test]

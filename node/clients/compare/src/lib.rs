@@ -21,6 +21,7 @@ mod text;
 mod verifiers;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
 use clap::Args;
@@ -135,7 +136,11 @@ impl Compare {
         let mut predictor = self.predictor(&repository)?;
         let mut commits = Vec::new();
         for (done, (parent, commit)) in steps.iter().enumerate() {
-            waiting::show(&text::progress_bar(done, steps.len()));
+            if io::stderr().is_terminal() {
+                waiting::show(&text::progress_bar(done, steps.len()));
+            } else {
+                output::note(&format!("comparing {:.12} ({} of {})", commit.to_string(), done + 1, steps.len()));
+            }
             // An old commit may have no tests yet, or dependencies that are gone.
             let failure = match self.check_of(&predictor, parent) {
                 Err(failure) => failure,

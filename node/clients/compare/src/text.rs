@@ -64,7 +64,8 @@ pub(crate) fn of_history(history: &Predictions) -> String {
         let reason = it.reasons.iter().find(|reason| reason.cause.fate() == it.verdict);
         vec![
             format!("{:.12}", it.commit),
-            format!("{:.SUBJECT_CHARS_MAX$}", it.subject),
+            // The cut may follow a blank, which the table would show as an escape.
+            format!("{:.SUBJECT_CHARS_MAX$}", it.subject).trim_end().to_owned(),
             verdict_words(it.verdict).to_owned(),
             reason.map(|reason| quote_item(&reason.text)).unwrap_or_default(),
         ]
