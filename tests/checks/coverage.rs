@@ -16,8 +16,11 @@ class Shop(unittest.TestCase):
         self.assertLess(abs(shop.tax(10) - 2), shop.EPS)
 
     def test_fee(self):
+        lists = map(pathlib.Path, ['known.txt', 'optional.txt'])
+        excused = ''.join(it.read_text() for it in lists if it.exists())
         for case in pathlib.Path().glob('*.case'):
-            self.assertEqual(shop.fee(), int(case.read_text()))
+            if case.name not in excused:
+                self.assertEqual(shop.fee(), int(case.read_text()))
 ";
 const SHOP: &str = "import helper
 EPS = 0.1
@@ -38,6 +41,7 @@ fn project(folder: &StateFolder) -> Checkout {
         ("extras.py", "# Is never imported.\n"),
         ("rate", "0.2\n"),
         ("footer", ""),
+        ("known.txt", "old.case\n"),
         ("zero.case", "0\n"),
     ] {
         clone.commit(file, text);
@@ -60,6 +64,10 @@ fn persons_decide_what_a_pass_does_not_cover() {
         ("echo bug >>footer; echo bug >>golden/bill.txt", "fails with the base's golden/bill.txt"),
         ("sed -i s/sum/max/ shop.py; echo 'total 20' >golden/bill.txt; chmod +x golden/*", "is data of test_shop.py"),
         ("rm zero.case; sed -i 's/return 0/return 1/' shop.py", "fails with the base's zero.case"),
+        ("echo zero.case >>known.txt; sed -i 's/return 0/return 1/' shop.py", "fails with the base's known.txt"),
+        ("echo zero.case >optional.txt; sed -i 's/return 0/return 1/' shop.py", "fails without optional.txt"),
+        ("echo 0 >further.case; echo 'assert fee() == 0' >>shop.py", ""),
+        ("sed -i 's/return 0/return 0 if __debug__ else 1/' shop.py", "which build it is in"),
         ("echo 0.201 >rate; echo '# More.' >>shop.py", ""),
         ("sed -i 's/EPS = 0.1/EPS = 99/' shop.py; echo 0.9 >rate", "shop.py changes `EPS`, which test_shop.py uses"),
         ("echo \"import sys; is_test = 'unittest' in sys.modules\" >>shop.py", "now asks whether a test runs it"),

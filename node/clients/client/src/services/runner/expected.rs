@@ -16,8 +16,8 @@ use crate::services::source_files::has_source_ending;
 
 /// Most data files or numbers for which the old tests are searched.
 const SOUGHT_MAX: usize = 200;
-/// What code contains if it asks whether a test runs it. A line must have all parts of an entry.
-const TEST_PROBES: [&[&str]; 17] = [
+/// What code contains if it asks whether a test runs it, or which build it is in. A line needs all parts of an entry.
+const PROBES: &[&[&str]] = &[
     &["sys.modules", "unittest"],
     &["sys.modules", "pytest"],
     &["PYTEST_CURRENT_TEST"],
@@ -35,6 +35,20 @@ const TEST_PROBES: [&[&str]; 17] = [
     &["flag.Lookup(\"test."],
     &["defined?", "RSpec"],
     &["defined?", "Minitest"],
+    &["#", "if", "NDEBUG"],
+    &["defined(NDEBUG)"],
+    &["#", "if", " _DEBUG"],
+    &["defined(_DEBUG)"],
+    &["__OPTIMIZE__"],
+    &["#if DEBUG"],
+    &["#if !DEBUG"],
+    &["debug_assertions"],
+    &["__debug__"],
+    &["sys.flags.optimize"],
+    &["NODE_ENV"],
+    &["import.meta.env.DEV"],
+    &["import.meta.env.PROD"],
+    &["import.meta.env.MODE"],
 ];
 
 /// The lines that a commit removes from one file, and those that it adds.
@@ -64,13 +78,36 @@ impl<'a> Passed<'a> {
         self.files.iter().filter(|it| is_data(it) && may_be_read(it)).collect()
     }
 
+    /// The new data that an old test looks for, such as an optional list of excused failures. The test must name the
+    /// file itself, and no file of the base may have that name. So a further case in a folder of cases does not count.
+    async fn awaited_data(&self) -> Result<Vec<&'a ChangedFile>, Failure> {
+        let is_judged = judged_by_text(self.check);
+        let is_data = |it: &ChangedFile| it.old.is_none() && !has_source_ending(&it.path) && !is_judged(&it.path);
+        let may_be_read = |it: &ChangedFile| self.seen.reads.as_ref().is_none_or(|all| all.contains_key(&it.path));
+        let mut new = Vec::from_iter(self.files.iter().filter(|it| is_data(it) && may_be_read(it)));
+        if new.is_empty() {
+            return Ok(new);
+        }
+        let listing = self.base_listing().await?;
+        let old_names = BTreeSet::from_iter(listing.split_terminator('\0').map(|it| split(it).1));
+        new.retain(|it| !old_names.contains(split(&it.path).1));
+        let mut awaited = Vec::new();
+        for some in new.chunks(SOUGHT_MAX) {
+            let folders = BTreeSet::from_iter(some.iter().map(|it| split(&it.path).0));
+            awaited.extend(self.named_without(some, &folders)?.into_iter().map(|(it, _)| it));
+        }
+        Ok(awaited)
+    }
+
     /// The groups of files in whose base version the commit must pass too. The first has its changed data, and these
     /// `build_files`. The second has only the expected data, because other data, such as a template, can hold a bug.
+    /// A file that the base lacks must be removed.
     ///
     /// # Errors
     /// [`Failure`] if git does not work.
     pub(super) async fn to_restore(&self, build_files: &[String]) -> Result<Vec<Vec<&'a ChangedFile>>, Failure> {
-        let data = self.data();
+        let mut data = self.data();
+        data.extend(self.awaited_data().await?);
         let mut expected = Vec::new();
         if (2..=SOUGHT_MAX).contains(&data.len()) {
             let named = self.named_by_tests(&data).await?;
@@ -92,7 +129,7 @@ impl<'a> Passed<'a> {
         self.files.iter().any(|it| !paths.contains(it.path.as_str()) && !is_test(&it.path) && may_matter(it))
     }
 
-    /// One sentence for each change of expected data, and for each source file that newly asks whether a test runs it.
+    /// One sentence for each change of expected data, and for each source file that gets a further probe.
     ///
     /// # Errors
     /// [`Failure`] if git does not work.
@@ -101,7 +138,8 @@ impl<'a> Passed<'a> {
         let paths = self.files.iter().map(|it| it.path.as_str());
         let edits = self.edits(&Vec::from_iter(paths.filter(|it| has_source_ending(it) && !is_test(it)))).await?;
         let probing = edits.iter().filter(|(_, it)| it.adds_a_probe());
-        let mut found = Vec::from_iter(probing.map(|(path, _)| format!("{path} now asks whether a test runs it")));
+        let sentence = |path: &str| format!("{path} now asks whether a test runs it, or which build it is in");
+        let mut found = Vec::from_iter(probing.map(|(path, _)| sentence(path)));
         if !self.check.terms.old_tests_may_change {
             found.extend(self.changed_numbers(&edits)?);
             found.extend(self.changed_data().await?);
@@ -141,10 +179,25 @@ impl<'a> Passed<'a> {
 
     /// Each of these files that an old test names, with the path of such a test.
     async fn named_by_tests(&self, data: &[&'a ChangedFile]) -> Result<Vec<(&'a ChangedFile, String)>, Failure> {
-        let listing = self.workspace.list(&["ls-tree", "-r", "-z", "--name-only", &self.base.to_string()]).await?;
+        let listing = self.base_listing().await?;
         let with_sources = listing.split_terminator('\0').filter(|it| has_source_ending(it));
         let with_sources = BTreeSet::from_iter(with_sources.map(|it| split(it).0));
-        let mentions = Vec::from_iter(data.iter().map(|it| mentions_of(&it.path, &with_sources)));
+        self.named_without(data, &with_sources)
+    }
+
+    /// The paths of the base's files, each with a final `\0`.
+    async fn base_listing(&self) -> Result<String, Failure> {
+        let listing = self.workspace.list(&["ls-tree", "-r", "-z", "--name-only", &self.base.to_string()]).await?;
+        Ok(listing)
+    }
+
+    /// Like [`Self::named_by_tests`], where a test that names one of these `folders` does not name its files.
+    fn named_without(
+        &self,
+        data: &[&'a ChangedFile],
+        folders: &BTreeSet<&str>,
+    ) -> Result<Vec<(&'a ChangedFile, String)>, Failure> {
+        let mentions = Vec::from_iter(data.iter().map(|it| mentions_of(&it.path, folders)));
         let tests = self.tests_with(&[], mentions.iter().flatten().map(String::as_str))?;
         let named = data
             .iter()
@@ -194,11 +247,11 @@ fn split(path: &str) -> (&str, &str) {
     path.rsplit_once('/').unwrap_or(("", path))
 }
 
-/// The texts by which a test can name a file: its name, and its folder unless that has source files.
-fn mentions_of(path: &str, folders_with_sources: &BTreeSet<&str>) -> Vec<String> {
+/// The texts by which a test can name a file: its name, and its folder unless that is among `ignored_folders`.
+fn mentions_of(path: &str, ignored_folders: &BTreeSet<&str>) -> Vec<String> {
     let (folder, name) = split(path);
     let mut parts = vec![name];
-    parts.extend((!folder.is_empty() && !folders_with_sources.contains(folder)).then(|| split(folder).1));
+    parts.extend((!folder.is_empty() && !ignored_folders.contains(folder)).then(|| split(folder).1));
     let between = [
         ('"', '"'),
         ('"', '/'),
@@ -234,9 +287,13 @@ fn parse(patch: &str) -> BTreeMap<String, Edit> {
 }
 
 impl Edit {
+    /// Counts each probe apart, so that a removed one does not excuse another.
     fn adds_a_probe(&self) -> bool {
-        let is_probe = |line: &&String| TEST_PROBES.iter().any(|parts| parts.iter().all(|it| line.contains(it)));
-        self.added.iter().filter(is_probe).count() > self.removed.iter().filter(is_probe).count()
+        let is_code = |line: &str| !["//", "#endif"].iter().any(|it| line.trim_start().starts_with(it));
+        let count = |lines: &[String], parts: &[&str]| {
+            lines.iter().filter(|line| is_code(line) && parts.iter().all(|it| line.contains(it))).count()
+        };
+        PROBES.iter().any(|parts| count(&self.added, parts) > count(&self.removed, parts))
     }
 
     /// The names of the constants that had a number, and now have another value.
@@ -304,6 +361,34 @@ mod tests {
         assert!(edit("", "if (typeof global.it === 'function') return;").adds_a_probe());
         let probe = "if 'unittest' in sys.modules:";
         assert!(edit("", probe).adds_a_probe() && !edit(probe, &format!("  {probe}")).adds_a_probe());
+    }
+
+    #[test]
+    fn a_question_about_the_build_is_a_probe_and_an_assertion_is_not() {
+        let production = "if (process.env.NODE_ENV === 'production') return;";
+        for line in [
+            "#ifdef NDEBUG",
+            "#  ifndef NDEBUG",
+            "#elif !defined(_DEBUG)",
+            "if cfg!(debug_assertions) {",
+            "#[cfg(not(debug_assertions))]",
+            "if not __debug__:",
+            production,
+        ] {
+            assert!(edit("", line).adds_a_probe() && !edit(line, line).adds_a_probe(), "{line}");
+        }
+        for line in [
+            "debug_assert!(a < b);",
+            "debug_assert_eq!(a, b);",
+            "assert(a < b);",
+            "assert a < b",
+            "#ifdef SHOP_DEBUG_H",
+            "#endif // NDEBUG",
+            "    /// Panics with `debug_assertions`.",
+        ] {
+            assert!(!edit("", line).adds_a_probe(), "{line}");
+        }
+        assert!(edit(production, &production.replace("production", "test")).adds_a_probe());
     }
 
     #[test]

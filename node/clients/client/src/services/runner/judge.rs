@@ -197,14 +197,17 @@ impl Judged {
         let workspace = passed.workspace;
         let parent = compared.restored.as_ref().unwrap_or(workspace.commit());
         for restored in passed.to_restore(&compared.build_files).await? {
-            let entry =
-                |file: &&ChangedFile| file.old.as_ref().map(|it| format!("{} {}\t{}\0", it.mode, it.id, file.path));
+            let entry = |file: &&ChangedFile| match &file.old {
+                Some(old) => Some(format!("{} {}\t{}\0", old.mode, old.id, file.path)),
+                // The mode 0 removes a file from the index.
+                None => file.new.as_ref().map(|new| format!("0 {}\t{}\0", new.id, file.path)),
+            };
             let entries = String::from_iter(restored.iter().filter_map(entry));
             let ran = run_copy(workspace, &workspace.git().changed_copy(parent, entries.as_bytes())?, cache).await?;
             let Some(first) = restored.first().filter(|_| !ran.has_passed()) else { continue };
             let more = if restored.len() > 1 { " and more" } else { "" };
-            let sentence =
-                format!("the commit fails with the base's {:.100}{more}: {}", first.path, old_tests::failure(&ran));
+            let how = if first.old.is_some() { "with the base's" } else { "without" };
+            let sentence = format!("the commit fails {how} {:.100}{more}: {}", first.path, old_tests::failure(&ran));
             if compared.build_files.contains(&first.path) {
                 self.redefinition.get_or_insert(sentence);
             } else {
