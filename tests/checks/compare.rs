@@ -107,6 +107,31 @@ fn takes_the_check_from_the_base_and_judges_the_merge() {
 }
 
 #[test]
+fn a_hidden_exit_code_does_not_pass_a_run_that_loses_its_tests() {
+    let folder = StateFolder::new("compare-hidden");
+    let clone = project(&folder);
+    // A test that exits ends the run without a report.
+    let run = "n=0; for it in tests/*.test; do . ./$it; n=$((n + 1)); echo \"ok $n - $it\"; done; echo 1..$n";
+    clone.commit("check.sh", &format!("({run}); echo done\n"));
+    clone.commit("shop.sh", "true\n");
+    clone.commit("tests/code.test", "grep -q 3 code || exit 1\n. ./shop.sh\n");
+    let changes: [(&str, i32, &[&str]); 4] = [
+        ("echo 33 >code; echo true >tests/a.test", 0, &[]),
+        ("echo 4 >code", ASKS, &["test_lost", "untested"]),
+        // Only the run with the base's tests ends early, and then only the run with the base's data.
+        ("echo 4 >code; echo 'grep() { cat code; }' >tests/a.test", ASKS, &["old_tests_fail"]),
+        ("echo x >skipped; echo 'grep -q x skipped || exit 1' >shop.sh", ASKS, &["test_changed"]),
+    ];
+    for (change, code, causes) in changes {
+        Answer::of(Command::new("sh").args(["-c", change]).current_dir(&clone.folder)).assert_exit(0, &[]);
+        clone.git("add -A");
+        clone.git("commit -q -m Change");
+        assert_eq!(predicted(&clone, &[CHECK]), (code, causes.iter().map(ToString::to_string).collect()), "{change}");
+        clone.git("reset -q --hard HEAD~");
+    }
+}
+
+#[test]
 fn the_check_sees_neither_the_clone_nor_the_callers_variables() {
     let folder = StateFolder::new("compare-sandbox");
     let clone = project(&folder);

@@ -38,6 +38,8 @@ const BROKEN: &[u8] = b") ] } redlatch has broken this file on purpose\n";
 const UNREAD_NAMED_MAX: usize = 5;
 /// What follows from a check that tests nothing.
 const PERSONS_DECIDE: &str = "Persons decide each change of code until you repair it.";
+/// What follows from a check that cannot fail, but whose reads count as tests.
+const BUG_CAN_LAND: &str = "A bug that no test reports can land without persons until you repair it.";
 
 /// What `redlatch-runner` needs for a trial.
 #[derive(Serialize, Deserialize)]
@@ -115,6 +117,7 @@ async fn judge(workspace: &Workspace<'_>, check: &CheckV1, head: &str) -> Result
     };
     let report = ran.seen.report.clone().unwrap_or_default();
     let has_no_tests = workspace.test_protection == TestProtection::Report && report.count(Outcome::Passed) == 0;
+    let consequence = if has_no_tests { PERSONS_DECIDE } else { BUG_CAN_LAND };
     let (verdict, text) = match broken {
         None => {
             (TrialVerdict::NoSources, format!("passes on {head}, which has no source file that the trial could break"))
@@ -123,8 +126,8 @@ async fn judge(workspace: &Workspace<'_>, check: &CheckV1, head: &str) -> Result
             TrialVerdict::BrokenPasses,
             format!(
                 "does not test the commit: it passes on {head}, and also if every source file is broken on purpose. It may \
-                 test an installed copy of the project, or find no tests. {PERSONS_DECIDE} Name a command that tests \
-                 the checkout: redlatch propose check {} --command COMMAND",
+                 hide its exit code, test an installed copy of the project, or find no tests. {consequence} Name a \
+                 command that tests the checkout: redlatch propose check {} --command COMMAND",
                 check.name
             ),
         ),

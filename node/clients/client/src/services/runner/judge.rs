@@ -28,6 +28,7 @@ use redlatch_types::{Bytes, Digest};
 use super::coverage::{self, ChangedFile};
 use super::expected::Passed;
 use super::old_tests::Compared;
+use super::reports::{Comparison, SharedTests};
 use super::scripts::Scripts;
 use super::{ProvenJob, old_tests};
 use crate::answer::ReasonCause;
@@ -63,6 +64,8 @@ pub(super) struct Judged {
     paths_digest: Option<Digest>,
     /// The run with the base's tests.
     second_run: Option<Ran>,
+    /// The tests that each changed copy of the commit must pass. Empty if persons decide about losses anyway.
+    shared_tests: SharedTests,
 }
 
 impl ProvenJob {
@@ -123,7 +126,8 @@ impl ProvenJob {
     }
 
     /// Judges what the sandbox has observed. Adds a weakening for each test that passes on the base, but no longer on
-    /// the commit. Then, unless a redefinition is already known, looks for a changed script that the check has started.
+    /// the commit, and requires the shared tests in the second run. Then, unless a redefinition is already known, looks
+    /// for a changed script that the check has started.
     async fn judge_runs(&self, passed: &Passed<'_>, cache: Cache, judged: &mut Judged) -> Result<(), Failure> {
         let Passed { workspace, check, base, files, seen } = *passed;
         if check.options.protection == TestProtection::Report {
@@ -133,19 +137,25 @@ impl ProvenJob {
                 Some(second_run) if check.terms.old_tests_may_change => &second_run.seen,
                 _ => seen,
             };
-            let lost = match &compared.report {
-                Ok(report) => self.recent.reports.losses(workspace, check, (base, cache), report).await?,
+            let comparison = match &compared.report {
+                Ok(report) => self.recent.reports.compare(workspace, check, (base, cache), report).await?,
                 Err(why) => Err(format!("the report cannot be read: {why}")),
             };
-            judged.losses = match lost {
-                Ok(losses) => unnamed_losses(losses, &judged.weakenings),
-                Err(why_not_compared) => vec![why_not_compared],
-            };
+            match comparison {
+                Ok(Comparison { base, losses }) if losses.is_empty() => {
+                    judged.shared_tests = SharedTests { base, commit: seen.report.clone().unwrap_or_default() };
+                }
+                Ok(Comparison { losses, .. }) => judged.losses = unnamed_losses(losses, &judged.weakenings),
+                Err(why_not_compared) => judged.losses = vec![why_not_compared],
+            }
+            if let Some(second_run) = &mut judged.second_run {
+                judged.shared_tests.require_in(second_run);
+            }
         }
         if judged.redefinition.is_some() {
             return Ok(());
         }
-        let scripts = Scripts { workspace, check, cache };
+        let scripts = Scripts { workspace, check, cache, shared_tests: &judged.shared_tests };
         // `first_changed` objects to any changed script. The milder `first_needed` objects only if the check does not
         // pass with the base's version of the script. It applies only if the reports of both commits name their tests.
         // If the commit's report were enough, a commit could get the milder rule by adding the first report.
@@ -203,7 +213,9 @@ impl Judged {
                 None => file.new.as_ref().map(|new| format!("0 {}\t{}\0", new.id, file.path)),
             };
             let entries = String::from_iter(restored.iter().filter_map(entry));
-            let ran = run_copy(workspace, &workspace.git().changed_copy(parent, entries.as_bytes())?, cache).await?;
+            let copy = workspace.git().changed_copy(parent, entries.as_bytes())?;
+            let mut ran = run_copy(workspace, &copy, cache).await?;
+            self.shared_tests.require_in(&mut ran);
             let Some(first) = restored.first().filter(|_| !ran.has_passed()) else { continue };
             let more = if restored.len() > 1 { " and more" } else { "" };
             let how = if first.old.is_some() { "with the base's" } else { "without" };

@@ -3,12 +3,15 @@
 //!
 //! The base's report usually exists already, because the base was checked for its own landing. It is then in this
 //! runner's memory, or a runner's signed receipt names it. Otherwise the check runs on the base.
+//!
+//! A command can hide its exit code, as `cargo test || true` does. So a run on a changed copy of the commit must also
+//! pass the *shared tests*, which pass on both the base and the commit.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use redlatch_test_reports::{Loss, Report};
-use redlatch_types::records::{CheckV1, GateReceiptV1, candidate_digest};
+use redlatch_types::records::{CheckV1, GateReceiptV1, GateVerdict, Text, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope};
 
 use super::ProvenJob;
@@ -17,13 +20,39 @@ use crate::client::Client;
 use crate::failure::Failure;
 use crate::git::{Git, ObjectId};
 use crate::services::attest::Cache;
-use crate::services::attest::isolated::Workspace;
+use crate::services::attest::isolated::{Ran, Workspace};
 
 /// How many reports a runner keeps in its memory.
 const KEPT_MAX: usize = 32;
 
 /// The digest of a check, a commit on which it has passed, and the report.
 type Kept = (Digest, Bytes, Arc<Report>);
+
+/// The result of comparing a report with that of the base.
+pub(super) struct Comparison {
+    pub(super) base: Arc<Report>,
+    pub(super) losses: Vec<Loss>,
+}
+
+/// The tests that pass on both a commit and its base. The default has no tests.
+#[derive(Default)]
+pub(super) struct SharedTests {
+    pub(super) base: Arc<Report>,
+    pub(super) commit: Report,
+}
+
+impl SharedTests {
+    /// Fails the run on a changed copy of the commit unless it has passed all these tests, whatever its exit code.
+    pub(super) fn require_in(&self, copy: &mut Ran) {
+        let no_tests = Report::default();
+        let losses = copy.seen.report.as_ref().unwrap_or(&no_tests).lost_since(&self.base, &self.commit);
+        if let Some(loss) = losses.first().filter(|_| copy.has_passed()) {
+            let found = &mut copy.receipt.verdict_and_findings;
+            found.verdict = GateVerdict::Failed;
+            found.findings.insert(0, Text::lossy(&loss.to_string()));
+        }
+    }
+}
 
 /// The latest reports that a runner has seen, the oldest first.
 #[derive(Clone, Debug, Default)]
@@ -47,7 +76,7 @@ impl Reports {
         }
     }
 
-    /// The tests that pass on the base, but not in `report`. The inner error says why the two reports cannot be
+    /// Finds the tests that pass on the base, but not in `report`. The inner error says why the two reports cannot be
     /// compared.
     ///
     /// Before this returns a loss, it runs the base once more on this machine, and requires the test in both reports of
@@ -56,13 +85,13 @@ impl Reports {
     ///
     /// # Errors
     /// [`Failure`] if the sandbox does not work.
-    pub(super) async fn losses(
+    pub(super) async fn compare(
         &self,
         workspace: &Workspace<'_>,
         check: &CheckV1,
         (base, cache): (&ObjectId, Cache),
         report: &Report,
-    ) -> Result<Result<Vec<Loss>, String>, Failure> {
+    ) -> Result<Result<Comparison, String>, Failure> {
         let commit = Bytes(base.bytes().to_vec());
         let first = match self.get(check, &commit) {
             Some(kept_report) => kept_report,
@@ -85,7 +114,7 @@ impl Reports {
         };
         // The base has only one run so far, so pass it as both runs.
         if report.lost_since(&first, &first).is_empty() {
-            return Ok(Ok(Vec::new()));
+            return Ok(Ok(Comparison { base: first, losses: Vec::new() }));
         }
         if report.is_empty() {
             return Ok(Err("the report is missing, but the base has one".to_owned()));
@@ -94,7 +123,8 @@ impl Reports {
         // has not reached.
         let again = workspace.run_other(base, cache).await?;
         let second = again.seen.report.as_ref().ok().filter(|it| again.has_passed() && !it.is_empty());
-        Ok(Ok(report.lost_since(&first, second.unwrap_or(&first))))
+        let losses = report.lost_since(&first, second.unwrap_or(&first));
+        Ok(Ok(Comparison { base: first, losses }))
     }
 }
 

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use redlatch_types::records::{CheckV1, path_matcher};
 
 use super::coverage::{ChangedFile, Version};
+use super::reports::SharedTests;
 use crate::failure::Failure;
 use crate::git::ObjectId;
 use crate::services::attest::Cache;
@@ -37,6 +38,7 @@ pub(super) struct Scripts<'a> {
     pub(super) workspace: &'a Workspace<'a>,
     pub(super) check: &'a CheckV1,
     pub(super) cache: Cache,
+    pub(super) shared_tests: &'a SharedTests,
 }
 
 /// The modes of the changed files in one of the two commits.
@@ -106,7 +108,9 @@ impl Scripts<'_> {
             let mut arguments = vec!["--literal-pathspecs", "ls-tree", "-z", &base, "--"];
             arguments.extend(restored.iter().map(|it| it.as_str()));
             let entries = self.workspace.list(&arguments).await?;
-            if !self.run_changed(entries.as_bytes()).await?.has_passed() {
+            let mut ran = self.run_changed(entries.as_bytes()).await?;
+            self.shared_tests.require_in(&mut ran);
+            if !ran.has_passed() {
                 return Ok(Some(restored[0]));
             }
         }
