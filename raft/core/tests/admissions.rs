@@ -194,7 +194,7 @@ fn web_with_rules(world: &World, change: fn(&mut ConstitutionV1)) -> ActionPaylo
 fn one_decision_adds_a_repository_with_the_rules_that_persons_read() {
     let mut world = World::with_runner();
     let change = web_with_rules(&world, |_| ());
-    let shown = terms_of(&change);
+    let shown = terms_of(&change, None);
     for name in ["protected refs", "check", "an approval holds on a later head in"] {
         assert!(shown.iter().any(|it| it.0 == name && it.1.ends_with("web")), "{name}: {shown:?}");
     }

@@ -85,6 +85,26 @@ fn a_person_sees_every_rule_of_a_constitution() {
 }
 
 #[test]
+fn a_setup_without_hosts_reaches_no_host_from_level_12_on_and_keeps_its_earlier_text() {
+    let mut world = World::new();
+    let intent_digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
+    let mut check = unit_check();
+    check.terms.setup_optional = Some(Text::lossy("npm ci"));
+    let mut constitution = world.governance().constitution;
+    constitution.checks = vec![check];
+    let mut intent = world.intent(intent_digest);
+    intent.payload = ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution }));
+    for (level, expected) in [
+        (None, "  setup, with the network: npm ci"),
+        (Some(12), "  setup: npm ci\n  setup may reach: no host (any host on a runner with network = true)"),
+    ] {
+        intent.feature_level_optional = level;
+        let text = summary(&intent, &intent_digest);
+        assert_eq!(Vec::from_iter(text.lines().filter(|it| it.starts_with("  setup"))).join("\n"), expected);
+    }
+}
+
+#[test]
 fn a_person_sees_every_term_and_the_evidence_of_a_grant() {
     let world = World::new();
     let promotion = PromotionPayload {

@@ -280,7 +280,7 @@ pub struct SandboxConfig {
     pub hidden: Vec<PathBuf>,
     /// Whether a command has the host's network. Otherwise it has only a loopback interface of its own.
     pub network: bool,
-    /// Has no effect. A setup reaches only the hosts that its check lists, unless `network` is set.
+    /// Whether a setup without hosts may use the network in a trial, to learn its hosts. It has none in any other run.
     pub setup_network: bool,
     /// The proxy connects to a listed host with a private or local address only if one of these addresses or networks
     /// includes it.
@@ -298,7 +298,8 @@ pub struct SandboxConfig {
     /// Output of a command, in bytes.
     pub output_bytes_max: u64,
     /// Variables of a command, in addition to `HOME`, `LANG`, `PATH`, `TMPDIR` and `CI`, or in their place. Only a
-    /// setup gets a login: a variable that is named like a secret, or has a URL with a password or token.
+    /// setup gets a login: a variable that is named like a secret, or has a URL with a password or token. Another
+    /// command gets a web URL with a path only if it can reach that host.
     pub environment: BTreeMap<String, String>,
 }
 
@@ -308,7 +309,7 @@ impl Default for SandboxConfig {
             toolchains: Vec::new(),
             hidden: Vec::new(),
             network: false,
-            setup_network: false,
+            setup_network: true,
             private_addresses: Vec::new(),
             setup_cache_bytes_max: 16 << 30,
             cache: false,

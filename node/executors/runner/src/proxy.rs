@@ -117,6 +117,11 @@ impl Proxy {
         variables.extend(self.upstream.iter().flat_map(|it| it.variables(&url, self.has_fetch_tools)));
     }
 
+    /// Whether the host of an HTTP or HTTPS URL is listed.
+    pub(crate) fn lists_host_of(&self, url: &str) -> bool {
+        setup::endpoint_of(url).is_some_and(|it| self.hosts.contains(&it))
+    }
+
     fn is_listed(&self, endpoint: &Endpoint) -> bool {
         self.hosts.contains(endpoint) || self.setup.as_ref().is_some_and(|it| it.is_learning)
     }

@@ -4,11 +4,34 @@
 //! change.
 
 use redlatch_types::endpoint::as_typed;
+use redlatch_types::limits::NOTE_LEVEL;
 use redlatch_types::records::{
     BlockReceiptV1, BlockV1, CheckOptions, CheckTermsV1, CheckV1, NoteKind, SovereignActionIntentV1,
 };
 
 use super::terms::{Term, list, term};
+
+/// The name of a setup without hosts below feature level 12, where a runner could give it the host's network.
+const SETUP_WITH_NETWORK: &str = "  setup, with the network";
+const SETUP: &str = "  setup";
+const SETUP_HOSTS: &str = "  setup may reach";
+
+/// Words the terms for an intent of this feature level. From level 12 on, they say that a setup without hosts reaches
+/// no host. Earlier intents keep the text that their approvals cover.
+pub(super) fn at_level(terms: Vec<Term>, feature_level: Option<u64>) -> Vec<Term> {
+    if feature_level.is_none_or(|it| it < NOTE_LEVEL) {
+        return terms;
+    }
+    let reword = |(name, value): Term| match name {
+        SETUP_WITH_NETWORK => vec![(SETUP, value), reach_term(SETUP_HOSTS, "no host")],
+        _ => vec![(name, value)],
+    };
+    terms.into_iter().flat_map(reword).collect()
+}
+
+fn reach_term(name: &'static str, hosts: &str) -> Term {
+    term(name, format!("{hosts} (any host on a runner with network = true)"))
+}
 
 /// The terms of one named check.
 pub(super) fn check(it: &CheckV1) -> Vec<Term> {
@@ -76,16 +99,13 @@ fn check_terms(it: &CheckTermsV1) -> Vec<Term> {
         exempt_paths,
     } = it;
     let paths_term = |name, paths: &Vec<_>| (!paths.is_empty()).then(|| term(name, list(paths)));
-    let hosts_term = |name, hosts: &Vec<_>| {
-        let text = format!("{} (any host on a runner with network = true)", list(&as_typed(hosts)));
-        (!hosts.is_empty()).then(|| term(name, text))
-    };
-    let setup_label = if setup_hosts.is_empty() { "  setup, with the network" } else { "  setup" };
+    let hosts_term = |name, hosts: &Vec<_>| (!hosts.is_empty()).then(|| reach_term(name, &list(&as_typed(hosts))));
+    let setup_label = if setup_hosts.is_empty() { SETUP_WITH_NETWORK } else { SETUP };
     let terms = [
         hosts_term("  command may reach", hosts),
         ci_optional.as_ref().map(|it| term("  passes by", it)),
         setup_optional.as_ref().map(|it| term(setup_label, it)),
-        hosts_term("  setup may reach", setup_hosts),
+        hosts_term(SETUP_HOSTS, setup_hosts),
         paths_term("  setup cached by", dependency_paths),
         paths_term("  tests", test_paths),
         paths_term("  may change untested", exempt_paths),

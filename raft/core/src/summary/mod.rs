@@ -77,15 +77,16 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
     line("constitution", &intent.constitution_epoch);
     line("void after", &rfc3339(intent.expires_at));
     line("intent", digest);
-    for (name, value) in terms::of(&intent.payload) {
+    for (name, value) in terms_of(&intent.payload, intent.feature_level_optional) {
         line(name, &value);
     }
     text
 }
 
 /// The terms that an action would put into force, each as a name and a value. They are the last lines of its summary.
-pub fn terms_of(payload: &ActionPayload) -> Vec<(&'static str, String)> {
-    terms::of(payload)
+/// `feature_level` is the level that the intent names.
+pub fn terms_of(payload: &ActionPayload, feature_level: Option<u64>) -> Vec<(&'static str, String)> {
+    checks::at_level(terms::of(payload), feature_level)
 }
 
 /// The text about an act of the root, for the owner of the root key. It lists every field of the

@@ -19,7 +19,11 @@ pub(crate) const ENDED_EARLY: &str = "that is far longer than usual, and no verd
 
 /// Pairs of texts to search in a log, in lower case, and the usual cause with its remedy. The first pair that matches
 /// is used.
-const CAUSES: [(&[&str], &str); 11] = [
+const CAUSES: [(&[&str], &str); 12] = [
+    (
+        &["`sandbox.setup_network = false`"],
+        "runner.toml lets no setup learn its hosts: name them with --setup-host, or delete `sandbox.setup_network`",
+    ),
     (
         &["may not reach the address of"],
         "a listed host has a private address: the runner's operator can list it in `sandbox.private_addresses`",
@@ -102,6 +106,7 @@ mod tests {
             ("/bin/sh: 1: jest: not found", "a program"),
             ("pyenv: cannot rehash: ~/.pyenv/shims isn't writable", ".venv/bin/pip"),
             ("npm error code EAI_AGAIN", "--network"),
+            ("EAI_AGAIN\nrunner.toml has `sandbox.setup_network = false`", "--setup-host"),
         ] {
             assert!(likely_cause(log.as_bytes()).is_some_and(|it| it.contains(remedy)), "{log}");
         }

@@ -38,7 +38,7 @@ impl SetupRules {
 }
 
 /// The host and port of a URL with the scheme `http` or `https`. A prefix such as `sparse+` is ignored.
-fn endpoint_of(url: &str) -> Option<Endpoint> {
+pub(super) fn endpoint_of(url: &str) -> Option<Endpoint> {
     let (scheme, rest) = url.split_once("://")?;
     let authority = rest.split(['/', '?', '#']).next()?.rsplit('@').next()?;
     match scheme.rsplit(['+', '=']).next()? {

@@ -20,7 +20,7 @@ use redlatch_types::{Canonical, Digest};
 use rustix::process::{Resource, getegid, geteuid, getrlimit};
 use tempfile::TempDir;
 
-use super::logins::is_login;
+use super::logins::is_for_command;
 use super::{Program, socket};
 use crate::config::SandboxConfig;
 
@@ -233,7 +233,11 @@ impl Launch {
         self.variables.extend(standard.map(|(name, value)| (name.to_owned(), value.to_owned())));
         let checkout = work.join("tree").display().to_string();
         let expanded = |it: &String| it.replace("$HOME", &home).replace("$CHECKOUT", &checkout);
-        let configured = config.environment.iter().filter(|(name, value)| program.is_setup || !is_login(name, value));
+        let can_reach = |url: &str| program.proxy.as_ref().map_or(config.network, |it| it.lists_host_of(url));
+        let configured = config
+            .environment
+            .iter()
+            .filter(|(name, value)| program.is_setup || is_for_command(name, value, can_reach));
         self.variables.extend(configured.map(|(name, value)| (name.clone(), expanded(value))));
         self.variables.extend(program.variables.clone());
         if let Some(proxy) = &program.proxy {

@@ -2,6 +2,9 @@
 //!
 //! A *login* is a variable that is named like a secret, or that has a URL with a password or a token. Only a setup gets
 //! such a variable, and every log masks its secrets.
+//!
+//! Any part of a web URL's path can be a token too. So every log masks such a path, and a command gets the variable
+//! only if it can reach the URL's host.
 
 use std::collections::BTreeMap;
 
@@ -19,10 +22,51 @@ pub(super) fn is_login(name: &str, value: &str) -> bool {
     !secrets_of(name, value).is_empty()
 }
 
-/// The secrets of all logins among these variables.
+/// Whether a command that is no setup gets this variable. `can_reach` says whether it can reach the host of a URL.
+pub(super) fn is_for_command(name: &str, value: &str, can_reach: impl Fn(&str) -> bool) -> bool {
+    // Cargo finds its downloads by a hash of the registry's whole URL, also offline. `Cargo.lock` has that URL too.
+    let is_needed_offline = name.starts_with("CARGO_REGISTRIES_") && name.ends_with("_INDEX");
+    !is_login(name, value) && (is_needed_offline || urls_with_path(value).all(|it| can_reach(it.whole)))
+}
+
+/// An HTTP or HTTPS URL that has more than a slash after its host.
+struct Url<'a> {
+    whole: &'a str,
+    /// The host, with its port.
+    host: &'a str,
+    /// All that follows the host, without a final slash.
+    path: &'a str,
+}
+
+impl Url<'_> {
+    /// The texts to mask: the path, and the host with each beginning of the path, because a registry serves its files
+    /// below other paths with the same token. A single part is not masked, because it can be a word like `packages`.
+    fn secrets(&self) -> Vec<String> {
+        let ends = self.path.match_indices(['/', '?', '&']).map(|(at, _)| at).filter(|at| *at > 0);
+        let with_host = ends.chain([self.path.len()]).map(|end| [self.host, &self.path[..end]].concat());
+        with_host.chain([self.path.to_owned()]).collect()
+    }
+}
+
+fn urls_with_path(value: &str) -> impl Iterator<Item = Url<'_>> {
+    value.split(|it: char| it.is_whitespace() || ",|\"'".contains(it)).filter_map(|whole| {
+        let (scheme, rest) = whole.split_once("://")?;
+        let scheme = scheme.to_ascii_lowercase();
+        let (authority, path) = rest.split_at(rest.find(['/', '?'])?);
+        let url = Url { whole, host: authority.rsplit('@').next()?, path: path.trim_end_matches('/') };
+        ((scheme.ends_with("http") || scheme.ends_with("https")) && !url.path.is_empty()).then_some(url)
+    })
+}
+
+/// The secrets of all logins among these variables, and the paths of their URLs.
 pub(super) fn secrets(variables: &BTreeMap<String, String>) -> Vec<String> {
     let written = variables.iter().flat_map(|(name, value)| secrets_of(name, value));
-    written.flat_map(|it| [it.to_owned(), percent_decode_str(it).decode_utf8_lossy().into_owned()]).collect()
+    let paths = variables.values().map(String::as_str).flat_map(urls_with_path).flat_map(|it| it.secrets());
+    let with_decoded = |secret: String| {
+        let decoded = percent_decode_str(&secret).decode_utf8_lossy().into_owned();
+        [secret, decoded]
+    };
+    written.map(str::to_owned).chain(paths).flat_map(with_decoded).collect()
 }
 
 /// The secret parts of a value. A value can have several URLs, as `GOPROXY` does.
@@ -82,6 +126,24 @@ mod tests {
             ("https://a.example:8443/@scope/name me:abc@b", &[]),
         ] {
             assert_eq!(secrets_of("INDEX", value), expected, "{value}");
+        }
+    }
+
+    #[test]
+    fn a_command_gets_a_url_with_a_path_only_if_it_can_reach_the_host() {
+        for (name, value, expected) in [
+            ("PIP_INDEX_URL", "https://far.example/abc/simple", false),
+            ("PIP_INDEX_URL", "https://near.example/abc/simple", true),
+            ("PIP_INDEX_URL", "https://me:abc@near.example/simple", false),
+            ("npm_config_registry", "https://far.example?sig=abc", false),
+            ("npm_config_registry", "https://far.example/", true),
+            ("GOPROXY", "https://near.example/go|https://far.example/abc,direct", false),
+            ("GOPROXY", "https://far.example,https://near.example/go", true),
+            ("CARGO_REGISTRIES_OWN_INDEX", "sparse+https://far.example/abc/", true),
+            ("CARGO_REGISTRIES_OWN_INDEX", "sparse+https://me:abc@far.example/", false),
+            ("DATABASE", "postgres://localhost/shop", true),
+        ] {
+            assert_eq!(is_for_command(name, value, |url| url.contains("near")), expected, "{value}");
         }
     }
 

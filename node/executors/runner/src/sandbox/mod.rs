@@ -187,11 +187,12 @@ impl Bubblewrap {
             .map_err(|error| Failure::new(ExitCode::Error, format!("cannot use {}: {error}", work.display())))?;
         let cgroups = Cgroups::delegated();
         tracing::info!(has_cgroup = cgroups.is_some(), "the sandbox is ready");
-        for (name, _) in config.environment.iter().filter(|(name, value)| logins::is_login(name, value)) {
-            tracing::info!("the variable {name} is a login, so only setups get it");
-        }
-        if config.setup_network {
-            tracing::warn!("`sandbox.setup_network` has no effect: a setup reaches only its listed hosts");
+        for (name, value) in &config.environment {
+            if logins::is_login(name, value) {
+                tracing::info!("the variable {name} is a login, so only setups get it");
+            } else if !logins::is_for_command(name, value, |_| config.network) {
+                tracing::info!("the variable {name} has a URL with a path, so a command needs that host to get it");
+            }
         }
         let shared = Shared {
             setups: setup::Store::new(data, &config),
@@ -214,10 +215,15 @@ impl Bubblewrap {
         &self.0.dialer
     }
 
-    /// Creates the proxy for a check or setup that may reach `hosts`. `None` for a check without hosts, and if commands
-    /// can use the host's network anyway.
+    /// Whether a setup is to learn its hosts, but the operator gives a setup without hosts no network.
+    fn refuses_learning(&self, hosts: &Hosts) -> bool {
+        hosts.is_learning() && self.is_confined() && !self.0.config.setup_network
+    }
+
+    /// Creates the proxy for a check or setup that may reach `hosts`. `None` for a check without hosts, for a setup
+    /// that may not learn, and if commands can use the host's network anyway.
     fn proxy_for(&self, hosts: &Hosts) -> Option<Arc<Proxy>> {
-        if !self.is_confined() || (hosts.listed.is_empty() && !hosts.is_of_setup()) {
+        if !self.is_confined() || self.refuses_learning(hosts) || (hosts.listed.is_empty() && !hosts.is_of_setup()) {
             return None;
         }
         let setup = hosts.is_of_setup().then(|| SetupRules::new(&self.0.config.environment, hosts.is_learning()));

@@ -44,6 +44,10 @@ const ENDING: &str = "result";
 const PROXY_UNUSED: &str = "\nredlatch: if a download has failed: the setup has not used the proxy, which is its only \
                             network. A download must follow HTTPS_PROXY, so SSH fails, and so does an unlisted server \
                             on loopback\n";
+/// The note in the log of a failed setup that could not learn its hosts.
+const LEARNING_REFUSED: &str = "\nredlatch: the setup has no network, because runner.toml has `sandbox.setup_network = \
+                                false`. Name its hosts with --setup-host, or delete that line to let the trial learn \
+                                them\n";
 /// The exit code of a shell that cannot find a program.
 const PROGRAM_MISSING: i32 = 127;
 
@@ -194,7 +198,11 @@ impl Bubblewrap {
     /// Runs a check or a setup behind a proxy for its hosts, if it needs one.
     pub(super) async fn run_behind_proxy(&self, program: Program, hosts: &Hosts) -> Result<TaskEnd, Failure> {
         let Some(proxy) = self.proxy_for(hosts) else {
-            return self.run_program(program).await;
+            let mut end = self.run_program(program).await?;
+            if self.refuses_learning(hosts) && !has_passed(&end) {
+                end.log.extend(LEARNING_REFUSED.bytes());
+            }
+            return Ok(end);
         };
         let mut end = self.run_program(Program { proxy: Some(Arc::clone(&proxy)), ..program }).await?;
         let traffic = proxy.traffic();

@@ -30,18 +30,19 @@ pub fn short_summary(intent: &SovereignActionIntentV1, in_force: &ConstitutionV1
     let ActionPayload::ConstitutionAmend(amendment) = &intent.payload else {
         return None;
     };
-    let changes = changes(in_force, &amendment.constitution)?;
+    let changes = changes(in_force, &amendment.constitution, intent.feature_level_optional)?;
     let whole = summary(intent, &intent.digest());
-    let start = whole.strip_suffix(lines("", &terms_of(&intent.payload)).as_str())?;
+    let start = whole.strip_suffix(lines("", &terms_of(&intent.payload, intent.feature_level_optional)).as_str())?;
     Some(format!("{start}{LEGEND}{changes}"))
 }
 
 /// The lines that show how `next` differs from `in_force`. `None` in the same cases as for `short_summary`.
-fn changes(in_force: &ConstitutionV1, next: &ConstitutionV1) -> Option<String> {
+fn changes(in_force: &ConstitutionV1, next: &ConstitutionV1, level: Option<u64>) -> Option<String> {
     if in_force.digest() != next.previous_constitution_digest {
         return None;
     }
-    let terms = |constitution| terms_of(&ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution })));
+    let terms =
+        |constitution| terms_of(&ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution })), level);
     // These fields differ in every amendment, so keep them out of the comparison. The summary's line `what` already
     // shows the new version, and when it takes effect.
     let old = terms(ConstitutionV1 {
@@ -151,14 +152,14 @@ mod tests {
 
     #[test]
     fn shows_a_removed_rule_with_its_parts() {
-        let text = changes(&in_force(), &amended(|it| it.checks.clear())).expect("a difference");
+        let text = changes(&in_force(), &amended(|it| it.checks.clear()), None).expect("a difference");
         assert!(text.starts_with("- check: unit in repo\n") && text.contains("-   command: make test\n"), "{text}");
     }
 
     #[test]
     fn shows_a_new_rule_about_owners_among_the_others() {
         let rules = ["a", "c", "b"].map(owner_rule);
-        let text = changes(&in_force(), &amended(|it| it.set_owner_rules(&rules)));
+        let text = changes(&in_force(), &amended(|it| it.set_owner_rules(&rules)), None);
         let [first, added, last] = rules;
         assert_eq!(text, Some(format!("owners of: {first}\n+ owners of: {added}\nowners of: {last}\n")));
     }
@@ -173,7 +174,7 @@ mod tests {
         let next = ConstitutionV1 { previous_constitution_digest: old.digest(), ..with_seconds(2, 1) };
         let expected = "check: unit in repo\n-   seconds: 1\n+   seconds: 2\n\
             check: lint in repo\n-   seconds: 2\n+   seconds: 1\n";
-        assert_eq!(changes(&old, &next).as_deref(), Some(expected));
+        assert_eq!(changes(&old, &next, None).as_deref(), Some(expected));
     }
 
     #[test]
@@ -181,7 +182,7 @@ mod tests {
         let old = amended(|it| it.checks[0].defining_paths = vec![Text::lossy("a"), Text::lossy("b")]);
         let mut next = ConstitutionV1 { previous_constitution_digest: old.digest(), ..old.clone() };
         next.checks[0].defining_paths = vec![Text::lossy("a, b")];
-        assert_eq!(changes(&old, &next), Some(format!("{AMBIGUOUS}: a, b\n")));
+        assert_eq!(changes(&old, &next, None), Some(format!("{AMBIGUOUS}: a, b\n")));
     }
 
     #[test]
@@ -189,7 +190,7 @@ mod tests {
         let next = amended(|it| it.checks.clear());
         let mut forged = in_force();
         forged.checks[0].command = Text::lossy("true");
-        assert_eq!(changes(&forged, &next), None);
-        assert_eq!(changes(&in_force(), &amended(|it| it.set_owner_rules(&["b", "a"].map(owner_rule)))), None);
+        assert_eq!(changes(&forged, &next, None), None);
+        assert_eq!(changes(&in_force(), &amended(|it| it.set_owner_rules(&["b", "a"].map(owner_rule))), None), None);
     }
 }

@@ -50,7 +50,8 @@ impl Hosts {
         Hosts { part: Part::LearnedSetup, ..Hosts::of_setup(terms) }
     }
 
-    pub(super) fn learning() -> Hosts {
+    /// The hosts of a setup that learns: it lists no host, and records those that it contacts.
+    pub fn learning() -> Hosts {
         Hosts { part: Part::LearningSetup, ..Hosts::default() }
     }
 

@@ -31,7 +31,7 @@ pub(super) fn content(context: &ConsoleContext, intent: &SovereignActionIntentV1
     // Each change to the organism begins a new epoch. So the rules in force are the "before" of such a change only
     // while the intent's epoch lasts.
     let knows_before = intent.action.is_external() || intent.autonomy_epoch == rules.epoch.autonomy_epoch;
-    let (before, after) = sides(&intent.payload, rules);
+    let (before, after) = sides(&intent.payload, rules, intent.feature_level_optional);
     let rows = changed(&before, &after);
     let body = html! {
         @for code in codes(&intent.payload) {
@@ -143,33 +143,34 @@ fn changed<'a>(before: &'a Terms, after: &'a Terms) -> Vec<(&'a str, Option<&'a 
 
 /// The terms of a payload, without those in `CHAINING`. An indented term belongs to the term above it, and gets that
 /// parent as a prefix of its name. All terms that follow a verifier belong to that verifier, even without indentation.
-fn terms(payload: &ActionPayload) -> Terms {
+fn terms_at(payload: &ActionPayload, level: Option<u64>) -> Terms {
     let mut parent = String::new();
-    let named = terms_of(payload).into_iter().filter(|(name, _)| !CHAINING.contains(name)).map(|(name, value)| {
-        match name.strip_prefix("  ") {
+    let named = terms_of(payload, level).into_iter().filter(|(name, _)| !CHAINING.contains(name)).map(
+        |(name, value)| match name.strip_prefix("  ") {
             Some(name) => (format!("{parent}: {name}"), value),
             None if parent.starts_with("verifier ") && name != "verifier" => (format!("{parent}: {name}"), value),
             None => {
                 parent = format!("{name} {value}");
                 (name.to_owned(), value)
             }
-        }
-    });
+        },
+    );
     named.collect()
 }
 
 /// The current terms of the block that the change concerns. Empty if the block is new.
-fn block_in_force(change: &BlockPayload, rules: &InForce) -> Terms {
+fn block_in_force(change: &BlockPayload, rules: &InForce, level: Option<u64>) -> Terms {
     let block = match change {
         BlockPayload::Ratify(it) => rules.constitution.block(&it.branch.repository, &it.name),
         BlockPayload::Archive(repository, name) => rules.constitution.block(repository, name),
     };
     let ratified = block.cloned().map(BlockPayload::Ratify);
-    ratified.map_or_else(Vec::new, |it| terms(&ActionPayload::BlockChange(Box::new(it))))
+    ratified.map_or_else(Vec::new, |it| terms_at(&ActionPayload::BlockChange(Box::new(it)), level))
 }
 
 /// Returns the two sides of the table: the terms in force that the payload concerns, and the terms that replace them.
-fn sides(payload: &ActionPayload, rules: &InForce) -> (Terms, Terms) {
+fn sides(payload: &ActionPayload, rules: &InForce, level: Option<u64>) -> (Terms, Terms) {
+    let terms = |it: &ActionPayload| terms_at(it, level);
     let single_term = |name: &str, value: &dyn ToString| vec![(name.to_owned(), value.to_string())];
     // Most arms describe the current state as a payload of the same kind, so that both sides have the same terms. An
     // arm that builds both sides itself returns early.
@@ -177,7 +178,7 @@ fn sides(payload: &ActionPayload, rules: &InForce) -> (Terms, Terms) {
         ActionPayload::ConstitutionAmend(_) => terms(&ActionPayload::ConstitutionAmend(Box::new(AmendPayload {
             constitution: rules.constitution.clone(),
         }))),
-        ActionPayload::BlockChange(change) => block_in_force(change, rules),
+        ActionPayload::BlockChange(change) => block_in_force(change, rules, level),
         ActionPayload::EvidenceChange(_) => {
             terms(&ActionPayload::EvidenceChange(rules.constitution.evidence_optional.clone()))
         }
@@ -239,7 +240,7 @@ fn subject_sides(change: &SubjectPayload, rules: &InForce) -> Option<(Terms, Ter
             return None;
         }
     };
-    let subject_terms = |it| terms(&ActionPayload::SubjectChange(Box::new(SubjectPayload::Enrol(it))));
+    let subject_terms = |it| terms_at(&ActionPayload::SubjectChange(Box::new(SubjectPayload::Enrol(it))), None);
     Some((subject_terms(find(name)?), after.map(subject_terms).unwrap_or_default()))
 }
 
@@ -308,7 +309,7 @@ mod tests {
     use super::*;
 
     fn rows(payload: ActionPayload, rules: &InForce) -> Vec<String> {
-        let (before, after) = sides(&payload, rules);
+        let (before, after) = sides(&payload, rules, None);
         let rows = changed(&before, &after).into_iter();
         rows.map(|(name, old, new)| format!("{name}: {} > {}", old.unwrap_or("-"), new.unwrap_or("-"))).collect()
     }

@@ -5,7 +5,8 @@ mod reports;
 use futures::executor::block_on;
 use redlatch_client::attest::{Setup, SetupEnd};
 use redlatch_client::git::{Git, ObjectId};
-use redlatch_types::Bytes;
+use redlatch_types::records::CheckTermsV1;
+use redlatch_types::{Bytes, Name};
 
 use super::*;
 
@@ -89,8 +90,22 @@ fn a_setup_has_the_network_only_if_every_command_has_it() {
     let host = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let connect = format!("bash -c ': </dev/tcp/127.0.0.1/{}'", host.local_addr().expect("an address").port());
     assert_eq!(Commit::new(&sandbox(|it| it.network = true).0, &connect, "").run("true").0, SetupEnd::Ran);
-    let (how, log) = Commit::new(&sandbox(|it| it.setup_network = true).0, &connect, "").run("true");
+    let (how, log) = Commit::new(&sandbox(|_| {}).0, &connect, "").run("true");
     assert!(how == SetupEnd::Failed && log.contains("refused"), "{how:?} {log}");
+}
+
+#[test]
+fn a_setup_learns_no_hosts_if_the_operator_has_denied_it_the_network() {
+    assert!(sandbox(|_| {}).0.proxy_for(&Hosts::learning()).is_some());
+    let (sandbox, _data) = sandbox(|it| it.setup_network = false);
+    let mut commit = Commit::new(&sandbox, "echo proxy=$HTTPS_PROXY.; false", "");
+    commit.setup.hosts = Hosts::learning();
+    let (_, log) = commit.run("true");
+    assert!(log.contains("proxy=.") && log.contains("`sandbox.setup_network = false`"), "{log}");
+    let mut listed = Hosts::of_setup(&CheckTermsV1::default());
+    listed.listed = vec![Name::new("a.example").expect("a name")];
+    let proxy = sandbox.proxy_for(&listed).expect("a proxy");
+    assert!(proxy.lists_host_of("https://a.example/simple") && !proxy.lists_host_of("https://b.example/simple"));
 }
 
 #[test]
@@ -185,6 +200,20 @@ fn only_the_setup_gets_the_logins_and_every_log_masks_them() {
     assert!(how == SetupEnd::Failed && log.contains(masked), "{how:?} {log}");
     let (_, log) = Commit::new(&sandbox, &format!("{print} >~/left"), "").run(&format!("{print}; cat ~/left"));
     assert_eq!(log, format!(",,plain\n{masked}"));
+}
+
+#[test]
+fn a_command_without_network_gets_no_path_of_a_mirror_and_every_log_masks_it() {
+    let environment = BTreeMap::from([("INDEX".to_owned(), "https://a.example/k7Qw2ZpX9v/simple/".to_owned())]);
+    let (online, _online_data) = sandbox(|it| {
+        it.environment.clone_from(&environment);
+        it.network = true;
+    });
+    assert_eq!(run_with(&online, "echo $INDEX", 600, Cache::None).1, "https://[masked]/\n");
+    let (sandbox, _data) = sandbox(|it| it.environment = environment);
+    let setup = "echo ${INDEX}six ${INDEX%simple/}files/six.whl ${INDEX#*example}six >~/left";
+    let (_, log) = Commit::new(&sandbox, setup, "").run("echo $INDEX.; cat ~/left");
+    assert_eq!(log, ".\nhttps://[masked]/six https://[masked]/files/six.whl [masked]/six\n");
 }
 
 #[test]
