@@ -95,6 +95,26 @@ fn persons_decide_what_a_pass_does_not_cover() {
 }
 
 #[test]
+fn persons_decide_code_until_a_check_that_cannot_fail_is_repaired() {
+    let folder = StateFolder::new("cannot-fail");
+    let clone = project(&folder);
+    let blind = "cp shop.py copy; echo 1..1; echo ok 1 - shop";
+    let running = dev(&clone, &["--repo", ".", "--check", blind, "--setup", ""], &["does not test the commit"]);
+    let propose = |command: &str| {
+        Answer::of(clone.command("operator", "propose check test --command").arg(command)).assert_exit(0, &[]);
+        clone.approve()
+    };
+    clone.commit("shop.py", "no Python\n");
+    assert!(shown_to_persons(&clone).contains("the check cannot fail, so nothing has tested shop.py"));
+
+    propose("make test");
+    clone.commit("helper.py", "# Helps more.\n");
+    clone.run("land").assert_exit(0, &[]);
+    assert!(propose(blind).contains("cannot fail: it counts as having tested no file"));
+    stop(running);
+}
+
+#[test]
 fn a_file_is_untested_only_if_no_check_has_tested_it() {
     let folder = StateFolder::new("two-checks");
     let clone = project(&folder);

@@ -349,6 +349,7 @@ fn check_terms(it: &CheckTermsV1) -> Value {
         hosts: list(text),
         setup_hosts: list(text),
         exempt_paths: list(text),
+        cannot_fail: |it: &bool| json!(it),
     })(it)
 }
 

@@ -42,6 +42,9 @@ pub struct FirstRules {
     /// In a new repository, let an approval of a change hold when the branch moves. Default: persons approve one commit.
     #[arg(long)]
     pub approve_changes: bool,
+    /// Whether the check has passed its trial with broken sources.
+    #[arg(skip)]
+    pub cannot_fail: bool,
 }
 
 impl FirstRules {
@@ -81,10 +84,10 @@ impl FirstRules {
         };
         let protection = self.protection(name)?.unwrap_or_else(|| rules.constitution.protection_of(name));
         let result = trial::run_here(&check, url, protection, organism, reporter).await;
-        if let Some(tried) = trial::conclude(&check, result, reporter)
-            && complete.setup_hosts.is_empty()
-        {
-            complete.setup_hosts = tried.setup_hosts;
+        if let Some(tried) = trial::conclude(&check, result, reporter) {
+            let learned = Check::of(&check).with_result_of(&tried, rules.feature_level);
+            complete.setup_hosts = learned.setup_hosts;
+            complete.cannot_fail = learned.cannot_fail;
         }
         Ok(complete)
     }
@@ -156,6 +159,7 @@ impl FirstRules {
             setup: self.setup.clone().unwrap_or_default(),
             setup_hosts: self.setup_hosts.clone(),
             exempt_paths: self.exempt_paths.clone(),
+            cannot_fail: self.cannot_fail,
             time_limit: CHECK_SECONDS,
             runners,
             ..Check::default()

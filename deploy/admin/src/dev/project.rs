@@ -203,6 +203,7 @@ impl Project {
             check.paths.clone_from(&self.paths);
         }
         check.keeps_paths &= self.paths.is_empty() && !commands_differ;
+        check.cannot_fail &= !commands_differ;
         check.with_options(options)
     }
 

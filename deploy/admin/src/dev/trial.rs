@@ -59,7 +59,7 @@ pub(super) fn describe(folder: &Path, check: &Check) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Tries the own check, gives its setup the hosts that the trial has learned, and stores the result for `redlatch
+/// Tries the own check, adds to it what the trial has found, and stores the result for `redlatch
 /// status`. A check that has passed its trial in the same sandbox is not tried again, unless its setup has no hosts.
 /// Returns the verdict, if there is a new one.
 pub(super) async fn try_own_check(folder: &Path, operator: &Common) -> Option<TrialVerdict> {
@@ -72,7 +72,7 @@ pub(super) async fn try_own_check(folder: &Path, operator: &Common) -> Option<Tr
     let is_learning = lacks_setup_hosts(&check) && !matches!(has_network(folder), Ok(true));
     if is_current
         && !is_learning
-        && Trial::stored(folder).is_some_and(|it| it.check == check.digest().to_string() && !it.verdict.is_warning())
+        && Trial::stored(folder).is_some_and(|it| it.is_of(&check) && !it.verdict.is_warning())
     {
         return None;
     }
@@ -81,16 +81,18 @@ pub(super) async fn try_own_check(folder: &Path, operator: &Common) -> Option<Tr
     let protection = rules.constitution.protection_of(&check.repository);
     let tried = trial::run_here(&check, repo, protection, Some(folder), client.reporter()).await;
     let result = tried.unwrap_or_else(|failure| Trial {
-        check: check.digest().to_string(),
+        check: Trial::digest_of(&check),
         verdict: TrialVerdict::HeadFails,
         text: failure.text,
         setup_hosts: Vec::new(),
+        cannot_fail: false,
     });
-    if lacks_setup_hosts(&check)
-        && !result.setup_hosts.is_empty()
-        && let Err(failure) = Box::pin(add_hosts(folder, operator, &check, &result.setup_hosts)).await
+    let untried = Check::with_same_paths(&check);
+    let learned = untried.clone().with_result_of(&result, rules.feature_level);
+    if learned != untried
+        && let Err(failure) = Box::pin(replace(folder, operator, &check, learned)).await
     {
-        output::note(&format!("WARNING: the setup has no network until the next start: {}", failure.text));
+        output::note(&format!("WARNING: the check lacks its trial's result until the next start: {}", failure.text));
     }
     let written = serde_json::to_vec(&result).map(|it| file::replace_file(&stored, &it, Access::Public));
     if let Ok(Err(error)) = written {
@@ -100,14 +102,13 @@ pub(super) async fn try_own_check(folder: &Path, operator: &Common) -> Option<Tr
     Some(result.verdict)
 }
 
-/// Gives the setup of the check `tried` these hosts, unless persons have changed the check during its trial.
-async fn add_hosts(folder: &Path, operator: &Common, tried: &CheckV1, hosts: &[String]) -> Result<(), Failure> {
+/// Replaces the check `tried`, unless persons have changed it during its trial.
+async fn replace(folder: &Path, operator: &Common, tried: &CheckV1, learned: Check) -> Result<(), Failure> {
     let (_, _, current) = own_check(operator).await?;
     if current.as_ref() != Some(tried) {
         return Err(Failure::usage("the check has changed during its trial"));
     }
-    let check = Check { setup_hosts: hosts.to_vec(), ..Check::with_same_paths(tried) };
-    apply(folder, operator, &Change::Check(check)).await
+    apply(folder, operator, &Change::Check(learned)).await
 }
 
 /// Finishes the first trial. As long as the head fails the check, tries again after each move of the default branch.

@@ -11,6 +11,7 @@ use redlatch_client::git::Git;
 use redlatch_client::propose::Protection;
 use redlatch_client::{Client, ClientConfig, ExitCode, Failure, Reporter};
 use redlatch_terminal::output;
+use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::{Canonical, SubjectId};
 use zeroize::Zeroizing;
 
@@ -163,10 +164,8 @@ async fn confirm_terms(
     let refs = Protection { refs, ..Protection::default() }.with_tags().refs;
     let untried = forge::rules(settings, check.clone(), refs.clone())?;
     let result = trial::run(settings, &untried, &sandbox, fetched.path(), reporter).await;
-    if let Some(tried) = conclude(&untried.check, result, reporter)
-        && check.setup_hosts.is_empty()
-    {
-        check.setup_hosts = tried.setup_hosts;
+    if let Some(tried) = conclude(&untried.check, result, reporter) {
+        check = check.with_result_of(&tried, LATEST_LEVEL);
     }
     let or_none = |text: &str| if text.is_empty() { "none".to_owned() } else { text.to_owned() };
     let autonomy = if settings.allow_autonomy { "can earn the right to land alone" } else { "never land alone" };

@@ -5,6 +5,7 @@
 use std::path::Path;
 
 use redlatch_journal::summary::TrialVerdict;
+use redlatch_types::limits::COVERAGE_LEVEL;
 use redlatch_types::records::CheckV1;
 use serde::{Deserialize, Serialize};
 
@@ -22,12 +23,15 @@ pub(crate) const USED_OVERLAY: &str = "the command has run in an overlay of the 
 /// The result of a trial.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trial {
-    /// Digest of the check's definition, with `setup_hosts`.
+    /// [The digest](Trial::digest_of) of the check, with `setup_hosts`.
     pub check: String,
     /// The hosts that the setup could reach, as a person types them: those that the check has listed, or else those
     /// that the setup of the default branch has contacted.
     #[serde(default)]
     pub setup_hosts: Vec<String>,
+    /// Whether the check has passed with broken sources, although it would clear them for a landing.
+    #[serde(default)]
+    pub cannot_fail: bool,
     /// What the trial has shown.
     #[serde(with = "Verdict")]
     pub verdict: TrialVerdict,
@@ -47,6 +51,24 @@ enum Verdict {
 }
 
 impl Trial {
+    /// Names a check, whatever a trial has found about its ability to fail.
+    pub fn digest_of(check: &CheckV1) -> String {
+        let mut check = check.clone();
+        check.terms.cannot_fail = false;
+        check.digest().to_string()
+    }
+
+    /// Whether the trial has run exactly this check.
+    pub fn is_of(&self, check: &CheckV1) -> bool {
+        self.check == Trial::digest_of(check)
+    }
+
+    /// The value for the check's term `cannot_fail`. `None` if the trial has not got that far, or if the feature level
+    /// lacks that term.
+    pub fn cannot_fail_at(&self, feature_level: u64) -> Option<bool> {
+        (self.verdict != TrialVerdict::HeadFails && feature_level >= COVERAGE_LEVEL).then_some(self.cannot_fail)
+    }
+
     /// Whether the command has run in an overlay of the checkout.
     pub fn has_used_overlay(&self) -> bool {
         self.text.lines().next_back() == Some(USED_OVERLAY)
@@ -57,7 +79,7 @@ impl Trial {
     /// # Errors
     /// [`Failure`] if the trial has run a different definition of the check.
     pub fn verdict_on(&self, check: &CheckV1) -> Result<TrialVerdict, Failure> {
-        if self.check != check.digest().to_string() {
+        if !self.is_of(check) {
             return Err(Failure::usage("the rules have changed during the trial; repeat the command"));
         }
         Ok(self.verdict)

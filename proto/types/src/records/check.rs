@@ -84,6 +84,11 @@ pub struct CheckTermsV1 {
     #[n(8)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub exempt_paths: Vec<Text>,
+    /// Whether the check has passed its trial with broken sources. Then it counts as having tested no file. Not encoded
+    /// if false. Needs feature level 12.
+    #[n(9)]
+    #[cbor(skip_if = "super::base::is_false")]
+    pub cannot_fail: bool,
 }
 
 impl CheckTermsV1 {

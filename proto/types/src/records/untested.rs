@@ -22,6 +22,8 @@ words! {
         2 UnknownReads "unknown_reads",
         /// No test has reported a pass.
         3 NoTests "no_tests",
+        /// The check has passed its trial with broken sources.
+        4 CannotFail "cannot_fail",
     }
 }
 
@@ -70,6 +72,7 @@ impl UntestedV1 {
             UntestedCause::Unread => format!("the check has never read {named}{more}"),
             UntestedCause::UnknownReads => format!("the runner cannot see whether the check has read {named}{more}"),
             UntestedCause::NoTests => format!("no test has reported a pass, so nothing has tested {named}{more}"),
+            UntestedCause::CannotFail => format!("the check cannot fail, so nothing has tested {named}{more}"),
         };
         Some(LandingNote::new(NoteKind::Untested, &text, None))
     }

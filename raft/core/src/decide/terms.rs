@@ -145,10 +145,11 @@ fn options_hold(governance: &Governance, next: &ConstitutionV1) -> bool {
         && paths_hold(next, governance.feature_level)
 }
 
-/// Whether the builds of this level accept the exempt paths of the checks, and as many test paths as they have.
+/// Whether the builds of this level accept the checks' terms about untested files, and their number of test paths.
 pub(super) fn paths_hold(constitution: &ConstitutionV1, feature_level: u64) -> bool {
-    let is_of_level_11 =
-        |it: &CheckV1| it.terms.test_paths.len() <= CHECK_LISTED_MAX && it.terms.exempt_paths.is_empty();
+    let is_of_level_11 = |it: &CheckV1| {
+        it.terms.test_paths.len() <= CHECK_LISTED_MAX && it.terms.exempt_paths.is_empty() && !it.terms.cannot_fail
+    };
     feature_level >= COVERAGE_LEVEL || constitution.all_checks().all(is_of_level_11)
 }
 

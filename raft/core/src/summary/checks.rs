@@ -97,6 +97,7 @@ fn check_terms(it: &CheckTermsV1) -> Vec<Term> {
         hosts,
         setup_hosts,
         exempt_paths,
+        cannot_fail,
     } = it;
     let paths_term = |name, paths: &Vec<_>| (!paths.is_empty()).then(|| term(name, list(paths)));
     let hosts_term = |name, hosts: &Vec<_>| (!hosts.is_empty()).then(|| reach_term(name, &list(&as_typed(hosts))));
@@ -109,6 +110,7 @@ fn check_terms(it: &CheckTermsV1) -> Vec<Term> {
         paths_term("  setup cached by", dependency_paths),
         paths_term("  tests", test_paths),
         paths_term("  may change untested", exempt_paths),
+        cannot_fail.then(|| term("  cannot fail", "it counts as having tested no file")),
         old_tests_may_change.then(|| term("  old tests", "may change without persons, if the commit passes them")),
         needs_lfs.then(|| term("  Git LFS files", "have their content")),
     ];

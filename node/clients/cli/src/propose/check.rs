@@ -186,6 +186,7 @@ impl NamedCheck {
             tries: switch(self.tries.is_some(), Setting::Tries)?.map(|_| self.tries),
             lfs: switch(self.lfs, Setting::Lfs)?,
             overlay,
+            cannot_fail: None,
         };
         Ok(Change::EditCheck(edit))
     }

@@ -126,8 +126,8 @@ impl Client {
         let Some(trial) = trial else {
             return self.propose_with(&Change::EditCheck(edit.clone()), typed.content(), Vec::new(), terms).await;
         };
-        let edit = edit.with_hosts_of(trial);
         let in_force = self.for_call().await?.in_force().await?;
+        let edit = edit.with_result_of(trial, &in_force);
         let record = check::completed(edit.applied(&in_force)?, &in_force)?;
         let evidence = trial.verdict_on(&record)?.evidence(&record);
         if record.terms.is_empty() {

@@ -38,8 +38,6 @@ const BROKEN: &[u8] = b") ] } redlatch has broken this file on purpose\n";
 const UNREAD_NAMED_MAX: usize = 5;
 /// What follows from a check that tests nothing.
 const PERSONS_DECIDE: &str = "Persons decide each change of code until you repair it.";
-/// What follows from a check that cannot fail, but whose reads count as tests.
-const BUG_CAN_LAND: &str = "A bug that no test reports can land without persons until you repair it.";
 
 /// What `redlatch-runner` needs for a trial.
 #[derive(Serialize, Deserialize)]
@@ -92,22 +90,35 @@ pub async fn run(
     } else {
         format!("\nthe setup has contacted {}, and may reach no other host", setup_hosts.join(", "))
     };
-    let (verdict, text) = match failed_setup {
-        Some(log) => (TrialVerdict::HeadFails, failure_text(&head, GateVerdict::Failed, &[SETUP_FAILED], &log)),
+    let Judgement { verdict, text, cannot_fail } = match failed_setup {
+        Some(log) => Judgement::head_fails(failure_text(&head, GateVerdict::Failed, &[SETUP_FAILED], &log)),
         None => judge(&workspace, check, &head).await?,
     };
     let text = format!("the check \"{}\" {text}{hosts_line}{last_line}", check.name);
-    Ok(Trial { check: tried.digest().to_string(), setup_hosts, verdict, text })
+    Ok(Trial { check: Trial::digest_of(&tried), setup_hosts, cannot_fail, verdict, text })
+}
+
+/// The fields of a [`Trial`] that its runs decide.
+struct Judgement {
+    verdict: TrialVerdict,
+    text: String,
+    cannot_fail: bool,
+}
+
+impl Judgement {
+    fn head_fails(text: String) -> Judgement {
+        Judgement { verdict: TrialVerdict::HeadFails, text, cannot_fail: false }
+    }
 }
 
 /// Runs the check on the workspace's commit, which people know as `head`, and on its broken copy. The text continues a
 /// sentence about the check.
-async fn judge(workspace: &Workspace<'_>, check: &CheckV1, head: &str) -> Result<(TrialVerdict, String), Failure> {
+async fn judge(workspace: &Workspace<'_>, check: &CheckV1, head: &str) -> Result<Judgement, Failure> {
     let ran = workspace.run_other(workspace.commit(), Cache::None).await?;
     if !ran.has_passed() {
         let found = &ran.receipt.verdict_and_findings;
         let findings = Vec::from_iter(found.findings.iter().map(Text::as_str).filter(|it| *it != SETUP_CACHED));
-        return Ok((TrialVerdict::HeadFails, failure_text(head, found.verdict, &findings, &ran.log)));
+        return Ok(Judgement::head_fails(failure_text(head, found.verdict, &findings, &ran.log)));
     }
     let listing = workspace.list(&["ls-tree", "-r", "-z", &workspace.commit().to_string()]).await?;
     let sources = sources(check, &listing);
@@ -117,7 +128,6 @@ async fn judge(workspace: &Workspace<'_>, check: &CheckV1, head: &str) -> Result
     };
     let report = ran.seen.report.clone().unwrap_or_default();
     let has_no_tests = workspace.test_protection == TestProtection::Report && report.count(Outcome::Passed) == 0;
-    let consequence = if has_no_tests { PERSONS_DECIDE } else { BUG_CAN_LAND };
     let (verdict, text) = match broken {
         None => {
             (TrialVerdict::NoSources, format!("passes on {head}, which has no source file that the trial could break"))
@@ -126,7 +136,7 @@ async fn judge(workspace: &Workspace<'_>, check: &CheckV1, head: &str) -> Result
             TrialVerdict::BrokenPasses,
             format!(
                 "does not test the commit: it passes on {head}, and also if every source file is broken on purpose. It may \
-                 hide its exit code, test an installed copy of the project, or find no tests. {consequence} Name a \
+                 hide its exit code, test an installed copy of the project, or find no tests. {PERSONS_DECIDE} Name a \
                  command that tests the checkout: redlatch propose check {} --command COMMAND",
                 check.name
             ),
@@ -146,23 +156,25 @@ async fn judge(workspace: &Workspace<'_>, check: &CheckV1, head: &str) -> Result
     let log = if has_no_tests && verdict.is_warning() { log_end(&ran.log) } else { String::new() };
     let lines = [text + &log, protection_text(check, &report)].into_iter();
     let lines = lines.chain(unread_text(check, &sources, &ran.seen)).chain(path_warnings(check, &listing));
-    Ok((verdict, Vec::from_iter(lines).join("\n")))
+    // Persons decide anyway if no test reports, or if the check reads no source.
+    let reads_sources = sources.iter().any(|(_, path)| ran.seen.has_read(path));
+    let cannot_fail = verdict == TrialVerdict::BrokenPasses && !has_no_tests && reads_sources;
+    Ok(Judgement { verdict, text: Vec::from_iter(lines).join("\n"), cannot_fail })
 }
 
 /// Names the source files that neither the setup nor the command has read. `None` if there are none, or if the check
 /// does not observe its reads.
 fn unread_text(check: &CheckV1, sources: &[(&str, &str)], seen: &Seen) -> Option<String> {
-    let Some(reads) = &seen.reads else {
+    if seen.reads.is_none() {
         return (check.options.protection != TestProtection::Paths).then(|| {
             format!(
                 "{WARNING}the sandbox cannot see which files the check reads, so persons decide each change of code"
             )
         });
-    };
+    }
     let is_exempt = path_matcher(&check.terms.exempt_paths);
-    let is_read = |path: &str| reads.contains_key(path) || seen.setup_reads.contains(path);
     let paths = sources.iter().map(|(_, path)| *path);
-    let unread = Vec::from_iter(paths.filter(|&it| has_source_ending(it) && !is_read(it) && !is_exempt(it)));
+    let unread = Vec::from_iter(paths.filter(|&it| has_source_ending(it) && !seen.has_read(it) && !is_exempt(it)));
     let named = Vec::from_iter(unread.iter().take(UNREAD_NAMED_MAX).map(|it| escape::line(it))).join(", ");
     let more = match unread.len() {
         0 => return None,

@@ -73,7 +73,7 @@ structs! {
     CheckV1 { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths, options, terms }
     CheckTermsV1 {
         setup_optional, dependency_paths, test_paths, old_tests_may_change, needs_lfs, ci_optional, hosts, setup_hosts,
-        exempt_paths
+        exempt_paths, cannot_fail
     }
     BaseV1 { reference, head }
     ContentsV1 { tree, listing_optional, rebased_from_optional }

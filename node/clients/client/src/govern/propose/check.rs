@@ -19,6 +19,7 @@ use crate::failure::Failure;
 use crate::git::Git;
 use crate::in_force::InForce;
 use crate::services::attest::{check_passable, ci};
+use crate::trial_result::Trial;
 use crate::unmatched::Definition;
 
 /// The default time limit of a check, in seconds.
@@ -72,6 +73,9 @@ pub struct Check {
     /// Patterns of the files that may change although no check reads them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exempt_paths: Vec<String>,
+    /// Whether the check has passed its trial with broken sources. Then it counts as having tested no file.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cannot_fail: bool,
     /// Whether a proposal adds no default test paths to `test_paths`.
     #[serde(skip)]
     pub no_test_paths: bool,
@@ -120,6 +124,7 @@ impl Check {
             dependency_paths: texts(&terms.dependency_paths),
             test_paths: texts(&terms.test_paths),
             exempt_paths: texts(&terms.exempt_paths),
+            cannot_fail: terms.cannot_fail,
             no_test_paths: false,
             keeps_paths: false,
             old_tests_may_change: terms.old_tests_may_change,
@@ -158,6 +163,7 @@ impl Check {
                 dependency_paths: paths(&self.dependency_paths)?,
                 test_paths: paths(&self.test_paths)?,
                 exempt_paths: paths(&self.exempt_paths)?,
+                cannot_fail: self.cannot_fail,
                 old_tests_may_change: self.old_tests_may_change,
                 needs_lfs: self.lfs,
                 hosts: hosts(&self.hosts)?,
@@ -213,6 +219,15 @@ impl Check {
     /// The check in force, for a proposal that changes none of its paths.
     pub fn with_same_paths(check: &CheckV1) -> Check {
         Check { no_test_paths: true, keeps_paths: true, ..Check::of(check) }
+    }
+
+    /// The check with what its trial has found: the hosts of a setup that had none, and whether the check can fail.
+    #[must_use]
+    pub fn with_result_of(mut self, trial: &Trial, feature_level: u64) -> Check {
+        if self.setup_hosts.is_empty() {
+            self.setup_hosts.clone_from(&trial.setup_hosts);
+        }
+        Check { cannot_fail: trial.cannot_fail_at(feature_level).unwrap_or(self.cannot_fail), ..self }
     }
 
     /// Adds the default defining paths and test paths to the typed ones, and fills an empty list of dependency paths.
@@ -278,6 +293,7 @@ impl Check {
             .texts("dependency_paths", &self.dependency_paths)
             .texts("test_paths", &self.test_paths)
             .texts("exempt_paths", &self.exempt_paths)
+            .unless("cannot_fail", self.cannot_fail, "false")
             .unless("no_test_paths", self.no_test_paths, "false")
             .unless("old_tests_may_change", self.old_tests_may_change, "false")
             .unless("lfs", self.lfs, "false")

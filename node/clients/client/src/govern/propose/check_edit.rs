@@ -1,7 +1,7 @@
 //! What `redlatch propose check` asks for: a new check, or other values for some settings of a check in force.
 //!
 //! The check keeps every setting that the edit does not name. Only what belongs to a replaced command or setup goes
-//! with it: the default paths, and the overlay that a trial has allowed.
+//! with it: the default paths, and what a trial has found.
 
 use redlatch_types::records::{CheckV1, ForgeCiV1};
 
@@ -58,6 +58,8 @@ pub struct CheckEdit {
     pub lfs: Option<bool>,
     /// Whether the command may get an overlay of the checkout.
     pub overlay: Option<bool>,
+    /// Whether the check has passed its trial with broken sources.
+    pub cannot_fail: Option<bool>,
 }
 
 impl CheckEdit {
@@ -89,10 +91,11 @@ impl CheckEdit {
         (new.terms.ci_optional.is_none() && (!is_unchanged || lacks_setup_hosts(&new))).then_some(new)
     }
 
-    /// This edit with the hosts that the setup could reach in the trial, if there are any.
-    pub(super) fn with_hosts_of(&self, trial: &Trial) -> CheckEdit {
+    /// This edit with what the trial has found: the hosts of the setup, and whether the check can fail.
+    pub(super) fn with_result_of(&self, trial: &Trial, in_force: &InForce) -> CheckEdit {
         let hosts = if trial.setup_hosts.is_empty() { &self.setup_hosts } else { &trial.setup_hosts };
-        CheckEdit { setup_hosts: hosts.clone(), ..self.clone() }
+        let cannot_fail = trial.cannot_fail_at(in_force.feature_level).or(self.cannot_fail);
+        CheckEdit { setup_hosts: hosts.clone(), cannot_fail, ..self.clone() }
     }
 
     /// The check that results from this edit under the rules in force. It may still lack default paths and runners.
@@ -146,6 +149,7 @@ impl CheckEdit {
             tries: self.tries.unwrap_or(check.tries),
             lfs: self.lfs.unwrap_or(check.lfs),
             overlay: self.overlay.unwrap_or(check.overlay),
+            cannot_fail: self.cannot_fail.unwrap_or(check.cannot_fail),
             ..check
         }
     }
@@ -186,6 +190,7 @@ impl CheckEdit {
             check.paths.retain(|it| !old_defaults.contains(it) || new_defaults.contains(it));
             check.keeps_paths = false;
             check.overlay = false;
+            check.cannot_fail = false;
         }
         check
     }

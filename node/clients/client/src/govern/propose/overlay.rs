@@ -36,8 +36,8 @@ impl Client {
             if may_use_overlay { choose(try_with, self.reporter()).await? } else { (false, try_with(false).await?) };
         // Make the result name the check that is returned. On a machine that cannot mount an overlay, the two differ:
         // the tried check allowed an overlay, but ran with a copy, so the returned check allows no overlay.
-        let chosen = with_overlay(allows_overlay).with_hosts_of(&result);
-        result.check = completed(chosen.applied(&in_force)?, &in_force)?.digest().to_string();
+        let chosen = with_overlay(allows_overlay).with_result_of(&result, &in_force);
+        result.check = Trial::digest_of(&completed(chosen.applied(&in_force)?, &in_force)?);
         Ok((chosen, result))
     }
 }
@@ -84,7 +84,7 @@ mod tests {
                 let last_line = if can_mount && allows_overlay { USED_OVERLAY } else { "" };
                 let verdict = if allows_overlay { first_verdict } else { Sound };
                 let text = format!("check test\n{last_line}");
-                Ok(Trial { check: String::new(), verdict, text, setup_hosts: Vec::new() })
+                Ok(Trial { check: String::new(), verdict, text, setup_hosts: Vec::new(), cannot_fail: false })
             };
             let (allows_overlay, trial) =
                 futures::executor::block_on(choose(try_with, &Reporter::default())).expect("a trial");

@@ -25,14 +25,13 @@ impl ClientConfig {
     /// If the tried check is still in force and has failed in its trial, returns the name of its repository.
     pub(super) fn repository_with_failed_trial(&self, rules: &InForce) -> Option<String> {
         let trial = self.development_folder().and_then(Trial::stored)?;
-        let check = rules.constitution.checks.iter().find(|it| it.digest().to_string() == trial.check)?;
+        let check = rules.constitution.checks.iter().find(|it| trial.is_of(it))?;
         (trial.verdict == TrialVerdict::HeadFails).then(|| check.repository.to_string())
     }
 
     /// The warnings from the trial of a check that is still in force.
     pub(super) fn trial_warnings(&self, rules: &InForce) -> Vec<String> {
-        let is_in_force =
-            |trial: &Trial| rules.constitution.checks.iter().any(|it| it.digest().to_string() == trial.check);
+        let is_in_force = |trial: &Trial| rules.constitution.checks.iter().any(|it| trial.is_of(it));
         let Some(trial) = self.development_folder().and_then(Trial::stored).filter(is_in_force) else {
             return Vec::new();
         };

@@ -76,6 +76,11 @@ impl Default for Seen {
 }
 
 impl Seen {
+    /// Whether the setup or the command is known to have read a file.
+    pub(crate) fn has_read(&self, path: &str) -> bool {
+        self.setup_reads.contains(path) || self.reads.as_ref().is_some_and(|it| it.contains_key(path))
+    }
+
     pub(super) fn of(observed: Observed, wants_report: bool) -> Seen {
         let files = Vec::from_iter(observed.files.iter().map(Vec::as_slice));
         let report = if wants_report { Report::read(&observed.output, &files) } else { Ok(Report::default()) };

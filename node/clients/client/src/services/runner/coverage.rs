@@ -1,7 +1,8 @@
 //! Finds the changed files that a passed check has not tested.
 //!
 //! A check has *tested* a file if its setup or its command has read it. A deleted file counts if the base's run has read
-//! it. A check that reads reports has tested nothing unless a test has reported a pass.
+//! it. A check that reads reports has tested nothing unless a test has reported a pass. Nor has one that cannot
+//! fail.
 
 use redlatch_test_reports::Outcome;
 use redlatch_types::records::{CheckV1, TestProtection, UntestedCause, UntestedV1, path_matcher};
@@ -100,11 +101,6 @@ pub(super) fn judged_by_text(check: &CheckV1) -> impl Fn(&str) -> bool + use<> {
     move |path| is_listed(path) || redlatch_old_tests::is_guarded(path)
 }
 
-/// Whether the setup or the command of a run is known to have read a file.
-pub(super) fn is_read(seen: &Seen, path: &str) -> bool {
-    seen.setup_reads.contains(path) || seen.reads.as_ref().is_some_and(|it| it.contains_key(path))
-}
-
 /// The changed files that may land only if a check has tested them.
 fn needing_a_test<'a>(check: &CheckV1, files: &'a [ChangedFile], empty_blob: &str) -> Vec<&'a ChangedFile> {
     let is_judged = judged_by_text(check);
@@ -131,16 +127,17 @@ pub(super) async fn untested(
         && !seen.report.as_ref().is_ok_and(|it| it.count(Outcome::Passed) > 0);
     let cause = match &seen.reads {
         _ if has_no_tests => UntestedCause::NoTests,
+        _ if check.terms.cannot_fail => UntestedCause::CannotFail,
         None => UntestedCause::UnknownReads,
         Some(_) => UntestedCause::Unread,
     };
     if cause == UntestedCause::Unread {
-        left.retain(|it| it.new.is_none() || !is_read(seen, &it.path));
+        left.retain(|it| it.new.is_none() || !seen.has_read(&it.path));
         if let Some(base) = base
             && left.iter().any(|it| it.new.is_none())
         {
             let of_base = workspace.run_other(base, cache).await?.seen;
-            left.retain(|it| it.new.is_some() || !is_read(&of_base, &it.path));
+            left.retain(|it| it.new.is_some() || !of_base.has_read(&it.path));
         }
     }
     Ok(UntestedV1::new(cause, &Vec::from_iter(left.iter().map(|it| escape::line(&it.path)))))

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::records::{CheckV1, path_matcher};
 
-use super::coverage::{ChangedFile, is_read, judged_by_text};
+use super::coverage::{ChangedFile, judged_by_text};
 use crate::failure::Failure;
 use crate::git::{GitError, ObjectId};
 use crate::services::attest::isolated::Workspace;
@@ -125,7 +125,7 @@ impl<'a> Passed<'a> {
         let paths = BTreeSet::from_iter(restored.iter().map(|it| it.path.as_str()));
         let is_test = path_matcher(&self.check.terms.test_paths);
         let may_matter =
-            |it: &ChangedFile| it.new.is_none() || self.seen.reads.is_none() || is_read(self.seen, &it.path);
+            |it: &ChangedFile| it.new.is_none() || self.seen.reads.is_none() || self.seen.has_read(&it.path);
         self.files.iter().any(|it| !paths.contains(it.path.as_str()) && !is_test(&it.path) && may_matter(it))
     }
 
