@@ -117,9 +117,10 @@ impl FirstRules {
     /// then proposes nothing, so it would silently ignore other rules.
     pub(super) fn check_in_force(&self, name: &Name, users: &[SubjectId], rules: &InForce) -> Result<(), Failure> {
         let current = &rules.constitution;
-        // Without --setup-host, the hosts in force come from the trial.
+        // The trial has set `cannot_fail`, and without --setup-host also the hosts in force.
         let is_same = |typed: &CheckV1, check: &CheckV1| {
             let mut check = check.clone();
+            check.terms.cannot_fail = typed.terms.cannot_fail;
             if self.setup_hosts.is_empty() {
                 check.terms.setup_hosts.clear();
             }
