@@ -24,8 +24,10 @@ pub(super) fn is_login(name: &str, value: &str) -> bool {
 
 /// Whether a command that is no setup gets this variable. `can_reach` says whether it can reach the host of a URL.
 pub(super) fn is_for_command(name: &str, value: &str, can_reach: impl Fn(&str) -> bool) -> bool {
-    // Cargo finds its downloads by a hash of the registry's whole URL, also offline. `Cargo.lock` has that URL too.
-    let is_needed_offline = name.starts_with("CARGO_REGISTRIES_") && name.ends_with("_INDEX");
+    // Cargo and uv find their downloads by a hash of the registry's whole URL, also offline. Their lock files have that
+    // URL too.
+    let is_needed_offline = (name.starts_with("CARGO_REGISTRIES_") && name.ends_with("_INDEX"))
+        || ["UV_DEFAULT_INDEX", "UV_INDEX", "UV_INDEX_URL", "UV_EXTRA_INDEX_URL"].contains(&name);
     !is_login(name, value) && (is_needed_offline || urls_with_path(value).all(|it| can_reach(it.whole)))
 }
 
@@ -141,6 +143,8 @@ mod tests {
             ("GOPROXY", "https://far.example,https://near.example/go", true),
             ("CARGO_REGISTRIES_OWN_INDEX", "sparse+https://far.example/abc/", true),
             ("CARGO_REGISTRIES_OWN_INDEX", "sparse+https://me:abc@far.example/", false),
+            ("UV_DEFAULT_INDEX", "https://far.example/abc/simple", true),
+            ("UV_DEFAULT_INDEX", "https://me:abc@far.example/simple", false),
             ("DATABASE", "postgres://localhost/shop", true),
         ] {
             assert_eq!(is_for_command(name, value, |url| url.contains("near")), expected, "{value}");
