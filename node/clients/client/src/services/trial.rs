@@ -156,9 +156,10 @@ async fn judge(workspace: &Workspace<'_>, check: &CheckV1, head: &str) -> Result
     let log = if has_no_tests && verdict.is_warning() { log_end(&ran.log) } else { String::new() };
     let lines = [text + &log, protection_text(check, &report)].into_iter();
     let lines = lines.chain(unread_text(check, &sources, &ran.seen)).chain(path_warnings(check, &listing));
-    // Persons decide anyway if no test reports, or if the check reads no source.
-    let reads_sources = sources.iter().any(|(_, path)| ran.seen.has_read(path));
-    let cannot_fail = verdict == TrialVerdict::BrokenPasses && !has_no_tests && reads_sources;
+    // The term would change nothing for a source that is unread or exempt.
+    let is_exempt = path_matcher(&check.terms.exempt_paths);
+    let clears_sources = sources.iter().any(|(_, path)| ran.seen.has_read(path) && !is_exempt(path));
+    let cannot_fail = verdict == TrialVerdict::BrokenPasses && clears_sources;
     Ok(Judgement { verdict, text: Vec::from_iter(lines).join("\n"), cannot_fail })
 }
 
