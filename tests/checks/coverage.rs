@@ -98,7 +98,7 @@ fn persons_decide_what_a_pass_does_not_cover() {
 fn persons_decide_code_until_a_check_that_cannot_fail_is_repaired() {
     let folder = StateFolder::new("cannot-fail");
     let clone = project(&folder);
-    let blind = "cp shop.py copy; echo 1..1; echo ok 1 - shop";
+    let blind = "cp shop.p* copy; echo 1..1; echo ok 1 - shop";
     let running = dev(&clone, &["--repo", ".", "--check", blind, "--setup", ""], &["does not test the commit"]);
     let propose = |command: &str| {
         Answer::of(clone.command("operator", "propose check test --command").arg(command)).assert_exit(0, &[]);
