@@ -152,7 +152,9 @@ impl<'a> Growth<'a> {
     fn stays_local(&self, statement: &[Node<'_>]) -> bool {
         let first = &statement[0];
         let is_rust_item = self.language == Rust && is_among(first.text, "const pub");
-        let reaches_back = is_rust_item || is_among(first.text, REACHING_BACK);
+        // Python binds a class only when its statement runs, as it does a function.
+        let is_python_class = self.is_covering && self.language == Python && first.text == "class";
+        let reaches_back = is_rust_item || (is_among(first.text, REACHING_BACK) && !is_python_class);
         let all = flat(statement, None);
         let ends_tests = all.iter().any(|it| is_among(it, ENDING_WORDS)) || switch_in(&all, self.language).is_some();
         first.is_word() && !reaches_back && !ends_tests

@@ -231,7 +231,7 @@ fn link_targets(folder: &Path, home: &Path) -> Vec<PathBuf> {
 /// Any other parent must not be shown, because it may hold credentials or be a project.
 fn is_installation(folder: &Path) -> bool {
     let has = |name: &str| folder.join(name).exists();
-    ["pyvenv.cfg", "libexec", "versions"].into_iter().any(has) || (has("lib") && !has(".git"))
+    ["pyvenv.cfg", "libexec", "versions", "pkg/tool"].into_iter().any(has) || (has("lib") && !has(".git"))
 }
 
 /// Whether every sandbox shows this path.
@@ -260,7 +260,8 @@ mod tests {
         let (copy, lint) = ("app/.venv/lib/python3.11/site-packages/calc", ".local/share/pipx/venvs/lint");
         let files = format!(
             ".cargo/bin/calc .local/lib/python3.11/site-packages/six.py .local/bin/a .nvm/v20/bin/node .nvm/v20/lib/a .docker/bin/a app/bin/calc \
-             app/.venv/bin/pytest app/.venv/pyvenv.cfg {copy}/a.py {lint}/bin/lint {lint}/pyvenv.cfg dotfiles/bin/own"
+             app/.venv/bin/pytest app/.venv/pyvenv.cfg {copy}/a.py {lint}/bin/lint {lint}/pyvenv.cfg dotfiles/bin/own \
+             sdk/bin/go sdk/pkg/tool/link"
         );
         for file in files.split(' ').map(inside) {
             fs::create_dir_all(file.parent().expect("a folder")).and_then(|()| fs::write(file, "")).expect("written");
@@ -270,7 +271,8 @@ mod tests {
         {
             std::os::unix::fs::symlink(inside(target), inside(".local/bin").join(name)).expect("linked");
         }
-        let path = ["app/bin", "app/.venv/bin", ".cargo/bin", ".docker/bin", ".local/bin", ".nvm/v20/bin"].map(inside);
+        let path = ["app/bin", "app/.venv/bin", ".cargo/bin", ".docker/bin", ".local/bin", ".nvm/v20/bin", "sdk/bin"]
+            .map(inside);
         let path = std::env::join_paths(path).expect("plain").into_string().ok();
         let names = Names { modules: ["calc".to_owned()].into(), has_src: true, packages: ["calc".to_owned()].into() };
         let host = Host {
@@ -293,6 +295,7 @@ mod tests {
             lint,
             ".nvm/v20",
             "dotfiles/bin/own",
+            "sdk",
             "app/.venv",
         ];
         assert_eq!(sandbox.toolchains, shown.map(inside));

@@ -34,6 +34,16 @@ fn judges_edits(path: &str, text: &str, landed_before: bool, alone: &[&str], for
 }
 
 #[test]
+fn a_python_test_may_end_with_a_class_of_its_own_and_an_assertion() {
+    let text = "import shop\n\ndef test_a():\n    assert shop.total([]) == 0\n";
+    let alone = [
+        "$ =>     class Odd(list):\n        def __len__(self):\n            return 1\n    assert shop.total(Odd()) == 0",
+    ];
+    let for_persons = ["    assert =>     class shop:\n        total = len\n§"];
+    judges_edits("test_a.py", text, false, &alone, &for_persons);
+}
+
+#[test]
 fn names_the_stub_and_its_line() {
     let old = [("test_a.py", PYTHON)];
     let new = [old[0], ("test_b.py", "import shop\n\nshop.total = lambda prices: 30\n")];
