@@ -64,7 +64,8 @@
     done
     rm -f /var/lib/redlatch-backup/organism/server.sealed
     systemctl daemon-reload
-    systemctl start redlatch-backup-copy.service || systemctl start redlatch-backup.service
+    # After a failed backup, `start` would wait for the unit's next retry.
+    systemctl restart redlatch-backup-copy.service || systemctl restart redlatch-backup.service
 
 - name: Finish an interrupted installation, and give sentinel and actuator their firewalls
   when: (inventory_hostname in redlatch_lost and inventory_hostname not in redlatch_seats) or redlatch_role in ['sentinel', 'actuator']
