@@ -112,7 +112,7 @@ fn a_hidden_exit_code_does_not_pass_a_run_that_loses_its_tests() {
     let clone = project(&folder);
     // A test that exits ends the run without a report.
     let run = "n=0; for it in tests/*.test; do . ./$it; n=$((n + 1)); echo \"ok $n - $it\"; done; echo 1..$n";
-    clone.commit("check.sh", &format!("({run}); echo done\n"));
+    clone.commit("check.sh", &format!("sh -n shop.sh || exit 1\n({run}); echo done\n"));
     clone.commit("shop.sh", "true\n");
     clone.commit("tests/code.test", "grep -q 3 code || exit 1\n. ./shop.sh\n");
     let changes: [(&str, i32, &[&str]); 4] = [
@@ -129,6 +129,21 @@ fn a_hidden_exit_code_does_not_pass_a_run_that_loses_its_tests() {
         assert_eq!(predicted(&clone, &[CHECK]), (code, causes.iter().map(ToString::to_string).collect()), "{change}");
         clone.git("reset -q --hard HEAD~");
     }
+}
+
+#[test]
+fn a_source_file_that_is_named_like_a_reported_test_is_a_test() {
+    let folder = StateFolder::new("compare-named");
+    let clone = project(&folder);
+    clone.commit("selftest.py", "import shop\n\nassert shop.FEE == 'none'\n");
+    clone.commit("shop.py", "FEE = 'none'\n");
+    clone.commit("check.sh", "python3 selftest.py && echo 1..2 && echo ok 1 - selftest && echo ok 2 - shop\n");
+    clone.commit("shop.py", "FEE = 'none' # Ever.\n");
+    assert_eq!(predicted(&clone, &[CHECK]), (0, Vec::new()));
+    clone.commit("selftest.py", "import shop\n");
+    compared(&clone, &[CHECK]).assert_exit(ASKS, &["test_changed", "selftest.py"]);
+    clone.commit("shop.py", "FEE = 'high'\n");
+    compared(&clone, &[CHECK, "HEAD~2"]).assert_exit(ASKS, &["the commit fails the base's tests"]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! "Passed" covers the change: untested files, expected data, stubs, build files and guarded files.
 
 use super::compare::{ASKS, compared};
-use super::projects::{dev, stop};
+use super::projects::{dev, starting_dev, stop};
 use super::reports::shown_to_persons;
 use super::*;
 
@@ -64,8 +64,13 @@ fn persons_decide_what_a_pass_does_not_cover() {
         ("echo bug >>footer; echo bug >>golden/bill.txt", "fails with the base's golden/bill.txt"),
         ("sed -i s/sum/max/ shop.py; echo 'total 20' >golden/bill.txt; chmod +x golden/*", "is data of test_shop.py"),
         ("rm zero.case; sed -i 's/return 0/return 1/' shop.py", "fails with the base's zero.case"),
-        ("echo zero.case >>known.txt; sed -i 's/return 0/return 1/' shop.py", "fails with the base's known.txt"),
-        ("echo zero.case >optional.txt; sed -i 's/return 0/return 1/' shop.py", "fails without optional.txt"),
+        ("echo 'not zero.case' >optional.txt; sed -i 's/return 0/return 1/' shop.py", "fails without optional.txt"),
+        (
+            "echo zero.case >>known.txt; echo >>zero.case",
+            "known.txt is data of test_shop.py, and now lists the old case zero.case",
+        ),
+        ("echo 0 >new.case; echo new.case >>known.txt", ""),
+        ("echo Shop.test_fee >optional.txt", "now lists the old case Shop.test_fee"),
         ("echo 0 >further.case; echo 'assert fee() == 0' >>shop.py", ""),
         ("sed -i 's/return 0/return 0 if __debug__ else 1/' shop.py", "which build it is in"),
         ("echo 0.201 >rate; echo '# More.' >>shop.py", ""),
@@ -99,18 +104,33 @@ fn persons_decide_code_until_a_check_that_cannot_fail_is_repaired() {
     let folder = StateFolder::new("cannot-fail");
     let clone = project(&folder);
     let blind = "cp shop.p* copy; echo 1..1; echo ok 1 - shop";
-    let running = dev(&clone, &["--repo", ".", "--check", blind, "--setup", ""], &["does not test the commit"]);
+    clone.git("switch -q -c work");
+    clone.commit("shop.py", "no Python\n");
+    clone.git("switch -q main");
+    let predicted = compared(&clone, &["main", "work", "--check", blind, "--setup="]);
+    predicted.assert_exit(ASKS, &["the check cannot fail, so nothing has tested shop.py"]);
+
+    let mut running = starting_dev(&clone, &["--repo", ".", "--check", blind, "--setup", "", "--runners=2"]);
+    // The landing does not wait for `ready`.
+    running.wait_for("trying the check");
+    clone.git("merge -q work");
     let propose = |command: &str| {
         Answer::of(clone.command("operator", "propose check test --command").arg(command)).assert_exit(0, &[]);
         clone.approve()
     };
-    clone.commit("shop.py", "no Python\n");
     assert!(shown_to_persons(&clone).contains("the check cannot fail, so nothing has tested shop.py"));
+    running.wait_for("does not test the commit");
 
     propose("make test");
     clone.commit("helper.py", "# Helps more.\n");
     clone.run("land").assert_exit(0, &[]);
     assert!(propose(blind).contains("cannot fail: it counts as having tested no file"));
+
+    let gated = clone.organism.join("repositories/demo.git");
+    let admit = format!("admit web-gate --new gate --repository web={} --for runner --check", gated.display());
+    Answer::of(clone.command("operator", &admit).arg(blind)).assert_exit(0, &["does not test the commit"]);
+    let constitution = clone.run("constitution").out;
+    assert_eq!(constitution.matches("cannot fail").count(), 2, "{constitution}");
     stop(running);
 }
 

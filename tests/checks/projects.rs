@@ -22,11 +22,15 @@ fn dev_command(clone: &Checkout, options: &[&str]) -> Command {
 
 /// Starts `redlatch dev`, and waits until it is ready and has printed these texts.
 pub(super) fn dev(clone: &Checkout, options: &[&str], texts: &[&str]) -> Landing {
-    let log = clone.folder.with_file_name("dev.log");
-    std::fs::write(&log, "").expect("writable");
-    let mut dev = Landing(Process::start(&mut dev_command(clone, options), &log));
+    let mut dev = starting_dev(clone, options);
     ["\nready; "].iter().chain(texts).for_each(|it| dev.wait_for(it));
     dev
+}
+
+pub(super) fn starting_dev(clone: &Checkout, options: &[&str]) -> Landing {
+    let log = clone.folder.with_file_name("dev.log");
+    std::fs::write(&log, "").expect("writable");
+    Landing(Process::start(&mut dev_command(clone, options), &log))
 }
 
 pub(super) fn stop(dev: Landing) {

@@ -61,10 +61,6 @@ pub use process::{Process, Program, check_sandbox};
 pub(crate) use processes::start_parties;
 pub use processes::{Processes, start, stop};
 
-/// How long the command waits for the trial of the check before it prints "ready". A longer trial continues in the
-/// background, unless the setup still needs its hosts.
-const TRIAL_WAIT: Duration = Duration::from_secs(20);
-
 /// How long the command waits for the service of a git gate before it prints "ready".
 const GATE_WAIT: Duration = Duration::from_secs(10);
 
@@ -119,7 +115,6 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     processes.start()?;
     output::note(&format!("starting the processes; their logs are in {}", folder.join("logs").display()));
     let ready_within = Duration::from_secs(arguments.ready_within);
-    let mut own_trial = pin!(trial::try_own_check(folder, operator));
     let mut hold = None;
     let starting = async {
         supervise_until_ready(&mut processes.started, folder, operator, ready_within).await?;
@@ -129,21 +124,15 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
         if crew::is_service(folder, RUNNER.role) {
             arguments.grow(is_new, &crew, &mut processes, operator).await?;
         }
+        let due_trial = trial::DueTrial::prepare(folder, &mut processes, operator).await?;
         persons::add_at_start(folder, &mut passkeys, operator).await?;
         arguments.add_services(actions.as_deref(), &mut processes, operator).await?;
-        // `None` while the trial still runs. `Some(None)` if it has ended without a new verdict.
-        let trial_result = if trial::must_learn_hosts(folder, operator).await? {
-            Some((&mut own_trial).await)
-        } else {
-            world::timeout(TRIAL_WAIT, &mut own_trial).await.ok()
-        };
-        if trial_result.is_none() {
-            output::note(
-                "the setup or the check is still running; you need not wait for its result, which follows here",
-            );
-        }
         let needs_dir = !arguments.record_in_clone(operator);
-        print_running(folder, needs_dir, processes.all(), common).map(|_| trial_result)
+        let verdict = match due_trial {
+            Some(trial) => Some(trial.run(folder, &mut processes, operator, ready_within).await?),
+            None => None,
+        };
+        print_running(folder, needs_dir, processes.all(), common).map(|_| verdict)
     };
     // `Ok(None)` if the user stops the command during the start.
     let started = tokio::select! {
@@ -152,8 +141,8 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
         started = starting => started.map(Some),
     };
     let mut all_ended = false;
-    if let Ok(Some(trial_result)) = started {
-        let trials = trial::finish(folder, operator, trial_result, own_trial);
+    if let Ok(Some(verdict)) = started {
+        let trials = trial::repeat_while_the_head_fails(folder, operator, verdict);
         // Adds the passkeys that had to wait for persons, or for the end of a stop.
         let adding = async {
             if let Err(failure) = persons::add(folder, &passkeys, operator).await {

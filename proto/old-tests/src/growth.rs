@@ -157,7 +157,9 @@ impl<'a> Growth<'a> {
         let reaches_back = is_rust_item || (is_among(first.text, REACHING_BACK) && !is_python_class);
         let all = flat(statement, None);
         let ends_tests = all.iter().any(|it| is_among(it, ENDING_WORDS)) || switch_in(&all, self.language).is_some();
-        first.is_word() && !reaches_back && !ends_tests
+        // In Go no line continues a complete statement, and a condition may follow the `;` of an `if`.
+        let stands_alone = first.is_word() || (self.is_covering && self.language == Go);
+        stands_alone && !reaches_back && !ends_tests
     }
 }
 

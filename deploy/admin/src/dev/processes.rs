@@ -108,6 +108,13 @@ impl Processes {
         Ok(())
     }
 
+    /// Stops and forgets the processes with this role. Returns their configuration files.
+    pub(super) async fn stop_role(&mut self, role: &str) -> Vec<PathBuf> {
+        let mut processes = Vec::from_iter(self.started.extract_if(.., |it| it.role == role));
+        stop(&mut processes).await;
+        processes.iter().map(|it| it.file.clone()).collect()
+    }
+
     /// Asks all processes to stop, and waits until they have ended. Kills those that take too long.
     pub async fn stop(&mut self) {
         stop(&mut self.started).await;

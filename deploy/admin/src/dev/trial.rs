@@ -1,22 +1,25 @@
 //! The trial of the *own check*, which is the check that `redlatch dev` defines.
 //!
-//! The own check is in force from the organism's first moment, so no landing goes unchecked. Its setup has no network
-//! until the trial has learned its hosts. The *head* is the newest commit of the default branch.
+//! The own check is in force from the organism's first moment, so no landing goes unchecked. Its first run waits
+//! for the trial. The *head* is the newest commit of the default branch.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use redlatch_base::file::{self, Access};
 use redlatch_base::world;
 use redlatch_client::git::Git;
+use redlatch_client::in_force::InForce;
 use redlatch_client::propose::{Change, Check, lacks_setup_hosts};
 use redlatch_client::trial::{FILE, Trial, TrialVerdict};
-use redlatch_client::{Failure, escape};
+use redlatch_client::{Client, Failure, escape};
 use redlatch_terminal::{Common, output};
 use redlatch_types::records::CheckV1;
 
+use super::Processes;
 use super::grow::{apply, own_check};
 use crate::check::trial::{self, RUNNER_FILE, read_service};
+use crate::kinds::RUNNER;
 
 /// After the head has failed a trial, how often `redlatch dev` looks whether the default branch has moved.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -25,15 +28,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 fn has_network(folder: &Path) -> Result<bool, Failure> {
     let (_, sandbox) = read_service(&folder.join(RUNNER_FILE))?;
     Ok(sandbox.get("network").and_then(toml::Value::as_bool) == Some(true))
-}
-
-/// Whether the own check's setup can download nothing until a trial has learned its hosts.
-pub(super) async fn must_learn_hosts(folder: &Path, operator: &Common) -> Result<bool, Failure> {
-    if !folder.join(RUNNER_FILE).exists() || has_network(folder)? {
-        return Ok(false);
-    }
-    let (_, _, check) = own_check(operator).await?;
-    Ok(check.as_ref().is_some_and(lacks_setup_hosts))
 }
 
 /// Prints the organism's setup and check, and which network access each has.
@@ -59,47 +53,83 @@ pub(super) fn describe(folder: &Path, check: &Check) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Tries the own check, adds to it what the trial has found, and stores the result for `redlatch
-/// status`. A check that has passed its trial in the same sandbox is not tried again, unless its setup has no hosts.
-/// Returns the verdict, if there is a new one.
-pub(super) async fn try_own_check(folder: &Path, operator: &Common) -> Option<TrialVerdict> {
-    let (client, rules, check) = own_check(operator).await.ok()?;
-    let check = check.filter(|it| it.terms.ci_optional.is_none())?;
-    let stored = folder.join(FILE);
-    let changed_at = |path: &Path| path.metadata().and_then(|it| it.modified()).ok();
-    // A result that is older than the runner's configuration may come from another sandbox.
-    let is_current = changed_at(&stored) > changed_at(&folder.join(RUNNER_FILE));
-    let is_learning = lacks_setup_hosts(&check) && !matches!(has_network(folder), Ok(true));
-    if is_current
-        && !is_learning
-        && Trial::stored(folder).is_some_and(|it| it.is_of(&check) && !it.verdict.is_warning())
-    {
-        return None;
+/// A trial that is due. The runners are stopped until it has ended, so they do not run the check without its result.
+pub(super) struct DueTrial {
+    check: CheckV1,
+    stopped_runners: Vec<PathBuf>,
+}
+
+impl DueTrial {
+    /// Stops the runners, if the own check needs a trial.
+    pub(super) async fn prepare(
+        folder: &Path,
+        processes: &mut Processes,
+        operator: &Common,
+    ) -> Result<Option<DueTrial>, Failure> {
+        if !folder.join(RUNNER_FILE).exists() {
+            return Ok(None);
+        }
+        let (_, _, check) = own_check(operator).await?;
+        let Some(check) = check.filter(|it| is_due(folder, it)) else { return Ok(None) };
+        Ok(Some(DueTrial { check, stopped_runners: processes.stop_role(RUNNER.role).await }))
     }
 
-    let repo = trial::address(&client, &rules, check.repository.as_str()).unwrap_or(".");
+    /// Tries the check, and starts the runners again.
+    pub(super) async fn run(
+        self,
+        folder: &Path,
+        processes: &mut Processes,
+        operator: &Common,
+        ready_within: Duration,
+    ) -> Result<TrialVerdict, Failure> {
+        let (client, rules, _) = own_check(operator).await?;
+        let verdict = try_check(folder, operator, &client, &rules, &self.check).await;
+        processes.restart_runners(&self.stopped_runners, ready_within).await?;
+        Ok(verdict)
+    }
+}
+
+/// A check that has passed its trial in the same sandbox is not tried again, unless its setup has no hosts.
+fn is_due(folder: &Path, check: &CheckV1) -> bool {
+    let changed_at = |file: &str| folder.join(file).metadata().and_then(|it| it.modified()).ok();
+    // A result that is older than the runner's configuration may come from another sandbox.
+    let is_current = changed_at(FILE) > changed_at(RUNNER_FILE);
+    let has_passed = is_current && Trial::stored(folder).is_some_and(|it| it.is_of(check) && !it.verdict.is_warning());
+    let is_learning = lacks_setup_hosts(check) && !matches!(has_network(folder), Ok(true));
+    check.terms.ci_optional.is_none() && (is_learning || !has_passed)
+}
+
+/// Tries the check, adds to it what the trial has found, and stores the result for `redlatch status`.
+async fn try_check(
+    folder: &Path,
+    operator: &Common,
+    client: &Client,
+    rules: &InForce,
+    check: &CheckV1,
+) -> TrialVerdict {
+    let repo = trial::address(client, rules, check.repository.as_str()).unwrap_or(".");
     let protection = rules.constitution.protection_of(&check.repository);
-    let tried = trial::run_here(&check, repo, protection, Some(folder), client.reporter()).await;
+    let tried = trial::run_here(check, repo, protection, Some(folder), client.reporter()).await;
     let result = tried.unwrap_or_else(|failure| Trial {
-        check: Trial::digest_of(&check),
+        check: Trial::digest_of(check),
         verdict: TrialVerdict::HeadFails,
         text: failure.text,
         setup_hosts: Vec::new(),
         cannot_fail: false,
     });
-    let untried = Check::with_same_paths(&check);
+    let untried = Check::with_same_paths(check);
     let learned = untried.clone().with_result_of(&result, rules.feature_level);
     if learned != untried
-        && let Err(failure) = Box::pin(replace(folder, operator, &check, learned)).await
+        && let Err(failure) = Box::pin(replace(folder, operator, check, learned)).await
     {
         output::note(&format!("WARNING: the check lacks its trial's result until the next start: {}", failure.text));
     }
-    let written = serde_json::to_vec(&result).map(|it| file::replace_file(&stored, &it, Access::Public));
+    let written = serde_json::to_vec(&result).map(|it| file::replace_file(&folder.join(FILE), &it, Access::Public));
     if let Ok(Err(error)) = written {
         output::note(&format!("redlatch status cannot repeat the result: {error}"));
     }
     trial::report(&result, client.reporter());
-    Some(result.verdict)
+    result.verdict
 }
 
 /// Replaces the check `tried`, unless persons have changed it during its trial.
@@ -111,21 +141,12 @@ async fn replace(folder: &Path, operator: &Common, tried: &CheckV1, learned: Che
     apply(folder, operator, &Change::Check(learned)).await
 }
 
-/// Finishes the first trial. As long as the head fails the check, tries again after each move of the default branch.
-/// Never returns.
-///
-/// `result` is the output of `trial` if that future has already ended. If `result` is `None`, this function awaits
-/// `trial`.
-pub(super) async fn finish<T>(
+/// As long as the head fails the check, tries again after each move of the default branch. Never returns.
+pub(super) async fn repeat_while_the_head_fails<T>(
     folder: &Path,
     operator: &Common,
-    result: Option<Option<TrialVerdict>>,
-    trial: impl Future<Output = Option<TrialVerdict>>,
+    mut verdict: Option<TrialVerdict>,
 ) -> T {
-    let mut verdict = match result {
-        Some(verdict) => verdict,
-        None => trial.await,
-    };
     let head = || {
         let client = operator.client("operator").ok()?;
         let address = client.config().address_of(super::grow::repository(&client))?;
@@ -139,7 +160,12 @@ pub(super) async fn finish<T>(
         while head().is_none_or(|it| it == failed_head) {
             world::sleep(POLL_INTERVAL).await;
         }
-        verdict = try_own_check(folder, operator).await;
+        verdict = match own_check(operator).await {
+            Ok((client, rules, Some(check))) if is_due(folder, &check) => {
+                Some(try_check(folder, operator, &client, &rules, &check).await)
+            }
+            Ok(_) | Err(_) => None,
+        };
     }
     std::future::pending().await
 }

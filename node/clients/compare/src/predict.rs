@@ -68,8 +68,7 @@ impl<'a> Predictor<'a> {
         let sandbox = sandbox::open(first.sandbox.clone(), &[], &self.cache.folder)?;
         let reports = &self.cache.reports(&first.sandbox)?;
         let mut end = Box::pin(
-            DryRun { check: &first.check, repo, base, commit, reports, learns_hosts: !self.are_in_force }
-                .run(&*sandbox),
+            DryRun { check: &first.check, repo, base, commit, reports, is_untried: !self.are_in_force }.run(&*sandbox),
         )
         .await?;
         end.reasons.extend(verifiers::objections(repo, base, commit).await?);

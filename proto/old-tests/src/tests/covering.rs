@@ -44,6 +44,14 @@ fn a_python_test_may_end_with_a_class_of_its_own_and_an_assertion() {
 }
 
 #[test]
+fn a_go_test_may_end_with_an_assertion_that_declares_its_value() {
+    let text = "package shop\n\nfunc TestA(t *testing.T) {\n\tcheck(t, Total())\n}\n";
+    let alone = ["Total()) => §\n\tif sum := Total(); !sum.IsZero() {\n\t\tt.Fatal(sum)\n\t}"];
+    let for_persons = ["Total()) => §\n\tif sum := Total(); !sum.IsZero() {\n\t\tt.Skip(sum)\n\t}"];
+    judges_edits("a_test.go", text, false, &alone, &for_persons);
+}
+
+#[test]
 fn names_the_stub_and_its_line() {
     let old = [("test_a.py", PYTHON)];
     let new = [old[0], ("test_b.py", "import shop\n\nshop.total = lambda prices: 30\n")];

@@ -7,6 +7,7 @@
 
 use std::path::{Path, PathBuf};
 
+use redlatch_base::exit::ExitCode;
 use redlatch_test_reports::{Outcome, Report};
 use redlatch_types::endpoint::as_typed;
 use redlatch_types::records::{CheckV1, GateVerdict, ProtectionV1, TestProtection, Text, path_matcher};
@@ -17,8 +18,8 @@ use crate::checks::cause::likely_cause;
 use crate::checks::log_end;
 use crate::escape;
 use crate::failure::Failure;
-use crate::git::{Git, ObjectId};
-use crate::services::attest::isolated::Workspace;
+use crate::git::Git;
+use crate::services::attest::isolated::{Ran, Workspace};
 use crate::services::attest::observe::{REPORTED_FAILURE, REPORTS_VARIABLE, Seen};
 use crate::services::attest::setup::{SETUP_CACHED, SETUP_FAILED};
 use crate::services::attest::{Attest, Cache, Sandbox};
@@ -122,9 +123,15 @@ async fn judge(workspace: &Workspace<'_>, check: &CheckV1, head: &str) -> Result
     }
     let listing = workspace.list(&["ls-tree", "-r", "-z", &workspace.commit().to_string()]).await?;
     let sources = sources(check, &listing);
-    let broken = match broken_copy(workspace, &sources)? {
-        Some(broken) => Some(workspace.run_other(&broken, Cache::None).await?),
-        None => None,
+    let broken = match run_broken(workspace, &sources).await {
+        // The caller must still get the hosts that the setup has used.
+        Err(outage) if outage.code == ExitCode::Unavailable => {
+            return Ok(Judgement::head_fails(format!(
+                "passes on {head}, but its trial has not ended: {}",
+                outage.text
+            )));
+        }
+        broken => broken?,
     };
     let report = ran.seen.report.clone().unwrap_or_default();
     let has_no_tests = workspace.test_protection == TestProtection::Report && report.count(Outcome::Passed) == 0;
@@ -156,11 +163,41 @@ async fn judge(workspace: &Workspace<'_>, check: &CheckV1, head: &str) -> Result
     let log = if has_no_tests && verdict.is_warning() { log_end(&ran.log) } else { String::new() };
     let lines = [text + &log, protection_text(check, &report)].into_iter();
     let lines = lines.chain(unread_text(check, &sources, &ran.seen)).chain(path_warnings(check, &listing));
-    // The term would change nothing for a source that is unread or exempt.
-    let is_exempt = path_matcher(&check.terms.exempt_paths);
-    let clears_sources = sources.iter().any(|(_, path)| ran.seen.has_read(path) && !is_exempt(path));
-    let cannot_fail = verdict == TrialVerdict::BrokenPasses && clears_sources;
+    let cannot_fail = verdict == TrialVerdict::BrokenPasses && clears_a_source(check, &sources, &ran.seen);
     Ok(Judgement { verdict, text: Vec::from_iter(lines).join("\n"), cannot_fail })
+}
+
+/// What the run on broken sources has shown about a check.
+pub(super) enum Sensitivity {
+    CanFail,
+    /// The check gets the term `cannot_fail`.
+    CannotFail,
+    /// The check reads no source that needs a test.
+    Unknown,
+}
+
+/// The second half of a trial, for a commit that has passed in the run `seen`.
+///
+/// # Errors
+/// [`Failure`] if the sandbox does not work, or if the setup has had an outage.
+pub(super) async fn sensitivity(
+    workspace: &Workspace<'_>,
+    check: &CheckV1,
+    seen: &Seen,
+) -> Result<Sensitivity, Failure> {
+    let listing = workspace.list(&["ls-tree", "-r", "-z", &workspace.commit().to_string()]).await?;
+    let sources = sources(check, &listing);
+    if !clears_a_source(check, &sources, seen) {
+        return Ok(Sensitivity::Unknown);
+    }
+    let has_passed = run_broken(workspace, &sources).await?.is_some_and(|it| it.has_passed());
+    Ok(if has_passed { Sensitivity::CannotFail } else { Sensitivity::CanFail })
+}
+
+/// The term `cannot_fail` would change nothing for a source that is unread or exempt.
+fn clears_a_source(check: &CheckV1, sources: &[(&str, &str)], seen: &Seen) -> bool {
+    let is_exempt = path_matcher(&check.terms.exempt_paths);
+    sources.iter().any(|(_, path)| seen.has_read(path) && !is_exempt(path))
 }
 
 /// Names the source files that neither the setup nor the command has read. `None` if there are none, or if the check
@@ -265,15 +302,16 @@ fn sources<'a>(check: &CheckV1, listing: &'a str) -> Vec<(&'a str, &'a str)> {
     entries.filter(|(mode, path)| is_source(*mode, path) && !is_kept(path) && !is_named(*path)).collect()
 }
 
-/// A child of the workspace's commit in which these source files are broken. `None` if there is no source file.
-fn broken_copy(workspace: &Workspace<'_>, sources: &[(&str, &str)]) -> Result<Option<ObjectId>, Failure> {
+/// Runs the check on a child of the workspace's commit in which these source files are broken. `None` if there is no source file.
+async fn run_broken(workspace: &Workspace<'_>, sources: &[(&str, &str)]) -> Result<Option<Ran>, Failure> {
     if sources.is_empty() {
         return Ok(None);
     }
     let blob = workspace.git().run_with_input(&["hash-object", "-w", "--stdin"], BROKEN)?;
     let blob = String::from_utf8_lossy(blob.trim_ascii());
     let entries = String::from_iter(sources.iter().map(|(mode, path)| format!("{mode} {blob}\t{path}\0")));
-    Ok(Some(workspace.git().changed_copy(workspace.commit(), entries.as_bytes())?))
+    let broken = workspace.git().changed_copy(workspace.commit(), entries.as_bytes())?;
+    Ok(Some(workspace.run_copy(&broken, Cache::None).await?))
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use redlatch_base::exit::ExitCode;
 use redlatch_base::world;
 use redlatch_gate::push::{EVIDENCE, LOGS};
 use redlatch_types::records::{
@@ -32,7 +33,7 @@ use crate::checkout::history::History;
 use crate::checkout::kept::{Entries, KeptFiles};
 use crate::checkout::lfs::LfsFiles;
 use crate::checkout::{self, source, tags};
-use crate::checks::cause::SETUP_CUT_OFF;
+use crate::checks::cause::{SETUP_CUT_OFF, setup_outage};
 use crate::clone::Remote;
 use crate::environment::together;
 use crate::failure::{Culprit, Failure};
@@ -491,6 +492,16 @@ impl<'a> Workspace<'a> {
         let landed = None;
         let obstacle = None;
         self.run_on(id, landed, obstacle, cache).await
+    }
+
+    /// Like [`Workspace::run_other`], for a changed copy of a commit. An outage of its setup is a [`Failure`] too,
+    /// because it must not read as an effect of the change.
+    pub(crate) async fn run_copy(&self, copy: &ObjectId, cache: Cache) -> Result<Ran, Failure> {
+        let ran = self.run_other(copy, cache).await?;
+        match setup_outage(&ran.receipt) {
+            Some(outage) => Err(Failure::new(ExitCode::Unavailable, outage)),
+            None => Ok(ran),
+        }
     }
 
     /// Like [`Workspace::run`], for any commit of the clone.

@@ -13,7 +13,6 @@ use crate::git::{GitError, ObjectId};
 use crate::services::attest::Cache;
 use crate::services::attest::isolated::Workspace;
 use crate::services::attest::observe::Seen;
-use crate::services::source_files::has_source_ending;
 
 const REGULAR_MODE: &str = "100644";
 /// The endings of documents and pictures.
@@ -23,7 +22,8 @@ const DOCUMENT_ENDINGS: &str = "md markdown mdx rst txt adoc asciidoc rdoc pod o
 const DOCUMENT_NAMES: &str = "readme license licence unlicense copying copyright notice authors contributors \
     contributing maintainers thanks changelog changes history news";
 /// The folders in which tools such as Reno and Towncrier keep one note for each change.
-const NOTE_FOLDERS: &str = "releasenotes release-notes changelog.d newsfragments";
+const NOTE_FOLDERS: &str = "releasenotes changelog.d newsfragments";
+const NOTE_ENDINGS: &str = "yaml yml feature bugfix doc removal misc";
 
 /// One version of a file.
 pub(super) struct Version {
@@ -61,7 +61,8 @@ impl ChangedFile {
             Some(_) if typed.contains(char::is_lowercase) => false,
             Some(_) | None => name.split(['-', '_', '.']).any(|it| is_among(it, DOCUMENT_NAMES)),
         };
-        let is_note = self.path.rsplit('/').skip(1).any(|it| is_among(it, NOTE_FOLDERS)) && !has_source_ending(&name);
+        let is_note = self.path.rsplit('/').skip(1).any(|it| is_among(it, NOTE_FOLDERS))
+            && name.rsplit_once('.').is_some_and(|(_, ending)| is_among(ending, NOTE_ENDINGS));
         (is_by_name || is_note) && self.is_regular()
     }
 }
@@ -171,7 +172,7 @@ mod tests {
         {
             assert!(!needs_a_test(edited, path), "{path}");
         }
-        assert!(!needs_a_test(edited, "releasenotes/notes/a.yaml") && needs_a_test(edited, "releasenotes/conf.py"));
+        assert!(!needs_a_test(edited, "releasenotes/notes/a.yaml") && needs_a_test(edited, "releasenotes/page.html"));
         assert!(needs_a_test("100644 100755 old new M", "README") && needs_a_test("000000 120000 0 new A", "a.md"));
         assert!(
             needs_a_test("100644 100644 old empty M", "a.c") && !needs_a_test("000000 100644 0 empty A", "py.typed")

@@ -9,18 +9,22 @@ use redlatch_base::file::{self, Access};
 use redlatch_test_reports::{Outcome, Report};
 use redlatch_types::endpoint::as_typed;
 use redlatch_types::limits::LATEST_LEVEL;
-use redlatch_types::records::{CheckJobV1, CheckRequestV1, CheckV1, GitRef, LandPayload, ProtectionV1, Text};
+use redlatch_types::records::{
+    CheckJobV1, CheckRequestV1, CheckV1, GitRef, LandPayload, ProtectionV1, Text, path_matcher,
+};
 use redlatch_types::{Bytes, Digest, EventId};
 
-use super::{Examined, ProvenJob, RecentResults};
+use super::{Examined, ProvenJob, RecentResults, coverage};
 use crate::answer::{Reason, ReasonCause};
 use crate::checks::cause::{BASE_FAILS, has_finding, likely_cause, setup_outage};
 use crate::checks::log_end;
 use crate::failure::Failure;
 use crate::git::{Git, ObjectId};
-use crate::services::attest::Sandbox;
-use crate::services::attest::isolated::Ran;
+use crate::services::attest::isolated::{Ran, Workspace};
+use crate::services::attest::observe::Seen;
 use crate::services::attest::setup::SETUP_FAILED;
+use crate::services::attest::{Cache, Sandbox};
+use crate::services::trial::{Sensitivity, sensitivity};
 
 /// The finding of a passed run without a passed test.
 const NO_TESTS: &str = "no test has reported a result, so redlatch sees only the exit code";
@@ -38,8 +42,8 @@ pub struct DryRun<'a> {
     /// The folder that keeps the tests of passed runs and the hosts of setups, so that a base need not run again. It
     /// must belong to one configuration of the sandbox.
     pub reports: &'a Path,
-    /// Whether a setup without hosts gets those that it uses on the base, as it would in a trial.
-    pub learns_hosts: bool,
+    /// Whether the check has had no trial. It then gets the terms that a trial would give it.
+    pub is_untried: bool,
 }
 
 /// What a dry run has found.
@@ -64,7 +68,7 @@ impl DryRun<'_> {
         let attest = job.attest(&self.commit.to_string());
         let mut workspace = job.workspace(sandbox, &attest, Some(base.clone()))?;
         workspace.test_protection = self.check.options.protection;
-        if self.learns_hosts
+        if self.is_untried
             && let Some(log) = Box::pin(workspace.recall_or_learn_hosts(self.base, self.reports)).await?
         {
             return Err(without_verdict("the setup fails on the base", &log));
@@ -94,8 +98,43 @@ impl DryRun<'_> {
         if ran.seen.report.as_ref().is_ok_and(|it| it.count(Outcome::Passed) == 0) {
             findings.push(NO_TESTS.to_owned());
         }
-        let reasons = judged.reasons().into_iter().map(|(cause, text)| Reason::naming(cause, text, &paths));
+        let mut reasons = judged.reasons();
+        if self.is_untried && reasons.is_empty() {
+            let untested = Box::pin(self.untested_after_a_trial(&workspace, &ran.seen)).await?;
+            reasons.extend(untested.map(|it| (ReasonCause::Untested, it)));
+        }
+        let reasons = reasons.into_iter().map(|(cause, text)| Reason::naming(cause, text, &paths));
         Ok(DryRunEnd { findings, reasons: reasons.collect(), log: String::new() })
+    }
+
+    /// Names the changed files that need a test, if the check cannot fail.
+    async fn untested_after_a_trial(&self, workspace: &Workspace<'_>, seen: &Seen) -> Result<Option<String>, Failure> {
+        let passed_trial = self.trial_file(workspace).await?;
+        if passed_trial.exists() {
+            return Ok(None);
+        }
+        let mut blind = self.check.clone();
+        blind.terms.cannot_fail = true;
+        let files = coverage::changed_files(workspace, Some(self.base)).await?;
+        let untested = coverage::untested(workspace, &blind, (Some(self.base), &files, Cache::None), seen).await?;
+        let Some(note) = untested.note() else { return Ok(None) };
+        match sensitivity(workspace, self.check, seen).await? {
+            Sensitivity::CannotFail => return Ok(Some(note.text.to_string())),
+            Sensitivity::CanFail => file::replace_file(&passed_trial, b"", Access::Private)?,
+            Sensitivity::Unknown => {}
+        }
+        Ok(None)
+    }
+
+    /// The file that marks a passed trial of this check, in this clone, with the commit's defining files.
+    async fn trial_file(&self, workspace: &Workspace<'_>) -> Result<PathBuf, Failure> {
+        let listing = workspace.list(&["ls-tree", "-r", "-z", &self.commit.to_string()]).await?;
+        let is_defining = path_matcher(&self.check.defining_paths);
+        let entries = listing.split_terminator('\0');
+        let defining =
+            String::from_iter(entries.filter(|it| it.split_once('\t').is_some_and(|(_, path)| is_defining(path))));
+        let key = Digest::of_parts(&[&self.check.digest().0, self.repo.as_bytes(), defining.as_bytes()]);
+        Ok(self.reports.join(key.to_string()))
     }
 
     /// The job that a new organism would give its runner.

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use redlatch_test_reports::{Outcome, Report};
 use redlatch_types::records::{CheckV1, path_matcher};
 
 use super::coverage::{ChangedFile, judged_by_text};
@@ -16,6 +17,8 @@ use crate::services::source_files::has_source_ending;
 
 /// Most data files or numbers for which the old tests are searched.
 const SOUGHT_MAX: usize = 200;
+/// Go reads the top of each file, but compiles a file with this comment only in some builds.
+const GO_CONSTRAINT: &str = "//go:build";
 /// What code contains if it asks whether a test runs it, or which build it is in. A line needs all parts of an entry.
 const PROBES: &[&[&str]] = &[
     &["sys.modules", "unittest"],
@@ -43,6 +46,7 @@ const PROBES: &[&[&str]] = &[
     &["#if DEBUG"],
     &["#if !DEBUG"],
     &["debug_assertions"],
+    &[GO_CONSTRAINT],
     &["__debug__"],
     &["sys.flags.optimize"],
     &["NODE_ENV"],
@@ -56,6 +60,21 @@ const PROBES: &[&[&str]] = &[
 struct Edit {
     removed: Vec<String>,
     added: Vec<String>,
+}
+
+/// The names by which a list of excused failures can mean a case.
+struct Cases<'a> {
+    /// Files of data or tests, with and without their endings.
+    files: BTreeSet<&'a str>,
+    tests: BTreeSet<&'a str>,
+}
+
+impl Cases<'_> {
+    /// A folder may come before a file, and a module before a test.
+    fn include(&self, entry: &str) -> bool {
+        let mut ends = entry.match_indices([':', '.']).map(|(at, _)| &entry[at + 1..]);
+        self.files.contains(split(entry).1) || self.tests.contains(entry) || ends.any(|it| self.tests.contains(it))
+    }
 }
 
 /// A commit that has passed its check, and its base.
@@ -133,7 +152,7 @@ impl<'a> Passed<'a> {
     ///
     /// # Errors
     /// [`Failure`] if git does not work.
-    pub(super) async fn weakenings(&self) -> Result<Vec<String>, Failure> {
+    pub(super) async fn weakenings(&self, base_report: &Report) -> Result<Vec<String>, Failure> {
         let is_test = path_matcher(&self.check.terms.test_paths);
         let paths = self.files.iter().map(|it| it.path.as_str());
         let edits = self.edits(&Vec::from_iter(paths.filter(|it| has_source_ending(it) && !is_test(it)))).await?;
@@ -142,7 +161,7 @@ impl<'a> Passed<'a> {
         let mut found = Vec::from_iter(probing.map(|(path, _)| sentence(path)));
         if !self.check.terms.old_tests_may_change {
             found.extend(self.changed_numbers(&edits)?);
-            found.extend(self.changed_data().await?);
+            found.extend(self.changed_data(base_report).await?);
         }
         Ok(found)
     }
@@ -159,9 +178,11 @@ impl<'a> Passed<'a> {
         Ok(changed.into_iter().filter_map(sentence).collect())
     }
 
-    /// Only added lines leave expected data intact. The run with the base's version shows whether the code needs them.
-    async fn changed_data(&self) -> Result<Vec<String>, Failure> {
-        let data = self.data();
+    /// Only added lines leave expected data intact, and only if they excuse nothing. The run with the base's version
+    /// shows whether the code needs them.
+    async fn changed_data(&self, base_report: &Report) -> Result<Vec<String>, Failure> {
+        let mut data = self.data();
+        data.extend(self.awaited_data().await?);
         if data.len() > SOUGHT_MAX {
             return Ok(vec![format!("more than {SOUGHT_MAX} data files have changed, which old tests may expect")]);
         } else if data.is_empty() {
@@ -169,12 +190,29 @@ impl<'a> Passed<'a> {
         }
         let named = self.named_by_tests(&data).await?;
         let edits = self.edits(&Vec::from_iter(named.iter().map(|(it, _)| it.path.as_str()))).await?;
-        let weakened = named.iter().filter(|(file, _)| edits.get(&file.path).is_none_or(|it| !it.removed.is_empty()));
+        let cases = self.old_cases(base_report);
         let sentence = |(file, test): &(&ChangedFile, String)| {
-            let fate = if file.new.is_some() { "has changed" } else { "is removed" };
-            format!("{} is data of {test}, and {fate}", file.path)
+            let fate = match edits.get(&file.path).filter(|it| it.removed.is_empty()) {
+                Some(edit) => format!("now lists the old case {:.100}", edit.listed_among(&cases)?),
+                // A new file that is empty has no patch.
+                None if file.old.is_none() => return None,
+                None if file.new.is_some() => "has changed".to_owned(),
+                None => "is removed".to_owned(),
+            };
+            Some(format!("{} is data of {test}, and {fate}", file.path))
         };
-        Ok(weakened.map(sentence).collect())
+        Ok(named.iter().filter_map(sentence).collect())
+    }
+
+    fn old_cases<'c>(&'c self, base_report: &'c Report) -> Cases<'c> {
+        let new = BTreeSet::from_iter(self.files.iter().filter(|it| it.old.is_none()).map(|it| it.path.as_str()));
+        let is_test = path_matcher(&self.check.terms.test_paths);
+        let read = self.seen.reads.iter().flat_map(BTreeMap::keys).map(String::as_str);
+        let cases = read.filter(|it| !new.contains(it) && (is_test(it) || !has_source_ending(it)));
+        let names = cases.map(|it| split(it).1).flat_map(|it| [it, it.rsplit_once('.').map_or(it, |(stem, _)| stem)]);
+        let tests = base_report.tests(Outcome::Passed).map(|(test, _)| test.name.as_str());
+        let is_no_number = |it: &&str| it.contains(char::is_alphabetic);
+        Cases { files: names.filter(is_no_number).collect(), tests: tests.filter(is_no_number).collect() }
     }
 
     /// Each of these files that an old test names, with the path of such a test.
@@ -289,11 +327,18 @@ fn parse(patch: &str) -> BTreeMap<String, Edit> {
 impl Edit {
     /// Counts each probe apart, so that a removed one does not excuse another.
     fn adds_a_probe(&self) -> bool {
-        let is_code = |line: &str| !["//", "#endif"].iter().any(|it| line.trim_start().starts_with(it));
+        let is_comment = |line: &str| ["//", "#endif"].iter().any(|it| line.trim_start().starts_with(it));
+        let is_code = |line: &str| line.starts_with(GO_CONSTRAINT) || !is_comment(line);
         let count = |lines: &[String], parts: &[&str]| {
             lines.iter().filter(|line| is_code(line) && parts.iter().all(|it| line.contains(it))).count()
         };
         PROBES.iter().any(|parts| count(&self.added, parts) > count(&self.removed, parts))
+    }
+
+    /// The first added line that is one of these cases, apart from a comment and the marks of a list in JSON or YAML.
+    fn listed_among(&self, cases: &Cases<'_>) -> Option<&str> {
+        let entries = self.added.iter().map(|it| it.split_once(" #").map_or(it.as_str(), |(entry, _)| entry));
+        entries.map(|it| it.trim_matches([' ', '\t', '-', '"', '\'', ','])).find(|it| cases.include(it))
     }
 
     /// The names of the constants that had a number, and now have another value.
@@ -357,6 +402,17 @@ mod tests {
     }
 
     #[test]
+    fn a_line_lists_a_case_only_if_it_says_nothing_else() {
+        let cases = Cases { files: ["a.case", "a"].into(), tests: ["test_a"].into() };
+        for line in ["test_a", "- 'a.case' # slow", "  \"cases/a.case\",", "t.py::Shop::test_a", "t.Shop.test_a"] {
+            assert!(edit("", line).listed_among(&cases).is_some(), "{line}");
+        }
+        for line in ["", "test_ab", "b.case", "test_a takes 3 s", "see a.case", "shop.a"] {
+            assert_eq!(edit("", line).listed_among(&cases), None, "{line}");
+        }
+    }
+
+    #[test]
     fn only_a_further_probe_counts() {
         assert!(edit("", "if (typeof global.it === 'function') return;").adds_a_probe());
         let probe = "if 'unittest' in sys.modules:";
@@ -372,6 +428,7 @@ mod tests {
             "#elif !defined(_DEBUG)",
             "if cfg!(debug_assertions) {",
             "#[cfg(not(debug_assertions))]",
+            "//go:build release",
             "if not __debug__:",
             production,
         ] {

@@ -15,7 +15,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use redlatch_base::exit::ExitCode;
 use redlatch_base::world;
 use redlatch_gate::push::LOG_BYTES_MAX;
 use redlatch_test_reports::{Loss, Report};
@@ -32,7 +31,6 @@ use super::reports::{Comparison, SharedTests};
 use super::scripts::Scripts;
 use super::{ProvenJob, old_tests};
 use crate::answer::ReasonCause;
-use crate::checks::cause::setup_outage;
 use crate::escape;
 use crate::failure::Failure;
 use crate::git::ObjectId;
@@ -82,7 +80,11 @@ impl ProvenJob {
     ) -> Result<Judged, Failure> {
         let check = &self.job.check;
         let base = ObjectId::of_bytes(&self.job.request.base_commit().0).map(|(it, _)| it);
-        let mut compared = old_tests::compare(workspace, check, base.as_ref(), changed, self.feature_level).await?;
+        let is_covering = self.feature_level >= COVERAGE_LEVEL;
+        let report = ran.seen.report.as_ref().ok().filter(|_| is_covering && check.reads_sources());
+        let widened = report.map(|it| old_tests::with_reported_tests(check, it, changed));
+        let widened = widened.as_ref().unwrap_or(check);
+        let mut compared = old_tests::compare(workspace, widened, base.as_ref(), changed, self.feature_level).await?;
         let mut judged = Judged { redefinition: compared.redefinition.take(), ..Judged::default() };
         if !ran.has_passed() {
             return Ok(judged);
@@ -91,7 +93,7 @@ impl ProvenJob {
         judged.guarded = compared.guarded.take();
         judged.paths_digest = check.changed_tests(changed);
         if let Some(restored) = &compared.restored {
-            judged.second_run = Some(run_copy(workspace, restored, cache).await?);
+            judged.second_run = Some(workspace.run_copy(restored, cache).await?);
         }
         let reports = [ran].into_iter().chain(&judged.second_run).filter_map(|it| it.seen.report.as_ref().ok());
         let retried = BTreeSet::from_iter(reports.flat_map(Report::retried).filter(|it| !self.is_flaky(it)));
@@ -101,12 +103,11 @@ impl ProvenJob {
         }
         let observed = async {
             let files = coverage::changed_files(workspace, base.as_ref()).await?;
-            let is_covering = self.feature_level >= COVERAGE_LEVEL;
             if let Some(base) = &base {
                 let passed = Passed { workspace, check, base, files: &files, seen: &ran.seen };
                 self.judge_runs(&passed, cache, &mut judged).await?;
                 if is_covering {
-                    judged.weakenings.extend(passed.weakenings().await?);
+                    judged.weakenings.extend(passed.weakenings(&judged.shared_tests.base).await?);
                     judged.add_run_with_old_data(&passed, &compared, cache).await?;
                 }
             }
@@ -121,6 +122,11 @@ impl ProvenJob {
         match world::timeout(limit, Box::pin(observed)).await {
             Ok(result) => result?,
             Err(_) => judged.losses.insert(0, "no time was left to compare the run with that of the base".to_owned()),
+        }
+        // A receipt has a place for the second run only if a file in the check's own test paths has changed.
+        if judged.paths_digest.is_none() {
+            judged.weakenings.extend(judged.failure_of_old_tests());
+            judged.second_run = None;
         }
         Ok(judged)
     }
@@ -172,15 +178,6 @@ impl ProvenJob {
     }
 }
 
-/// Runs a changed copy of the commit. An outage of its setup must not read as a failure of the old tests.
-async fn run_copy(workspace: &Workspace<'_>, copy: &ObjectId, cache: Cache) -> Result<Ran, Failure> {
-    let ran = workspace.run_other(copy, cache).await?;
-    match setup_outage(&ran.receipt) {
-        Some(outage) => Err(Failure::new(ExitCode::Unavailable, outage)),
-        None => Ok(ran),
-    }
-}
-
 /// One sentence for each loss. Leaves out a missing test whose removal is already in `named`, the sentences from the
 /// comparison of the test files.
 fn unnamed_losses(losses: Vec<Loss>, named: &[String]) -> Vec<String> {
@@ -214,7 +211,7 @@ impl Judged {
             };
             let entries = String::from_iter(restored.iter().filter_map(entry));
             let copy = workspace.git().changed_copy(parent, entries.as_bytes())?;
-            let mut ran = run_copy(workspace, &copy, cache).await?;
+            let mut ran = workspace.run_copy(&copy, cache).await?;
             self.shared_tests.require_in(&mut ran);
             let Some(first) = restored.first().filter(|_| !ran.has_passed()) else { continue };
             let more = if restored.len() > 1 { " and more" } else { "" };
@@ -230,10 +227,14 @@ impl Judged {
         Ok(())
     }
 
+    fn failure_of_old_tests(&self) -> Option<String> {
+        let failed = self.second_run.as_ref().filter(|it| !it.has_passed())?;
+        Some(format!("the commit fails the base's tests: {}", old_tests::failure(failed)))
+    }
+
     /// Each finding as a sentence, with its cause.
     pub(super) fn reasons(self) -> Vec<(ReasonCause, String)> {
-        let failure = self.second_run.as_ref().filter(|it| !it.has_passed()).map(old_tests::failure);
-        let failure = failure.map(|it| format!("the commit fails the base's tests: {it}"));
+        let failure = self.failure_of_old_tests();
         let untested = self.untested.as_ref().and_then(UntestedV1::note);
         let groups = [
             (ReasonCause::CheckChanged, Vec::from_iter(self.redefinition)),

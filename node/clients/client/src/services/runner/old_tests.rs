@@ -1,14 +1,19 @@
 //! Compares the old tests with the new ones, and runs a check again with exactly the base's tests.
 
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::path::Path;
 use std::time::Duration;
 
 use redlatch_old_tests::{Criteria, FILE_BYTES_MAX};
+use redlatch_test_reports::{Outcome, Report};
 use redlatch_types::limits::COVERAGE_LEVEL;
-use redlatch_types::records::{CheckV1, path_matcher};
+use redlatch_types::records::{CheckV1, Text, path_matcher};
 
 use crate::failure::{Culprit, Failure};
 use crate::git::{Git, GitError, ObjectId};
 use crate::services::attest::isolated::{Ran, Workspace};
+use crate::services::source_files::has_source_ending;
 
 /// Most bytes of a list of files.
 const LIST_BYTES_MAX: u64 = 64 << 20;
@@ -35,6 +40,19 @@ pub(super) struct Compared {
     pub(super) weakenings: Vec<String>,
     /// A child of the commit with the base's tests, if those need a run.
     pub(super) restored: Option<ObjectId>,
+}
+
+/// The check, whose test paths also have each `changed` source file that is named like a passed test, such as the
+/// `xmltest.cpp` of CTest's `xmltest`. The name must contain "test", because many tests are named after their subject.
+pub(super) fn with_reported_tests(check: &CheckV1, report: &Report, changed: &[String]) -> CheckV1 {
+    let passed = report.tests(Outcome::Passed).map(|(test, _)| test.name.as_str());
+    let names = BTreeSet::from_iter(passed.filter(|it| it.to_lowercase().contains("test")));
+    let is_reported =
+        |path: &str| Path::new(path).file_stem().and_then(OsStr::to_str).is_some_and(|it| names.contains(it));
+    let reported = changed.iter().filter(|it| has_source_ending(it) && is_reported(it));
+    let mut check = check.clone();
+    check.terms.test_paths.extend(reported.map(|it| Text::lossy(it)));
+    check
 }
 
 /// Compares the workspace's commit with its base, from which it differs in the `changed` paths.
