@@ -53,7 +53,8 @@
     redlatch_old_stores: "{{ ['/var/lib/redlatch-node-'] | product(redlatch_lost | intersect(groups.nodes), ['/data']) | map('join') | list }}"
   ansible.builtin.include_tasks: replace.yml
 
-# No later recovery can begin from a backup of the one server alone.
+# No later recovery can begin from a backup of the one server alone. After a failed backup, `systemctl start` would wait
+# for the next retry.
 - name: Delete the old keys and units, and save a backup
   when: inventory_hostname == redlatch_first
   changed_when: true
@@ -64,7 +65,6 @@
     done
     rm -f /var/lib/redlatch-backup/organism/server.sealed
     systemctl daemon-reload
-    # After a failed backup, `start` would wait for the unit's next retry.
     systemctl restart redlatch-backup-copy.service || systemctl restart redlatch-backup.service
 
 - name: Finish an interrupted installation, and give sentinel and actuator their firewalls
