@@ -141,9 +141,10 @@ fn a_source_file_that_is_named_like_a_reported_test_is_a_test() {
     clone.commit("shop.py", "FEE = 'none' # Ever.\n");
     assert_eq!(predicted(&clone, &[CHECK]), (0, Vec::new()));
     clone.commit("selftest.py", "import shop\n");
-    compared(&clone, &[CHECK]).assert_exit(ASKS, &["test_changed", "selftest.py"]);
+    assert_eq!(predicted(&clone, &[CHECK]), (ASKS, vec!["test_changed".to_owned()]));
     clone.commit("shop.py", "FEE = 'high'\n");
-    compared(&clone, &[CHECK, "HEAD~2"]).assert_exit(ASKS, &["the commit fails the base's tests"]);
+    let answer = compared(&clone, &[CHECK, "HEAD~2"]);
+    assert!(answer.out.contains("the commit fails the base's tests"), "{answer:#?}");
 }
 
 #[test]

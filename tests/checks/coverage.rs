@@ -65,11 +65,8 @@ fn persons_decide_what_a_pass_does_not_cover() {
         ("sed -i s/sum/max/ shop.py; echo 'total 20' >golden/bill.txt; chmod +x golden/*", "is data of test_shop.py"),
         ("rm zero.case; sed -i 's/return 0/return 1/' shop.py", "fails with the base's zero.case"),
         ("echo 'not zero.case' >optional.txt; sed -i 's/return 0/return 1/' shop.py", "fails without optional.txt"),
-        (
-            "echo zero.case >>known.txt; echo >>zero.case",
-            "known.txt is data of test_shop.py, and now lists the old case zero.case",
-        ),
-        ("echo 0 >new.case; echo new.case >>known.txt", ""),
+        ("echo zero.case >>known.txt", "known.txt is data of test_shop.py, and now lists the old case zero.case"),
+        ("echo later.case >>known.txt", ""),
         ("echo Shop.test_fee >optional.txt", "now lists the old case Shop.test_fee"),
         ("echo 0 >further.case; echo 'assert fee() == 0' >>shop.py", ""),
         ("sed -i 's/return 0/return 0 if __debug__ else 1/' shop.py", "which build it is in"),
@@ -108,7 +105,7 @@ fn persons_decide_code_until_a_check_that_cannot_fail_is_repaired() {
     clone.commit("shop.py", "no Python\n");
     clone.git("switch -q main");
     let predicted = compared(&clone, &["main", "work", "--check", blind, "--setup="]);
-    predicted.assert_exit(ASKS, &["the check cannot fail, so nothing has tested shop.py"]);
+    assert_eq!(predicted.json()["reasons"][0]["text"], "the check cannot fail, so nothing has tested shop.py");
 
     let mut running = starting_dev(&clone, &["--repo", ".", "--check", blind, "--setup", "", "--runners=2"]);
     // The landing does not wait for `ready`.

@@ -64,12 +64,23 @@ struct Edit {
 
 /// The names by which a list of excused failures can mean a case.
 struct Cases<'a> {
-    /// Files of data or tests, with and without their endings.
+    /// Files of data, and files in the test paths. The latter also without their endings.
     files: BTreeSet<&'a str>,
     tests: BTreeSet<&'a str>,
 }
 
-impl Cases<'_> {
+impl<'a> Cases<'a> {
+    /// The commit's reads would not do, because a check need not open the file of an excused case.
+    fn of(check: &CheckV1, base_listing: &'a str, base_report: &'a Report) -> Cases<'a> {
+        let is_test = path_matcher(&check.terms.test_paths);
+        let paths = base_listing.split_terminator('\0');
+        let names = paths.clone().filter(|it| is_test(it) || !has_source_ending(it)).map(|it| split(it).1);
+        let stems = paths.filter(|it| is_test(it)).filter_map(|it| Some(split(it).1.rsplit_once('.')?.0));
+        let tests = base_report.tests(Outcome::Passed).map(|(test, _)| test.name.as_str());
+        let is_no_number = |it: &&str| it.contains(char::is_alphabetic);
+        Cases { files: names.chain(stems).filter(is_no_number).collect(), tests: tests.filter(is_no_number).collect() }
+    }
+
     /// A folder may come before a file, and a module before a test.
     fn include(&self, entry: &str) -> bool {
         let mut ends = entry.match_indices([':', '.']).map(|(at, _)| &entry[at + 1..]);
@@ -190,7 +201,8 @@ impl<'a> Passed<'a> {
         }
         let named = self.named_by_tests(&data).await?;
         let edits = self.edits(&Vec::from_iter(named.iter().map(|(it, _)| it.path.as_str()))).await?;
-        let cases = self.old_cases(base_report);
+        let listing = self.base_listing().await?;
+        let cases = Cases::of(self.check, &listing, base_report);
         let sentence = |(file, test): &(&ChangedFile, String)| {
             let fate = match edits.get(&file.path).filter(|it| it.removed.is_empty()) {
                 Some(edit) => format!("now lists the old case {:.100}", edit.listed_among(&cases)?),
@@ -202,17 +214,6 @@ impl<'a> Passed<'a> {
             Some(format!("{} is data of {test}, and {fate}", file.path))
         };
         Ok(named.iter().filter_map(sentence).collect())
-    }
-
-    fn old_cases<'c>(&'c self, base_report: &'c Report) -> Cases<'c> {
-        let new = BTreeSet::from_iter(self.files.iter().filter(|it| it.old.is_none()).map(|it| it.path.as_str()));
-        let is_test = path_matcher(&self.check.terms.test_paths);
-        let read = self.seen.reads.iter().flat_map(BTreeMap::keys).map(String::as_str);
-        let cases = read.filter(|it| !new.contains(it) && (is_test(it) || !has_source_ending(it)));
-        let names = cases.map(|it| split(it).1).flat_map(|it| [it, it.rsplit_once('.').map_or(it, |(stem, _)| stem)]);
-        let tests = base_report.tests(Outcome::Passed).map(|(test, _)| test.name.as_str());
-        let is_no_number = |it: &&str| it.contains(char::is_alphabetic);
-        Cases { files: names.filter(is_no_number).collect(), tests: tests.filter(is_no_number).collect() }
     }
 
     /// Each of these files that an old test names, with the path of such a test.
