@@ -127,7 +127,7 @@ fn persons_decide_code_until_a_check_that_cannot_fail_is_repaired() {
     let admit = format!("admit web-gate --new gate --repository web={} --for runner --check", gated.display());
     Answer::of(clone.command("operator", &admit).arg(blind)).assert_exit(0, &["does not test the commit"]);
     let constitution = clone.run("constitution").out;
-    assert_eq!(constitution.matches("cannot fail").count(), 2, "{constitution}");
+    assert_eq!(constitution.matches("cannot_fail = true").count(), 2, "{constitution}");
     stop(running);
 }
 
