@@ -450,7 +450,7 @@ fn the_log_of_a_check_stays_readable_after_the_gate_has_archived_it() {
 fn a_check_survives_its_runner_and_the_leader_and_ends_with_a_red_or_a_change() {
     let (mut organism, clone) = checked_organism("outages", &["second"]);
     let commit = commit_held_test(&organism, &clone, "a");
-    clone.run("land --wait 1").assert_exit(UNAVAILABLE, &["no runner takes the check test", "--waive test"]);
+    clone.run("land --wait 1").assert_exit(UNAVAILABLE, &["no runner takes the check test", "`ready`", "--waive test"]);
     eventually("a verifier fetches the commit before its check", STEP_TIMEOUT, || {
         let refs = organism.organism_folder().join("verifiers/v1/data/quarantine/sha1.git/refs/redlatch/candidate");
         refs.join(&commit).exists().then_some(())

@@ -422,8 +422,8 @@ fn absent_runner(check: &CheckV1) -> Failure {
     let names: Vec<String> = check.runners.iter().map(ToString::to_string).collect();
     let text = format!("unavailable: no runner takes the check {}", check.name);
     Failure::new(ExitCode::Unavailable, text).hint(format!(
-        "start redlatch-runner as {}, or read its log, and run this command again; or let persons decide without the \
-         check: redlatch land --waive {}",
+        "wait until redlatch dev says `ready`, or start redlatch-runner as {}, or read its log, and run this command \
+         again; or let persons decide without the check: redlatch land --waive {}",
         names.join(" or "),
         check.name
     ))
