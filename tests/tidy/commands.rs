@@ -92,7 +92,7 @@ fn unfenced(sources: &[Source]) -> Vec<Finding> {
     let deciding: Vec<&Source> =
         sources.iter().filter(|it| it.path.starts_with(DECIDE) && it.production().next().is_some()).collect();
     let Some(first) = deciding.first() else {
-        return Vec::new();
+        return vec![Finding::new(DECIDE, 0, "has no code")];
     };
     let definitions = functions(sources, CORE, "is_positive");
     let variants: Vec<String> = definitions.iter().flat_map(|it| positive(&it.body)).collect();
@@ -184,6 +184,7 @@ mod bad_examples {
         let more = COMMAND.replace("Command::Commit(_)", "Command::Commit(_) | Command::Mint(_)");
         assert_eq!(judge(&more, DISPATCH, fenced).len(), 1);
         assert_eq!(judge("", DISPATCH, fenced).len(), 1);
+        assert_eq!(judge(COMMAND, "", "").len(), 1);
         assert_eq!(judge(COMMAND, &DISPATCH.replace("fn fence", "fn fences"), fenced).len(), 1);
     }
 
