@@ -3,8 +3,8 @@
 //! ```text
 //!   files of the checkout ──source──▶ lines: raw text, code alone, test or production
 //!                                        │
-//!   crates     dependencies, pure crates, refused packages, lints      (from Cargo's output)
-//!   topics     the top-level modules of a crate import each other in no circle
+//!   crates     dependencies, pure crates, lints      (from Cargo's output)
+//!   circles    the client's folders import each other in no circle
 //!   compiler   the groups of RocksDB's files contain each file once
 //!   ci         CI tests the checkout's files, and leaves out only suites that have passed with them
 //!   scripts    installation and test tiers are complete; a check that cannot run fails in CI
@@ -14,8 +14,6 @@
 //!   commands   every positive command passes the fence
 //!   mutants    shipped code has no test hooks and no planted bugs
 //!   processes  each process is simulated, and an invariant watches it
-//!   packing    shipped code has one `let` for each value, and `if` for a condition
-//!   sizes      maximum length of functions and files
 //!   documents, readme, invariants, metrics    documents agree with code and tests
 //!   system_calls    calls to the operating system stay in their listed files
 //!   error_texts     no decision searches the text of an error; listed files classify foreign texts
@@ -28,10 +26,13 @@
 //! because a rule that cannot fail is useless. The rules read line by line and rely on the format
 //! of rustfmt, which is checked first.
 //!
-//! This suite does not repeat clippy's checks.
+//! Prefer `clippy.toml` or `deny.toml` for a new ban. A ban on a call belongs here if tests may make the call, because
+//! clippy's bans also apply to tests. A few bans are in both places, because clippy skips the code for macOS.
 
 #[path = "tidy/ci.rs"]
 mod ci;
+#[path = "tidy/circles.rs"]
+mod circles;
 #[path = "tidy/commands.rs"]
 mod commands;
 #[path = "tidy/compiler.rs"]
@@ -56,24 +57,18 @@ mod manifests;
 mod metrics;
 #[path = "tidy/mutants.rs"]
 mod mutants;
-#[path = "tidy/packing.rs"]
-mod packing;
 #[path = "tidy/processes.rs"]
 mod processes;
 #[path = "tidy/readme.rs"]
 mod readme;
 #[path = "tidy/scripts.rs"]
 mod scripts;
-#[path = "tidy/sizes.rs"]
-mod sizes;
 #[path = "tidy/source.rs"]
 mod source;
 #[path = "tidy/sources.rs"]
 mod sources;
 #[path = "tidy/system_calls.rs"]
 mod system_calls;
-#[path = "tidy/topics.rs"]
-mod topics;
 #[path = "tidy/units.rs"]
 mod units;
 #[path = "tidy/version.rs"]

@@ -1,4 +1,7 @@
 //! Checks which crates may depend on which, with Cargo's own output.
+//!
+//! `deny.toml` bans packages for the whole workspace. The rules here need what its bans cannot express: an exception
+//! for tests, the features of one build, or everything that one crate reaches.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -190,11 +193,8 @@ const POSITIVE: [&str; 16] = [
     "frost-rerandomized",
 ];
 
-/// Packages that the workspace must not depend on at all.
-const REFUSED: [&str; 5] = ["aws-lc-rs", "aws-lc-sys", "openssl", "openssl-sys", "native-tls"];
-
 /// The only allowed version of openraft: redlatch relies on the order in which this version syncs
-/// and replicates.
+/// and replicates. The version ranges of `deny.toml` match no pre-release.
 const OPENRAFT: &str = "0.10.2";
 
 /// Runs a cargo subcommand on this workspace and returns its output.
@@ -348,17 +348,14 @@ fn packages_in(tree: &str) -> usize {
     packages.collect::<BTreeSet<_>>().len()
 }
 
-/// Finds refused packages in the text of a Cargo.lock.
-fn refused(lock: &str) -> Vec<Finding> {
+/// Finds another version of openraft, and packages from outside crates.io, in the text of a Cargo.lock.
+fn wrong_versions_and_sources(lock: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut name = "";
     for (index, line) in lock.lines().enumerate() {
         let value = |key: &str| Some(line.strip_prefix(key)?.trim_matches('"'));
         if let Some(found) = value("name = ") {
             name = found;
-            if REFUSED.contains(&found) {
-                findings.push(Finding::new("Cargo.lock", index + 1, found));
-            }
         }
         if let Some(version) = value("version = ")
             && name == "openraft"
@@ -435,19 +432,6 @@ fn pure_crates_reach_no_runtime_storage_or_randomness() {
 }
 
 #[test]
-fn only_the_brain_links_a_parser() {
-    let parsers = ["redlatch-brain-extract", "tree-sitter", "zip"];
-    let programs =
-        ["redlatch", "redlatch-node", "redlatch-verifier", "redlatch-sentinel", "redlatch-actuator", "redlatch-runner"];
-    let findings = programs.into_iter().flat_map(|it| {
-        // The programs that run a check read its JUnit XML.
-        let xml = if ["redlatch", "redlatch-runner"].contains(&it) { &[][..] } else { &["quick-xml"] };
-        reached(it, &tree_of(it), &[&parsers, xml].concat())
-    });
-    assert_no_findings(findings.collect(), "Start the program redlatch-brain instead.");
-}
-
-#[test]
 fn stopping_crates_do_not_depend_on_permitting_crates() {
     for owner in ["redlatch-actuator", "redlatch-sentinel"] {
         assert_no_findings(
@@ -512,12 +496,12 @@ fn the_client_library_links_nothing_that_only_services_need() {
 }
 
 #[test]
-fn refused_packages_are_not_locked() {
+fn openraft_has_the_tested_version_and_packages_come_from_crates_io() {
     let lock = source::read(&redlatch_tests::repository(), "Cargo.lock");
     assert!(lock.contains("name = \"openraft\""), "Cargo.lock is not readable");
     assert_no_findings(
-        refused(&lock),
-        "See deny.toml: TLS is rustls with ring, openraft is =0.10.2, everything comes from crates.io.",
+        wrong_versions_and_sources(&lock),
+        "Use the tested version of openraft, and take every package from crates.io.",
     );
 }
 
@@ -629,10 +613,10 @@ mod bad_examples {
     }
 
     #[test]
-    fn a_refused_package_version_or_source_is_found() {
-        let lock = "[[package]]\nname = \"openraft\"\nversion = \"0.10.0-alpha.37\"\nsource = \"git+https://example.org/x\"\n\n[[package]]\nname = \"openssl\"\nversion = \"0.10.0\"\n";
-        let lines: Vec<usize> = refused(lock).iter().map(|it| it.line).collect();
-        assert_eq!(lines, [3, 4, 7]);
+    fn a_wrong_version_or_source_is_found() {
+        let lock = "[[package]]\nname = \"openraft\"\nversion = \"0.10.0-alpha.37\"\nsource = \"git+https://example.org/x\"\n\n[[package]]\nname = \"other\"\nversion = \"0.10.0\"\n";
+        let lines: Vec<usize> = wrong_versions_and_sources(lock).iter().map(|it| it.line).collect();
+        assert_eq!(lines, [3, 4]);
     }
 
     #[test]

@@ -57,7 +57,7 @@ const RESTRICTED_CALLS: [RestrictedCall; 9] = [
     RestrictedCall {
         call: "process::exit(",
         with: "",
-        allowed_files: &["proto/base/src/exit.rs"],
+        allowed_files: &[],
         instead: "an ExitCode returned from main: destructors run, state is closed",
     },
     RestrictedCall {
