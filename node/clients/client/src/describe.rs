@@ -4,8 +4,8 @@
 //! line for people.
 
 use redlatch_types::Canonical;
-use redlatch_types::event::{Authorized, Basis, Event, Ground};
-use redlatch_types::records::{CallV1, EffectOutcomeV1, EvidenceActV1, RedScope};
+use redlatch_types::event::{Authorized, Basis, ChainPlace, Event, Ground};
+use redlatch_types::records::{AbortReason, CallV1, EffectOutcomeV1, EvidenceActV1, RedScope};
 use redlatch_types::time::rfc3339;
 use serde_json::Value;
 
@@ -68,7 +68,7 @@ pub fn event_view(event: &Event) -> EventView {
         Event::Aborted(id, intent, reason) => EventView::Aborted {
             transaction: id.to_string(),
             intent: intent.to_string(),
-            reason: format!("{reason:?}"),
+            reason: abort_reason_word(reason).to_owned(),
         },
         Event::Withdrawn(intent, origin) => EventView::Withdrawn {
             intent: intent.to_string(),
@@ -201,7 +201,7 @@ pub fn event_view(event: &Event) -> EventView {
         Event::RedLatched(receipt, place, ground, _) => EventView::RedLatched {
             latch: receipt.latch_epoch.0.into(),
             outbox_epoch: receipt.sentinel_outbox_epoch.0.into(),
-            chain: format!("{place:?}"),
+            chain: chain_place_word(*place).to_owned(),
             latched_at: rfc3339(receipt.latched_at),
             ground: ground_words(ground),
         },
@@ -352,15 +352,44 @@ pub fn quote_item(finding: &str) -> String {
 
 /// Describes a stop: its number, its cause and its scopes.
 fn ground_words(ground: &Ground) -> String {
-    let scopes: Vec<String> = ground
-        .scopes
-        .iter()
-        .map(|scope| match scope {
-            RedScope::Everything => "everything".to_owned(),
-            other => format!("{other:?}"),
-        })
-        .collect();
+    let scopes: Vec<String> = ground.scopes.iter().map(scope_text).collect();
     format!("{} by {}: {}", ground.number, ground.cause, scopes.join(", "))
+}
+
+/// A scope as the JSON of events has it. Programs read this text, so it differs from `Display` and never changes.
+fn scope_text(scope: &RedScope) -> String {
+    match scope {
+        RedScope::Intent(digest) => format!("Intent(IntentDigest({}))", short(&digest.to_string())),
+        RedScope::Mission(mission) => format!("Mission(MissionId({mission}))"),
+        RedScope::Subject(subject) => format!("Subject(SubjectId({subject}))"),
+        RedScope::ActionClass(class) => {
+            let capitalized = class.word().split('_').map(|word| word[..1].to_uppercase() + &word[1..]);
+            format!("ActionClass({})", String::from_iter(capitalized))
+        }
+        RedScope::Everything => "everything".to_owned(),
+        RedScope::Repository(name) => format!("Repository(\"{name}\")"),
+    }
+}
+
+fn abort_reason_word(reason: &AbortReason) -> &'static str {
+    match reason {
+        AbortReason::Withdrawn => "Withdrawn",
+        AbortReason::Expired => "Expired",
+        AbortReason::RedLatched => "RedLatched",
+        AbortReason::Frozen => "Frozen",
+        AbortReason::EpochFenced => "EpochFenced",
+        AbortReason::StaleHead => "StaleHead",
+        AbortReason::GrantEnded => "GrantEnded",
+    }
+}
+
+fn chain_place_word(place: ChainPlace) -> &'static str {
+    match place {
+        ChainPlace::Next => "Next",
+        ChainPlace::Early => "Early",
+        ChainPlace::Broken => "Broken",
+        ChainPlace::Unreadable => "Unreadable",
+    }
 }
 
 #[cfg(test)]
@@ -377,6 +406,30 @@ mod tests {
         let digest = redlatch_types::Digest([0xab; 32]);
         let event = Event::Refused(subject, redlatch_types::Refusal::Frozen, digest);
         assert_eq!(line(&event_view(&event)), "subject=agent code=frozen command=abababababab…");
+    }
+
+    #[test]
+    fn the_texts_of_scopes_are_stable() {
+        let intent = format!("intent:{}", "ab".repeat(32));
+        for (scope, text) in [
+            (intent.as_str(), "Intent(IntentDigest(abababababab…))"),
+            ("mission:m7", "Mission(MissionId(m7))"),
+            ("subject:agent", "Subject(SubjectId(agent))"),
+            ("action:verifier_set_change", "ActionClass(VerifierSetChange)"),
+            ("everything", "everything"),
+            ("repository:demo", "Repository(\"demo\")"),
+        ] {
+            assert_eq!(scope_text(&scope.parse().expect("a scope")), text);
+        }
+    }
+
+    #[test]
+    fn the_words_of_abort_reasons_and_chain_places_are_stable() {
+        let reasons = (1..=7).map(|number| AbortReason::from_canonical(&[0x82, number, 0x80]).expect("a reason"));
+        let words = Vec::from_iter(reasons.map(|reason| abort_reason_word(&reason)));
+        assert_eq!(words, ["Withdrawn", "Expired", "RedLatched", "Frozen", "EpochFenced", "StaleHead", "GrantEnded"]);
+        let places = [1, 2, 3, 4].map(|number| ChainPlace::from_canonical(&[number]).expect("a place"));
+        assert_eq!(places.map(chain_place_word), ["Next", "Early", "Broken", "Unreadable"]);
     }
 
     #[test]

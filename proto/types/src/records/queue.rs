@@ -335,6 +335,7 @@ pub struct QueueEventV1 {
 
 /// What has happened to a request.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode, strum::IntoStaticStr)]
+#[cfg_attr(test, derive(strum::VariantNames))]
 #[strum(serialize_all = "snake_case")]
 pub enum QueueChange {
     /// It has joined the queue.
@@ -384,5 +385,19 @@ impl QueueEventV1 {
     pub fn sent_back(&self) -> Option<(IntentDigest, &SubjectId)> {
         let end = self.end().filter(|it| it.cause == RequestEnd::SentBack)?;
         Some((end.intent_optional?, &end.remarks.last()?.0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use strum::VariantNames;
+
+    use super::*;
+
+    #[test]
+    fn the_words_of_changes_are_stable() {
+        let words =
+            "requested built dropped ended repeated on_forge listed stacked review_kept moved_to_front too_large";
+        assert_eq!(QueueChange::VARIANTS.join(" "), words);
     }
 }

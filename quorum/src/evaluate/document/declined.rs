@@ -4,7 +4,7 @@
 use redlatch_types::records::{ContentsV1, DeclinerV1, EarlierDeclineV1, Listing};
 use serde_json::{Value, json};
 
-use super::{hex, list, name, optional, text};
+use super::{hex, list, optional, text};
 
 pub(super) fn contents(it: &ContentsV1) -> Value {
     // The fingerprints of the lines, and the flags of the owner rules, would tell an evaluator nothing.
@@ -14,9 +14,9 @@ pub(super) fn contents(it: &ContentsV1) -> Value {
 }
 
 pub(super) fn earlier(it: &EarlierDeclineV1) -> Value {
-    fields!(EarlierDeclineV1 { relation: text, decliner_optional: optional(decliner) })(it)
+    fields!(EarlierDeclineV1 { "relation" = relation: text, "decliner" = decliner_optional: optional(decliner) })(it)
 }
 
 fn decliner(it: &DeclinerV1) -> Value {
-    fields!(DeclinerV1 { person: text, intent_digest: text })(it)
+    fields!(DeclinerV1 { "person" = person: text, "intent_digest" = intent_digest: text })(it)
 }

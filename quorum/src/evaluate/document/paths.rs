@@ -3,14 +3,18 @@
 use redlatch_types::records::{Owned, OwnerRule, ProtectionV1, ServedPathsV1};
 use serde_json::{Value, json};
 
-use super::{list, name, number_or_flag, text};
+use super::{list, number_or_flag, text};
 
 pub(super) fn served(it: &ServedPathsV1) -> Value {
-    fields!(ServedPathsV1 { repository: text, paths: list(text) })(it)
+    fields!(ServedPathsV1 { "repository" = repository: text, "paths" = paths: list(text) })(it)
 }
 
 pub(super) fn protection(it: &ProtectionV1) -> Value {
-    fields!(ProtectionV1 { repository: text, ref_prefixes: list(text), allows_submodules: number_or_flag })(it)
+    fields!(ProtectionV1 {
+        "repository" = repository: text,
+        "ref_prefixes" = ref_prefixes: list(text),
+        "allows_submodules" = allows_submodules: number_or_flag,
+    })(it)
 }
 
 pub(super) fn owner_rule(it: &OwnerRule) -> Value {

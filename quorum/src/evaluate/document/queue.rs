@@ -4,17 +4,17 @@
 use redlatch_types::records::{AskerV1, ChangeApprovalV1, ForgeRulesV1, RequestedV1};
 use serde_json::{Value, json};
 
-use super::{hex, name, optional, text, time};
+use super::{hex, optional, text, time};
 
 pub(super) fn request(it: &RequestedV1) -> Value {
     fields!(RequestedV1 {
-        request_id: text,
-        method: text,
-        base: hex,
-        head: hex,
-        requested_at: time,
-        pull_request_optional: optional(text),
-        asker_optional: optional(asker),
+        "request_id" = request_id: text,
+        "method" = method: text,
+        "base" = base: hex,
+        "head" = head: hex,
+        "requested_at" = requested_at: time,
+        "pull_request" = pull_request_optional: optional(text),
+        "asker" = asker_optional: optional(asker),
     })(it)
 }
 
@@ -30,13 +30,13 @@ pub(super) fn change(it: &ChangeApprovalV1) -> Value {
 fn asker(it: &AskerV1) -> Value {
     let flag = |it: &bool| json!(it);
     fields!(AskerV1 {
-        account_id: text,
-        account: text,
-        message_optional: optional(text),
-        subject_id: text,
-        is_mapped: flag,
-        asked_at: time,
-        order_id: text
+        "account_id" = account_id: text,
+        "account" = account: text,
+        "message" = message_optional: optional(text),
+        "subject_id" = subject_id: text,
+        "is_mapped" = is_mapped: flag,
+        "asked_at" = asked_at: time,
+        "order_id" = order_id: text,
     })(it)
 }
 

@@ -81,7 +81,11 @@ impl Builds {
 
     pub(super) fn content(&self) -> Content {
         // The error for an unreadable file is ignored here, because `change` reports it later.
-        let word = |build: &Build| build.digest().map_or_else(|_| format!("{build:?}"), |digest| digest.to_string());
+        let word = |build: &Build| match (build.digest(), build) {
+            (Ok(digest), _) => digest.to_string(),
+            (Err(_), Build::Executable(path)) => format!("Executable({path:?})"),
+            (Err(_), _) => "Any".to_owned(),
+        };
         Content::of("propose builds")
             .texts("nodes", self.nodes.iter().map(word))
             .texts("verifiers", self.verifiers.iter().map(word))
