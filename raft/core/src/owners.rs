@@ -1,4 +1,4 @@
-//! Finds the owners who must approve an action. docs/ARCHITECTURE.md has the rules.
+//! Finds the owners who must approve an action. docs/internals/owners.md has the rules.
 //!
 //! An *owner rule* names a realm, a prefix of resources or a pattern of paths, and a *group*: some persons, and how
 //! many of them must approve. FREEZE writes the needed groups into the intent, as notes. Any change of a rule or a

@@ -1,4 +1,4 @@
-//! Keeps a guarded call from running twice by accident. docs/ARCHITECTURE.md has the rules.
+//! Keeps a guarded call from running twice by accident. docs/internals/calls.md has the rules.
 //!
 //! Each call carries a *rule*, which says when two calls are the same, and for how long (its *window*) a done call may
 //! not be repeated. FREEZE refuses a forbidden repeat. If persons decide a possible repeat, the intent gets a note that

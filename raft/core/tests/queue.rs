@@ -1,4 +1,4 @@
-//! The landing queue. The modules follow its rules in docs/ARCHITECTURE.md.
+//! The landing queue. The modules follow its rules in docs/internals/queue.md.
 //!
 //! A test is `pub(crate)` if `planted.rs` runs it again with a planted bug.
 

@@ -1,4 +1,4 @@
-//! The landing queue. docs/ARCHITECTURE.md has its rules.
+//! The landing queue. docs/internals/queue.md has its rules.
 //!
 //! An agent's landing *request* is one *entry* of the queue. The git gate builds the request's commit, asks for checks,
 //! and freezes an intent. A request can need several intents, one after the other. It can also have a *review*: an
