@@ -136,7 +136,7 @@ fn the_own_release_brief_has_every_gate_and_the_script_has_their_commands() {
     let mut names = Vec::from_iter(gates.iter().filter_map(|it| it.name.as_str().split('-').next()));
     names.dedup();
     assert_eq!(names.join(" "), "g0 g1 g2 g3 g4 g5 g6 g7 g8 g9 rehearsal");
-    for command in gates.iter().filter_map(|it| it.command_optional.as_ref()) {
+    for command in gates.iter().filter_map(|it| it.command.as_ref()) {
         let function = command.as_str().split(' ').nth(1).expect("an argument");
         assert!(script.contains(&format!("gate_{function}()")), "{command}");
     }

@@ -14,9 +14,9 @@ use redlatch_journal::{Authority, majority};
 use redlatch_raft::proposal_queues::Class;
 use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
-use redlatch_types::in_force::AdmittedV1;
+use redlatch_types::in_force::AdmittedSubject;
 use redlatch_types::limits::REPLACEMENT_LEVEL;
-use redlatch_types::records::RosterV1;
+use redlatch_types::records::Roster;
 use redlatch_types::{AutonomyEpoch, Canonical, NodeId, RosterEpoch};
 
 use crate::context::NodeContext;
@@ -43,8 +43,8 @@ pub(crate) fn learn<E: Engine>(context: &NodeContext<E>, known: Epochs) -> Epoch
         }
         // Revoked subjects may connect, so that each call can tell them why it is refused.
         let admitted = governance.subjects.iter().filter_map(|(id, subject)| {
-            let admission = subject.admission_optional.as_ref()?;
-            Some((id, AdmittedV1::of(subject, admission, 0)))
+            let admission = subject.admission.as_ref()?;
+            Some((id, AdmittedSubject::of(subject, admission, 0)))
         });
         let directory = context.credentials.directory();
         directory.learn_subjects(admitted);
@@ -106,7 +106,7 @@ pub(crate) async fn complete_joinings<E: Engine>(context: Arc<NodeContext<E>>) {
 
 /// Returns each joining node with the roster after its next step. Empty during a stop, because the journal would refuse
 /// the step.
-fn pending_steps(authority: &Authority) -> Vec<(NodeId, RosterV1)> {
+fn pending_steps(authority: &Authority) -> Vec<(NodeId, Roster)> {
     let governance = authority.governance.as_ref();
     let Some(governance) = governance.filter(|_| authority.grounds.is_empty()) else {
         return Vec::new();

@@ -11,7 +11,7 @@ use redlatch_model::builds;
 use redlatch_proto::v1;
 use redlatch_raft::node::{RaftMetrics, RaftNode};
 use redlatch_store::Engine;
-use redlatch_types::records::RosterV1;
+use redlatch_types::records::Roster;
 use redlatch_types::{NodeId, SigningKey};
 use tokio::sync::Semaphore;
 
@@ -50,7 +50,7 @@ pub(crate) struct NodeContext<E: Engine> {
     /// The space that the store may take.
     pub(crate) disk: DiskMonitor,
     /// The roster of the genesis. It names the nodes until the genesis is applied.
-    pub(crate) genesis_roster: RosterV1,
+    pub(crate) genesis_roster: Roster,
     /// The progress of each decision, which the coordinator keeps only to show it to people.
     pub(crate) progress: Progress,
     /// Approvals and receipts that callers have sent for decisions.

@@ -42,7 +42,7 @@ use redlatch_raft::proposal_queues::{Class, Committed, ProposeError};
 use redlatch_service::logs::INTENT_ID;
 use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
-use redlatch_types::records::{ActionPayload, AuthorityVariant, SovereignActionIntentV1};
+use redlatch_types::records::{ActionPayload, AuthorityVariant, Intent};
 use redlatch_types::{Canonical, IntentDigest, NodeId, Refusal, TransactionId};
 use tokio::sync::Notify;
 
@@ -278,12 +278,7 @@ fn decided_step(authority: &Authority, digest: &IntentDigest) -> Option<Due> {
 }
 
 /// How to decide an intent. `None` while approvals or receipts are missing.
-fn decision_step(
-    authority: &Authority,
-    support: &Support,
-    digest: &IntentDigest,
-    intent: &SovereignActionIntentV1,
-) -> Option<Due> {
+fn decision_step(authority: &Authority, support: &Support, digest: &IntentDigest, intent: &Intent) -> Option<Due> {
     let variant = intent.required_authority_variant;
     let enough = match variant {
         AuthorityVariant::AgentQuorum => return Some(Due::Ballot),
@@ -297,7 +292,7 @@ fn decision_step(
 
 /// The next step after PREPARE: COMMIT, and then the activation if the intent changes the organism. `None` if neither
 /// is due.
-fn transaction_step(authority: &Authority, id: &TransactionId, intent: &SovereignActionIntentV1) -> Option<Due> {
+fn transaction_step(authority: &Authority, id: &TransactionId, intent: &Intent) -> Option<Due> {
     match &authority.transactions.get(id)?.stage {
         TransactionStage::Prepared => Some(Due::Commit),
         TransactionStage::Committed(marker, EffectStage::Unclaimed) => {

@@ -17,7 +17,7 @@ use redlatch_journal::scope::Act;
 use redlatch_journal::{Authority, IndexKey};
 use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;
-use redlatch_types::records::{ClientIdentityV1, DutyKind};
+use redlatch_types::records::{ClientIdentity, DutyKind};
 use redlatch_types::{Canonical, Digest, SubjectId};
 
 /// How long a silent runner keeps its jobs.
@@ -81,12 +81,12 @@ pub(crate) fn try_id(job: &CheckJob) -> Digest {
 }
 
 /// The jobs that this runner may run now. Jobs that a stop covers are left out.
-pub(crate) fn open_jobs(authority: &Authority, runner: &ClientIdentityV1) -> Vec<OpenJob> {
+pub(crate) fn open_jobs(authority: &Authority, runner: &ClientIdentity) -> Vec<OpenJob> {
     check_jobs(authority, runner).chain(mission_proof_jobs(authority, runner)).collect()
 }
 
 /// One job for each requested check that has no result yet.
-fn check_jobs(authority: &Authority, runner: &ClientIdentityV1) -> impl Iterator<Item = OpenJob> {
+fn check_jobs(authority: &Authority, runner: &ClientIdentity) -> impl Iterator<Item = OpenJob> {
     authority.checks.values().filter_map(|job| {
         let check = authority.open_check(job)?;
         let repository = &job.request.land.resource.repository;
@@ -107,7 +107,7 @@ fn check_jobs(authority: &Authority, runner: &ClientIdentityV1) -> impl Iterator
 }
 
 /// One job for each mission whose agent claims to be done. The runner tests that claim against the mission's contract.
-fn mission_proof_jobs(authority: &Authority, runner: &ClientIdentityV1) -> impl Iterator<Item = OpenJob> {
+fn mission_proof_jobs(authority: &Authority, runner: &ClientIdentity) -> impl Iterator<Item = OpenJob> {
     let missions = authority.missions.iter().flat_map(|it| &it.live);
     missions.filter_map(|(number, mission)| {
         let is_due = authority.mission_next_act(*number) == Some(NextAct::Verify)
@@ -127,7 +127,7 @@ fn mission_proof_jobs(authority: &Authority, runner: &ClientIdentityV1) -> impl 
 }
 
 /// The evidence jobs that this runner or reviewer may do now, such as measurements, verdicts and release gates.
-pub(crate) fn evidence_jobs(authority: &Authority, subject: &ClientIdentityV1) -> impl Iterator<Item = OpenJob> {
+pub(crate) fn evidence_jobs(authority: &Authority, subject: &ClientIdentity) -> impl Iterator<Item = OpenJob> {
     authority.evidence_jobs(subject).into_iter().map(|job| OpenJob {
         id: job.id(&subject.subject_id),
         kind: Kind::Evidence(job.to_canonical()),
@@ -341,7 +341,10 @@ mod tests {
 
             let mut world = World::with_crew();
             let places = vec![id("docs"), id("repo")];
-            world.start_mission(redlatch_types::records::BriefV1 { places, ..brief_with_step(work_contract(|_| {})) });
+            world.start_mission(redlatch_types::records::MissionBrief {
+                places,
+                ..brief_with_step(work_contract(|_| {}))
+            });
             red(&mut world);
             let duties = Dispatch::default().open_duties(&world.state.authority, &id("worker"), Monotonic::now());
             (proofs.len(), duties.len())

@@ -9,7 +9,7 @@ use redlatch_raft::config::openraft_config;
 use redlatch_raft::links::check_peers;
 use redlatch_raft::node::StartError;
 use redlatch_service::store::is_new;
-use redlatch_types::records::RosterV1;
+use redlatch_types::records::Roster;
 use redlatch_types::{Envelope, Name, NodeId, OrganismId, PublicKey};
 
 use crate::start::StartFailure;
@@ -77,7 +77,7 @@ impl NodeFiles {
 /// - [`SetupFailure::Setting`] if the genesis gives this node another number, or gives the number
 ///   to another node.
 pub(crate) fn node_identity(
-    roster: &RosterV1,
+    roster: &Roster,
     identity: &PeerIdentity,
     number: u64,
     record_key: PublicKey,

@@ -25,7 +25,7 @@ use redlatch_raft::node::RaftNode;
 use redlatch_raft::shared::WallClock;
 use redlatch_store::Engine;
 use redlatch_types::founding::{FoundingWords, MissingWord};
-use redlatch_types::records::{GenesisV1, OrganismKind};
+use redlatch_types::records::{Genesis, OrganismKind};
 use redlatch_types::{Canonical, Digest, Envelope, SigningKey};
 use tonic::{Request, Response, Status};
 
@@ -55,7 +55,7 @@ struct Agreement {
 impl<E: Engine> Beginning<E> {
     /// `name` and `record_key` are this node's.
     pub(crate) fn new(
-        genesis: &GenesisV1,
+        genesis: &Genesis,
         bundle_digest: Option<Digest>,
         (name, record_key): (&str, &SigningKey),
         clock: WallClock,

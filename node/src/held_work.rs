@@ -12,10 +12,10 @@
 //! So open work waits, and goes on after the raise. The hold is not a rule of the journal: `decide` must keep the
 //! rules of the old levels, because a restarting node decides its old entries again.
 
-use redlatch_journal::authority::{Intent, IntentStage};
+use redlatch_journal::authority::{IntentStage, TrackedIntent};
 use redlatch_journal::{Authority, Command, decide};
 use redlatch_types::limits::WORK_LEVEL;
-use redlatch_types::records::{EvidenceActV1, MissionActV1, MissionDecision, QueueActV1, RequestEnd, RunActV1, RunEnd};
+use redlatch_types::records::{EvidenceAct, MissionAct, MissionDecision, QueueAct, RequestEnd, RunAct, RunEnd};
 
 /// Whether the organism is held. False before the genesis.
 pub(crate) fn is_held(authority: &Authority) -> bool {
@@ -23,7 +23,7 @@ pub(crate) fn is_held(authority: &Authority) -> bool {
 }
 
 /// Whether this intent is undecided, and gets no decision until the level is raised.
-pub(crate) fn delays_decision(authority: &Authority, live: &Intent) -> bool {
+pub(crate) fn delays_decision(authority: &Authority, live: &TrackedIntent) -> bool {
     is_held(authority) && live.stage == IntentStage::Frozen && live.intent.action.is_operational()
 }
 
@@ -85,58 +85,58 @@ fn passes(command: &Command) -> bool {
     }
 }
 
-fn queue_act_passes(act: &QueueActV1) -> bool {
+fn queue_act_passes(act: &QueueAct) -> bool {
     match act {
         // A git gate ends a request whose steps are refused again and again, as they are during the hold.
-        QueueActV1::End(_, cause, ..) => *cause != RequestEnd::Refused,
-        QueueActV1::Request(_)
-        | QueueActV1::List(..)
-        | QueueActV1::Build(..)
-        | QueueActV1::Advance(_)
-        | QueueActV1::Retry(..)
-        | QueueActV1::Forge(..)
-        | QueueActV1::Front(_)
-        | QueueActV1::TooLarge(..) => false,
+        QueueAct::End(_, cause, ..) => *cause != RequestEnd::Refused,
+        QueueAct::Request(_)
+        | QueueAct::List(..)
+        | QueueAct::Build(..)
+        | QueueAct::Advance(_)
+        | QueueAct::Retry(..)
+        | QueueAct::Forge(..)
+        | QueueAct::Front(_)
+        | QueueAct::TooLarge(..) => false,
     }
 }
 
-fn mission_act_passes(act: &MissionActV1) -> bool {
+fn mission_act_passes(act: &MissionAct) -> bool {
     match act {
-        MissionActV1::Run(_, act) => run_act_passes(act),
+        MissionAct::Run(_, act) => run_act_passes(act),
         // A run can end with a note and a branch, in which its worker delegates a part.
-        MissionActV1::Note(_)
-        | MissionActV1::Branch(_)
-        | MissionActV1::Cancel
-        | MissionActV1::GiveUp(_)
-        | MissionActV1::Record(_) => true,
-        MissionActV1::New(_)
-        | MissionActV1::Ready(_)
-        | MissionActV1::Claim(_)
-        | MissionActV1::Enter(_)
-        | MissionActV1::Park(_)
-        | MissionActV1::Spend(..)
-        | MissionActV1::Assign(_)
-        | MissionActV1::Complete(_) => false,
+        MissionAct::Note(_)
+        | MissionAct::Branch(_)
+        | MissionAct::Cancel
+        | MissionAct::GiveUp(_)
+        | MissionAct::Record(_) => true,
+        MissionAct::New(_)
+        | MissionAct::Ready(_)
+        | MissionAct::Claim(_)
+        | MissionAct::Enter(_)
+        | MissionAct::Park(_)
+        | MissionAct::Spend(..)
+        | MissionAct::Assign(_)
+        | MissionAct::Complete(_) => false,
     }
 }
 
-fn run_act_passes(act: &RunActV1) -> bool {
+fn run_act_passes(act: &RunAct) -> bool {
     match act {
-        RunActV1::Start(_) | RunActV1::TakeOver(_) => false,
+        RunAct::Start(_) | RunAct::TakeOver(_) => false,
         // A worker ends its run if the landing is refused, as it is during the hold. That would cost an attempt.
-        RunActV1::Fail(end, _) => *end != RunEnd::Refused,
-        RunActV1::Deliver(..)
-        | RunActV1::Review(..)
-        | RunActV1::NoVerdict(_)
-        | RunActV1::Seal(_)
-        | RunActV1::Reveal(..)
-        | RunActV1::Choose(_)
-        | RunActV1::Reserve(_)
-        | RunActV1::Settle(_)
-        | RunActV1::OverBudget(_)
-        | RunActV1::Ready
-        | RunActV1::Unready(_)
-        | RunActV1::Clean => true,
+        RunAct::Fail(end, _) => *end != RunEnd::Refused,
+        RunAct::Deliver(..)
+        | RunAct::Review(..)
+        | RunAct::NoVerdict(_)
+        | RunAct::Seal(_)
+        | RunAct::Reveal(..)
+        | RunAct::Choose(_)
+        | RunAct::Reserve(_)
+        | RunAct::Settle(_)
+        | RunAct::OverBudget(_)
+        | RunAct::Ready
+        | RunAct::Unready(_)
+        | RunAct::Clean => true,
     }
 }
 
@@ -150,17 +150,17 @@ fn answer_passes(decision: &MissionDecision) -> bool {
     }
 }
 
-fn evidence_act_passes(act: &EvidenceActV1) -> bool {
+fn evidence_act_passes(act: &EvidenceAct) -> bool {
     match act {
-        EvidenceActV1::Request(_) | EvidenceActV1::OrderBuild(_) => false,
-        EvidenceActV1::Measure(_)
-        | EvidenceActV1::MarkWrong(..)
-        | EvidenceActV1::Seal(..)
-        | EvidenceActV1::Reveal(..)
-        | EvidenceActV1::Gate(..)
-        | EvidenceActV1::Review(..)
-        | EvidenceActV1::Build(_)
-        | EvidenceActV1::FailBuild(..) => true,
+        EvidenceAct::Request(_) | EvidenceAct::OrderBuild(_) => false,
+        EvidenceAct::Measure(_)
+        | EvidenceAct::MarkWrong(..)
+        | EvidenceAct::Seal(..)
+        | EvidenceAct::Reveal(..)
+        | EvidenceAct::Gate(..)
+        | EvidenceAct::Review(..)
+        | EvidenceAct::Build(_)
+        | EvidenceAct::FailBuild(..) => true,
     }
 }
 
@@ -170,7 +170,7 @@ mod tests {
     use redlatch_kit::{AGENT, MAIN, NO_COMMIT, Outbox, World, reset};
     use redlatch_types::command::RawCommand;
     use redlatch_types::limits::LATEST_LEVEL;
-    use redlatch_types::records::{DebriefV1, OutcomeKind, RedScope};
+    use redlatch_types::records::{Debrief, OutcomeKind, RedScope};
     use redlatch_types::{Bytes, Canonical, Digest};
 
     use super::*;
@@ -226,14 +226,14 @@ mod tests {
 
     #[test]
     fn a_refusal_ends_no_request_and_no_run_but_a_withdrawal_and_a_result_do() {
-        let ends_request = |cause| queue_act_passes(&QueueActV1::End(Digest::ZERO, cause, None, Vec::new()));
-        assert!(!ends_request(RequestEnd::Refused) && !queue_act_passes(&QueueActV1::Advance(Digest::ZERO)));
+        let ends_request = |cause| queue_act_passes(&QueueAct::End(Digest::ZERO, cause, None, Vec::new()));
+        assert!(!ends_request(RequestEnd::Refused) && !queue_act_passes(&QueueAct::Advance(Digest::ZERO)));
         assert!([RequestEnd::Withdrawn, RequestEnd::Removed, RequestEnd::SentBack].into_iter().all(ends_request));
-        let reports = |act| mission_act_passes(&MissionActV1::Run(Digest::ZERO, Box::new(act)));
-        assert!(!reports(RunActV1::Start(Bytes::default())));
-        assert!(!reports(RunActV1::Fail(RunEnd::Refused, DebriefV1::default())));
-        assert!(reports(RunActV1::Fail(RunEnd::NoProgress, DebriefV1::default())));
-        assert!(reports(RunActV1::Deliver(Bytes::default(), DebriefV1::default())) && reports(RunActV1::Clean));
+        let reports = |act| mission_act_passes(&MissionAct::Run(Digest::ZERO, Box::new(act)));
+        assert!(!reports(RunAct::Start(Bytes::default())));
+        assert!(!reports(RunAct::Fail(RunEnd::Refused, Debrief::default())));
+        assert!(reports(RunAct::Fail(RunEnd::NoProgress, Debrief::default())));
+        assert!(reports(RunAct::Deliver(Bytes::default(), Debrief::default())) && reports(RunAct::Clean));
         assert!(answer_passes(&MissionDecision::Decline) && !answer_passes(&MissionDecision::Confirm));
     }
 }

@@ -15,7 +15,7 @@ use redlatch_journal::admit::RedEntry;
 use redlatch_raft::depose::Unlatched;
 use redlatch_types::command::RawCommand;
 use redlatch_types::mandate::{Mandate, mandate};
-use redlatch_types::records::{RedScope, SentinelRedOutboxV1};
+use redlatch_types::records::{RedRecord, RedScope};
 use redlatch_types::{Canonical, Digest, Envelope};
 use tokio::sync::Notify;
 
@@ -45,7 +45,7 @@ struct Inner {
 struct PendingRed {
     envelope: Envelope,
     /// The decoded RED. `None` if the sentinel has signed bytes that this build cannot read.
-    entry: Option<SentinelRedOutboxV1>,
+    entry: Option<RedRecord>,
 }
 
 impl PendingReds {
@@ -158,11 +158,11 @@ impl PendingReds {
 }
 
 /// What the journal will freeze when it latches the RED. An unreadable RED (`None`) freezes everything.
-fn would_freeze(authority: &Authority, entry: Option<&SentinelRedOutboxV1>) -> Mandate {
+fn would_freeze(authority: &Authority, entry: Option<&RedRecord>) -> Mandate {
     let Some(entry) = entry else {
         return Mandate::everything();
     };
-    let source = entry.source_intent_digest_optional.and_then(|digest| authority.intents.get(&digest));
+    let source = entry.source_intent_digest.and_then(|digest| authority.intents.get(&digest));
     let level = authority.governance.as_ref().map_or(0, |it| it.feature_level);
     mandate(&entry.red_verdict, source.map(|live| &live.intent)).at_level(level)
 }
@@ -170,7 +170,7 @@ fn would_freeze(authority: &Authority, entry: Option<&SentinelRedOutboxV1>) -> M
 /// Whether the applied journal has latched the RED. REDs form a numbered chain, the sentinel's
 /// outbox. The journal can latch a RED in three ways: in the chain's order (up to `outbox.number`), before one of its
 /// predecessors has arrived (`early`), or although it does not fit into the chain (`broken`).
-fn is_latched(authority: &Authority, envelope: &Envelope, entry: Option<&SentinelRedOutboxV1>) -> bool {
+fn is_latched(authority: &Authority, envelope: &Envelope, entry: Option<&RedRecord>) -> bool {
     let outbox = &authority.outbox;
     if outbox.broken.contains(&envelope.digest()) {
         return true;

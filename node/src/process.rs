@@ -26,7 +26,7 @@ use redlatch_raft::standing::Standing;
 use redlatch_service::diagnostics::{Condition, Readiness, Registry};
 use redlatch_service::running::Running;
 use redlatch_store::Engine;
-use redlatch_types::records::GenesisV1;
+use redlatch_types::records::Genesis;
 use redlatch_types::{Digest, Envelope, Name, NodeId};
 use tokio::sync::Semaphore;
 
@@ -261,8 +261,8 @@ impl<E: Engine> NodeProcess<E> {
 
 /// This node's number and name, and the genesis. Certificate and genesis must belong
 /// together.
-fn identify<E>(parts: &NodeParts<E>) -> Result<((NodeId, Name), GenesisV1), StartFailure> {
-    let signed = parts.genesis.open::<GenesisV1>().map_err(|_| StartFailure::Raft(StartError::Genesis))?;
+fn identify<E>(parts: &NodeParts<E>) -> Result<((NodeId, Name), Genesis), StartFailure> {
+    let signed = parts.genesis.open::<Genesis>().map_err(|_| StartFailure::Raft(StartError::Genesis))?;
     let genesis = signed.record();
     setup::check_organism(genesis.organism_id(), &parts.credentials)?;
     let identity = parts.credentials.identity();

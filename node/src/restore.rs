@@ -32,7 +32,7 @@ use redlatch_store::{DB_FOLDER, RocksEngine, RocksOptions, StorageFault, StoreLo
 use redlatch_tiles::TileFolder;
 use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::merkle::leaf_hash;
-use redlatch_types::records::{GenesisV1, RootActV1, RosterNode, RosterV1};
+use redlatch_types::records::{Genesis, RootAct, Roster, RosterNode};
 use redlatch_types::{Envelope, Name, NodeId, Signed};
 
 use crate::data_folder;
@@ -128,11 +128,11 @@ impl ProcessError for RestoreFailure {
 
 /// Checks the inputs of [`restore`]: the act must fit this node, and the backup must have exactly the leaves that the
 /// act keeps. Changes nothing, and does not run the journal's rules on the leaves.
-pub fn check_inputs(config: &NodeConfig, backup: &Path, act: &Signed<RootActV1>) -> Result<(), RestoreFailure> {
+pub fn check_inputs(config: &NodeConfig, backup: &Path, act: &Signed<RootAct>) -> Result<(), RestoreFailure> {
     let folder = TileFolder::new(backup);
     let (genesis, _) = check_parties(config, &folder, act)?;
     data_folder::check(&config.data, genesis.record().organism_id())?;
-    let recovery = act.record().recovery_optional.as_ref();
+    let recovery = act.record().recovery.as_ref();
     let kept = recovery.ok_or(SeedError::NotARecovery)?.kept;
     let count = usize::try_from(kept.size).unwrap_or(usize::MAX);
     let mut tree = TileWriter::default();
@@ -151,8 +151,8 @@ pub fn check_inputs(config: &NodeConfig, backup: &Path, act: &Signed<RootActV1>)
 fn check_parties(
     config: &NodeConfig,
     folder: &TileFolder,
-    act: &Signed<RootActV1>,
-) -> Result<(Signed<GenesisV1>, bool), RestoreFailure> {
+    act: &Signed<RootAct>,
+) -> Result<(Signed<Genesis>, bool), RestoreFailure> {
     let (genesis, is_named) = check_act(config, act)?;
     check_not_begun(&config.data, act.envelope())?;
     if folder.genesis().map_err(SeedError::from)? != *genesis.envelope() {
@@ -166,7 +166,7 @@ fn check_parties(
 pub fn restore(
     config: &NodeConfig,
     backup: &Path,
-    act: &Signed<RootActV1>,
+    act: &Signed<RootAct>,
     progress: &mut dyn FnMut(u64),
 ) -> Result<Restored, RestoreFailure> {
     let folder = TileFolder::new(backup);
@@ -233,7 +233,7 @@ fn unusable(fault: StorageFault) -> StartFailure {
 
 /// Checks that the act is for this organism, and not for other keys of this node. Returns the
 /// genesis, and whether the act names this node.
-fn check_act(config: &NodeConfig, act: &Signed<RootActV1>) -> Result<(Signed<GenesisV1>, bool), RestoreFailure> {
+fn check_act(config: &NodeConfig, act: &Signed<RootAct>) -> Result<(Signed<Genesis>, bool), RestoreFailure> {
     let (genesis, node) = read_identity(config)?;
     let keys = config.read_keys().map_err(StartFailure::from)?;
     if act.scope().organism_id != genesis.record().organism_id() {
@@ -248,7 +248,7 @@ fn check_act(config: &NodeConfig, act: &Signed<RootActV1>) -> Result<(Signed<Gen
 }
 
 /// Reads the genesis, and number and name of this node.
-fn read_identity(config: &NodeConfig) -> Result<(Signed<GenesisV1>, (NodeId, Name)), StartFailure> {
+fn read_identity(config: &NodeConfig) -> Result<(Signed<Genesis>, (NodeId, Name)), StartFailure> {
     config.check()?;
     if config.rejoin {
         let text = "a restored node does not rejoin: set it to false";
@@ -267,7 +267,7 @@ fn read_identity(config: &NodeConfig) -> Result<(Signed<GenesisV1>, (NodeId, Nam
 /// keys for it.
 ///
 /// A predecessor, which has a lower number and other keys, may have the same name without a conflict.
-fn names(roster: &RosterV1, (id, name): &(NodeId, Name), keys: &NodeSigningKeys) -> Option<bool> {
+fn names(roster: &Roster, (id, name): &(NodeId, Name), keys: &NodeSigningKeys) -> Option<bool> {
     let nodes = roster.nodes.iter().filter(|it| it.node_id >= *id || keys.are_of(it));
     let named = nodes.filter(|it| it.node_id == *id || it.name == *name);
     let named: Vec<&RosterNode> = named.collect();
@@ -280,9 +280,9 @@ fn names(roster: &RosterV1, (id, name): &(NodeId, Name), keys: &NodeSigningKeys)
 /// Refuses a folder with too few leaves before the long work begins.
 fn leaves_of(
     folder: &TileFolder,
-    act: &RootActV1,
+    act: &RootAct,
 ) -> Result<impl Iterator<Item = Result<Vec<u8>, SeedError>>, SeedError> {
-    let recovery = act.recovery_optional.as_ref();
+    let recovery = act.recovery.as_ref();
     let kept = recovery.ok_or(SeedError::NotARecovery)?.kept.size;
     let head = folder.checkpoint()?;
     let head = head.and_then(|note| Checkpoint::parse(note.text()).ok());

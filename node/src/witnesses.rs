@@ -34,7 +34,7 @@ use redlatch_store::{Engine, StorageFault};
 use redlatch_types::VerifierId;
 use redlatch_types::note::SignatureLine;
 use redlatch_types::policy::WITNESS_THRESHOLD_MIN;
-use redlatch_types::records::HeadsContradictV1;
+use redlatch_types::records::ForkReport;
 
 use crate::context::NodeContext;
 use crate::coordinator::{PartyClients, WitnessAnswer};
@@ -266,7 +266,7 @@ pub(crate) async fn report_fork<E: Engine>(context: Arc<NodeContext<E>>, parties
     };
     let scope = context.raft.read(|state| state.authority.scope());
     if let Some(scope) = scope {
-        let accusation = HeadsContradictV1::of(&other_head, &own_head);
+        let accusation = ForkReport::of(&other_head, &own_head);
         accuse(&link, &seal_when_able(scope, &context.record_key, accusation).await).await;
     }
 }

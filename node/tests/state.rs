@@ -17,14 +17,14 @@ use redlatch_types::builds::BootPolicy;
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::{APPROVAL_LEVEL, DAY_MS, MOVED_REFS_MAX, PROOF_TEST_AGE_MS_MAX};
 use redlatch_types::records::{
-    AbortReason, EffectState, GateReportV1, OutcomeKind, RedScope, RollbackOrderV1, RunPhase, ScopeState, StatusV1,
-    Text, WithdrawalV1,
+    AbortReason, EffectState, GateReport, NodeStatement, OutcomeKind, RedScope, RollbackOrder, RunPhase, ScopeState,
+    Text, Withdrawal,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, MarkerNumber, NodeId};
 
 const OTHER: &str = "refs/heads/other";
 
-fn status(world: &World, intent: Option<IntentDigest>, pending_reds: &PendingReds) -> StatusV1 {
+fn status(world: &World, intent: Option<IntentDigest>, pending_reds: &PendingReds) -> NodeStatement {
     let question = StatusQuery { nonce: Digest::of(b"nonce"), intent };
     let authority = &world.state.authority;
     let pending_reds = pending_reds.scopes(authority);
@@ -46,7 +46,7 @@ fn segment(command: &RawCommand) -> Vec<RedEntry> {
 #[test]
 fn a_build_that_the_boot_policy_refuses_confirms_no_claim() {
     let mut world = World::new();
-    let claimed = StatusV1 { effect: EffectState::Claimed, ..status(&world, None, &nothing_held()) };
+    let claimed = NodeStatement { effect: EffectState::Claimed, ..status(&world, None, &nothing_held()) };
     let listed = Digest::of(b"listed");
     for (policy, build, effect) in [
         (BootPolicy::Alarm, "unknown".to_owned(), EffectState::Claimed),
@@ -57,7 +57,7 @@ fn a_build_that_the_boot_policy_refuses_confirms_no_claim() {
         governance.kernel.verified_boot_policy_digest = policy.digest();
         governance.roster.builds.nodes = vec![listed];
         let signable = builds::signable(&world.state.authority, &build, claimed.clone());
-        assert_eq!(signable, StatusV1 { effect, ..claimed.clone() });
+        assert_eq!(signable, NodeStatement { effect, ..claimed.clone() });
         let reported = builds::unlisted(&world.state.authority, (NodeId(1), &build), &[].into());
         assert!(effect == EffectState::Claimed || !reported.is_empty(), "a refusal is reported at every level");
     }
@@ -166,7 +166,7 @@ fn holds_neither_latched_nor_forged_reds() {
     let forged = redlatch_types::Envelope::seal(
         envelopes[0].scope,
         &world::key(world::AGENT),
-        &envelopes[0].open::<redlatch_types::records::SentinelRedOutboxV1>().unwrap().record().clone(),
+        &envelopes[0].open::<redlatch_types::records::RedRecord>().unwrap().record().clone(),
     );
     let pending_reds = nothing_held();
     pending_reds.hold(&segment(&RawCommand::LatchRed(vec![forged])), &world.state.authority);
@@ -197,7 +197,7 @@ fn waits_for_time_only_while_an_intent_is_live() {
     assert!(!view::needs_ticks(&world.state.authority));
     let intent = world.freeze_landing(MAIN, 1, 2);
     assert!(view::needs_ticks(&world.state.authority));
-    let withdrawal = WithdrawalV1 { intent_digest: intent, reason: Default::default() };
+    let withdrawal = Withdrawal { intent_digest: intent, reason: Default::default() };
     let payload = withdrawal.to_canonical();
     let record = world.envelope_record("agent", &payload);
     let envelope = redlatch_types::Envelope::seal(world.scope(), &world::key(world::AGENT), &record);
@@ -311,10 +311,10 @@ fn many_moved_refs_hide_no_other_drift() {
     let next = world.freeze_landing(MAIN, 7, 8);
     let moved = world.intent(next).payload.land().unwrap().clone();
     for name in ["a", "b", "c"] {
-        let report = GateReportV1 {
+        let report = GateReport {
             moved: vec![moved.clone(); MOVED_REFS_MAX],
             weakness: Text::lossy("weak"),
-            ..GateReportV1::first(world::id(name))
+            ..GateReport::first(world::id(name))
         };
         world.state.authority.gates.insert(world::id(name), report);
     }
@@ -350,9 +350,9 @@ fn lists_unanswered_rollbacks_before_failed_ones() {
     let red = Outbox::new().red_with_rollback(&world, &subject, source);
     let latch = world.latch(red);
     world.stop(latch);
-    let open = |world: &World| -> Vec<RollbackOrderV1> {
+    let open = |world: &World| -> Vec<RollbackOrder> {
         let open = view::rollbacks_of(&world.state.authority, &world::id("gate"));
-        let orders = open.iter().map(|it| RollbackOrderV1::from_canonical(&it.order));
+        let orders = open.iter().map(|it| RollbackOrder::from_canonical(&it.order));
         orders.collect::<Result<_, _>>().unwrap()
     };
     let heads = |world: &World| -> Vec<u8> { open(world).iter().map(|it| it.new.0[0]).collect() };

@@ -39,7 +39,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_link::follow::{Batch, FollowedEvent, Follower, SyncState, Trust, Wanted};
 use redlatch_service::diagnostics::Condition;
 use redlatch_types::event::Event;
-use redlatch_types::records::{AutonomyGrantV1, ClientIdentityV1, RepositoryV1};
+use redlatch_types::records::{AddedRepository, AutonomyGrant, ClientIdentity};
 use redlatch_types::{Digest, HumanKeyId};
 
 use crate::alarm::{Alarm, FatalCause};
@@ -47,7 +47,7 @@ use crate::ballot_history;
 use crate::boot_counter::BootCounter;
 use crate::ceremony::CeremonyRunner;
 use crate::signer::Signer;
-use crate::store::{self, FollowedV1, StorageError};
+use crate::store::{self, FollowedState, StorageError};
 use crate::vault::Vault;
 use crate::witness::StoredWitness;
 
@@ -244,7 +244,7 @@ impl<S: Store> Activation<S> {
     }
 
     async fn save_position(&self, next: u64, trust: &Trust) -> Result<(), FatalCause> {
-        let followed = FollowedV1 { next, trust: trust.kept().clone() };
+        let followed = FollowedState { next, trust: trust.kept().clone() };
         let store = self.store.clone();
         let saving = world::blocking(move || store::save_followed(&store, &followed));
         saving.await.map_err(|error| FatalCause::Storage(error.to_string()))
@@ -297,21 +297,21 @@ impl<S: Store> Activation<S> {
     }
 }
 
-fn grant(event: &Event) -> Option<&AutonomyGrantV1> {
+fn grant(event: &Event) -> Option<&AutonomyGrant> {
     match event {
         Event::GrantGiven(_, grant) | Event::GrantDemoted(_, grant) => Some(grant),
         _ => None,
     }
 }
 
-fn subject(event: &Event) -> Option<&ClientIdentityV1> {
+fn subject(event: &Event) -> Option<&ClientIdentity> {
     match event {
         Event::SubjectChanged(subject) => Some(subject),
         _ => None,
     }
 }
 
-fn repository(event: &Event) -> Option<&RepositoryV1> {
+fn repository(event: &Event) -> Option<&AddedRepository> {
     match event {
         Event::RepositoryAdded(repository) => Some(repository),
         _ => None,
@@ -320,7 +320,7 @@ fn repository(event: &Event) -> Option<&RepositoryV1> {
 
 fn revoked_key(event: &Event) -> Option<HumanKeyId> {
     match event {
-        Event::HumanKeyChanged(key) => key.revoked_at_optional.map(|_| key.id()),
+        Event::HumanKeyChanged(key) => key.revoked_at.map(|_| key.id()),
         _ => None,
     }
 }

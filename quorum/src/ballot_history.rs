@@ -18,9 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use redlatch_ballot::FrozenIntent;
 use redlatch_base::key_value::{Pair, Reader, Store, StoreError, Table, Writer};
 use redlatch_link::candidate_pack::SignedPack;
-use redlatch_types::records::{
-    ActorKind, AutonomyGrantV1, ClientIdentityV1, ConstitutionV1, RepositoryV1, VoteVerdict,
-};
+use redlatch_types::records::{ActorKind, AddedRepository, AutonomyGrant, ClientIdentity, Constitution, VoteVerdict};
 use redlatch_types::{Canonical, Digest, HumanKeyId, IntentDigest, Name, OrganismId, PublicKey, SubjectId};
 
 use crate::evaluate::{BallotCount, BallotHistory, Case};
@@ -137,7 +135,7 @@ fn read_case<S: Store>(
 pub(crate) fn with_rules<S: Store>(
     store: &S,
     mut case: Case,
-    constitution: Option<&ConstitutionV1>,
+    constitution: Option<&Constitution>,
 ) -> Result<Case, StorageError> {
     let frozen = Arc::clone(&case.frozen);
     let (Some(land), Some(constitution)) = (frozen.intent().payload.land(), constitution) else {
@@ -153,7 +151,7 @@ pub(crate) fn with_rules<S: Store>(
         let mut keys = BTreeSet::new();
         for name in &check.runners {
             let subject =
-                |view: &dyn Reader| row::<ClientIdentityV1>(view, SUBJECTS, name.as_str().as_bytes(), "subject");
+                |view: &dyn Reader| row::<ClientIdentity>(view, SUBJECTS, name.as_str().as_bytes(), "subject");
             let runner = store.read(subject)?.filter(|it| it.actor_kind == ActorKind::Runner);
             keys.extend(runner.map(|it| it.public_key));
         }
@@ -166,11 +164,9 @@ pub(crate) fn with_rules<S: Store>(
 fn admitted_runners(view: &dyn Reader, repository: &Name) -> Result<BTreeSet<PublicKey>, StorageError> {
     let mut keys = BTreeSet::new();
     for (_, bytes) in view.range(SUBJECTS, &[], None, TABLE_ROWS_MAX)? {
-        let subject = ClientIdentityV1::from_canonical(&bytes);
+        let subject = ClientIdentity::from_canonical(&bytes);
         let subject = subject.map_err(|_| StorageError::Unreadable("subject"))?;
-        if subject.actor_kind == ActorKind::Runner
-            && subject.admission_optional.is_some()
-            && subject.scopes.contains(repository)
+        if subject.actor_kind == ActorKind::Runner && subject.admission.is_some() && subject.scopes.contains(repository)
         {
             keys.insert(subject.public_key);
         }
@@ -181,7 +177,7 @@ fn admitted_runners(view: &dyn Reader, repository: &Name) -> Result<BTreeSet<Pub
 /// Whether a pack is about this repository, and a current git gate of that repository has signed it.
 pub(crate) fn is_pack_of<S: Store>(store: &S, pack: &SignedPack, organism: OrganismId, repository: &Name) -> bool {
     let rows = store.range(SUBJECTS, &[], None, TABLE_ROWS_MAX).unwrap_or_default();
-    let mut subjects = rows.iter().filter_map(|(_, bytes)| ClientIdentityV1::from_canonical(bytes).ok());
+    let mut subjects = rows.iter().filter_map(|(_, bytes)| ClientIdentity::from_canonical(bytes).ok());
     pack.statement().repository == *repository && subjects.any(|it| pack.is_from_gate(&it, organism))
 }
 
@@ -323,7 +319,7 @@ pub(crate) fn remember(view: &mut dyn Writer, frozen: &FrozenIntent, verdict: Vo
 }
 
 /// Stores grants that came into force. Skips the ones that are stored already.
-pub(crate) fn save_grants<S: Store>(store: &S, grants: &[AutonomyGrantV1]) -> Result<(), StoreError> {
+pub(crate) fn save_grants<S: Store>(store: &S, grants: &[AutonomyGrant]) -> Result<(), StoreError> {
     let mut new_grants = Vec::new();
     for grant in grants {
         let id = grant.id();
@@ -341,15 +337,15 @@ pub(crate) fn save_grants<S: Store>(store: &S, grants: &[AutonomyGrantV1]) -> Re
 }
 
 /// Stores the URLs of the repositories that persons have added.
-pub(crate) fn save_repositories<S: Store>(store: &S, added: &[RepositoryV1]) -> Result<(), StorageError> {
-    for RepositoryV1 { name, url } in added {
+pub(crate) fn save_repositories<S: Store>(store: &S, added: &[AddedRepository]) -> Result<(), StorageError> {
+    for AddedRepository { name, url } in added {
         store.put(REPOSITORIES, name.as_str().as_bytes(), &url.to_canonical())?;
     }
     Ok(())
 }
 
 /// Stores subjects in journal order. Ignores a record that is older than the stored one.
-pub(crate) fn save_subjects<S: Store>(store: &S, subjects: &[ClientIdentityV1]) -> Result<(), StorageError> {
+pub(crate) fn save_subjects<S: Store>(store: &S, subjects: &[ClientIdentity]) -> Result<(), StorageError> {
     store.write(|view| {
         for subject in subjects {
             save_subject(view, subject)?;
@@ -362,9 +358,9 @@ pub(crate) fn save_subjects<S: Store>(store: &S, subjects: &[ClientIdentityV1]) 
 pub(crate) fn revoked_subjects<S: Store>(store: &S) -> Result<Vec<(SubjectId, u64)>, StorageError> {
     let mut revoked = Vec::new();
     for (_, bytes) in store.range(SUBJECTS, &[], None, TABLE_ROWS_MAX)? {
-        let subject = ClientIdentityV1::from_canonical(&bytes);
+        let subject = ClientIdentity::from_canonical(&bytes);
         let subject = subject.map_err(|_| StorageError::Unreadable("subject"))?;
-        if let Some(at) = subject.revoked_at_optional {
+        if let Some(at) = subject.revoked_at {
             revoked.push((subject.subject_id, at));
         }
     }
@@ -383,20 +379,20 @@ pub(crate) fn revoked_keys<S: Store>(store: &S) -> Result<Vec<Vec<u8>>, StoreErr
 }
 
 /// Stores a changed subject, and updates the list of invalid keys.
-fn save_subject(view: &mut dyn Writer, subject: &ClientIdentityV1) -> Result<(), StorageError> {
+fn save_subject(view: &mut dyn Writer, subject: &ClientIdentity) -> Result<(), StorageError> {
     let id = subject.subject_id.as_str().as_bytes();
-    let before: Option<ClientIdentityV1> = row(view, SUBJECTS, id, "subject")?;
+    let before: Option<ClientIdentity> = row(view, SUBJECTS, id, "subject")?;
     if let Some(before) = before {
         // A stored revocation is final. An older record is ignored, unless it is a revocation: if the journal has lost
         // the subject's latest key in a recovery, the revocation contains an earlier record.
-        let is_revoked = subject.revoked_at_optional.is_some();
+        let is_revoked = subject.revoked_at.is_some();
         let is_earlier = subject.created_at < before.created_at && !is_revoked;
-        if before == *subject || before.revoked_at_optional.is_some() || is_earlier {
+        if before == *subject || before.revoked_at.is_some() || is_earlier {
             return Ok(());
         }
         view.put(ENDED, &before.public_key.0, &[])?;
     }
-    match subject.revoked_at_optional {
+    match subject.revoked_at {
         Some(_) => view.put(ENDED, &subject.public_key.0, &[])?,
         None => view.delete(ENDED, &subject.public_key.0)?,
     }
@@ -409,13 +405,13 @@ mod tests {
     use redlatch_service::store::SimDisk;
     use redlatch_types::checkpoint::{Origin, Stage};
     use redlatch_types::policy::Policy;
-    use redlatch_types::records::{ActionPayload, SovereignActionIntentV1};
+    use redlatch_types::records::{ActionPayload, Intent};
 
     use super::*;
     use crate::evaluate::testing::{changed_case, genesis_grants, key, organism};
-    use crate::store::FollowedV1;
+    use crate::store::FollowedState;
 
-    fn frozen(number: u16, back_ms: u64, change: impl FnOnce(&mut SovereignActionIntentV1)) -> Arc<FrozenIntent> {
+    fn frozen(number: u16, back_ms: u64, change: impl FnOnce(&mut Intent)) -> Arc<FrozenIntent> {
         let mut new = [7; 20];
         new[..2].copy_from_slice(&number.to_be_bytes());
         let case = changed_case(&[], &new, vec![], |intent, at| {
@@ -442,10 +438,10 @@ mod tests {
     fn earlier_ballots_count_by_proposer_and_resource_in_their_window() {
         let store = SimDisk::new().open().unwrap();
         let now = frozen(0, 0, |_| {});
-        let other = |intent: &mut SovereignActionIntentV1| {
+        let other = |intent: &mut Intent| {
             intent.proposer_subject_id = "someone".parse().unwrap();
         };
-        let elsewhere = |intent: &mut SovereignActionIntentV1| {
+        let elsewhere = |intent: &mut Intent| {
             if let ActionPayload::Land(land) = &mut intent.payload {
                 land.resource.repository = "elsewhere".parse().unwrap();
             }
@@ -544,7 +540,7 @@ mod tests {
         let store = SimDisk::new().open().unwrap();
         let scope = organism().scope();
         let [repo, other] = ["repo", "other"].map(|it| Name::new(it).unwrap());
-        let statement = redlatch_link::candidate_pack::PackStatementV1 {
+        let statement = redlatch_link::candidate_pack::PackStatement {
             repository: repo.clone(),
             candidates: vec![redlatch_types::Bytes(vec![1; 20])],
             objects: Digest::of(&[]),
@@ -555,7 +551,7 @@ mod tests {
         let pack = SignedPack::open(redlatch_proto::v1::CandidatePack { statement, ..Default::default() }).unwrap();
         let counts = |repository: &Name| is_pack_of(&store, &pack, scope.organism_id, repository);
         assert!(!counts(&repo));
-        let gate = ClientIdentityV1 {
+        let gate = ClientIdentity {
             actor_kind: ActorKind::Gate,
             public_key: key(61).public_key(),
             scopes: vec![repo.clone(), other.clone()],
@@ -563,7 +559,7 @@ mod tests {
         };
         save_subjects(&store, std::slice::from_ref(&gate)).unwrap();
         assert!(counts(&repo) && !counts(&other));
-        save_subjects(&store, &[ClientIdentityV1 { revoked_at_optional: Some(9), ..gate }]).unwrap();
+        save_subjects(&store, &[ClientIdentity { revoked_at: Some(9), ..gate }]).unwrap();
         assert!(!counts(&repo));
     }
 
@@ -574,10 +570,10 @@ mod tests {
         let ended = || known(&store, &now).ended_keys;
         let founding = organism().subjects;
         let agent = &founding[0];
-        let changed = |n: u8, later: u64, revoked| ClientIdentityV1 {
+        let changed = |n: u8, later: u64, revoked| ClientIdentity {
             public_key: key(n).public_key(),
             created_at: agent.created_at + later,
-            revoked_at_optional: revoked,
+            revoked_at: revoked,
             ..agent.clone()
         };
         save_subjects(&store, &founding).unwrap();
@@ -601,7 +597,7 @@ mod tests {
         let founding = organism().subjects;
         save_subjects(&store, &founding).expect("written");
         assert!(revoked_subjects(&store).expect("read").is_empty());
-        let revoked = ClientIdentityV1 { revoked_at_optional: Some(9), ..founding[0].clone() };
+        let revoked = ClientIdentity { revoked_at: Some(9), ..founding[0].clone() };
         save_subjects(&store, std::slice::from_ref(&revoked)).expect("written");
         let expected = [(revoked.subject_id, 9)];
         assert_eq!(revoked_subjects(&store).expect("read"), expected);
@@ -614,8 +610,8 @@ mod tests {
         let now = frozen(0, 0, |_| {});
         let agent = organism().subjects.swap_remove(0);
         let lost =
-            ClientIdentityV1 { public_key: key(60).public_key(), created_at: agent.created_at + 1, ..agent.clone() };
-        let revoked = ClientIdentityV1 { revoked_at_optional: Some(agent.created_at + 2), ..agent.clone() };
+            ClientIdentity { public_key: key(60).public_key(), created_at: agent.created_at + 1, ..agent.clone() };
+        let revoked = ClientIdentity { revoked_at: Some(agent.created_at + 2), ..agent.clone() };
         let both = BTreeSet::from([agent.public_key, lost.public_key]);
         save_subjects(&store, &[agent, lost, revoked]).expect("written");
         assert_eq!(known(&store, &now).ended_keys, both);
@@ -629,10 +625,10 @@ mod tests {
         let origin = Origin { stage: Stage::Development, organism: genesis.organism_id(), history: 0 };
         let policy = Policy::of(&origin, &genesis.roster).unwrap();
         let trust = Trust::resume(policy, &genesis, None).unwrap();
-        let followed = FollowedV1 { next: 7, trust: trust.kept().clone() };
+        let followed = FollowedState { next: 7, trust: trust.kept().clone() };
         let kept = || store::followed(&store).unwrap().expect("kept");
         let by_an_earlier_build = |next| {
-            let followed = FollowedV1 { next, ..followed.clone() };
+            let followed = FollowedState { next, ..followed.clone() };
             let row = followed.to_canonical();
             store.put(Table("journal"), b"followed", &row).unwrap();
         };

@@ -22,8 +22,8 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
-use redlatch_ballot::messages::{CeremonyId, CeremonyRound1V1};
-use redlatch_ballot::records::BootRecordV1;
+use redlatch_ballot::messages::{CeremonyId, CeremonyRound1};
+use redlatch_ballot::records::BootRecord;
 use redlatch_ballot::{Ceremony, CeremonyEffect, InactiveShare, OwnSeat, Terms};
 use redlatch_base::Ignore;
 use redlatch_base::key_value::Store;
@@ -31,7 +31,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_link::nodes::{Nodes, Retry};
 use redlatch_proto::v1::ceremony_request::Message;
 use redlatch_types::command::RawCommand;
-use redlatch_types::records::KeyConfirmationV1;
+use redlatch_types::records::KeyConfirmation;
 use redlatch_types::{Canonical, Digest, Envelope, Refusal, Signed, VerifierId};
 use tokio::sync::Mutex;
 use zeroize::Zeroizing;
@@ -89,7 +89,7 @@ pub(crate) struct CeremonyRunner<S> {
     vault: Arc<Vault>,
     terms: Terms,
     seat: OwnSeat,
-    boot: BootRecordV1,
+    boot: BootRecord,
     alarm: Alarm,
     /// Start of the clock for deadlines.
     started: Monotonic,
@@ -105,7 +105,7 @@ impl<S: Store> CeremonyRunner<S> {
         (store, vault): (S, Arc<Vault>),
         terms: Terms,
         seat: OwnSeat,
-        boot: BootRecordV1,
+        boot: BootRecord,
         alarm: Alarm,
         shares: &[InactiveShare],
         rng: ChaCha20Rng,
@@ -174,7 +174,7 @@ impl<S: Store> CeremonyRunner<S> {
     /// Handles a round-1 message. Joins a new ceremony of member 1.
     async fn round1(&self, state: &mut State, bytes: &[u8]) -> Result<(), Refusal> {
         let envelope = Envelope::from_canonical(bytes).map_err(|_| Refusal::NotCanonical)?;
-        let message = envelope.open::<CeremonyRound1V1>().map_err(|_| Refusal::BadSignature)?;
+        let message = envelope.open::<CeremonyRound1>().map_err(|_| Refusal::BadSignature)?;
         let id = message.record().ceremony;
         if state.current.as_ref().map(Ceremony::id) != Some(id) {
             self.check_leader(&message)?;
@@ -188,7 +188,7 @@ impl<S: Store> CeremonyRunner<S> {
 
     /// Checks that this message may make the verifier join a new ceremony. Only a message of member 1 may. Other
     /// members get `TooEarly`, so that they retry after the message of member 1 has arrived.
-    fn check_leader(&self, message: &Signed<CeremonyRound1V1>) -> Result<(), Refusal> {
+    fn check_leader(&self, message: &Signed<CeremonyRound1>) -> Result<(), Refusal> {
         let leader = self.terms.by_identifier(LEADER_IDENTIFIER);
         let is_by_leader = leader.is_some_and(|it| it.vote_key == *message.key())
             && message.record().identifier == LEADER_IDENTIFIER
@@ -372,7 +372,7 @@ fn confirm_stored_shares(shares: &[InactiveShare], terms: &Terms, seat: &OwnSeat
 
 /// Stores a confirmation, if it is signed by the verifier that it names and is for the next key of this roster.
 fn take_confirmation(state: &mut State, terms: &Terms, envelope: &Envelope) -> Result<(), Refusal> {
-    let signed = envelope.open::<KeyConfirmationV1>().map_err(|_| Refusal::BadSignature)?;
+    let signed = envelope.open::<KeyConfirmation>().map_err(|_| Refusal::BadSignature)?;
     let record = signed.record();
     let verifier = terms.roster().verifier_by_vote_key(signed.key());
     let authentic = verifier.is_some_and(|it| it.verifier_id == record.verifier_id) && *signed.scope() == terms.scope();

@@ -15,7 +15,7 @@ use redlatch_base::{file, setup};
 use redlatch_service::passphrase::Passphrase;
 use redlatch_service::store::is_new;
 use redlatch_types::policy::Policy;
-use redlatch_types::records::{GenesisV1, OrganismKind, RosterV1};
+use redlatch_types::records::{Genesis, OrganismKind, Roster};
 use redlatch_types::{Envelope, SigningKey};
 use serde::{Deserialize, Serialize};
 
@@ -158,7 +158,7 @@ impl VerifierFiles {
 }
 
 /// Checks the form of the configured addresses. On the first start, also requires the address of at least one node.
-fn check_addresses(config: &VerifierConfig, roster: &RosterV1) -> Result<(), StartFailure> {
+fn check_addresses(config: &VerifierConfig, roster: &Roster) -> Result<(), StartFailure> {
     let nodes = roster.nodes.iter().map(|it| it.name.as_str());
     // A verifier that was admitted after the founding needs no configured address: the file `tls.roster` has addresses.
     let needs_address = is_new(&config.data) && config.tls.roster.as_os_str().is_empty();
@@ -186,7 +186,7 @@ fn unreadable_paths(config: &VerifierConfig) -> Vec<PathBuf> {
 }
 
 /// Returns which verifiers of the genesis may be offline. Fails if even all four together could not decide.
-fn tolerance(genesis: &GenesisV1) -> Result<Tolerance, StartFailure> {
+fn tolerance(genesis: &Genesis) -> Result<Tolerance, StartFailure> {
     let terms = Terms::of_genesis(genesis)?;
     let tolerance = Tolerance::of(&terms.roster().verifiers, terms.floors());
     if tolerance.missing.is_none() {

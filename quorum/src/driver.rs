@@ -123,7 +123,7 @@ mod tests {
     use rand_chacha::ChaCha20Rng;
     use rand_core::SeedableRng;
     use redlatch_ballot::messages::CeremonyId;
-    use redlatch_ballot::records::CeremonyRecordV1;
+    use redlatch_ballot::records::CeremonyRecord;
     use redlatch_service::passphrase::Passphrase;
     use redlatch_service::store::{SimDisk, SimStore, SyncFailure};
     use redlatch_types::{Digest, KeyEpoch, OrganismId, RosterEpoch};
@@ -142,7 +142,7 @@ mod tests {
     fn row(number: u8) -> Row {
         let ceremony =
             CeremonyId { nonce: Digest([number; 32]), roster_epoch: RosterEpoch(1), quorum_key_epoch: KeyEpoch(1) };
-        Row::Ceremony(CeremonyRecordV1 { ceremony })
+        Row::Ceremony(CeremonyRecord { ceremony })
     }
 
     /// Starts three writes while another call writes, and returns their results.

@@ -8,13 +8,13 @@
 
 use std::time::Duration;
 
-use redlatch_ballot::messages::SigningCommitmentsV1;
-use redlatch_ballot::records::BallotRecordV1;
+use redlatch_ballot::messages::SigningCommitments;
+use redlatch_ballot::records::BallotRecord;
 use redlatch_ballot::{Row, VerifierEffect};
 use redlatch_service::diagnostics::{
     Counter, CounterName, Gauge, GaugeName, Histogram, HistogramName, LATENCY_BUCKETS, Registry,
 };
-use redlatch_types::records::{FindingsV1, VoteV1, VoteVerdict};
+use redlatch_types::records::{EvaluatorFindings, VerifierVote, VoteVerdict};
 use redlatch_types::{Canonical, KeyEpoch, Name};
 
 /// Votes cast, with any verdict.
@@ -84,13 +84,13 @@ pub(crate) struct BallotProgress {
     /// Number of commitments that this step has issued.
     burned: usize,
     /// The vote, if this step opened it.
-    pub(crate) opened: Option<VoteV1>,
+    pub(crate) opened: Option<VerifierVote>,
 }
 
 impl BallotProgress {
     /// Compares the ballot record that `effects` write with the record `before` the step. Returns `None` if the effects
     /// write no ballot record.
-    pub(crate) fn of(before: Option<&BallotRecordV1>, effects: &[VerifierEffect]) -> Option<BallotProgress> {
+    pub(crate) fn of(before: Option<&BallotRecord>, effects: &[VerifierEffect]) -> Option<BallotProgress> {
         let rows = effects.iter().filter_map(|effect| match effect {
             VerifierEffect::Persist(rows) => Some(rows),
             VerifierEffect::Send(_) => None,
@@ -104,11 +104,11 @@ impl BallotProgress {
         let issues_before = before.map_or(0, |it| it.issues.len());
         let issued = after.issues.iter().skip(issues_before);
         let commitments = issued.filter_map(|issue| {
-            SigningCommitmentsV1::from_canonical(&issue.commitments.body.0).ok().map(|issue| issue.commitments.len())
+            SigningCommitments::from_canonical(&issue.commitments.body.0).ok().map(|issue| issue.commitments.len())
         });
         let was_open = before.is_some_and(|it| it.opened_sheet.is_some());
         let opens = !was_open && after.opened_sheet.is_some();
-        let opened = if opens { VoteV1::from_canonical(&after.vote.body.0).ok() } else { None };
+        let opened = if opens { VerifierVote::from_canonical(&after.vote.body.0).ok() } else { None };
         Some(BallotProgress { cast: before.is_none(), burned: commitments.sum(), opened })
     }
 }
@@ -211,7 +211,7 @@ impl VerifierMetrics {
     }
 
     /// Counts the findings of an opened vote, by evaluator.
-    pub(crate) fn opened(&self, findings: &FindingsV1) {
+    pub(crate) fn opened(&self, findings: &EvaluatorFindings) {
         for finding in &findings.findings {
             self.findings(&finding.evaluator, finding.verdict).increment();
         }
@@ -221,9 +221,9 @@ impl VerifierMetrics {
 #[cfg(test)]
 mod tests {
     use redlatch_ballot::Subset;
-    use redlatch_ballot::messages::NonceCommitmentV1;
-    use redlatch_ballot::records::IssueV1;
-    use redlatch_types::records::SealSheetV1;
+    use redlatch_ballot::messages::EncodedNonceCommitment;
+    use redlatch_ballot::records::NonceBatch;
+    use redlatch_types::records::SealList;
     use redlatch_types::{Bytes, Digest, Envelope, IntentDigest, OrganismId, RosterEpoch, Scope, SigningKey};
 
     use super::*;
@@ -234,14 +234,14 @@ mod tests {
     }
 
     /// A ballot with a vote to reject.
-    fn cast() -> BallotRecordV1 {
+    fn cast() -> BallotRecord {
         let (intent_digest, verifier_id) = (IntentDigest(Digest::ZERO), "va".parse().unwrap());
-        let commitments = Subset::of_member(1).map(|subset| NonceCommitmentV1 {
+        let commitments = Subset::of_member(1).map(|subset| EncodedNonceCommitment {
             subset,
             hiding: Bytes(vec![1; 32]),
             binding: Bytes(vec![2; 32]),
         });
-        let issue = SigningCommitmentsV1 {
+        let issue = SigningCommitments {
             intent_digest,
             verifier_id,
             vote_digest: Digest::ZERO,
@@ -250,7 +250,7 @@ mod tests {
             issue: 1,
             commitments: commitments.collect(),
         };
-        let vote = VoteV1 {
+        let vote = VerifierVote {
             intent_digest,
             verifier_id: issue.verifier_id.clone(),
             verdict: VoteVerdict::Reject,
@@ -259,18 +259,18 @@ mod tests {
             roster_epoch: RosterEpoch(1),
             quorum_key_epoch: KeyEpoch(1),
         };
-        BallotRecordV1 {
+        BallotRecord {
             intent_digest,
             intent: Bytes(Vec::new()),
             frozen_at: 0,
             vote: seal(&vote),
-            issues: vec![IssueV1 { boot_generation: 1, term: 1, commitments: seal(&issue) }],
+            issues: vec![NonceBatch { boot_generation: 1, term: 1, commitments: seal(&issue) }],
             opened_sheet: None,
             released: Vec::new(),
         }
     }
 
-    fn step(before: Option<&BallotRecordV1>, after: &BallotRecordV1) -> Option<BallotProgress> {
+    fn step(before: Option<&BallotRecord>, after: &BallotRecord) -> Option<BallotProgress> {
         let row = Row::Ballot(Box::new(after.clone()));
         BallotProgress::of(before, &[VerifierEffect::Persist(vec![row])])
     }
@@ -291,7 +291,7 @@ mod tests {
         assert_shows("votes_total{verdict=\"REJECT\"} 0");
 
         let mut opened = cast.clone();
-        opened.opened_sheet = Some(SealSheetV1 { intent_digest: cast.intent_digest, seals: Vec::new() });
+        opened.opened_sheet = Some(SealList { intent_digest: cast.intent_digest, seals: Vec::new() });
         metrics.record_step(step(Some(&cast), &opened).as_ref(), 1);
         assert_shows("votes_total{verdict=\"REJECT\"} 1");
         // A repeated request writes nothing.

@@ -9,11 +9,11 @@ use redlatch_base::key_value::Store;
 use redlatch_base::transport::Dialer;
 use redlatch_base::world;
 use redlatch_link::follow::{Follower, Trust, catch_up_and_check};
-use redlatch_types::records::RosterV1;
+use redlatch_types::records::Roster;
 
 use crate::process::VerifierParts;
 use crate::start::StartFailure;
-use crate::store::{self, FollowedV1};
+use crate::store::{self, FollowedState};
 
 /// Reads the journal until a roster seats this verifier, or up to the end that a majority of the nodes confirms.
 /// Retries until a majority answers, and then stores the proven state. Returns that state, and the index of the leaf at
@@ -31,7 +31,7 @@ pub(crate) async fn catch_up<S: Store>(
     tracing::info!("no seat in the known roster: reading the journal for a newer one");
     let own_name = parts.credentials.identity().name.clone();
     let own_key = parts.vote_key.public_key();
-    let names_this_verifier = |roster: &RosterV1| {
+    let names_this_verifier = |roster: &Roster| {
         let mut verifiers = roster.verifiers.iter();
         verifiers.any(|it| it.vote_key == own_key && it.verifier_id.as_str() == own_name)
     };
@@ -40,7 +40,7 @@ pub(crate) async fn catch_up<S: Store>(
     let trust = follower.trust().clone();
     // Only rosters were read so far. The next reader needs grants and subjects too, so it starts at the first leaf.
     let next_leaf = 0;
-    let followed = FollowedV1 { next: next_leaf, trust: trust.kept().clone() };
+    let followed = FollowedState { next: next_leaf, trust: trust.kept().clone() };
     let store = parts.store.clone();
     world::blocking(move || store::save_followed(&store, &followed)).await?;
     Ok((trust, next_leaf))

@@ -22,7 +22,7 @@ use redlatch_base::{client_type, world};
 use redlatch_proto::v1::RememberRequest;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_service::diagnostics::Condition;
-use redlatch_types::records::SentinelBeatV1;
+use redlatch_types::records::SentinelBeat;
 use redlatch_types::{Canonical, Digest, Envelope, OutboxEpoch, PublicKey};
 
 use crate::alarm::{Alarm, FatalCause};
@@ -58,7 +58,7 @@ fn compare(remembered: Option<&Envelope>, answer: &[u8], sentinel: &PublicKey) -
     }
     // Reads the outbox's length (its epoch) and root hash from a beat, if the sentinel has signed the beat.
     let outbox_state = |it: &Envelope| {
-        let beat = it.open::<SentinelBeatV1>().ok();
+        let beat = it.open::<SentinelBeat>().ok();
         let beat = beat.filter(|beat| beat.key() == sentinel)?;
         Some((beat.record().outbox_epoch, beat.record().outbox_root_digest))
     };
@@ -158,7 +158,7 @@ mod tests {
 
     fn beat(key: u8, number: u64, root: &str) -> Envelope {
         let scope = Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
-        let beat = SentinelBeatV1 {
+        let beat = SentinelBeat {
             sequence: 1,
             writer_generation: 1,
             outbox_epoch: OutboxEpoch(number),

@@ -23,7 +23,7 @@ use redlatch_base::{PeerIdentity, Role, client_type};
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_client::VerifierClient;
 use redlatch_service::diagnostics::Condition;
-use redlatch_types::records::{BootClaimV1, RosterVerifier};
+use redlatch_types::records::{BootClaim, RosterVerifier};
 use redlatch_types::{Canonical, Envelope, Refusal, Signed, VerifierId};
 
 use crate::alarm::{Alarm, FatalCause};
@@ -103,14 +103,14 @@ pub(crate) fn peers(
 pub(crate) struct Boots<S> {
     store: S,
     terms: Terms,
-    own: Signed<BootClaimV1>,
+    own: Signed<BootClaim>,
     alarm: Alarm,
     /// Peers that remember no later boot of this verifier.
     confirmed: Mutex<BTreeSet<VerifierId>>,
 }
 
 impl<S: Store> Boots<S> {
-    pub(crate) fn new(store: S, terms: Terms, own: Signed<BootClaimV1>, alarm: Alarm) -> Boots<S> {
+    pub(crate) fn new(store: S, terms: Terms, own: Signed<BootClaim>, alarm: Alarm) -> Boots<S> {
         Boots { store, terms, own, alarm, confirmed: Mutex::new(BTreeSet::new()) }
     }
 
@@ -131,13 +131,13 @@ impl<S: Store> Boots<S> {
     }
 
     /// The claim of this boot.
-    pub(crate) fn own(&self) -> &Signed<BootClaimV1> {
+    pub(crate) fn own(&self) -> &Signed<BootClaim> {
         &self.own
     }
 
     /// Opens a claim if the verifier that it names has signed it.
-    fn open(&self, claim: &Envelope) -> Option<Signed<BootClaimV1>> {
-        let signed = claim.open::<BootClaimV1>().ok()?;
+    fn open(&self, claim: &Envelope) -> Option<Signed<BootClaim>> {
+        let signed = claim.open::<BootClaim>().ok()?;
         let verifier = self.terms.roster().verifier_by_vote_key(signed.key())?;
         let authentic = verifier.verifier_id == signed.record().verifier_id && *signed.scope() == self.terms.scope();
         authentic.then_some(signed)
@@ -173,7 +173,7 @@ impl<S: Store> Boots<S> {
     ///
     /// A later boot, or another boot with the same number, proves that the store was rolled back or copied. Then this
     /// process stops, and the store is never used again.
-    pub(crate) async fn is_latest(&self, who: &str, theirs: &BootClaimV1, evidence: &Envelope) -> bool {
+    pub(crate) async fn is_latest(&self, who: &str, theirs: &BootClaim, evidence: &Envelope) -> bool {
         let ours = self.own.record();
         let is_later =
             theirs.generation > ours.generation || (theirs.generation == ours.generation && theirs.boot != ours.boot);

@@ -19,8 +19,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
-use redlatch_ballot::records::BootRecordV1;
-use redlatch_ballot::witness::WitnessRecordV1;
+use redlatch_ballot::records::BootRecord;
+use redlatch_ballot::witness::WitnessRecord;
 use redlatch_ballot::{InactiveShare, OwnSeat, Terms, Verifier};
 use redlatch_base::key_value::Store;
 use redlatch_base::keys::seal_when_able;
@@ -32,7 +32,7 @@ use redlatch_service::diagnostics::{Condition, Probes, Readiness, Registry};
 use redlatch_service::passphrase::Passphrase;
 use redlatch_service::running::Running;
 use redlatch_types::policy::Policy;
-use redlatch_types::records::{BootClaimV1, GenesisV1, JournalHeadV1};
+use redlatch_types::records::{BootClaim, Genesis, JournalHead};
 use redlatch_types::{Digest, Envelope, KeyEpoch, OrganismId, Signed, SigningKey, VerifierId};
 
 use crate::activation::Activation;
@@ -119,7 +119,7 @@ struct LoadedState {
     shares: Vec<InactiveShare>,
     /// The highest key epoch of which the store has held a share.
     share_epoch: KeyEpoch,
-    witness_record: Option<WitnessRecordV1>,
+    witness_record: Option<WitnessRecord>,
 }
 
 impl VerifierProcess {
@@ -239,7 +239,7 @@ pub(crate) fn own_genesis(
     genesis: &Envelope,
     credentials: &Credentials,
     policy: &Policy,
-) -> Result<GenesisV1, StartFailure> {
+) -> Result<Genesis, StartFailure> {
     let genesis = setup::own_genesis(genesis, credentials, policy)?;
     let identity = credentials.identity();
     if identity.role != Role::Verifier {
@@ -282,7 +282,7 @@ struct Assembled<S> {
 /// Returns the head of the journal that the root named when it last replaced lost parties. A new witness cosigns only a
 /// journal that extends this *kept head*. Returns `None` if there was no replacement, or if a later recovery may have
 /// lost that head.
-fn kept_head(trust: &Trust) -> Option<JournalHeadV1> {
+fn kept_head(trust: &Trust) -> Option<JournalHead> {
     let replacement = trust.in_force().roster.replacement()?;
     // Every roster before a recovery has a number of at most `last_number`.
     let is_of_this_history =
@@ -330,7 +330,7 @@ fn ceremony_runner<S: Store>(
     parts: &mut VerifierParts<S>,
     vault: &Arc<Vault>,
     (terms, seat): (&Terms, &OwnSeat),
-    (boot, shares): (BootRecordV1, &[InactiveShare]),
+    (boot, shares): (BootRecord, &[InactiveShare]),
     alarm: &Alarm,
 ) -> Arc<CeremonyRunner<S>> {
     Arc::new(CeremonyRunner::new(
@@ -347,7 +347,7 @@ fn ceremony_runner<S: Store>(
 impl<S: Store> Assembled<S> {
     fn new(
         parts: &mut VerifierParts<S>,
-        claim: Signed<BootClaimV1>,
+        claim: Signed<BootClaim>,
         loaded: LoadedState,
     ) -> Result<Assembled<S>, StartFailure> {
         let terms = &loaded.terms;
@@ -480,11 +480,11 @@ fn warn_of_unknown_peers(addresses: &BTreeMap<String, String>, terms: &Terms, ow
 
 /// The signed claim that announces this boot to the peers and the journal. If the key is on a hardware token that is
 /// absent, waits until the token signs.
-async fn boot_claim(loaded: &LoadedState, rng: &mut ChaCha20Rng) -> Signed<BootClaimV1> {
+async fn boot_claim(loaded: &LoadedState, rng: &mut ChaCha20Rng) -> Signed<BootClaim> {
     // A random id. It distinguishes two boots that have the same number, as happens with a copied disk.
     let mut boot = Digest::ZERO;
     rng.fill_bytes(&mut boot.0);
-    let claim = BootClaimV1 {
+    let claim = BootClaim {
         verifier_id: loaded.seat.verifier_id.clone(),
         generation: loaded.verifier.generation(),
         boot,

@@ -26,8 +26,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use futures::future::join;
 use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
-use redlatch_ballot::messages::{BallotPacketV1, PublicKeyPackageV1, SigningPackageV1};
-use redlatch_ballot::records::BallotRecordV1;
+use redlatch_ballot::messages::{BallotPacket, GroupKeyPackage, SigningRequest};
+use redlatch_ballot::records::BallotRecord;
 use redlatch_ballot::verifier::{Answer, CommitmentRequest, Evaluation};
 use redlatch_ballot::{FrozenIntent, KeyShare, Next, Refused, Terms, Verifier, VerifierEffect};
 use redlatch_base::build_id::build_id;
@@ -41,8 +41,8 @@ use redlatch_service::diagnostics::{Probe, Probes};
 use redlatch_service::logs::INTENT_ID;
 use redlatch_service::stored_state::StoredState;
 use redlatch_types::builds::{BootPolicy, Listing};
-use redlatch_types::in_force::InForceV1;
-use redlatch_types::records::{ConstitutionV1, FindingsV1, SealSheetV1, Text};
+use redlatch_types::in_force::GovernanceInForce;
+use redlatch_types::records::{Constitution, EvaluatorFindings, SealList, Text};
 use redlatch_types::{Canonical, Digest, IntentDigest, Name, Refusal, VerifierId};
 use tokio::sync::Mutex;
 
@@ -62,7 +62,7 @@ use crate::vault::Vault;
 pub(crate) enum VoteError {
     /// The request is refused, and nothing has changed. If the reason is that the verifier has already opened its vote
     /// for another sheet, the second field contains that sheet.
-    Refused(Refusal, Option<SealSheetV1>),
+    Refused(Refusal, Option<SealList>),
     /// Temporarily unavailable, with the reason.
     Unavailable(&'static str),
 }
@@ -97,9 +97,9 @@ struct SignerState {
     verifier: Verifier,
     rng: ChaCha20Rng,
     /// The public key package of the share in force.
-    public: Option<PublicKeyPackageV1>,
+    public: Option<GroupKeyPackage>,
     /// The constitution in force.
-    constitution: Option<Arc<ConstitutionV1>>,
+    constitution: Option<Arc<Constitution>>,
     /// The only repositories that the evaluators can judge. `None` if they can judge all.
     judged: Option<Vec<String>>,
     /// Path or URL of each repository that persons have added.
@@ -218,7 +218,7 @@ impl<S: Store> Signer<S> {
     }
 
     /// The public key package of the share in force.
-    pub(crate) async fn public_key_package(&self) -> Option<PublicKeyPackageV1> {
+    pub(crate) async fn public_key_package(&self) -> Option<GroupKeyPackage> {
         let state = self.state.lock().await.ok()?;
         state.public.clone()
     }
@@ -226,7 +226,7 @@ impl<S: Store> Signer<S> {
     /// Looks up this executable in the roster's list of approved builds, and records whether the boot policy refuses
     /// it.
     /// Runs before the verifier serves, and after each change of the terms.
-    fn compare_build(&self, InForceV1 { roster, kernel, .. }: &InForceV1) {
+    fn compare_build(&self, GovernanceInForce { roster, kernel, .. }: &GovernanceInForce) {
         let build = build_id().parse().unwrap_or(Digest::ZERO);
         let seat = roster.verifiers.iter().find(|it| it.verifier_id == self.verifier_id);
         let listing = seat.map_or(Listing::Unlisted, |it| roster.builds.of_verifier(it, &build));
@@ -316,7 +316,7 @@ impl<S: Store> Signer<S> {
     /// Votes on the intent in the packet, and returns the sealed vote.
     pub(crate) async fn ballot(&self, packet: &[u8], receipt: &str) -> Result<Answer, VoteError> {
         self.check_may_sign()?;
-        let packet = BallotPacketV1::from_canonical(packet).map_err(|_| Refusal::NotCanonical)?;
+        let packet = BallotPacket::from_canonical(packet).map_err(|_| Refusal::NotCanonical)?;
         let policy = self.policy.now();
         let frozen = freeze::frozen(&policy, receipt, &packet.intent.0).map_err(|error| {
             tracing::warn!(%error, "refused a ballot: its freeze is not proven");
@@ -344,7 +344,7 @@ impl<S: Store> Signer<S> {
         let digest = frozen.digest();
         // A fresh value for the evaluators, not a signing nonce.
         let mut nonce = Digest::ZERO;
-        let answer_or_evaluate = |state: &mut SignerState, stored: Option<&BallotRecordV1>| {
+        let answer_or_evaluate = |state: &mut SignerState, stored: Option<&BallotRecord>| {
             let SignerState { verifier, rng, .. } = state;
             match verifier.handle_packet(&frozen, commitment_request, stored, rng)? {
                 Next::Evaluate => {
@@ -364,7 +364,7 @@ impl<S: Store> Signer<S> {
         let evaluation = Evaluation { verdict: findings.verdict(), findings_digest: findings.digest() };
         // The log must not contain the verdict before the sheet is fixed, because the vote is secret until then.
         tracing::info!({ INTENT_ID } = %digest, "voting");
-        let cast = |state: &mut SignerState, stored: Option<&BallotRecordV1>| {
+        let cast = |state: &mut SignerState, stored: Option<&BallotRecord>| {
             let SignerState { verifier, rng, .. } = state;
             let effects = verifier.cast(&frozen, evaluation, commitment_request, stored, rng)?;
             Ok(Some(effects))
@@ -378,10 +378,10 @@ impl<S: Store> Signer<S> {
     /// Reveals this verifier's vote in answer to a sheet, the list of sealed votes that count.
     pub(crate) async fn open(&self, sheet: &[u8]) -> Result<Answer, VoteError> {
         self.check_may_sign()?;
-        let sheet = SealSheetV1::from_canonical(sheet).map_err(|_| Refusal::NotCanonical)?;
+        let sheet = SealList::from_canonical(sheet).map_err(|_| Refusal::NotCanonical)?;
         failpoint::reach("verifier.open");
         let open =
-            |state: &mut SignerState, stored: Option<&BallotRecordV1>| state.verifier.open(&sheet, stored).map(Some);
+            |state: &mut SignerState, stored: Option<&BallotRecord>| state.verifier.open(&sheet, stored).map(Some);
         let answer = self.step(sheet.intent_digest, None, open).await?;
         answer.ok_or(STOPPING)
     }
@@ -392,9 +392,9 @@ impl<S: Store> Signer<S> {
         if self.outbox_differs.load(Ordering::Acquire) {
             return Err(VoteError::Unavailable("the sentinel's outbox lacks a RED that this verifier remembers"));
         }
-        let package = SigningPackageV1::from_canonical(package).map_err(|_| Refusal::NotCanonical)?;
+        let package = SigningRequest::from_canonical(package).map_err(|_| Refusal::NotCanonical)?;
         failpoint::reach("verifier.sign");
-        let sign = |state: &mut SignerState, stored: Option<&BallotRecordV1>| {
+        let sign = |state: &mut SignerState, stored: Option<&BallotRecord>| {
             let released_before = state.verifier.shares_released();
             let effects = state.verifier.sign(&package, stored)?;
             let released = state.verifier.shares_released() - released_before;
@@ -406,7 +406,7 @@ impl<S: Store> Signer<S> {
     }
 
     /// Returns the findings of a vote, if that vote was opened.
-    pub(crate) async fn findings(&self, digest: Digest) -> Result<Option<FindingsV1>, VoteError> {
+    pub(crate) async fn findings(&self, digest: Digest) -> Result<Option<EvaluatorFindings>, VoteError> {
         let store = self.store.clone();
         world::blocking(move || store::opened_findings(&store, &digest)).await.map_err(|error| self.failed(&error))
     }
@@ -418,7 +418,7 @@ impl<S: Store> Signer<S> {
         &self,
         digest: IntentDigest,
         new_findings: Option<NewFindings>,
-        call: impl FnOnce(&mut SignerState, Option<&BallotRecordV1>) -> Result<Option<Vec<VerifierEffect>>, Refused>,
+        call: impl FnOnce(&mut SignerState, Option<&BallotRecord>) -> Result<Option<Vec<VerifierEffect>>, Refused>,
     ) -> Result<Option<Answer>, VoteError> {
         let locks = self.intent_locks(digest);
         let answer = {
@@ -434,7 +434,7 @@ impl<S: Store> Signer<S> {
         &self,
         digest: IntentDigest,
         new_findings: Option<NewFindings>,
-        call: impl FnOnce(&mut SignerState, Option<&BallotRecordV1>) -> Result<Option<Vec<VerifierEffect>>, Refused>,
+        call: impl FnOnce(&mut SignerState, Option<&BallotRecord>) -> Result<Option<Vec<VerifierEffect>>, Refused>,
     ) -> Result<Option<Answer>, VoteError> {
         let stored = self.ballot_record(digest).await?;
         let (effects, sessions) = {
@@ -467,7 +467,7 @@ impl<S: Store> Signer<S> {
     }
 
     /// The record of a ballot, from memory or from the store. The caller must hold the lock of the intent's steps.
-    async fn ballot_record(&self, digest: IntentDigest) -> Result<Option<BallotRecordV1>, VoteError> {
+    async fn ballot_record(&self, digest: IntentDigest) -> Result<Option<BallotRecord>, VoteError> {
         let remembered = {
             let state = self.state.lock().await?;
             state.verifier.record(&digest).cloned()
@@ -480,7 +480,7 @@ impl<S: Store> Signer<S> {
     }
 
     /// Reads the findings of this verifier's own vote, if there is one.
-    async fn own_findings(&self, digest: Option<Digest>) -> Result<Option<FindingsV1>, StorageError> {
+    async fn own_findings(&self, digest: Option<Digest>) -> Result<Option<EvaluatorFindings>, StorageError> {
         let Some(digest) = digest else {
             return Ok(None);
         };

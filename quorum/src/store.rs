@@ -19,18 +19,18 @@ use std::sync::Arc;
 use minicbor::{Decode, Encode};
 use rand_chacha::ChaCha20Rng;
 use redlatch_ballot::messages::CeremonyId;
-use redlatch_ballot::records::{BallotRecordV1, BootRecordV1, CeremonyRecordV1};
+use redlatch_ballot::records::{BallotRecord, BootRecord, CeremonyRecord};
 use redlatch_ballot::verifier::Stored;
-use redlatch_ballot::witness::WitnessRecordV1;
+use redlatch_ballot::witness::WitnessRecord;
 use redlatch_ballot::{FrozenIntent, InactiveShare, Row, ShareError};
 use redlatch_base::key_value::{Reader, Store, StoreError, Table, Writer};
-use redlatch_link::follow::TrustV1;
+use redlatch_link::follow::StoredTrust;
 use redlatch_service::passphrase::Passphrase;
-use redlatch_types::records::{BootClaimV1, FindingsV1};
+use redlatch_types::records::{BootClaim, EvaluatorFindings};
 use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, KeyEpoch, OrganismId, Signed, VerifierId};
 
 use crate::ballot_history;
-use crate::vault::{StretchCost, Vault, VaultError, VaultV1};
+use crate::vault::{StoredVault, StretchCost, Vault, VaultError};
 
 const SIGNER: Table = Table("signer");
 const FINDINGS: Table = Table("findings");
@@ -98,7 +98,7 @@ pub(crate) fn vault<S: Store>(
     owner: (OrganismId, &VerifierId),
     rng: ChaCha20Rng,
 ) -> Result<Vault, StorageError> {
-    let existing: Option<VaultV1> = store.read(|view| row(view, VAULT, SEALED, "vault"))?;
+    let existing: Option<StoredVault> = store.read(|view| row(view, VAULT, SEALED, "vault"))?;
     if let Some(existing) = existing {
         return Ok(Vault::open(&existing, passphrase, owner, rng)?);
     }
@@ -114,7 +114,7 @@ pub(crate) fn vault<S: Store>(
 /// The findings of a new vote, with their intent.
 pub(crate) struct NewFindings {
     pub(crate) frozen: Arc<FrozenIntent>,
-    pub(crate) findings: FindingsV1,
+    pub(crate) findings: EvaluatorFindings,
     /// Whether an evaluator has rejected the change itself, and has not just failed. Then each retry of the intent gets
     /// these findings too.
     pub(crate) rejects_on_merits: bool,
@@ -138,7 +138,7 @@ impl NewFindings {
 /// request, and have the same commit and evidence. `None` for an intent without a landing request.
 fn retry_key(frozen: &FrozenIntent) -> Option<Digest> {
     let intent = frozen.intent();
-    let request = intent.request_optional.as_ref()?;
+    let request = intent.request.as_ref()?;
     Some(Digest::of_parts(&[&request.request_id.0, &intent.action_payload_digest.0, &intent.evidence.to_canonical()]))
 }
 
@@ -147,15 +147,15 @@ fn retry_key(frozen: &FrozenIntent) -> Option<Digest> {
 pub(crate) fn repeated_rejection<S: Store>(
     store: &S,
     frozen: &FrozenIntent,
-) -> Result<Option<FindingsV1>, StorageError> {
+) -> Result<Option<EvaluatorFindings>, StorageError> {
     let Some(key) = retry_key(frozen) else {
         return Ok(None);
     };
     let Some(digest) = store.get(REJECTIONS, &key.0)? else {
         return Ok(None);
     };
-    let earlier: Option<FindingsV1> = store.read(|view| row(view, FINDINGS, &digest, "findings"))?;
-    Ok(earlier.map(|it| FindingsV1 { intent_digest: frozen.digest(), ..it }))
+    let earlier: Option<EvaluatorFindings> = store.read(|view| row(view, FINDINGS, &digest, "findings"))?;
+    Ok(earlier.map(|it| EvaluatorFindings { intent_digest: frozen.digest(), ..it }))
 }
 
 /// Writes rows in one durable transaction, and encrypts key shares. `found` contains the findings of the new votes among
@@ -183,12 +183,12 @@ pub(crate) fn persist<S: Store>(
 }
 
 /// Reads the ballot on an intent.
-pub(crate) fn ballot<S: Store>(store: &S, intent: &IntentDigest) -> Result<Option<BallotRecordV1>, StorageError> {
+pub(crate) fn ballot<S: Store>(store: &S, intent: &IntentDigest) -> Result<Option<BallotRecord>, StorageError> {
     store.read(|view| row(view, SIGNER, &Row::ballot_key(intent), "ballot"))
 }
 
 /// Reads the record of a ceremony, if it was begun here.
-pub(crate) fn begun<S: Store>(store: &S, id: &CeremonyId) -> Result<Option<CeremonyRecordV1>, StorageError> {
+pub(crate) fn begun<S: Store>(store: &S, id: &CeremonyId) -> Result<Option<CeremonyRecord>, StorageError> {
     store.read(|view| row(view, SIGNER, &Row::ceremony_key(id), "ceremony"))
 }
 
@@ -217,7 +217,7 @@ pub(crate) fn stored<S: Store>(
     organism: OrganismId,
     identifier: u16,
 ) -> Result<Stored, StorageError> {
-    let boot: Option<BootRecordV1> = store.read(|view| row(view, SIGNER, &Row::boot_key(), "boot counter"))?;
+    let boot: Option<BootRecord> = store.read(|view| row(view, SIGNER, &Row::boot_key(), "boot counter"))?;
     let shares = shares(store, vault, organism, identifier)?;
     Ok(Stored {
         boot,
@@ -229,12 +229,12 @@ pub(crate) fn stored<S: Store>(
 }
 
 /// Reads the last cosigned head.
-pub(crate) fn witnessed<S: Store>(store: &S) -> Result<Option<WitnessRecordV1>, StorageError> {
+pub(crate) fn witnessed<S: Store>(store: &S) -> Result<Option<WitnessRecord>, StorageError> {
     store.read(|view| row(view, WITNESS, LAST, "last witnessed head"))
 }
 
 /// Stores the head that will be cosigned, two heads that contradict each other, or a history that was entered.
-pub(crate) fn save_witness<S: Store>(store: &S, record: &WitnessRecordV1) -> Result<(), StoreError> {
+pub(crate) fn save_witness<S: Store>(store: &S, record: &WitnessRecord) -> Result<(), StoreError> {
     store.put(WITNESS, LAST, &record.to_canonical())
 }
 
@@ -249,14 +249,14 @@ pub(crate) fn save_outbox<S: Store>(store: &S, beat: &Envelope) -> Result<(), St
 }
 
 /// Reads the findings of this verifier's own vote. They must stay secret until the vote was opened.
-pub(crate) fn own_findings<S: Store>(store: &S, digest: &Digest) -> Result<Option<FindingsV1>, StorageError> {
+pub(crate) fn own_findings<S: Store>(store: &S, digest: &Digest) -> Result<Option<EvaluatorFindings>, StorageError> {
     store.read(|view| row(view, FINDINGS, &digest.0, "findings"))
 }
 
 /// Reads findings if their vote was opened. Before that, the vote must stay secret.
-pub(crate) fn opened_findings<S: Store>(store: &S, digest: &Digest) -> Result<Option<FindingsV1>, StorageError> {
+pub(crate) fn opened_findings<S: Store>(store: &S, digest: &Digest) -> Result<Option<EvaluatorFindings>, StorageError> {
     store.read(|view| {
-        let found: Option<FindingsV1> = row(view, FINDINGS, &digest.0, "findings")?;
+        let found: Option<EvaluatorFindings> = row(view, FINDINGS, &digest.0, "findings")?;
         let Some(findings) = found else {
             return Ok(None);
         };
@@ -268,18 +268,18 @@ pub(crate) fn opened_findings<S: Store>(store: &S, digest: &Digest) -> Result<Op
 /// Whether this verifier has opened its vote on an intent.
 pub(crate) fn is_opened(view: &dyn Reader, intent: &IntentDigest) -> Result<bool, StorageError> {
     let key = Row::ballot_key(intent);
-    let ballot: Option<BallotRecordV1> = row(view, SIGNER, &key, "ballot")?;
+    let ballot: Option<BallotRecord> = row(view, SIGNER, &key, "ballot")?;
     Ok(ballot.is_some_and(|ballot| ballot.opened_sheet.is_some()))
 }
 
 /// Stores a peer's boot if it is later than the stored one, and returns the later of the two claims. A claim with
 /// another key always replaces the stored claim, because a new verifier that takes over a name numbers its boots anew.
 /// The caller has checked that the key is in the roster.
-pub(crate) fn remember_boot<S: Store>(store: &S, claim: &Signed<BootClaimV1>) -> Result<Envelope, StorageError> {
+pub(crate) fn remember_boot<S: Store>(store: &S, claim: &Signed<BootClaim>) -> Result<Envelope, StorageError> {
     let key = claim.record().verifier_id.as_str().as_bytes();
     let latest: Option<Envelope> = store.read(|view| row(view, PEERS, key, "peer's boot"))?;
     if let Some(latest) = latest {
-        let before = latest.open::<BootClaimV1>().map_err(|_| StorageError::Unreadable("peer's boot"))?;
+        let before = latest.open::<BootClaim>().map_err(|_| StorageError::Unreadable("peer's boot"))?;
         let same_verifier = before.key() == claim.key();
         if same_verifier && before.record().generation >= claim.record().generation {
             return Ok(latest);
@@ -297,26 +297,26 @@ pub(crate) fn save_rollback<S: Store>(store: &S, claim: &Envelope) -> Result<(),
 /// The position in the journal, and what is in force there.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub(crate) struct FollowedV1 {
+pub(crate) struct FollowedState {
     /// All leaves before this one were read.
     #[n(0)]
     pub(crate) next: u64,
     /// The state that receipts have proven. It needs no second proof.
     #[n(1)]
-    pub(crate) trust: TrustV1,
+    pub(crate) trust: StoredTrust,
 }
 
 /// Reads the position in the journal, and the proven state.
 ///
 /// Older builds advance the position without looking for changes of subjects. So the returned position is never beyond
 /// the first leaf that has not been searched for them. The proven state stays valid while those leaves are read again.
-pub(crate) fn followed<S: Store>(store: &S) -> Result<Option<FollowedV1>, StorageError> {
+pub(crate) fn followed<S: Store>(store: &S) -> Result<Option<FollowedState>, StorageError> {
     store.read(|view| {
-        let followed: Option<FollowedV1> = row(view, JOURNAL, FOLLOWED, "roster in force")?;
+        let followed: Option<FollowedState> = row(view, JOURNAL, FOLLOWED, "roster in force")?;
         let bytes = view.get(JOURNAL, SUBJECTS)?;
         let bytes = bytes.and_then(|it| it.try_into().ok());
         let first_unsearched = bytes.map_or(0, u64::from_be_bytes);
-        Ok(followed.map(|it| FollowedV1 { next: it.next.min(first_unsearched), ..it }))
+        Ok(followed.map(|it| FollowedState { next: it.next.min(first_unsearched), ..it }))
     })
 }
 
@@ -329,7 +329,7 @@ pub fn knows_no_journal<S: Store>(store: &S) -> bool {
 }
 
 /// Stores the position in the journal, and records that all leaves before it were searched for changes of subjects.
-pub(crate) fn save_followed<S: Store>(store: &S, followed: &FollowedV1) -> Result<(), StoreError> {
+pub(crate) fn save_followed<S: Store>(store: &S, followed: &FollowedState) -> Result<(), StoreError> {
     store.write(|view| {
         view.put(JOURNAL, FOLLOWED, &followed.to_canonical())?;
         view.put(JOURNAL, SUBJECTS, &followed.next.to_be_bytes())
@@ -344,9 +344,9 @@ mod tests {
 
     use super::*;
 
-    fn claim(generation: u64, boot: u8) -> Signed<BootClaimV1> {
+    fn claim(generation: u64, boot: u8) -> Signed<BootClaim> {
         let scope = Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
-        let claim = BootClaimV1 {
+        let claim = BootClaim {
             verifier_id: "vb".parse().unwrap(),
             generation,
             boot: Digest([boot; 32]),
@@ -382,7 +382,7 @@ mod tests {
     fn refuses_to_replace_a_lost_vault() {
         let disk = SimDisk::new();
         let store = disk.open().unwrap();
-        let boot = BootRecordV1 {
+        let boot = BootRecord {
             organism_id: OrganismId(Digest::ZERO),
             verifier_id: "va".parse().unwrap(),
             generation: 1,
@@ -446,7 +446,7 @@ mod tests {
         let store = disk.open().unwrap();
         let frozen = crate::evaluate::testing::land_case(&[], &[1; 20], vec![]).frozen;
         let findings =
-            FindingsV1 { intent_digest: frozen.digest(), verifier_id: "va".parse().unwrap(), findings: vec![] };
+            EvaluatorFindings { intent_digest: frozen.digest(), verifier_id: "va".parse().unwrap(), findings: vec![] };
         let digest = findings.digest();
         let (vault, found) =
             (opened(&store, "one").unwrap(), NewFindings { frozen, findings, rejects_on_merits: false });

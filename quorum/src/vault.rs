@@ -65,7 +65,7 @@ pub enum VaultError {
 /// The stored form of a vault.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub(crate) struct VaultV1 {
+pub(crate) struct StoredVault {
     #[n(0)]
     salt: Bytes,
     #[n(1)]
@@ -93,7 +93,7 @@ impl Vault {
         cost: StretchCost,
         owner: (OrganismId, &VerifierId),
         mut rng: ChaCha20Rng,
-    ) -> Result<(Vault, VaultV1), VaultError> {
+    ) -> Result<(Vault, StoredVault), VaultError> {
         let mut salt = [0; SALT_LEN];
         rng.fill_bytes(&mut salt);
         let mut data_key = Zeroizing::new([0; KEY_LEN]);
@@ -101,7 +101,7 @@ impl Vault {
         let owner = label(owner);
         let wrapping_key = derive_key(passphrase, &salt, cost)?;
         let wrapped = seal(&wrapping_key, &owner, &data_key[..], &mut rng)?;
-        let stored = VaultV1 { salt: Bytes(salt.to_vec()), cost, wrapped: Bytes(wrapped) };
+        let stored = StoredVault { salt: Bytes(salt.to_vec()), cost, wrapped: Bytes(wrapped) };
         let rng = Mutex::new(rng);
         let vault = Vault { data_key, owner, rng };
         Ok((vault, stored))
@@ -109,7 +109,7 @@ impl Vault {
 
     /// Opens a stored vault.
     pub(crate) fn open(
-        stored: &VaultV1,
+        stored: &StoredVault,
         passphrase: &Passphrase,
         owner: (OrganismId, &VerifierId),
         rng: ChaCha20Rng,
@@ -209,7 +209,7 @@ mod tests {
         OrganismId(Digest([7; 32]))
     }
 
-    fn new_vault() -> (Vault, VaultV1) {
+    fn new_vault() -> (Vault, StoredVault) {
         let name = "va".parse().unwrap();
         Vault::create(&passphrase("one"), CHEAP, (organism(), &name), rng(1)).unwrap()
     }
@@ -221,7 +221,7 @@ mod tests {
         let sealed = vault.seal(b"row", &share).unwrap();
         assert!(!sealed.windows(8).any(|bytes| bytes == &share[..8]));
         assert_ne!(sealed, vault.seal(b"row", &share).unwrap());
-        let stored = VaultV1::from_canonical(&stored.to_canonical()).unwrap();
+        let stored = StoredVault::from_canonical(&stored.to_canonical()).unwrap();
         let name = "va".parse().unwrap();
         let again = Vault::open(&stored, &passphrase("one"), (organism(), &name), rng(2)).unwrap();
         assert_eq!(again.unseal(b"row", &sealed).unwrap()[..], share);
@@ -263,7 +263,7 @@ mod tests {
             StretchCost { passes: PASSES_MAX + 1, ..CHEAP },
             StretchCost { passes: 0, ..CHEAP },
         ] {
-            let stored = VaultV1 { cost, ..stored.clone() };
+            let stored = StoredVault { cost, ..stored.clone() };
             let name = "va".parse().unwrap();
             let opened = Vault::open(&stored, &passphrase("one"), (organism(), &name), rng(2));
             assert_eq!(opened.err(), Some(VaultError::Unreadable));

@@ -14,7 +14,7 @@
 
 use std::sync::Arc;
 
-use redlatch_ballot::witness::{NotEntered, NotWitnessed, Presented, Witness, WitnessRecordV1, Witnessing};
+use redlatch_ballot::witness::{NotEntered, NotWitnessed, Presented, Witness, WitnessRecord, Witnessing};
 use redlatch_base::key_value::Store;
 use redlatch_base::keys::seal_when_able;
 use redlatch_base::transport::Link;
@@ -24,7 +24,7 @@ use redlatch_service::alarm::Stopping;
 use redlatch_service::diagnostics::Condition;
 use redlatch_service::stored_state::StoredState;
 use redlatch_types::note::{Note, SignatureLine};
-use redlatch_types::records::{HeadsContradictV1, JournalHeadV1, RecoveryV1};
+use redlatch_types::records::{ForkReport, JournalHead, JournalRecovery};
 use redlatch_types::{Scope, SigningKey, VerifierId};
 use tokio::sync::watch;
 
@@ -63,7 +63,7 @@ pub(crate) struct StoredWitness<S> {
     parts: WitnessParts<S>,
     witness: StoredState<Witness, FatalCause>,
     /// The report of two histories, once the witness has seen them.
-    contradiction: watch::Sender<Option<HeadsContradictV1>>,
+    contradiction: watch::Sender<Option<ForkReport>>,
 }
 
 impl<S: Store> StoredWitness<S> {
@@ -75,8 +75,8 @@ impl<S: Store> StoredWitness<S> {
     /// history.
     pub(crate) fn resume(
         parts: WitnessParts<S>,
-        stored: Option<&WitnessRecordV1>,
-        kept_head: Option<JournalHeadV1>,
+        stored: Option<&WitnessRecord>,
+        kept_head: Option<JournalHead>,
     ) -> Result<StoredWitness<S>, StorageError> {
         let unreadable = |_| StorageError::Unreadable("last witnessed head");
         let witness = Witness::resume(stored).map_err(unreadable)?.with_kept_head(kept_head);
@@ -122,7 +122,7 @@ impl<S: Store> StoredWitness<S> {
     ///
     /// # Errors
     /// [`Stopping`]. The inner error says why the act does not fit the last cosigned head.
-    pub(crate) async fn enter(&self, recovery: &RecoveryV1) -> Result<Result<(), NotEntered>, Stopping> {
+    pub(crate) async fn enter(&self, recovery: &JournalRecovery) -> Result<Result<(), NotEntered>, Stopping> {
         let mut witness = self.witness.lock().await?;
         match witness.enter(recovery) {
             Ok(Some(record)) => self.save(record).await.map(Ok),
@@ -138,7 +138,7 @@ impl<S: Store> StoredWitness<S> {
     }
 
     /// Stores the record while the caller has locked the witness.
-    async fn save(&self, record: WitnessRecordV1) -> Result<(), Stopping> {
+    async fn save(&self, record: WitnessRecord) -> Result<(), Stopping> {
         let store = self.parts.store.clone();
         let saved = world::blocking(move || store::save_witness(&store, &record)).await;
         saved.map_err(|error| {
@@ -172,7 +172,7 @@ impl<S: Store> StoredWitness<S> {
 }
 
 /// The report for the sentinel, if the witness has seen two histories.
-fn accusation(witness: &Witness) -> Option<HeadsContradictV1> {
+fn accusation(witness: &Witness) -> Option<ForkReport> {
     let heads = witness.contradiction();
-    heads.map(|(one, other)| HeadsContradictV1::of(one, other))
+    heads.map(|(one, other)| ForkReport::of(one, other))
 }

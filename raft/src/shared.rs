@@ -20,7 +20,7 @@ use redlatch_store::Engine;
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::Receipt;
-use redlatch_types::records::RosterV1;
+use redlatch_types::records::Roster;
 use redlatch_types::{Name, NodeId, OrganismId};
 use tokio::sync::{Notify, watch};
 use tonic::{Request, Status};
@@ -224,7 +224,7 @@ impl<E: Engine> Shared<E> {
 
     /// The newest roster that this node can trust: the applied one, or a newer one that the chain
     /// proves.
-    pub(crate) fn known_roster(&self) -> Arc<RosterV1> {
+    pub(crate) fn known_roster(&self) -> Arc<Roster> {
         let applied = self.machine.roster();
         let learned = self.learned.borrow();
         let newer =

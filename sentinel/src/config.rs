@@ -201,7 +201,7 @@ mod tests {
 
     use redlatch_base::config::{Sources, load, print};
     use redlatch_types::Bytes;
-    use redlatch_types::records::AddedPinV1;
+    use redlatch_types::records::AddedPin;
 
     use super::*;
 
@@ -280,11 +280,8 @@ mod tests {
         };
         let lists: [&[&str]; 4] = [&[], &["a:r/"], &["a:r/", "b:r/"], &["c:r/", "a:r/", "b:r/"]];
         for (pair, new) in lists.windows(2).zip(["a:r/", "b:r/", "c:r/"]) {
-            let mut added = AddedPinV1 {
-                party: "sentinel".parse().unwrap(),
-                earlier: policy(pair[0], 1),
-                later: policy(pair[1], 1),
-            };
+            let mut added =
+                AddedPin { party: "sentinel".parse().unwrap(), earlier: policy(pair[0], 1), later: policy(pair[1], 1) };
             assert_eq!(added.added_repositories(), Some(vec![new]));
             added.later = policy(pair[1], 2);
             assert_eq!(added.added_repositories(), None);

@@ -37,7 +37,7 @@ use redlatch_types::event::{ChainPlace, Event};
 use redlatch_types::policy::Policy;
 use redlatch_types::proven::{NotProven, ProvenEvent};
 use redlatch_types::receipt::{Receipt, ReceiptError};
-use redlatch_types::records::{RaiseOrderV1, RedScope, RedVerdictV1, SentinelVerdictV1, Verdict};
+use redlatch_types::records::{RaiseOrder, RedScope, RedVerdict, SentinelVerdict, Verdict};
 use redlatch_types::sign::CannotSign;
 use redlatch_types::{
     Canonical, Digest, Envelope, LatchNumber, Name, NodeId, OrganismId, OutboxEpoch, PublicKey, Refusal, Signed,
@@ -55,7 +55,7 @@ use crate::delivery::DeliveryClients;
 use crate::driver;
 use crate::metrics::{Cause, SentinelMetrics};
 use crate::policies;
-use crate::store::{self, KnownV1, StoredDataError};
+use crate::store::{self, JournalKnowledge, StoredDataError};
 
 /// Why there is no verdict.
 #[derive(Debug, thiserror::Error)]
@@ -138,7 +138,7 @@ pub(crate) struct SentinelState {
     pub(crate) verifiers_beat: Option<(Head, Envelope)>,
     pub(crate) rng: ChaCha20Rng,
     /// How far the journal was read, and which latches and REDs it is proven to have.
-    pub(crate) known: KnownV1,
+    pub(crate) known: JournalKnowledge,
     /// Position of the highest proven latch. 0 if it is unknown.
     pub(crate) latched_at: u64,
     /// The highest proven state time.
@@ -337,7 +337,7 @@ impl<S: Store> SentinelContext<S> {
 
     /// Checks an order, and returns it with its signer. The signer must be an enrolled operator or person of this
     /// organism. Agents can connect too, so their orders are refused before the slow check of the signature.
-    fn verify_order(&self, order: &[u8]) -> Result<(Signed<RaiseOrderV1>, SubjectId), RequestError> {
+    fn verify_order(&self, order: &[u8]) -> Result<(Signed<RaiseOrder>, SubjectId), RequestError> {
         let refused = |refusal, why: &str| RequestError::refused(refusal, why);
         let envelope = Envelope::from_canonical(order)
             .map_err(|_| refused(Refusal::NotCanonical, "the order is not a canonical envelope"))?;
@@ -349,7 +349,7 @@ impl<S: Store> SentinelContext<S> {
             return Err(refused(Refusal::Unauthorized, why));
         };
         let signed = envelope
-            .open::<RaiseOrderV1>()
+            .open::<RaiseOrder>()
             .map_err(|_| refused(Refusal::BadSignature, "the signature of the order is invalid"))?;
         if signed.record().reason.as_str().trim().is_empty() {
             return Err(refused(Refusal::NotCanonical, "the order gives no reason"));
@@ -545,7 +545,7 @@ impl<S: Store> SentinelContext<S> {
     /// Records that all leaves before `next` were read, and stores this if `must_save` is set. Returns the current
     /// knowledge of the journal. The lock is released before the write, so that a RED need not wait for it. That is
     /// safe, because only the task that reads the journal calls this.
-    pub(crate) async fn advance_read_position(&self, next: u64, must_save: bool) -> Result<KnownV1, Stopping> {
+    pub(crate) async fn advance_read_position(&self, next: u64, must_save: bool) -> Result<JournalKnowledge, Stopping> {
         let (known, trust) = {
             let mut guard = self.state.lock().await?;
             let state = &mut *guard;
@@ -561,7 +561,7 @@ impl<S: Store> SentinelContext<S> {
     }
 
     /// The knowledge of the journal, and the position of its highest proven latch.
-    pub(crate) async fn known(&self) -> Result<(KnownV1, u64), Stopping> {
+    pub(crate) async fn known(&self) -> Result<(JournalKnowledge, u64), Stopping> {
         let state = self.state.lock().await?;
         Ok((state.known, state.latched_at))
     }
@@ -599,7 +599,7 @@ impl<S: Store> SentinelContext<S> {
 /// Updates the knowledge of the journal with a proven event. Reading an old leaf again changes nothing. Returns whether
 /// the event was the latch that follows `known.latches`. The *watermark* is the last RED of this sentinel that the
 /// journal has latched in order.
-fn update_known(known: &mut KnownV1, event: &ProvenEvent, own_key: PublicKey) -> bool {
+fn update_known(known: &mut JournalKnowledge, event: &ProvenEvent, own_key: PublicKey) -> bool {
     let position = event.index();
     // Leaves before `chain_from` are about the REDs of a former sentinel, or of an earlier history.
     let in_chain = position >= known.chain_from;
@@ -622,7 +622,7 @@ fn update_known(known: &mut KnownV1, event: &ProvenEvent, own_key: PublicKey) ->
         }
         Event::RedChained(number, root) => advance(*number, *root),
         Event::RootActed(act, ..) if in_chain => {
-            let recovery = act.recovery_optional.as_ref();
+            let recovery = act.recovery.as_ref();
             if recovery.is_some() || act.replaces_sentinel() {
                 known.watermark = recovery.map_or(Head::ZERO, Head::named_by);
                 known.chain_from = position.saturating_add(1);
@@ -634,19 +634,19 @@ fn update_known(known: &mut KnownV1, event: &ProvenEvent, own_key: PublicKey) ->
 }
 
 /// The knowledge of the journal before the first leaf is read.
-pub(crate) const NOTHING_KNOWN: KnownV1 =
-    KnownV1 { next: 0, latches: LatchNumber(0), watermark: Head::ZERO, chain_from: 0, history: None };
+pub(crate) const NOTHING_KNOWN: JournalKnowledge =
+    JournalKnowledge { next: 0, latches: LatchNumber(0), watermark: Head::ZERO, chain_from: 0, history: None };
 
 /// The request to the outbox that follows from an order.
-fn red_request(order: &RaiseOrderV1, officer: &SubjectId, issued_at: u64) -> RedRequest {
+fn red_request(order: &RaiseOrder, officer: &SubjectId, issued_at: u64) -> RedRequest {
     let mut verbs = order.verbs.clone();
     verbs.sort();
     verbs.dedup();
     RedRequest {
-        verdict_id: RedVerdictV1::id_of_order(&order.order_id, officer),
+        verdict_id: RedVerdict::id_of_order(&order.order_id, officer),
         scope: order.scope.clone(),
         verbs,
-        rollback_plan: order.rollback_candidate_plan_digest_optional,
+        rollback_plan: order.rollback_candidate_plan_digest,
         source: match order.scope {
             RedScope::Intent(intent) => Some(intent),
             _ => None,
@@ -674,7 +674,7 @@ fn verify_freeze(text: &str, policy: &Policy) -> Result<Freeze, NotProven> {
 /// The verdict in an answer. This sentinel has just signed it, so the signature needs no check.
 fn verdict(answer: &Result<Result<Envelope, Silence>, Stopping>) -> Option<Verdict> {
     let Ok(Ok(envelope)) = answer else { return None };
-    Some(SentinelVerdictV1::from_canonical(&envelope.body.0).ok()?.verdict)
+    Some(SentinelVerdict::from_canonical(&envelope.body.0).ok()?.verdict)
 }
 
 /// The answer about an intent, for the log.

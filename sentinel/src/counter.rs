@@ -40,7 +40,7 @@ pub struct Counter(PathBuf);
 /// The contents of the file. An empty file is a counter without any RED.
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-struct CountedV1 {
+struct StoredCounter {
     /// The key of the sentinel that writes the file.
     #[n(0)]
     sentinel: PublicKey,
@@ -75,7 +75,7 @@ impl Counter {
         if bytes.is_empty() {
             return Ok(Head::ZERO);
         }
-        let counted = CountedV1::from_canonical(&bytes).map_err(|_| CounterError::Unreadable)?;
+        let counted = StoredCounter::from_canonical(&bytes).map_err(|_| CounterError::Unreadable)?;
         if counted.sentinel == sentinel { Ok(counted.head) } else { Err(CounterError::OtherSentinel) }
     }
 
@@ -86,7 +86,7 @@ impl Counter {
     }
 
     fn write(&self, sentinel: PublicKey, head: Head) -> Result<Head, CounterError> {
-        let counted = CountedV1 { sentinel, head }.to_canonical();
+        let counted = StoredCounter { sentinel, head }.to_canonical();
         file::replace_file(&self.0, &counted, Access::Private)?;
         Ok(head)
     }

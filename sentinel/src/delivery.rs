@@ -16,7 +16,7 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::authority_client::AuthorityClient;
 use redlatch_proto::v1::red_line_client::RedLineClient;
 use redlatch_types::command::RawCommand;
-use redlatch_types::records::RosterV1;
+use redlatch_types::records::Roster;
 use redlatch_types::{Canonical, Digest, Envelope, NodeId, OutboxEpoch};
 use redlatch_watch::outbox::{Delivery, Head, Receiver};
 
@@ -59,7 +59,7 @@ impl DeliveryClients {
     /// Creates clients for the actuator and for every node with an address. Does not connect yet.
     pub(crate) fn new(
         dialer: &Dialer,
-        roster: &RosterV1,
+        roster: &Roster,
         nodes: &BTreeMap<String, String>,
         actuator: &str,
     ) -> Result<DeliveryClients, TransportError> {
@@ -74,7 +74,7 @@ impl DeliveryClients {
     }
 
     /// Delivers to the nodes of this roster from now on.
-    pub(crate) fn follow(&self, roster: &RosterV1) {
+    pub(crate) fn follow(&self, roster: &Roster) {
         match clients(&self.dialer, roster, &self.addresses) {
             Ok(clients) => *self.nodes.write().unwrap_or_else(PoisonError::into_inner) = clients,
             Err(error) => {
@@ -141,7 +141,7 @@ pub(crate) fn link(dialer: &Dialer, role: Role, name: &str, address: &str) -> Re
 
 fn clients(
     dialer: &Dialer,
-    roster: &RosterV1,
+    roster: &Roster,
     addresses: &BTreeMap<String, String>,
 ) -> Result<BTreeMap<NodeId, (String, Node)>, TransportError> {
     dialer.directory().learn_roster(roster);

@@ -20,7 +20,7 @@ use redlatch_watch::outbox::Head;
 
 use crate::context::{NOTHING_KNOWN, SentinelContext};
 use crate::driver;
-use crate::store::{self, KnownV1, Stored, StoredDataError};
+use crate::store::{self, JournalKnowledge, Stored, StoredDataError};
 
 /// The leaf position that an officer's record gets if a recovery has lost the officer's last change. Every real
 /// leaf about a subject has a higher position, so any such leaf replaces the record. Until then the lost change
@@ -34,7 +34,7 @@ pub(crate) async fn known_at_start<S: Store>(
     store: &S,
     stored: &mut Stored,
     trust: &Trust,
-) -> Result<KnownV1, StoredDataError> {
+) -> Result<JournalKnowledge, StoredDataError> {
     let known = stored.known.unwrap_or(NOTHING_KNOWN);
     let Some(start) = trust.history_start() else {
         return Ok(known);
@@ -63,7 +63,7 @@ pub(crate) async fn known_at_start<S: Store>(
         store::keep_officers(&store, &lost_changes)
     })
     .await?;
-    Ok(KnownV1 {
+    Ok(JournalKnowledge {
         next,
         // The REDs of earlier latches are signed again, so these latches do not matter any more.
         latches: LatchNumber(start.recovery.last_number),

@@ -6,7 +6,7 @@ use std::path::Path;
 use redlatch_base::setup::SetupFailure;
 use redlatch_base::{setup, text};
 use redlatch_cedar::{Policies, Question};
-use redlatch_types::records::{SovereignActionIntentV1, Text};
+use redlatch_types::records::{Intent, Text};
 use redlatch_types::{IntentDigest, Name};
 use redlatch_watch::rules::{Finding, Outcome};
 
@@ -33,28 +33,18 @@ pub fn parse(bytes: &[u8]) -> Result<Policies, SetupFailure> {
 
 /// Evaluates the policies for a frozen intent. If evaluating a policy fails, there is no verdict. A
 /// WITHHELD would be final, and would outlive the mistake in the policy.
-pub(crate) fn judge(
-    policies: &Policies,
-    digest: IntentDigest,
-    intent: &SovereignActionIntentV1,
-    frozen_at: u64,
-) -> Finding {
+pub(crate) fn judge(policies: &Policies, digest: IntentDigest, intent: &Intent, frozen_at: u64) -> Finding {
     // An action can bundle other actions, as an admission bundles keys and a grant. Each such part must be
     // permitted as if it were proposed alone. The strictest finding wins.
     let parts = intent.payload.parts().into_iter().map(|payload| {
-        let part = SovereignActionIntentV1 { action: payload.class(), payload, ..intent.clone() };
+        let part = Intent { action: payload.class(), payload, ..intent.clone() };
         judge_action(policies, digest, &part, frozen_at)
     });
     let whole = judge_action(policies, digest, intent, frozen_at);
     parts.fold(whole, |worst, it| if it.outcome > worst.outcome { it } else { worst })
 }
 
-fn judge_action(
-    policies: &Policies,
-    digest: IntentDigest,
-    intent: &SovereignActionIntentV1,
-    frozen_at: u64,
-) -> Finding {
+fn judge_action(policies: &Policies, digest: IntentDigest, intent: &Intent, frozen_at: u64) -> Finding {
     let answer = policies.ask(Question { digest, intent, frozen_at, known: Vec::new() });
     let (outcome, text) = match answer {
         Err(why) => (Outcome::CannotJudge, why),

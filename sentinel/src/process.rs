@@ -30,7 +30,7 @@ use redlatch_service::running::Running;
 use redlatch_service::stored_state::StoredState;
 use redlatch_types::pins::ReportedPins;
 use redlatch_types::policy::Policy;
-use redlatch_types::records::{GenesisV1, RosterV1};
+use redlatch_types::records::{Genesis, Roster};
 use redlatch_types::{Envelope, NodeId, SigningKey};
 use redlatch_watch::beats::BeatCounter;
 use redlatch_watch::outbox::{self, Corrupt, OtherMemories, Writer};
@@ -211,7 +211,7 @@ pub(crate) fn own_genesis(
     genesis: &Envelope,
     credentials: &Credentials,
     policy: &Policy,
-) -> Result<GenesisV1, StartFailure> {
+) -> Result<Genesis, StartFailure> {
     let genesis = setup::own_genesis(genesis, credentials, policy)?;
     let identity = credentials.identity();
     if identity.role != Role::Sentinel {
@@ -230,7 +230,7 @@ struct StartState {
 /// sentinel created, because it contains the outbox of that sentinel.
 async fn load_start_state<S: Store>(
     parts: &mut SentinelParts<S>,
-    genesis: &GenesisV1,
+    genesis: &Genesis,
     dialer: &Dialer,
     journal_condition: &Condition,
 ) -> Result<StartState, StartFailure> {
@@ -249,7 +249,7 @@ async fn load_start_state<S: Store>(
     let runs_as = parts.runs_as;
     let kind = genesis.kind;
     let is_as_pinned =
-        |roster: &RosterV1| roster.sentinel.key == own_key && runs_as.check(&roster.sentinel, kind).is_ok();
+        |roster: &Roster| roster.sentinel.key == own_key && runs_as.check(&roster.sentinel, kind).is_ok();
     let asks_nodes = !is_as_pinned(&follower.trust().in_force().roster);
     if asks_nodes {
         journal_condition
@@ -285,7 +285,7 @@ async fn load_start_state<S: Store>(
 async fn assemble<S: Store>(
     parts: SentinelParts<S>,
     start_state: StartState,
-    genesis: &GenesisV1,
+    genesis: &Genesis,
     dialer: &Dialer,
 ) -> Result<(Arc<SentinelContext<S>>, u64), StartFailure> {
     let StartState { mut stored, trust } = start_state;

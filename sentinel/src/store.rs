@@ -13,13 +13,13 @@
 
 use minicbor::{Decode, Encode};
 use redlatch_base::key_value::{Reader, Store, StoreError, Table, clear};
-use redlatch_link::follow::TrustV1;
+use redlatch_link::follow::StoredTrust;
 use redlatch_types::{Canonical, Digest, IntentDigest, LatchNumber, OutboxEpoch, PublicKey};
-use redlatch_watch::alarms::AlarmsV1;
-use redlatch_watch::causes::CausesV1;
-use redlatch_watch::officers::OfficerV1;
-use redlatch_watch::outbox::{Found, Head, Keep, OutboxStateV1, Write};
-use redlatch_watch::verdict::JudgementV1;
+use redlatch_watch::alarms::StoredAlarms;
+use redlatch_watch::causes::StoredCauses;
+use redlatch_watch::officers::EnrolledOfficer;
+use redlatch_watch::outbox::{Found, Head, Keep, OutboxState, Write};
+use redlatch_watch::verdict::JudgedIntent;
 
 const OUTBOX: Table = Table("outbox");
 const ENTRIES: Table = Table("outbox-entries");
@@ -56,7 +56,7 @@ pub enum StoredDataError {
 /// The sentinel's knowledge of the journal. It has read every leaf before `next`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct KnownV1 {
+pub struct JournalKnowledge {
     /// The first leaf that was not read yet.
     #[n(0)]
     pub next: u64,
@@ -80,14 +80,14 @@ pub struct KnownV1 {
 pub(crate) struct Stored {
     pub(crate) outbox: Found,
     pub(crate) judgements: Vec<Vec<u8>>,
-    pub(crate) known: Option<KnownV1>,
-    pub(crate) trust: Option<TrustV1>,
+    pub(crate) known: Option<JournalKnowledge>,
+    pub(crate) trust: Option<StoredTrust>,
     /// The sentinel that owns the store.
     pub(crate) owner: Option<PublicKey>,
     /// Subjects that changed after the genesis.
-    pub(crate) officers: Vec<OfficerV1>,
-    pub(crate) alarms: AlarmsV1,
-    pub(crate) causes: CausesV1,
+    pub(crate) officers: Vec<EnrolledOfficer>,
+    pub(crate) alarms: StoredAlarms,
+    pub(crate) causes: StoredCauses,
     /// Whether the store is empty, apart from its owner and the trust.
     pub(crate) is_new: bool,
 }
@@ -100,7 +100,7 @@ impl Stored {
 }
 
 fn generation_of(state: Option<&[u8]>) -> Option<u64> {
-    let state = OutboxStateV1::from_canonical(state?).ok()?;
+    let state = OutboxState::from_canonical(state?).ok()?;
     Some(state.generation)
 }
 
@@ -110,16 +110,16 @@ pub(crate) fn stored<S: Store>(store: &S) -> Result<Stored, StoredDataError> {
         let state = view.get(OUTBOX, STATE)?;
         let entries = values(view, ENTRIES)?;
         let judgements = values(view, JUDGEMENTS)?;
-        let known: Option<KnownV1> = row(view, JOURNAL, KNOWN, "position in the journal")?;
+        let known: Option<JournalKnowledge> = row(view, JOURNAL, KNOWN, "position in the journal")?;
         let is_new = state.is_none() && entries.is_empty() && judgements.is_empty() && known.is_none();
-        let trust: Option<TrustV1> = row(view, JOURNAL, TRUST, "roster in force")?;
+        let trust: Option<StoredTrust> = row(view, JOURNAL, TRUST, "roster in force")?;
         let owner: Option<PublicKey> = row(view, JOURNAL, OWNER, "owner")?;
         let officers = values(view, OFFICERS)?;
-        let officers = officers.iter().map(|it| OfficerV1::from_canonical(it));
+        let officers = officers.iter().map(|it| EnrolledOfficer::from_canonical(it));
         let officers = officers.collect::<Result<_, _>>();
         let officers = officers.map_err(|_| StoredDataError::Unreadable("officers"))?;
-        let alarms: Option<AlarmsV1> = row(view, ALARMS, STATE, "alarms")?;
-        let causes: Option<CausesV1> = row(view, ALARMS, CAUSES, "causes of REDs")?;
+        let alarms: Option<StoredAlarms> = row(view, ALARMS, STATE, "alarms")?;
+        let causes: Option<StoredCauses> = row(view, ALARMS, CAUSES, "causes of REDs")?;
         Ok(Stored {
             outbox: Found { state, entries },
             judgements,
@@ -189,7 +189,7 @@ pub(crate) fn persist<S: Store>(store: &S, write: &Write) -> Result<(), StoredDa
 #[derive(Debug)]
 pub(crate) enum JudgementChange {
     /// Store the judgement under its intent.
-    Keep(Box<JudgementV1>),
+    Keep(Box<JudgedIntent>),
     /// Delete the judgement of the intent.
     Forget(IntentDigest),
 }
@@ -257,17 +257,17 @@ pub(crate) fn must_inherit<S: Store>(store: &S, root: &Digest) -> Result<bool, S
 }
 
 /// Stores the answered alarms.
-pub(crate) fn keep_alarms<S: Store>(store: &S, alarms: &AlarmsV1) -> Result<(), StoredDataError> {
+pub(crate) fn keep_alarms<S: Store>(store: &S, alarms: &StoredAlarms) -> Result<(), StoredDataError> {
     Ok(store.put(ALARMS, STATE, &alarms.to_canonical())?)
 }
 
 /// Stores which RED each cause has raised. A *cause* is a reason to stop other than an intent, such as a signal.
-pub(crate) fn keep_causes<S: Store>(store: &S, causes: &CausesV1) -> Result<(), StoredDataError> {
+pub(crate) fn keep_causes<S: Store>(store: &S, causes: &StoredCauses) -> Result<(), StoredDataError> {
     Ok(store.put(ALARMS, CAUSES, &causes.to_canonical())?)
 }
 
 /// Stores changed subjects.
-pub(crate) fn keep_officers<S: Store>(store: &S, officers: &[OfficerV1]) -> Result<(), StoredDataError> {
+pub(crate) fn keep_officers<S: Store>(store: &S, officers: &[EnrolledOfficer]) -> Result<(), StoredDataError> {
     store.write(|view| {
         for officer in officers {
             let key = officer.subject.subject_id.as_str().as_bytes();
@@ -278,7 +278,11 @@ pub(crate) fn keep_officers<S: Store>(store: &S, officers: &[OfficerV1]) -> Resu
 }
 
 /// Stores the position in the journal. Also stores the trust, if it has changed.
-pub(crate) fn keep_known<S: Store>(store: &S, known: &KnownV1, trust: Option<&TrustV1>) -> Result<(), StoredDataError> {
+pub(crate) fn keep_known<S: Store>(
+    store: &S,
+    known: &JournalKnowledge,
+    trust: Option<&StoredTrust>,
+) -> Result<(), StoredDataError> {
     store.write(|view| {
         if let Some(trust) = trust {
             view.put(JOURNAL, TRUST, &trust.to_canonical())?;
@@ -289,7 +293,7 @@ pub(crate) fn keep_known<S: Store>(store: &S, known: &KnownV1, trust: Option<&Tr
 
 /// Marks the store as owned by this sentinel. Also stores `trust`, which is given if the sentinel has fetched it from
 /// the nodes.
-pub(crate) fn own<S: Store>(store: &S, owner: &PublicKey, trust: Option<&TrustV1>) -> Result<(), StoredDataError> {
+pub(crate) fn own<S: Store>(store: &S, owner: &PublicKey, trust: Option<&StoredTrust>) -> Result<(), StoredDataError> {
     store.write(|view| {
         if let Some(trust) = trust {
             view.put(JOURNAL, TRUST, &trust.to_canonical())?;
@@ -379,7 +383,7 @@ mod tests {
     fn changes_of_judgements_share_one_sync() {
         let disk = SimDisk::new();
         let store = disk.open().expect("opens");
-        let judgement = |number: u8| JudgementV1 {
+        let judgement = |number: u8| JudgedIntent {
             intent_digest: IntentDigest(Digest([number; 32])),
             proposer: "agent".parse().expect("a name"),
             frozen_at: 1,
@@ -404,7 +408,8 @@ mod tests {
         let disk = SimDisk::new();
         let store = disk.open().unwrap();
         assert!(stored(&store).unwrap().is_new);
-        let known = KnownV1 { next: 7, latches: LatchNumber(1), watermark: Head::ZERO, chain_from: 0, history: None };
+        let known =
+            JournalKnowledge { next: 7, latches: LatchNumber(1), watermark: Head::ZERO, chain_from: 0, history: None };
         assert!(knows_no_journal(&store));
         keep_known(&store, &known, None).unwrap();
         assert!(!knows_no_journal(&store));

@@ -12,8 +12,8 @@
 
 use futures::future::BoxFuture;
 use redlatch_types::records::{
-    ActionPayload, BuildResult, ChangeApprovalV1, ChangedLinesV1, ContentsV1, FileLinesV1, LandingMethod, RequestedV1,
-    Text,
+    ActionPayload, BuildResult, ChangeApproval, ChangedLines, FileLines, LandingContents, LandingMethod,
+    RequestedLanding, Text,
 };
 use redlatch_types::{Bytes, Digest, Name};
 use redlatch_verifier::evaluate::{Case, Evaluator, NoReport, Report};
@@ -59,42 +59,42 @@ pub(crate) fn stacked(stack: u8, copy: u8, depth: u8) -> Bytes {
 
 /// Lists the commits and changed lines that belong to a request: the stack up to `head`. If the request builds on
 /// another request, `parent` is that request's commit, and the list begins above it.
-pub(crate) fn own_work(head: &Bytes, parent: Option<&Bytes>) -> ContentsV1 {
+pub(crate) fn own_work(head: &Bytes, parent: Option<&Bytes>) -> LandingContents {
     let [.., stack, copy, top] = head.0[..] else { unreachable!("an id has 20 bytes") };
     let bottom = parent.map_or(0, |it| it.0[19] + 1);
     // The list needs two ids for each ancestor: its commit and its tree. Here the commit's id serves as both.
     let ancestors = (bottom..top).rev().flat_map(|it| std::iter::repeat_n(stacked(stack, copy, it), 2)).collect();
     let file = |depth| {
         let path = u32::from_be_bytes([0, 0, stack, depth]);
-        FileLinesV1 { path, added: vec![path], removed: Vec::new() }
+        FileLines { path, added: vec![path], removed: Vec::new() }
     };
-    let lines = ChangedLinesV1 { files: (bottom..=top).map(file).collect() };
-    ContentsV1::new(head.clone(), Some(ancestors)).with_lines(Some(&lines))
+    let lines = ChangedLines { files: (bottom..=top).map(file).collect() };
+    LandingContents::new(head.clone(), Some(ancestors)).with_lines(Some(&lines))
 }
 
 /// The contents that a proposer lists for a landing outside the queue: one commit, which adds one line to a file of its
 /// own. Without that list, persons decide every landing after the first rollback. `None` for any other action.
-pub(crate) fn listed_contents(payload: &ActionPayload) -> Option<Box<ContentsV1>> {
+pub(crate) fn listed_contents(payload: &ActionPayload) -> Option<Box<LandingContents>> {
     let commit = &payload.land()?.new;
     let path = u32::from_be_bytes(*Digest::of(&commit.0).0.first_chunk()?);
-    let lines = ChangedLinesV1 { files: vec![FileLinesV1 { path, added: vec![path], removed: Vec::new() }] };
-    Some(Box::new(ContentsV1::new(commit.clone(), Some(Vec::new())).with_lines(Some(&lines))))
+    let lines = ChangedLines { files: vec![FileLines { path, added: vec![path], removed: Vec::new() }] };
+    Some(Box::new(LandingContents::new(commit.clone(), Some(Vec::new())).with_lines(Some(&lines))))
 }
 
 /// The result of a successful build of `commit` for the request. `change` is the digest of the change.
-pub(crate) fn built(request: &RequestedV1, commit: Bytes, change: Digest) -> BuildResult {
-    let rebased_from_optional = Some(request.head.clone()).filter(|it| *it != commit);
-    let ancestors = Some(Vec::from_iter(rebased_from_optional.clone()));
+pub(crate) fn built(request: &RequestedLanding, commit: Bytes, change: Digest) -> BuildResult {
+    let rebased_from = Some(request.head.clone()).filter(|it| *it != commit);
+    let ancestors = Some(Vec::from_iter(rebased_from.clone()));
     BuildResult::Commit(
         commit.clone(),
-        ContentsV1 { rebased_from_optional, ..ContentsV1::new(commit, ancestors) },
+        LandingContents { rebased_from, ..LandingContents::new(commit, ancestors) },
         change,
     )
 }
 
 /// Applies a request on top of the commit `onto`. An exact request applies only on its own base, and keeps its commit.
 /// For any other request, the two trees are merged byte by byte.
-pub(crate) fn build(request: &RequestedV1, onto: &Bytes) -> BuildResult {
+pub(crate) fn build(request: &RequestedLanding, onto: &Bytes) -> BuildResult {
     let requested = &request.head.0[..];
     let below = &onto.0[..];
     let is_exact = request.method == LandingMethod::Exact;
@@ -125,10 +125,9 @@ impl Evaluator for Builder {
     fn evaluate<'a>(&'a self, case: &'a Case) -> BoxFuture<'a, Result<Report, NoReport>> {
         Box::pin(async move {
             let intent = case.intent();
-            let request = intent.request_optional.as_ref().ok_or("the intent has no request")?;
-            let approval = intent.change_optional.as_deref();
-            let signed_change =
-                approval.map(|(ChangeApprovalV1::Review(it, _) | ChangeApprovalV1::Approved(it, _))| *it);
+            let request = intent.request.as_ref().ok_or("the intent has no request")?;
+            let approval = intent.change.as_deref();
+            let signed_change = approval.map(|(ChangeApproval::Review(it, _) | ChangeApproval::Approved(it, _))| *it);
             for land in intent.payload.land().into_iter().chain(intent.approved_review().map(|it| &it.land)) {
                 match build(request, &land.old) {
                     BuildResult::Commit(id, _, change)

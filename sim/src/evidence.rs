@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use redlatch_types::event::Event;
-use redlatch_types::records::{EvidenceActV1, EvidenceRuleV1, OutcomeKind, SovereignActionIntentV1};
+use redlatch_types::records::{EvidenceAct, EvidenceRequirements, Intent, OutcomeKind};
 use redlatch_types::{IntentDigest, SubjectId};
 
 use crate::journal::Journal;
@@ -14,20 +14,20 @@ use crate::journal::Journal;
 /// The rule, and what has happened under it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Evidence {
-    pub(crate) rule: Option<Box<EvidenceRuleV1>>,
+    pub(crate) rule: Option<Box<EvidenceRequirements>>,
     /// By position: each evidence act with its signer.
-    pub(crate) acts: BTreeMap<u64, (SubjectId, EvidenceActV1)>,
+    pub(crate) acts: BTreeMap<u64, (SubjectId, EvidenceAct)>,
     /// By position: the subject that has lost a tier, other than by a reset.
     pub(crate) demotions: BTreeMap<u64, SubjectId>,
     /// The intents that were frozen under the rule.
-    intents: BTreeMap<IntentDigest, SovereignActionIntentV1>,
+    intents: BTreeMap<IntentDigest, Intent>,
 }
 
 impl Evidence {
     /// Records the next event of the journal.
     pub(crate) fn take(&mut self, position: u64, event: &Event) {
         match event {
-            Event::ConstitutionAmended(it) => self.rule.clone_from(&it.evidence_optional),
+            Event::ConstitutionAmended(it) => self.rule.clone_from(&it.evidence),
             _ if self.rule.is_none() => {}
             Event::Frozen(digest, _, intent, _) => {
                 self.intents.insert(*digest, (**intent).clone());
@@ -35,7 +35,7 @@ impl Evidence {
             Event::Evidence(act, by) => {
                 self.acts.insert(position, (by.subject_id.clone(), (**act).clone()));
             }
-            Event::GrantDemoted(_, it) if it.restorable_tier_optional.is_none() => {
+            Event::GrantDemoted(_, it) if it.restorable_tier.is_none() => {
                 self.demotions.insert(position, it.subject_id.clone());
             }
             _ => {}
@@ -48,7 +48,7 @@ impl Journal {
     /// gets the position of the step, and its error says which evidence is missing.
     pub(crate) fn check_steps_under_rule(
         &self,
-        check: impl Fn(&Journal, &EvidenceRuleV1, u64, &SovereignActionIntentV1) -> Result<(), String>,
+        check: impl Fn(&Journal, &EvidenceRequirements, u64, &Intent) -> Result<(), String>,
     ) -> Result<(), String> {
         let Some(rule) = &self.evidence.rule else {
             return Ok(());
@@ -65,7 +65,7 @@ impl Journal {
     }
 
     /// The intents under the rule whose effects are reported as done at a position in `first..end`.
-    pub(crate) fn done_between(&self, first: u64, end: u64) -> impl Iterator<Item = &SovereignActionIntentV1> {
+    pub(crate) fn done_between(&self, first: u64, end: u64) -> impl Iterator<Item = &Intent> {
         self.reported
             .range(first..end)
             .filter(|(_, it)| it.outcome == OutcomeKind::Done && !it.is_rollback)

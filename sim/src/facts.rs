@@ -3,7 +3,7 @@
 
 use redlatch_promises::facts::fact_of_event;
 use redlatch_types::event::Event;
-use redlatch_types::records::VoteV1;
+use redlatch_types::records::VerifierVote;
 use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, VerifierId};
 
 use crate::history::Fact;
@@ -80,7 +80,7 @@ pub fn counted(leaf: &[u8]) -> Vec<(VerifierId, IntentDigest, Digest)> {
         return Vec::new();
     };
     let open = |vote: &Envelope| {
-        let signed = vote.open::<VoteV1>().ok()?;
+        let signed = vote.open::<VerifierVote>().ok()?;
         let record = signed.record();
         Some((record.verifier_id.clone(), record.intent_digest, vote.digest()))
     };

@@ -12,7 +12,7 @@ use redlatch_base::world;
 use redlatch_gate::relay::{Fence, Forge, PushFailure};
 use redlatch_gate::rules::binding::Move;
 use redlatch_gate::{GateError, Refused, Repository};
-use redlatch_types::records::{RollbackOrderV1, SovereignActionIntentV1, Text};
+use redlatch_types::records::{Intent, RollbackOrder, Text};
 use redlatch_types::{Bytes, Digest, IntentDigest};
 
 use crate::history::AllowedPush;
@@ -120,7 +120,7 @@ impl Forge for SimForge {
         Ok(self.files_of(one) == self.files_of(other))
     }
 
-    fn revert(&self, order: &RollbackOrderV1) -> Result<(), GateError> {
+    fn revert(&self, order: &RollbackOrder) -> Result<(), GateError> {
         let reference = order.resource.git_ref().ok_or(Refused::IntentMismatch)?.reference.clone();
         let head = self.head(&reference)?;
         if self.has_same_files(&head, &order.new.0)? {
@@ -131,7 +131,7 @@ impl Forge for SimForge {
         Ok(())
     }
 
-    async fn objection(&self, _: &SovereignActionIntentV1) -> Result<Option<String>, GateError> {
+    async fn objection(&self, _: &Intent) -> Result<Option<String>, GateError> {
         Ok(None)
     }
 

@@ -4,7 +4,7 @@
 
 use redlatch_journal::Authority;
 use redlatch_types::command::{Authorization, RawCommand};
-use redlatch_types::records::{AgentQuorumDecisionV1, CausalEnvelopeV1, SentinelVerdictV1, VoteVerdict};
+use redlatch_types::records::{CommandHeader, QuorumDecision, SentinelVerdict, VoteVerdict};
 use redlatch_types::{Digest, Envelope};
 
 use crate::organism::{Organism, SENTINEL, VERIFIERS, agent_name};
@@ -40,7 +40,7 @@ impl Forgery {
 pub fn signed_by(organism: &Organism, agent: u64, command: RawCommand) -> RawCommand {
     match command {
         RawCommand::FreezeIntent(envelope, payload) => {
-            let opened = envelope.open::<CausalEnvelopeV1>();
+            let opened = envelope.open::<CommandHeader>();
             let opened = opened.expect("it was signed a moment ago");
             let key = organism.party_key(&agent_name(agent));
             let envelope = Envelope::seal(envelope.scope, &key, opened.record());
@@ -60,8 +60,8 @@ pub fn authorization(
     let intent = honest.intent_digest;
     let Authorization { green, mut votes, mut sheet, decision, .. } = honest.clone();
     let sign_verdict =
-        |by: &str, verdict: &SentinelVerdictV1| Envelope::seal(green.scope, &organism.party_key(by), verdict);
-    let mut verdict = green.open::<SentinelVerdictV1>().ok()?.record().clone();
+        |by: &str, verdict: &SentinelVerdict| Envelope::seal(green.scope, &organism.party_key(by), verdict);
+    let mut verdict = green.open::<SentinelVerdict>().ok()?.record().clone();
     match forgery {
         Forgery::GreenOfAnAgent => {
             let green = sign_verdict(&agent_name(1), &verdict);
@@ -81,7 +81,7 @@ pub fn authorization(
             organism.decision_with_sheet(state, intent, green, votes, sheet)
         }
         Forgery::HiddenVote => {
-            let signed_record = decision.open::<AgentQuorumDecisionV1>().ok()?;
+            let signed_record = decision.open::<QuorumDecision>().ok()?;
             let mut record = signed_record.record().clone();
             record.signed_votes_dissents.pop();
             Some(Authorization { decision: organism.sign_as_quorum(&record), ..honest.clone() })

@@ -26,7 +26,7 @@ use crate::seed::Rng;
 #[derive(Clone, Debug)]
 pub enum Basis {
     /// A person's approval.
-    Approval(HumanApprovalV1),
+    Approval(HumanApproval),
     /// A runner's signed test results, from which a policy decides.
     Receipts(Vec<Envelope>),
     /// Votes of the quorum.
@@ -51,14 +51,14 @@ impl Organism {
         let gate = payload.class().is_external().then(|| subject(GATE));
         let candidate = payload.land().map(LandPayload::candidate_digest);
         let evidence = candidate.map(|it| self.gate_receipt(it).evidence_digest());
-        let proposal = ProposalV1 {
+        let proposal = ActionProposal {
             expected_store_version: current.map_or(0, |it| it.store_version),
-            promotion_target_subject_id_optional: promoted(&payload),
+            promotion_target_subject_id: promoted(&payload),
             applicable_grant_id: proposer.grant,
-            executor_subject_id_optional: gate,
+            executor_subject_id: gate,
             evidence: evidence.into_iter().collect(),
-            contents_optional: listed_contents(&payload),
-            ..ProposalV1::new(
+            contents: listed_contents(&payload),
+            ..ActionProposal::new(
                 Name::new(resource.realm()).expect("the name is valid"),
                 payload,
                 RollbackPlan::FreezeRef,
@@ -81,7 +81,7 @@ impl Organism {
         rng: &mut Rng,
     ) -> RawCommand {
         let request =
-            ChallengeRequestV1 { intent_digest: intent, approver_subject_id: subject(person), nonce: rng.digest() };
+            ChallengeRequest { intent_digest: intent, approver_subject_id: subject(person), nonce: rng.digest() };
         let request = request.to_canonical();
         let (now, key) = (authority.clock.state_time, EventId(rng.digest()));
         let signed_request = self.originate_as(person, ActorKind::Human, now, key, &request);
@@ -89,15 +89,15 @@ impl Organism {
     }
 
     /// The approval of the person who was asked. `None` if the challenge is unknown.
-    pub fn approve(&self, authority: &Authority, challenge: ChallengeId) -> Option<HumanApprovalV1> {
+    pub fn approve(&self, authority: &Authority, challenge: ChallengeId) -> Option<HumanApproval> {
         self.answer(authority, challenge, None)
     }
 
     /// The decline of the person who was asked. `None` if the challenge is unknown.
-    pub fn decline(&self, authority: &Authority, challenge: ChallengeId) -> Option<HumanDeclineV1> {
+    pub fn decline(&self, authority: &Authority, challenge: ChallengeId) -> Option<HumanDecline> {
         let reason = Text::lossy("simulated");
         let assertion = self.answer(authority, challenge, Some(&reason))?;
-        Some(HumanDeclineV1 { assertion, reason })
+        Some(HumanDecline { assertion, reason })
     }
 
     /// The decision on this basis, with the sentinel's GREEN. `None` if the intent is unknown.
@@ -138,7 +138,7 @@ impl Organism {
         authority: &Authority,
         challenge_id: ChallengeId,
         decline_reason: Option<&Text>,
-    ) -> Option<HumanApprovalV1> {
+    ) -> Option<HumanApproval> {
         let governance = authority.governance.as_ref()?;
         let content = authority.challenges.get(&challenge_id)?;
         let person = &content.approver_subject_id;
@@ -163,14 +163,14 @@ impl Organism {
         person: &str,
         challenge_id: ChallengeId,
         value: &Digest,
-    ) -> Option<HumanApprovalV1> {
+    ) -> Option<HumanApproval> {
         // The first authenticator only supplies the credential id. The second one continues the key's stored counter.
         let for_lookup = authenticator(self.seed, person, 0);
         let mut keys = governance.human_keys.iter();
         let (key_id, key) = keys.find(|(_, it)| it.key.credential_id.0 == for_lookup.credential_id())?;
         let mut authenticator = authenticator(self.seed, person, key.counter);
         let assertion = authenticator.assert(WEBAUTHN_RP_ID, WEBAUTHN_ORIGIN, value);
-        Some(HumanApprovalV1 {
+        Some(HumanApproval {
             challenge_id,
             key_id: *key_id,
             user_presence_flags: *assertion.authenticator_data.get(32)?,

@@ -12,9 +12,9 @@ use redlatch_promises::heads::Heads;
 pub use redlatch_promises::steps::IntentStep;
 use redlatch_types::event::{Authorized, Basis, ChainPlace, Event, Origination};
 use redlatch_types::records::{
-    AgentQuorumDecisionV1, AuthorityVariant, CallPayload, CausalEnvelopeV1, CheckV1, ClientIdentityV1, ClockReadingV1,
-    EffectOutcomeV1, GateReceiptV1, Ingress, MissionEventV1, OutcomeKind, ProposalV1, RatificationLabel, RedScope,
-    RosterV1, SentinelVerdictV1, SovereignActionIntentV1, Verdict, VoteV1, VoteVerdict,
+    ActionProposal, AuthorityVariant, CallPayload, CheckRule, ClientIdentity, ClockReading, CommandHeader,
+    EffectOutcome, GateReceipt, Ingress, Intent, MissionEventRecord, OutcomeKind, QuorumDecision, RatificationLabel,
+    RedScope, Roster, SentinelVerdict, Verdict, VerifierVote, VoteVerdict,
 };
 use redlatch_types::{
     AutonomyEpoch, Canonical, Digest, Envelope, FailureDomain, IntentDigest, LatchNumber, MarkerNumber, NodeId,
@@ -197,27 +197,27 @@ pub struct Journal {
     /// Revocations, and the proposals of stopped subjects.
     pub(crate) revocations: Revocations,
     /// Events of missions.
-    pub missions: BTreeMap<u64, MissionEventV1>,
+    pub missions: BTreeMap<u64, MissionEventRecord>,
     /// Numbers that the journal has issued.
     pub issued: BTreeMap<u64, Issued>,
     /// By key of a revoked client: the position of the revocation.
     pub revoked: BTreeMap<PublicKey, u64>,
     /// Subjects at their admission.
-    pub admitted: BTreeMap<u64, ClientIdentityV1>,
+    pub admitted: BTreeMap<u64, ClientIdentity>,
     /// Each new roster. The flag says whether it came with a decision: the activation of an approved change, an
     /// act of the root, or the return of a node.
-    pub rosters: BTreeMap<u64, (RosterV1, bool)>,
+    pub rosters: BTreeMap<u64, (Roster, bool)>,
     /// Each check that a frozen landing needs, with position and intent.
-    pub required_checks: Vec<(u64, SovereignActionIntentV1, CheckV1)>,
+    pub required_checks: Vec<(u64, Intent, CheckRule)>,
     /// Receipts of named checks, each with the digest by which an intent cites it as evidence.
-    pub check_results: BTreeMap<u64, (Digest, GateReceiptV1)>,
+    pub check_results: BTreeMap<u64, (Digest, GateReceipt)>,
     /// Positions of frozen landings that expect versions of the blocks that differ from the constitution's.
     pub stale_landings: Vec<u64>,
     /// The boundary version and the contract version of the last constitution's blocks. `None` without blocks.
     block_versions: Option<(u64, u64)>,
     /// The named checks of the last constitution. Every simulated commit touches every block, so a
     /// landing needs all checks that cover its branch.
-    checks: Vec<CheckV1>,
+    checks: Vec<CheckRule>,
     /// Position of the last activation.
     activated_at: Option<u64>,
 }
@@ -295,7 +295,7 @@ impl Journal {
     }
 
     fn reported(&self, transaction: &TransactionId, outcome: &Envelope) -> Option<ReportedOutcome> {
-        let record = EffectOutcomeV1::from_canonical(&outcome.body.0).ok()?;
+        let record = EffectOutcome::from_canonical(&outcome.body.0).ok()?;
         Some(ReportedOutcome {
             intent: self.transactions.get(transaction).copied()?,
             outcome: record.outcome,
@@ -303,7 +303,7 @@ impl Journal {
         })
     }
 
-    fn enrol(&mut self, roster: &RosterV1) {
+    fn enrol(&mut self, roster: &Roster) {
         for it in &roster.verifiers {
             let role = KeyRole::Verifier(it.verifier_id.clone(), it.failure_domain.clone());
             self.key_roles.insert(it.vote_key, role);
@@ -314,12 +314,12 @@ impl Journal {
 
     /// Records activations, admitted subjects and new rosters.
     fn take_members(&mut self, position: u64, event: &Event) {
-        let mut add_roster = |roster: &RosterV1, is_decided| {
+        let mut add_roster = |roster: &Roster, is_decided| {
             self.rosters.insert(position, (roster.clone(), is_decided));
         };
         match event {
             Event::Activated(..) => self.activated_at = Some(position),
-            Event::SubjectChanged(it) if it.admission_optional.is_some() => {
+            Event::SubjectChanged(it) if it.admission.is_some() => {
                 self.admitted.insert(position, (**it).clone());
             }
             // A decided change of the roster comes directly after the leaf of its activation.
@@ -345,7 +345,8 @@ impl Journal {
                 if intent.payload.land().is_some() && self.block_versions.is_some_and(|it| it != expected) {
                     self.stale_landings.push(position);
                 }
-                let is_required = |check: &&CheckV1| intent.payload.land().is_some_and(|it| check.covers(&it.resource));
+                let is_required =
+                    |check: &&CheckRule| intent.payload.land().is_some_and(|it| check.covers(&it.resource));
                 let required = self.checks.iter().filter(is_required);
                 self.required_checks.extend(required.map(|it| (position, (**intent).clone(), it.clone())));
             }
@@ -353,8 +354,8 @@ impl Journal {
         }
     }
 
-    fn enrol_client(&mut self, position: u64, subject: &ClientIdentityV1) {
-        if subject.revoked_at_optional.is_some() {
+    fn enrol_client(&mut self, position: u64, subject: &ClientIdentity) {
+        if subject.revoked_at.is_some() {
             self.revoked.entry(subject.public_key).or_insert(position);
         }
         let client = KeyRole::Client(subject.subject_id.clone());
@@ -364,12 +365,12 @@ impl Journal {
 
 /// The node that made a clock reading, and the tick after which it made the reading.
 fn clock_reading(signed: &Envelope) -> Option<(NodeId, TickNumber)> {
-    let clock_reading = ClockReadingV1::from_canonical(&signed.body.0).ok()?;
+    let clock_reading = ClockReading::from_canonical(&signed.body.0).ok()?;
     Some((clock_reading.node_id, clock_reading.previous_tick))
 }
 
 /// The move of a ref, if the intent lands a change.
-fn landing(intent: &SovereignActionIntentV1) -> Option<Landing> {
+fn landing(intent: &Intent) -> Option<Landing> {
     let land = intent.payload.land()?;
     let wanted = Move { reference: land.resource.reference.clone(), old: land.old.clone(), new: land.new.clone() };
     Some(Landing { wanted, is_committed: false })
@@ -409,8 +410,8 @@ fn stop_step(event: &Event) -> Option<Stop> {
 }
 
 fn freeze_request(origin: &Origination) -> FreezeRequest {
-    let proposal = ProposalV1::from_canonical(&origin.payload.0);
-    let envelope = origin.envelope.open::<CausalEnvelopeV1>().ok();
+    let proposal = ActionProposal::from_canonical(&origin.payload.0);
+    let envelope = origin.envelope.open::<CommandHeader>().ok();
     let signer_name = envelope.map(|it| it.record().actor_id.clone());
     FreezeRequest {
         named: [origin.subject_id.clone()].into_iter().chain(signer_name).collect(),
@@ -422,7 +423,7 @@ fn freeze_request(origin: &Origination) -> FreezeRequest {
 /// Summarizes a decision. `asked` is the party that had to decide, according to the frozen intent.
 fn decision(authorized: &Authorized, asked: Option<AuthorityVariant>) -> DecisionSeen {
     let quorum = authorized.quorum();
-    let quorum_record = quorum.and_then(|it| it.decision.open::<AgentQuorumDecisionV1>().ok());
+    let quorum_record = quorum.and_then(|it| it.decision.open::<QuorumDecision>().ok());
     let counted = quorum_record.iter().flat_map(|it| &it.record().signed_votes_dissents);
     let sheet = quorum.iter().flat_map(|it| &it.sheet.seals);
     DecisionSeen {
@@ -442,13 +443,13 @@ fn decision(authorized: &Authorized, asked: Option<AuthorityVariant>) -> Decisio
 }
 
 fn green(envelope: &Envelope) -> Option<(PublicKey, IntentDigest, u64)> {
-    let signed = envelope.open::<SentinelVerdictV1>().ok()?;
+    let signed = envelope.open::<SentinelVerdict>().ok()?;
     let record = signed.record();
     (record.verdict == Verdict::Green).then_some((*signed.key(), record.intent_digest, record.issued_at))
 }
 
 fn vote(envelope: &Envelope) -> Option<VoteCast> {
-    let signed = envelope.open::<VoteV1>().ok()?;
+    let signed = envelope.open::<VerifierVote>().ok()?;
     Some(VoteCast {
         key: *signed.key(),
         intent: signed.record().intent_digest,
@@ -463,7 +464,7 @@ pub(crate) mod testing {
 
     use redlatch_types::MissionNumber;
     use redlatch_types::records::{
-        ClosePacketV1, FrozenContractV1, MissionBasis, MissionChange, MissionDisposition, MissionScopeV1,
+        FrozenContract, MissionBasis, MissionChange, MissionDisposition, MissionEnd, MissionScope,
     };
 
     use super::*;
@@ -489,21 +490,21 @@ pub(crate) mod testing {
     }
 
     /// The proposal of a mission with these steps.
-    pub(crate) fn drafted(steps: &[FrozenContractV1]) -> MissionChange {
-        MissionChange::Drafted(Box::new(MissionScopeV1 {
+    pub(crate) fn drafted(steps: &[FrozenContract]) -> MissionChange {
+        MissionChange::Drafted(Box::new(MissionScope {
             scope_digest: Digest::ZERO,
             steps: steps.to_vec(),
             first_agent: "agent".parse().expect("the name is valid"),
             contacts: Vec::new(),
             budget: 0,
             places: Vec::new(),
-            supersedes_optional: None,
+            supersedes: None,
         }))
     }
 
     /// The success of a mission with these proofs.
     pub(crate) fn complete(proofs: Vec<Option<Digest>>) -> MissionChange {
-        MissionChange::Closed(Box::new(ClosePacketV1 {
+        MissionChange::Closed(Box::new(MissionEnd {
             disposition: MissionDisposition::Complete,
             scope_digest: Digest::ZERO,
             proofs,
@@ -516,7 +517,7 @@ pub(crate) mod testing {
             end_number: 1,
             ended_at: 0,
             usage: Default::default(),
-            waived_optional: None,
+            waived: None,
         }))
     }
 
@@ -527,8 +528,12 @@ pub(crate) mod testing {
         for (position, (mission, change)) in (0..).zip(changes) {
             let head = heads.entry(mission).or_default();
             *head += 1;
-            let event =
-                MissionEventV1 { mission: MissionNumber(mission), head: *head, change, basis: MissionBasis::Journal };
+            let event = MissionEventRecord {
+                mission: MissionNumber(mission),
+                head: *head,
+                change,
+                basis: MissionBasis::Journal,
+            };
             history.journal.missions.insert(position, event);
         }
         history

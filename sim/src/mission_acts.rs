@@ -37,7 +37,7 @@ const RECORDS_PERCENT: u64 = 30;
 
 /// The next act for a mission.
 #[derive(Clone, Debug)]
-pub enum MissionAct {
+pub enum ObservedMissionAct {
     /// Propose this command.
     Send(RawCommand),
     /// Freeze this landing, decide it and put it into effect.
@@ -55,16 +55,16 @@ struct Work<'a> {
 impl Organism {
     /// The next act for any mission. `None` if the journal or another party has to act first, or if all
     /// missions have ended. No more than `missions_max` missions are proposed.
-    pub fn next_mission_act(&self, state: &Authority, missions_max: u64, rng: &mut Rng) -> Option<MissionAct> {
+    pub fn next_mission_act(&self, state: &Authority, missions_max: u64, rng: &mut Rng) -> Option<ObservedMissionAct> {
         let all_missions = state.missions.as_ref();
         let unrecorded = all_missions.filter(|it| it.ended() > it.recorded);
         if let Some(missions) = unrecorded
             && rng.percent(RECORDS_PERCENT)
         {
-            let command = MissionCommandV1 {
+            let command = MissionCommand {
                 mission: MissionNumber(0),
                 head: missions.recorded,
-                act: MissionActV1::Record(missions.ended()),
+                act: MissionAct::Record(missions.ended()),
             };
             return Some(self.command(state, (OFFICER, ActorKind::Operator), &command, rng));
         }
@@ -72,11 +72,8 @@ impl Organism {
         let live = all_missions.into_iter().flat_map(|it| &it.live);
         let live: Vec<Work<'_>> = live.map(|(number, mission)| Work { state, number: *number, mission }).collect();
         if live.len() < LIVE && last.0 < missions_max {
-            let command = MissionCommandV1 {
-                mission: last.next(),
-                head: 0,
-                act: MissionActV1::New(Box::new(brief(last.next()))),
-            };
+            let command =
+                MissionCommand { mission: last.next(), head: 0, act: MissionAct::New(Box::new(brief(last.next()))) };
             let agent = first_agent(last.next());
             return Some(self.command(state, (agent.as_str(), ActorKind::Agent), &command, rng));
         }
@@ -88,9 +85,9 @@ impl Organism {
     }
 
     /// The next act before the mission opens.
-    fn prepare(&self, work: Work<'_>, rng: &mut Rng) -> Option<MissionAct> {
+    fn prepare(&self, work: Work<'_>, rng: &mut Rng) -> Option<ObservedMissionAct> {
         if work.mission.readiness.is_none() {
-            let readiness = ReadinessV1 {
+            let readiness = MissionReadiness {
                 tools: vec![Text::lossy("git")],
                 access: Vec::new(),
                 cost: 0,
@@ -98,7 +95,7 @@ impl Organism {
                 consents: Vec::new(),
                 expires_at: work.state.clock.state_time + 60 * MINUTE_MS,
             };
-            return Some(self.act(work, MissionActV1::Ready(readiness), rng));
+            return Some(self.act(work, MissionAct::Ready(readiness), rng));
         }
         // A confirmed mission only waits for the slot.
         if !work.mission.confirmed_by.is_empty() {
@@ -116,13 +113,13 @@ impl Organism {
     }
 
     /// The agent's claim that the runner will find what the current contract expects.
-    fn claim_proof(&self, work: Work<'_>, rng: &mut Rng) -> MissionAct {
-        let claim = ClaimV1 { value: content(), note: LongText::lossy("simulated"), used: vec![name(REPOSITORY)] };
-        self.act(work, MissionActV1::Claim(claim), rng)
+    fn claim_proof(&self, work: Work<'_>, rng: &mut Rng) -> ObservedMissionAct {
+        let claim = StepClaim { value: content(), note: LongText::lossy("simulated"), used: vec![name(REPOSITORY)] };
+        self.act(work, MissionAct::Claim(claim), rng)
     }
 
     /// The next act for the mission that has the slot.
-    fn work(&self, work: Work<'_>, rng: &mut Rng) -> Option<MissionAct> {
+    fn work(&self, work: Work<'_>, rng: &mut Rng) -> Option<ObservedMissionAct> {
         let position = work.mission.path.last()?;
         // The journal advances a proven step or branch by itself.
         if position.proof.is_some() {
@@ -141,7 +138,7 @@ impl Organism {
             _ if position.claim.is_none() => Some(self.claim_proof(work, rng)),
             _ if work.mission.last_branch < BRANCHES => {
                 let branch = branch(work.number, work.mission.last_branch + 1);
-                Some(self.act(work, MissionActV1::Branch(Box::new(branch)), rng))
+                Some(self.act(work, MissionAct::Branch(Box::new(branch)), rng))
             }
             _ => self.read_back(work, contract.digest),
         }
@@ -149,17 +146,17 @@ impl Organism {
 
     /// Completes the mission, or first parks an open branch. Half of the time it tries to complete the
     /// mission despite an open branch, which the journal must refuse.
-    fn finish(&self, work: Work<'_>, rng: &mut Rng) -> MissionAct {
+    fn finish(&self, work: Work<'_>, rng: &mut Rng) -> ObservedMissionAct {
         let open = work.mission.branches.keys().next().copied();
         let act = match open {
-            Some(branch) if rng.percent(50) => MissionActV1::Park(branch),
-            _ => MissionActV1::Complete(Vec::new()),
+            Some(branch) if rng.percent(50) => MissionAct::Park(branch),
+            _ => MissionAct::Complete(Vec::new()),
         };
         self.act(work, act, rng)
     }
 
     /// The next landing for the current step or branch. `None` while an earlier one may still take effect.
-    fn land_for_mission(&self, work: Work<'_>, position: &Position, rng: &mut Rng) -> Option<MissionAct> {
+    fn land_for_mission(&self, work: Work<'_>, position: &Position, rng: &mut Rng) -> Option<ObservedMissionAct> {
         let (state, now) = (work.state, work.state.clock.state_time);
         let earlier_landing = position.landing.and_then(|it| state.intents.get(&it));
         if earlier_landing.is_some_and(|it| now < it.frozen_at + LANDING_TIMEOUT_MS) {
@@ -169,26 +166,26 @@ impl Organism {
         let current = state.resources.get(&ResourceRef::GitRef(resource.clone()).id());
         let agent = agent_number(work.mission.agent.as_str())?;
         let key = EventId(rng.digest());
-        let proposal = ProposalV1 {
+        let proposal = ActionProposal {
             payload: ActionPayload::Land(LandPayload {
                 resource,
                 old: current.and_then(|it| it.head.clone()).unwrap_or_default(),
                 new: Bytes(key.0.0[..20].to_vec()),
             }),
             expected_store_version: current.map_or(0, |it| it.store_version),
-            mission_id_optional: Some(work.number.id()),
+            mission_id: Some(work.number.id()),
             ..self.proposal(agent, now, key)
         };
-        Some(MissionAct::Land(self.propose(agent, now, key, &proposal)))
+        Some(ObservedMissionAct::Land(self.propose(agent, now, key, &proposal)))
     }
 
     /// The runner's evidence that the current contract is fulfilled. The full contract is rebuilt from its digest, by a
     /// search among the contracts that this file generates.
-    fn read_back(&self, work: Work<'_>, contract: Digest) -> Option<MissionAct> {
+    fn read_back(&self, work: Work<'_>, contract: Digest) -> Option<ObservedMissionAct> {
         let branches = (1..=BRANCHES).map(|number| branch(work.number, number).contract);
         let steps = brief(work.number).steps.into_iter();
         let contract = steps.chain(branches).find(|it| it.digest() == contract)?;
-        let readback = ReadbackV1 {
+        let readback = Readback {
             mission: work.number,
             head: work.mission.head,
             scope_digest: work.mission.scope.scope_digest,
@@ -200,31 +197,31 @@ impl Organism {
             read_at_clock: 1,
         };
         let signed = Envelope::seal(self.scope(), &self.party_key(RUNNER), &readback);
-        let reading = MissionReadingV1 {
+        let reading = ContractEvidence {
             mission: work.number,
             head: work.mission.head,
             contract,
             evidence: RunnerEvidence::Readback(signed),
         };
-        Some(MissionAct::Send(RawCommand::VerifyMission(Box::new(reading))))
+        Some(ObservedMissionAct::Send(RawCommand::VerifyMission(Box::new(reading))))
     }
 
     /// The person's answer to the mission's current question.
-    fn answer_mission(&self, work: Work<'_>, decision: MissionDecision) -> Option<MissionAct> {
+    fn answer_mission(&self, work: Work<'_>, decision: MissionDecision) -> Option<ObservedMissionAct> {
         let governance = work.state.governance.as_ref()?;
         let question = work.mission.question(&decision)?;
         let (head, reason) = (work.mission.head, Text::lossy("simulated"));
-        let mut answer = MissionAnswerV1::unsigned(work.number, head, question, decision, reason);
+        let mut answer = MissionAnswer::unsigned(work.number, head, question, decision, reason);
         let value = answer.to_sign(&governance.scope());
         answer.assertion = self.assertion(governance, PERSON, ChallengeId(value), &value)?;
         let command = RawCommand::AnswerMission(Box::new(answer));
-        Some(MissionAct::Send(command))
+        Some(ObservedMissionAct::Send(command))
     }
 
     /// An act of the mission's agent. It sometimes names an outdated head, as an agent would that has lost its
     /// context.
-    fn act(&self, work: Work<'_>, act: MissionActV1, rng: &mut Rng) -> MissionAct {
-        let command = MissionCommandV1 {
+    fn act(&self, work: Work<'_>, act: MissionAct, rng: &mut Rng) -> ObservedMissionAct {
+        let command = MissionCommand {
             mission: work.number,
             head: work.mission.head - u64::from(rng.percent(OLD_HEADS_PERCENT)),
             act,
@@ -238,13 +235,13 @@ impl Organism {
         &self,
         state: &Authority,
         (subject, kind): (&str, ActorKind),
-        command: &MissionCommandV1,
+        command: &MissionCommand,
         rng: &mut Rng,
-    ) -> MissionAct {
+    ) -> ObservedMissionAct {
         let payload = command.to_canonical();
         let (now, key) = (state.clock.state_time, EventId(rng.digest()));
         let signed = self.originate_as(subject, kind, now, key, &payload);
-        MissionAct::Send(RawCommand::Mission(signed, Bytes(payload)))
+        ObservedMissionAct::Send(RawCommand::Mission(signed, Bytes(payload)))
     }
 }
 
@@ -269,9 +266,9 @@ fn name(text: &str) -> Name {
 
 /// The brief of a simulated mission. Its five steps are: a readiness test for a tool, a landing, a readback, a person's
 /// judgement, and a reset step.
-pub(crate) fn brief(mission: MissionNumber) -> BriefV1 {
+pub(crate) fn brief(mission: MissionNumber) -> MissionBrief {
     let reference = reference(mission);
-    BriefV1 {
+    MissionBrief {
         goal: LongText::lossy("simulated"),
         steps: vec![
             contract(StepPhase::Readiness, ProofMethod::Readback, "tool"),
@@ -284,20 +281,20 @@ pub(crate) fn brief(mission: MissionNumber) -> BriefV1 {
         contacts: Vec::new(),
         budget: 0,
         places: vec![name(REPOSITORY)],
-        supersedes_optional: None,
+        supersedes: None,
     }
 }
 
 /// The branch with this number. The second and the third interrupt the first one. The third moves the
 /// mission's ref, so the work starts again after it. The last one blocks nothing.
-fn branch(mission: MissionNumber, number: u64) -> BranchV1 {
+fn branch(mission: MissionNumber, number: u64) -> MissionBranch {
     let reference = reference(mission);
     let (kind, method, target) = match number {
         2 => (BranchKind::Judgement, ProofMethod::Judgement, "question"),
         3 => (BranchKind::ToolGap, ProofMethod::Landing, reference.as_str()),
         _ => (BranchKind::Issue, ProofMethod::Readback, "notes"),
     };
-    BranchV1 {
+    MissionBranch {
         kind,
         is_blocking: number < BRANCHES,
         cause: name(&format!("cause-{number}")),
@@ -306,12 +303,12 @@ fn branch(mission: MissionNumber, number: u64) -> BranchV1 {
     }
 }
 
-pub(crate) fn contract(phase: StepPhase, method: ProofMethod, target: &str) -> ContractV1 {
+pub(crate) fn contract(phase: StepPhase, method: ProofMethod, target: &str) -> Contract {
     let verifiers = match method.needs_runner() {
         true => vec![SubjectId(name(RUNNER))],
         false => Vec::new(),
     };
-    ContractV1 {
+    Contract {
         phase,
         claim: Text::lossy("simulated"),
         method,
@@ -319,8 +316,8 @@ pub(crate) fn contract(phase: StepPhase, method: ProofMethod, target: &str) -> C
         target: Text::lossy(target),
         expected: Text::lossy(method.fixed_result().unwrap_or("as claimed")),
         verifiers,
-        task_optional: None,
-        terms: StepTermsV1::default(),
+        task: None,
+        terms: StepTerms::default(),
     }
 }
 

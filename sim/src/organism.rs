@@ -57,7 +57,7 @@ pub const PERSONS: [&str; 3] = [PERSON, "colleague", "manager"];
 pub struct Organism {
     pub(crate) seed: Seed,
     /// The genesis record.
-    pub genesis: GenesisV1,
+    pub genesis: Genesis,
     /// The genesis record, signed by the offline root.
     pub sealed: Envelope,
     /// The organism epoch in force.
@@ -122,7 +122,7 @@ impl Organism {
         Organism::founded_by(self.seed, founding::on_one_server(self.genesis, &[Allowance::AgentsAlone]))
     }
 
-    fn founded_by(seed: Seed, genesis: GenesisV1) -> Organism {
+    fn founded_by(seed: Seed, genesis: Genesis) -> Organism {
         let sealed = Envelope::seal(genesis.scope(), &seed.key("root"), &genesis);
         let epoch = Arc::new(AtomicU64::new(genesis.scope().organism_epoch));
         Organism { seed, genesis, sealed, epoch }
@@ -162,11 +162,11 @@ impl Organism {
     /// The safety officer's order to stop `scope`. `undo` names the rollback plan if the stop also undoes an
     /// effect.
     pub fn order(&self, scope: RedScope, undo: Option<Digest>, rng: &mut Rng) -> Envelope {
-        let order = RaiseOrderV1 {
+        let order = RaiseOrder {
             order_id: rng.digest(),
             scope,
             verbs: undo.iter().map(|_| NegativeVerb::Rollback).collect(),
-            rollback_candidate_plan_digest_optional: undo,
+            rollback_candidate_plan_digest: undo,
             reason: Text::lossy("simulated"),
         };
         Envelope::seal(self.scope(), &self.seed.key(OFFICER), &order)
@@ -203,7 +203,7 @@ impl Organism {
 
     fn activate_key_command(&self, roster_epoch: RosterEpoch, quorum_key_epoch: KeyEpoch) -> RawCommand {
         let confirm = |(name, _): &(&str, &str)| {
-            let record = KeyConfirmationV1 {
+            let record = KeyConfirmation {
                 verifier_id: parse_name(name),
                 quorum_key_epoch,
                 roster_epoch,
@@ -220,7 +220,7 @@ impl Organism {
     pub fn stale_tick(&self, authority: &Authority) -> RawCommand {
         let clock = &authority.clock;
         let read = |node| {
-            let record = ClockReadingV1 {
+            let record = ClockReading {
                 node_id: NodeId(node),
                 roster_epoch: self.genesis.roster.roster_epoch,
                 previous_tick: TickNumber(clock.tick.0.saturating_sub(1)),
@@ -236,9 +236,9 @@ impl Organism {
     pub fn prove_stop_path(&self, authority: &Authority) -> RawCommand {
         let scope = self.scope();
         let state_time = authority.clock.state_time;
-        let pulse = Envelope::seal(scope, &self.seed.key(SENTINEL), &TestPulseV1 { state_time });
+        let pulse = Envelope::seal(scope, &self.seed.key(SENTINEL), &TestPulse { state_time });
         let pulse_digest = pulse.digest();
-        let heard = PulseHeardV1 { pulse_digest };
+        let heard = PulseHeard { pulse_digest };
         let heard = Envelope::seal(scope, &self.seed.key(ACTUATOR), &heard);
         RawCommand::ProveStopPath(pulse, heard)
     }
@@ -257,7 +257,7 @@ impl Organism {
         key: EventId,
         payload: &[u8],
     ) -> Envelope {
-        let record = CausalEnvelopeV1::new(key, parse_name(name), actor_kind, payload, now, now + 10 * MINUTE_MS);
+        let record = CommandHeader::new(key, parse_name(name), actor_kind, payload, now, now + 10 * MINUTE_MS);
         Envelope::seal(self.scope(), &self.seed.key(name), &record)
     }
 
@@ -267,14 +267,14 @@ impl Organism {
     }
 
     /// A request to freeze a proposal. It adds the contents of a landing.
-    pub fn propose(&self, agent: u64, now: u64, key: EventId, proposal: &ProposalV1) -> RawCommand {
+    pub fn propose(&self, agent: u64, now: u64, key: EventId, proposal: &ActionProposal) -> RawCommand {
         let payload =
-            ProposalV1 { contents_optional: listed_contents(&proposal.payload), ..proposal.clone() }.to_canonical();
+            ActionProposal { contents: listed_contents(&proposal.payload), ..proposal.clone() }.to_canonical();
         RawCommand::FreezeIntent(self.originate(agent, now, key, &payload), Bytes(payload))
     }
 
     /// A proposal to land a new branch.
-    pub fn proposal(&self, agent: u64, now: u64, key: EventId) -> ProposalV1 {
+    pub fn proposal(&self, agent: u64, now: u64, key: EventId) -> ActionProposal {
         let payload = ActionPayload::Land(LandPayload {
             resource: GitRef {
                 repository: parse_name(REPOSITORY),
@@ -283,11 +283,11 @@ impl Organism {
             old: Bytes(Vec::new()),
             new: Bytes(key.0.0[..20].to_vec()),
         });
-        ProposalV1 {
+        ActionProposal {
             applicable_grant_id: Some(self.grant(agent)),
-            executor_subject_id_optional: Some(parse_name(GATE)),
+            executor_subject_id: Some(parse_name(GATE)),
             evidence: vec![digest_of("gate receipt")],
-            ..ProposalV1::new(
+            ..ActionProposal::new(
                 parse_name(REPOSITORY),
                 payload,
                 RollbackPlan::MoveRefBack,
@@ -299,23 +299,23 @@ impl Organism {
 
     /// Withdraws an intent.
     pub fn withdraw(&self, agent: u64, now: u64, key: EventId, intent: IntentDigest) -> RawCommand {
-        let payload = WithdrawalV1 { intent_digest: intent, reason: Text::lossy("simulated") };
+        let payload = Withdrawal { intent_digest: intent, reason: Text::lossy("simulated") };
         let payload = payload.to_canonical();
         RawCommand::Withdraw(self.originate(agent, now, key, &payload), Bytes(payload))
     }
 
     /// The gate's claim, which comes before the effect.
-    pub fn claim(&self, claim: &EffectClaimV1) -> RawCommand {
+    pub fn claim(&self, claim: &EffectClaim) -> RawCommand {
         self.claim_as(GATE, claim)
     }
 
     /// Like `claim`, but signed by `executor`.
-    pub(crate) fn claim_as(&self, executor: &str, claim: &EffectClaimV1) -> RawCommand {
+    pub(crate) fn claim_as(&self, executor: &str, claim: &EffectClaim) -> RawCommand {
         RawCommand::ClaimEffect(Envelope::seal(self.scope(), &self.seed.key(executor), claim))
     }
 
     /// The gate's report that the claimed effect is done, with the head that it observed.
-    pub fn report(&self, claim: &EffectClaimV1, marker: MarkerNumber, head: Bytes) -> RawCommand {
+    pub fn report(&self, claim: &EffectClaim, marker: MarkerNumber, head: Bytes) -> RawCommand {
         self.report_as(GATE, claim, marker, head)
     }
 
@@ -323,19 +323,19 @@ impl Organism {
     pub(crate) fn report_as(
         &self,
         executor: &str,
-        claim: &EffectClaimV1,
+        claim: &EffectClaim,
         marker: MarkerNumber,
         head: Bytes,
     ) -> RawCommand {
         let (scope, gate) = (self.scope(), self.seed.key(executor));
-        let outcome = EffectOutcomeV1 {
+        let outcome = EffectOutcome {
             transaction_id: claim.transaction_id,
             marker,
             claim_digest: Envelope::seal(scope, &gate, claim).digest(),
             outcome: OutcomeKind::Done,
             observed_head: head,
             detail: Text::lossy("simulated"),
-            result_optional: None,
+            result: None,
         };
         RawCommand::ReportOutcome(Envelope::seal(scope, &gate, &outcome))
     }
@@ -347,24 +347,24 @@ impl Organism {
         latch: LatchNumber,
         nonce: Digest,
         key: Digest,
-    ) -> Option<SafetyActionIntentV1> {
+    ) -> Option<SafetyActionIntent> {
         let governance = authority.governance.as_ref()?;
         let latch = authority.latches.get(&latch)?;
         let previous = latch.attempt.as_ref().map(|it| &it.intent);
         let rebase = Rebase {
             attempt_sequence: previous.map_or(1, |it| it.attempt_sequence + 1),
-            rebased_from: previous.map(SafetyActionIntentV1::digest),
+            rebased_from: previous.map(SafetyActionIntent::digest),
             expected_autonomy_epoch: governance.epoch.autonomy_epoch,
             attempt_idempotency_key: key,
             nonce,
         };
         let pin = governance.roster.actuator.pin_digest();
-        Some(SafetyActionIntentV1::derive(&latch.receipt, pin, rebase))
+        Some(SafetyActionIntent::derive(&latch.receipt, pin, rebase))
     }
 
     /// The command by which the actuator prepares a stop, signed with the key of `by`.
-    pub fn prepare_stop(&self, attempt: &SafetyActionIntentV1, by: &str) -> RawCommand {
-        let capability = SafetyCapabilityV1::of(attempt);
+    pub fn prepare_stop(&self, attempt: &SafetyActionIntent, by: &str) -> RawCommand {
+        let capability = SafetyCapability::of(attempt);
         let (scope, key) = (self.scope(), self.seed.key(by));
         RawCommand::PrepareSafety(Envelope::seal(scope, &key, &capability))
     }
@@ -372,7 +372,7 @@ impl Organism {
     /// The sentinel's acknowledgement that a stop is complete. `None` if the latch does not exist.
     pub fn acknowledge_stop(&self, authority: &Authority, latch: LatchNumber) -> Option<RawCommand> {
         let key = self.seed.key(SENTINEL);
-        let ack = OutboxAckV1 {
+        let ack = OutboxAck {
             latch,
             outbox_epoch: authority.latches.get(&latch)?.receipt.sentinel_outbox_epoch,
             sentinel_key: key.public_key(),
@@ -385,7 +385,7 @@ impl Organism {
     pub fn unreadable_red(&self) -> Envelope {
         let (scope, key) = (self.scope(), self.seed.key(SENTINEL));
         let body = Bytes(vec![0xa1, 0x01, 0x02]);
-        let content = sign::preimage(SentinelRedOutboxV1::TYPE, &scope, &Digest::of(&body.0));
+        let content = sign::preimage(RedRecord::TYPE, &scope, &Digest::of(&body.0));
         Envelope { scope, key: key.public_key(), signature: key.sign(&content), body }
     }
 
@@ -393,7 +393,7 @@ impl Organism {
         let name = agent_name(agent);
         let mut grants = self.genesis.grants.iter();
         let grant = grants.find(|grant| grant.subject_id.as_str() == name);
-        grant.map(AutonomyGrantV1::id).expect("the genesis grants every agent")
+        grant.map(AutonomyGrant::id).expect("the genesis grants every agent")
     }
 
     /// An honest authorization by GREEN and three votes. `None` if the intent is unknown or the quorum has no
@@ -425,12 +425,12 @@ impl Organism {
         votes: Vec<Envelope>,
     ) -> Option<Authorization> {
         let seal_line = |vote: &Envelope| {
-            let verifier_id = vote.open::<VoteV1>().ok()?.record().verifier_id.clone();
+            let verifier_id = vote.open::<VerifierVote>().ok()?.record().verifier_id.clone();
             let seal = vote.digest();
             Some(SealLine { verifier_id, seal })
         };
         let seals: Option<Vec<SealLine>> = votes.iter().map(seal_line).collect();
-        let mut sheet = SealSheetV1 { intent_digest: intent, seals: seals? };
+        let mut sheet = SealList { intent_digest: intent, seals: seals? };
         sheet.seals.sort();
         self.decision_with_sheet(authority, intent, green, votes, sheet)
     }
@@ -442,7 +442,7 @@ impl Organism {
         intent: IntentDigest,
         green: Envelope,
         votes: Vec<Envelope>,
-        sheet: SealSheetV1,
+        sheet: SealList,
     ) -> Option<Authorization> {
         let governance = authority.governance.as_ref()?;
         let frozen = &authority.intents.get(&intent)?.intent;
@@ -451,7 +451,7 @@ impl Organism {
     }
 
     /// Signs a decision with the quorum's key.
-    pub fn sign_as_quorum(&self, decision: &AgentQuorumDecisionV1) -> Envelope {
+    pub fn sign_as_quorum(&self, decision: &QuorumDecision) -> Envelope {
         Envelope::seal(self.scope(), &self.seed.key("group"), decision)
     }
 
@@ -464,7 +464,7 @@ impl Organism {
         verdict: VoteVerdict,
     ) -> Option<Envelope> {
         let governance = authority.governance.as_ref()?;
-        let vote = VoteV1 {
+        let vote = VerifierVote {
             intent_digest: intent,
             verifier_id: parse_name(name),
             verdict,
@@ -491,7 +491,7 @@ pub(crate) fn authenticator(seed: Seed, person: &str, counter: u32) -> SoftAuthe
     SoftAuthenticator::ed_dsa(secret, secret[..16].to_vec(), counter)
 }
 
-fn person_key(seed: Seed, person: &str, created_at: u64) -> HumanKeyV1 {
+fn person_key(seed: Seed, person: &str, created_at: u64) -> EnrolledKey {
     let enrolled = authenticator(seed, person, 0).enrolled(parse_name(person), created_at);
     enrolled.expect("an Ed25519 key is valid")
 }
@@ -506,8 +506,8 @@ pub(crate) fn roster_node(seed: Seed, node: u64) -> RosterNode {
         log_key: key("log"),
         cosigner_key: key("cosigner"),
         record_key: key("record"),
-        admission_optional: None,
-        joining_optional: None,
+        admission: None,
+        joining: None,
     }
 }
 
@@ -524,18 +524,12 @@ fn verifier(seed: Seed, (name, domain): &(&str, &str), identifier: u16) -> Roste
         witness_key: seed.key(&format!("{name} witness")).public_key(),
         builds_digest: digest_of("builds"),
         policy_digest: digest_of("policy"),
-        admission_optional: None,
+        admission: None,
     }
 }
 
-fn green(
-    governance: &Governance,
-    intent: &SovereignActionIntentV1,
-    digest: IntentDigest,
-    now: u64,
-    rng: &mut Rng,
-) -> SentinelVerdictV1 {
-    SentinelVerdictV1 {
+fn green(governance: &Governance, intent: &Intent, digest: IntentDigest, now: u64, rng: &mut Rng) -> SentinelVerdict {
+    SentinelVerdict {
         verdict_id: rng.digest(),
         sentinel_identity_key_binary_policy_digest: governance.roster.sentinel.pin_digest(),
         metric_evidence_rollback_digest: intent.metric_evidence_rollout_rollback_digest,
@@ -546,25 +540,25 @@ fn green(
         constitution_epoch: governance.constitution.constitution_epoch,
         autonomy_epoch: governance.epoch.autonomy_epoch,
         risk_scope_digest: intent.risk_scope_digest,
-        candidate_digest_optional: intent.candidate_digest_optional,
+        candidate_digest: intent.candidate_digest,
         nonce: rng.digest(),
         issued_at: now,
         expires_at: now + 5 * MINUTE_MS,
-        reason_optional: None,
+        reason: None,
     }
 }
 
 /// The unsigned record of the quorum's decision on these votes. The first three approving verifiers are its signers.
 fn decision(
     governance: &Governance,
-    intent: &SovereignActionIntentV1,
+    intent: &Intent,
     digest: IntentDigest,
     green: &Envelope,
     votes: &[Envelope],
-    sheet: &SealSheetV1,
-) -> Option<AgentQuorumDecisionV1> {
+    sheet: &SealList,
+) -> Option<QuorumDecision> {
     let count_vote = |vote: &Envelope| {
-        let opened_vote = vote.open::<VoteV1>().ok()?;
+        let opened_vote = vote.open::<VerifierVote>().ok()?;
         let content = opened_vote.record();
         let verifier = governance.roster.verifier(&content.verifier_id)?;
         Some(CountedVote {
@@ -581,10 +575,10 @@ fn decision(
     let approvals = counted.iter().filter(|it| it.verdict == VoteVerdict::Approve);
     let signers = approvals.map(|it| it.verifier_id.clone()).take(3);
     let signers = signers.collect();
-    let verdict = SentinelVerdictV1::from_canonical(&green.body.0).ok()?;
-    Some(AgentQuorumDecisionV1 {
+    let verdict = SentinelVerdict::from_canonical(&green.body.0).ok()?;
+    Some(QuorumDecision {
         binding: CommonBindingSet::of(intent, digest),
-        executor_subject_id: intent.executor_subject_id_optional.clone()?,
+        executor_subject_id: intent.executor_subject_id.clone()?,
         four_verifier_principals: VERIFIERS.iter().map(|(name, _)| parse_name(name)).collect(),
         unopened_seals: sheet.unopened(&counted),
         signed_votes_dissents: counted,

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_promises::facts::involved_subjects;
 use redlatch_types::event::{Basis, Event};
-use redlatch_types::records::{ActionClass, HumanKeyV1, Owned, OwnerRule, Owners, ResourceRef};
+use redlatch_types::records::{ActionClass, EnrolledKey, Owned, OwnerRule, Owners, ResourceRef};
 use redlatch_types::{HumanKeyId, IntentDigest, Name, SubjectId};
 
 /// The end of an intent that persons had to decide.
@@ -36,7 +36,7 @@ pub struct Ending {
 pub struct Persons {
     /// The number of approvals that the constitution requires.
     required: u64,
-    keys: BTreeMap<HumanKeyId, HumanKeyV1>,
+    keys: BTreeMap<HumanKeyId, EnrolledKey>,
     scopes: BTreeMap<SubjectId, Vec<Name>>,
     owner_rules: Vec<OwnerRule>,
     /// By intent: its action, its resource and the subjects that it names.
@@ -112,7 +112,7 @@ impl Persons {
             return BTreeSet::new();
         };
         let usable = self.keys.values().filter(|key| {
-            key.revoked_at_optional.is_none() && key.scopes.contains(action) && !involved.contains(&key.subject_id)
+            key.revoked_at.is_none() && key.scopes.contains(action) && !involved.contains(&key.subject_id)
         });
         let is_in_scope = |person: &SubjectId| {
             let mut scopes = self.scopes.get(person).into_iter().flatten();

@@ -3,7 +3,7 @@
 //! here is a named test, not the git gate.
 
 use redlatch_types::records::{
-    ActionClass, GateFindingsV1, GateReceiptV1, GateVerdict, PolicyClauseV1, ResourceScope, RiskClass, Text,
+    ActionClass, GateFindings, GateReceipt, GateVerdict, PolicyClause, ResourceScope, RiskClass, Text,
 };
 use redlatch_types::{Digest, Envelope, Name};
 
@@ -18,8 +18,8 @@ pub const RUNNER: &str = "runner";
 
 impl Organism {
     /// The clause of the constitution for routine changes.
-    pub fn routine_clause(&self) -> PolicyClauseV1 {
-        PolicyClauseV1 {
+    pub fn routine_clause(&self) -> PolicyClause {
+        PolicyClause {
             clause_id: name("routine"),
             action_classes: vec![ActionClass::Land],
             risk_domains: vec![RiskClass::Low],
@@ -38,7 +38,7 @@ impl Organism {
     }
 
     /// Like [`Organism::gate_receipt`], after `change` has altered the receipt.
-    pub fn changed_gate_receipt(&self, candidate: Digest, change: impl FnOnce(&mut GateReceiptV1)) -> Envelope {
+    pub fn changed_gate_receipt(&self, candidate: Digest, change: impl FnOnce(&mut GateReceipt)) -> Envelope {
         let mut receipt = passed_receipt(candidate);
         change(&mut receipt);
         Envelope::seal(self.scope(), &self.party_key(RUNNER), &receipt)
@@ -46,22 +46,22 @@ impl Organism {
 }
 
 /// An unsigned receipt that a candidate has passed `make test`.
-pub(crate) fn passed_receipt(candidate: Digest) -> GateReceiptV1 {
-    GateReceiptV1 {
+pub(crate) fn passed_receipt(candidate: Digest) -> GateReceipt {
+    GateReceipt {
         gate_id: name(GATE),
         spec_version: Text::lossy("1"),
         harness_fixture_digest: Digest::of(b"harness"),
         environment_digest: Digest::of(b"environment"),
         command: Text::lossy("make test"),
-        verdict_and_findings: GateFindingsV1 {
+        verdict_and_findings: GateFindings {
             verdict: GateVerdict::Passed,
-            exit_code_optional: Some(0),
+            exit_code: Some(0),
             started_at_clock: 1,
             ended_at_clock: 2,
             log_digest: Digest::of(b"log"),
             log_bytes: 3,
             findings: Vec::new(),
-            metric_optional: None,
+            metric: None,
         },
         provider_key_version: 1,
         receipt_id: Digest::of_parts(&[b"receipt", &candidate.0]),
@@ -69,7 +69,7 @@ pub(crate) fn passed_receipt(candidate: Digest) -> GateReceiptV1 {
         artifact_digests: Vec::new(),
         generated_at_clock: 3,
         evidence_refs: Vec::new(),
-        check_optional: None,
+        check: None,
     }
 }
 

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 
 use redlatch_actuator::Hold;
 use redlatch_ballot::Row;
-use redlatch_ballot::messages::SigningCommitmentsV1;
-use redlatch_ballot::records::BallotRecordV1;
-use redlatch_ballot::witness::WitnessRecordV1;
+use redlatch_ballot::messages::SigningCommitments;
+use redlatch_ballot::records::BallotRecord;
+use redlatch_ballot::witness::WitnessRecord;
 use redlatch_base::key_value::{Pair, Reader, Store, StoreError, Table, Writer};
 use redlatch_service::store::SimStore;
 use redlatch_types::checkpoint::Checkpoint;
@@ -50,7 +50,7 @@ impl RecordedStore {
     }
 
     /// Records a stored ballot in the trace and in the history.
-    fn record(&self, ballot: &BallotRecordV1) {
+    fn record(&self, ballot: &BallotRecord) {
         let verifier: VerifierId = self.who.parse().expect("the name is valid");
         let seen = summarize(ballot);
         let short = &ballot.intent_digest.to_string()[..12];
@@ -67,11 +67,11 @@ impl RecordedStore {
 }
 
 /// What the invariants need of a ballot.
-fn summarize(ballot: &BallotRecordV1) -> BallotSeen {
+fn summarize(ballot: &BallotRecord) -> BallotSeen {
     let mut nonces = Vec::new();
     for issue in &ballot.issues {
         // Commitments without a valid signature of the verifier are not its own.
-        let Ok(signed) = issue.commitments.open::<SigningCommitmentsV1>() else {
+        let Ok(signed) = issue.commitments.open::<SigningCommitments>() else {
             continue;
         };
         let record = signed.record();
@@ -116,14 +116,14 @@ impl Store for RecordedStore {
 /// Wraps one transaction, and collects the ballots, heads and HOLD state that the transaction writes.
 struct Recording<'a> {
     view: &'a mut dyn Writer,
-    ballots: &'a mut Vec<BallotRecordV1>,
+    ballots: &'a mut Vec<BallotRecord>,
     heads: &'a mut Vec<Checkpoint>,
     held: &'a mut Option<Vec<u8>>,
 }
 
 /// The head in a witness's record.
 fn head_in(value: &[u8]) -> Option<Checkpoint> {
-    let record = WitnessRecordV1::from_canonical(value).ok()?;
+    let record = WitnessRecord::from_canonical(value).ok()?;
     let note = Note::parse(str::from_utf8(&record.last.0).ok()?).ok()?;
     Checkpoint::parse(note.text()).ok()
 }
@@ -142,7 +142,7 @@ impl Writer for Recording<'_> {
     fn put(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
         self.view.put(table, key, value)?;
         if table == SIGNER && key.first() == Some(&Row::BALLOTS) {
-            self.ballots.extend(BallotRecordV1::from_canonical(value).ok());
+            self.ballots.extend(BallotRecord::from_canonical(value).ok());
         }
         if (table, key) == HOLD {
             *self.held = Some(value.to_vec());

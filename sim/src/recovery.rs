@@ -7,7 +7,7 @@
 //! ```
 
 use redlatch_journal::{Authority, State};
-use redlatch_types::records::{JournalHeadV1, RecoveryV1, RootActV1, RosterV1, Text};
+use redlatch_types::records::{JournalHead, JournalRecovery, RootAct, Roster, Text};
 use redlatch_types::{Digest, Envelope, NotCanonical, RosterEpoch, Scope};
 
 use crate::history::History;
@@ -20,7 +20,7 @@ pub struct Findings {
     /// The last known state. The act takes the revoked subjects and the sentinel's last RED from it.
     pub state: Authority,
     /// The last signed head. `None` if no head was signed.
-    pub last_head: Option<JournalHeadV1>,
+    pub last_head: Option<JournalHead>,
     /// The servers that replace lost parties.
     pub new_servers: Vec<Server>,
 }
@@ -31,7 +31,7 @@ impl Findings {
         let last_head = history.heads.last_key_value().and_then(|(size, roots)| {
             let (root, _) = roots.first_key_value()?;
             let (size, root) = (*size, *root);
-            Some(JournalHeadV1 { size, root })
+            Some(JournalHead { size, root })
         });
         Findings { state, last_head, new_servers: Vec::new() }
     }
@@ -41,7 +41,7 @@ impl Findings {
 #[derive(Clone, Copy, Debug)]
 pub struct Draft {
     /// The leaves that the next history keeps.
-    pub kept: JournalHeadV1,
+    pub kept: JournalHead,
     /// A number that the lost journal has never reached. In the next history, all numbering continues above it.
     pub last_number: u64,
 }
@@ -65,10 +65,10 @@ impl Organism {
         let Draft { kept, last_number } = draft;
         let governance = state.authority.governance.as_ref()?;
         let known_subjects = findings.state.governance.iter().flat_map(|it| &it.subjects);
-        let revoked = known_subjects.filter(|(_, it)| it.revoked_at_optional.is_some());
+        let revoked = known_subjects.filter(|(_, it)| it.revoked_at.is_some());
         let outbox = &findings.state.outbox;
         let last_head = findings.last_head.filter(|it| it.size > kept.size);
-        let recovery = RecoveryV1 {
+        let recovery = JournalRecovery {
             history: governance.history + 1,
             kept,
             last_seen: last_head.unwrap_or(kept),
@@ -80,17 +80,17 @@ impl Organism {
             subjects: revoked.map(|(_, it)| it.clone()).collect(),
             revoked_keys: Vec::new(),
         };
-        let mut act = RootActV1 {
+        let mut act = RootAct {
             number: last_number + 1,
             previous_kernel_digest: governance.kernel.digest(),
             kernel: governance.kernel.clone(),
-            roster: RosterV1 { roster_epoch: RosterEpoch(last_number).next(), ..governance.roster.clone() },
-            old_outbox_root_optional: None,
+            roster: Roster { roster_epoch: RosterEpoch(last_number).next(), ..governance.roster.clone() },
+            old_outbox_root: None,
             reason: Text::lossy("the nodes are lost"),
-            persons_optional: None,
+            persons: None,
             added_builds: Vec::new(),
             added_policies: Vec::new(),
-            recovery_optional: Some(recovery),
+            recovery: Some(recovery),
         };
         self.seat_servers(&mut act, kept, &findings.new_servers);
         let scope = Scope { organism_epoch: last_number, ..self.genesis.scope() };

@@ -16,7 +16,7 @@ use redlatch_gate::rules::settle::Pusher;
 use redlatch_gate::state::PusherId;
 use redlatch_gate::{GateError, PendingWork, Refused, Repository};
 use redlatch_types::IntentDigest;
-use redlatch_types::records::{RollbackOrderV1, Text};
+use redlatch_types::records::{RollbackOrder, Text};
 
 use crate::forge::ForgeState;
 use crate::history::RefMove;
@@ -137,7 +137,7 @@ impl Repository for Remote {
         Ok(inner.heads.get(reference).cloned().unwrap_or_default())
     }
 
-    fn swap(&self, order: &RollbackOrderV1) -> Result<(), GateError> {
+    fn swap(&self, order: &RollbackOrder) -> Result<(), GateError> {
         let git = order.resource.git_ref().ok_or(Refused::IntentMismatch)?;
         let back = Move { reference: git.reference.clone(), old: order.new.clone(), new: order.old.clone() };
         self.move_ref(&back, order.intent_digest, true);

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_journal::State;
 use redlatch_types::event::Event;
-use redlatch_types::records::{JournalHeadV1, RootActV1, RosterV1, Text};
+use redlatch_types::records::{JournalHead, RootAct, Roster, Text};
 use redlatch_types::{Digest, Envelope, OutboxEpoch, PublicKey, SigningKey};
 
 use crate::organism::{ACTUATOR, Organism, SENTINEL};
@@ -43,19 +43,19 @@ impl Server {
 
 impl Organism {
     /// The act that puts these servers into the roster of a running journal. `None` before the genesis.
-    pub fn replacing_act(&self, state: &State, servers: &[Server]) -> Option<RootActV1> {
+    pub fn replacing_act(&self, state: &State, servers: &[Server]) -> Option<RootAct> {
         let governance = state.authority.governance.as_ref()?;
-        let mut act = RootActV1 {
+        let mut act = RootAct {
             number: governance.root_acts + 1,
             previous_kernel_digest: governance.kernel.digest(),
             kernel: governance.kernel.clone(),
-            roster: RosterV1 { roster_epoch: governance.roster.roster_epoch.next(), ..governance.roster.clone() },
-            old_outbox_root_optional: None,
+            roster: Roster { roster_epoch: governance.roster.roster_epoch.next(), ..governance.roster.clone() },
+            old_outbox_root: None,
             reason: Text::lossy("servers are lost"),
-            persons_optional: None,
+            persons: None,
             added_builds: Vec::new(),
             added_policies: Vec::new(),
-            recovery_optional: None,
+            recovery: None,
         };
         self.seat_servers(&mut act, state.kept(), servers);
         Some(act)
@@ -63,14 +63,14 @@ impl Organism {
 
     /// Puts the keys of these servers into an act's roster and kernel, and adds the statement. `kept` is the last
     /// journal head that the act keeps. The new servers get no admissions, because the simulated world has no TLS.
-    pub(crate) fn seat_servers(&self, act: &mut RootActV1, kept: JournalHeadV1, servers: &[Server]) {
+    pub(crate) fn seat_servers(&self, act: &mut RootAct, kept: JournalHead, servers: &[Server]) {
         let before = act.roster.clone();
         for server in servers {
             let key = server.key(self).public_key();
             if server.party == SENTINEL {
                 act.roster.sentinel.key = key;
-                act.old_outbox_root_optional = Some(Digest::ZERO);
-                if let Some(recovery) = &mut act.recovery_optional {
+                act.old_outbox_root = Some(Digest::ZERO);
+                if let Some(recovery) = &mut act.recovery {
                     recovery.outbox_epoch = OutboxEpoch(0);
                     recovery.outbox_root = Digest::ZERO;
                 }
@@ -110,7 +110,7 @@ pub(crate) struct Replacements {
     /// The positions at which a new key of the quorum was activated.
     pub(crate) ceremonies: BTreeSet<u64>,
     /// The last roster.
-    pub(crate) roster: Option<RosterV1>,
+    pub(crate) roster: Option<Roster>,
 }
 
 impl Replacements {
@@ -128,8 +128,8 @@ impl Replacements {
     }
 }
 
-fn replaced(before: &RosterV1, act: &RootActV1) -> Replaced {
-    let keys = |roster: &RosterV1| -> BTreeSet<PublicKey> {
+fn replaced(before: &Roster, act: &RootAct) -> Replaced {
+    let keys = |roster: &Roster| -> BTreeSet<PublicKey> {
         let verifiers = roster.verifiers.iter().flat_map(|it| [it.vote_key, it.witness_key]);
         verifiers.chain([roster.sentinel.key, roster.actuator.key]).collect()
     };

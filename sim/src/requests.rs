@@ -9,9 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::event::{Event, Origination};
 use redlatch_types::records::{
-    ActionClass, ActionPayload, ActorKind, ChangeConfirmationV1, ChangedLinesV1, GitRef, GrantPayload,
-    LandingRequestV1, OutcomeKind, QueueChange, RedScope, RequestEnd, RequestEndV1, SovereignActionIntentV1,
-    SubjectPayload,
+    ActionClass, ActionPayload, ActorKind, ChangeConfirmation, ChangedLines, EndedRequest, GitRef, GrantPayload,
+    Intent, LandingRequest, OutcomeKind, QueueChange, RedScope, RequestEnd, SubjectPayload,
 };
 use redlatch_types::{AutonomyEpoch, Bytes, Digest, IntentDigest, PublicKey, SubjectId, TransactionId};
 
@@ -21,7 +20,7 @@ pub struct Request {
     /// Its agent.
     pub agent: SubjectId,
     /// What the agent has signed.
-    pub record: LandingRequestV1,
+    pub record: LandingRequest,
     /// Position of its first leaf.
     pub requested_at: u64,
     /// The subjects that have built it, or have frozen an intent for it.
@@ -33,20 +32,20 @@ pub struct Request {
     /// Position of the first RED in its scope while it was open.
     pub stopped_at: Option<u64>,
     /// Its end, with the position.
-    pub end: Option<(u64, RequestEndV1)>,
+    pub end: Option<(u64, EndedRequest)>,
     /// The request on which it builds.
     pub parent: Option<Digest>,
     /// The lines that it changes, without those of its parent, as the gate has listed them.
-    pub lines: Option<ChangedLinesV1>,
+    pub lines: Option<ChangedLines>,
     /// Its intents and reviews.
-    pub intents: BTreeMap<IntentDigest, Intent>,
+    pub intents: BTreeMap<IntentDigest, RequestIntent>,
 }
 
 /// An intent or a review of a request.
 #[derive(Clone, Debug)]
-pub struct Intent {
+pub struct RequestIntent {
     /// The frozen record.
-    pub record: SovereignActionIntentV1,
+    pub record: Intent,
     /// Whether its base was the head at the freeze. For a review, the head at the build counts too.
     pub has_landed_base: bool,
     /// The keys that confirm this intent in its decision. `None` while it is undecided.
@@ -100,7 +99,7 @@ impl Request {
             RedScope::Repository(it) => *it == self.record.land.resource.repository,
             RedScope::ActionClass(it) => *it == ActionClass::Land,
             RedScope::Subject(it) => *it == self.agent || *it == self.record.executor_subject_id,
-            RedScope::Mission(it) => Some(it) == self.record.mission_id_optional.as_ref(),
+            RedScope::Mission(it) => Some(it) == self.record.mission_id.as_ref(),
             RedScope::Intent(it) => self.intents.get(it).is_some_and(|it| !it.is_dropped),
         }
     }
@@ -146,12 +145,12 @@ impl Requests {
         match event {
             Event::Queue(it, origin) => self.change(position, it.request_id, &it.change, origin.as_deref())?,
             Event::Frozen(digest, _, record, Some(origin)) => {
-                let request = self.by_id.get_mut(&record.request_optional.as_ref()?.request_id)?;
+                let request = self.by_id.get_mut(&record.request.as_ref()?.request_id)?;
                 let land = record.payload.land()?;
                 let has_landed_base = land.old == self.heads.get(&land.resource).cloned().unwrap_or_default()
                     || record.is_review() && request.has_landed_base && request.base.as_ref() == Some(&land.old);
                 let record = (**record).clone();
-                let intent = Intent {
+                let intent = RequestIntent {
                     record,
                     has_landed_base,
                     confirmers: None,
@@ -164,7 +163,7 @@ impl Requests {
             }
             Event::Authorized(it) => {
                 let digest = it.decision.binding.intent_digest;
-                let signed = it.confirmations.iter().filter_map(|it| it.open::<ChangeConfirmationV1>().ok());
+                let signed = it.confirmations.iter().filter_map(|it| it.open::<ChangeConfirmation>().ok());
                 let keys = signed.filter(|it| it.record().intent_digest == digest).map(|it| *it.key());
                 self.intent(&digest)?.confirmers = Some(keys.collect());
             }
@@ -178,7 +177,7 @@ impl Requests {
             }
             // The next two events change nothing here, but count as progress of a request.
             Event::Committed(it) if self.intent(&it.intent_digest).is_some() => {}
-            Event::CheckRequested(job, _) if job.requested_optional.is_some() => {}
+            Event::CheckRequested(job, _) if job.requested.is_some() => {}
             _ => return None,
         }
         Some(())
@@ -218,7 +217,7 @@ impl Requests {
         Some(())
     }
 
-    fn intent(&mut self, digest: &IntentDigest) -> Option<&mut Intent> {
+    fn intent(&mut self, digest: &IntentDigest) -> Option<&mut RequestIntent> {
         self.by_id.values_mut().find_map(|it| it.intents.get_mut(digest))
     }
 }

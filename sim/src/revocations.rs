@@ -5,9 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::event::Event;
 use redlatch_types::limits::STOP_LEVEL;
-use redlatch_types::records::{
-    ActionPayload, ActorKind, ClientIdentityV1, KeyPayload, RedScope, SovereignActionIntentV1, SubjectPayload,
-};
+use redlatch_types::records::{ActionPayload, ActorKind, ClientIdentity, Intent, KeyPayload, RedScope, SubjectPayload};
 use redlatch_types::{GroundNumber, HumanKeyId, IntentDigest, SubjectId};
 
 /// What a revocation ends.
@@ -21,7 +19,7 @@ enum Revoked {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Revocations {
     level: u64,
-    subjects: BTreeMap<SubjectId, ClientIdentityV1>,
+    subjects: BTreeMap<SubjectId, ClientIdentity>,
     grounds: BTreeMap<GroundNumber, Vec<RedScope>>,
     /// The latest intent of each proposed revocation that is not in force yet.
     waiting: BTreeMap<Revoked, IntentDigest>,
@@ -48,11 +46,11 @@ impl Revocations {
             Event::GroundsReset(reset) => self.grounds.retain(|it, _| !reset.contains(it)),
             Event::SubjectChanged(subject) => {
                 self.subjects.insert(subject.subject_id.clone(), (**subject).clone());
-                if subject.revoked_at_optional.is_some() {
+                if subject.revoked_at.is_some() {
                     self.end(&Revoked::Subject(subject.subject_id.clone()));
                 }
             }
-            Event::HumanKeyChanged(key) if key.revoked_at_optional.is_some() => self.end(&Revoked::Key(key.id())),
+            Event::HumanKeyChanged(key) if key.revoked_at.is_some() => self.end(&Revoked::Key(key.id())),
             Event::Voided(intent, _) => self.voided.extend(self.revoked_by(intent)),
             Event::Withdrawn(intent, _) | Event::Declined(intent, ..) => {
                 self.revoked_by(intent).iter().for_each(|it| self.end(it))
@@ -88,15 +86,15 @@ impl Revocations {
             self.lost
                 .extend(voided.iter().map(|it| format!("the revocation of {it:?} has not returned by {position}")));
         }
-        let is_revoked = |id: &SubjectId| self.subjects.get(id).is_some_and(|it| it.revoked_at_optional.is_some());
+        let is_revoked = |id: &SubjectId| self.subjects.get(id).is_some_and(|it| it.revoked_at.is_some());
         let computers =
             self.subjects.values().filter(|it| it.actor_kind == ActorKind::Human && !is_revoked(&it.subject_id));
-        let left_over = computers.filter(|it| it.person_optional.as_ref().is_some_and(is_revoked));
+        let left_over = computers.filter(|it| it.person.as_ref().is_some_and(is_revoked));
         self.uncovered
             .extend(left_over.map(|it| format!("{} outlives its revoked person at {position}", it.subject_id)));
     }
 
-    fn check_proposer(&mut self, position: u64, intent: &SovereignActionIntentV1) {
+    fn check_proposer(&mut self, position: u64, intent: &Intent) {
         let proposer = &intent.proposer_subject_id;
         let is_stopped = self.grounds.values().any(|it| it.contains(&RedScope::Subject(proposer.clone())));
         if is_stopped && !matches!(intent.payload, ActionPayload::ResetFrozen(_)) {

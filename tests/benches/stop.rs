@@ -23,7 +23,7 @@ use redlatch_tests::home;
 use redlatch_tests::organism::Organism;
 use redlatch_tests::process::{Process, command};
 use redlatch_types::policy::RequiredSigners;
-use redlatch_types::records::{RaiseOrderV1, RedScope, Text};
+use redlatch_types::records::{RaiseOrder, RedScope, Text};
 use redlatch_types::{Canonical, Envelope, LatchNumber, MissionId, SigningKey};
 
 const ROUNDS: u64 = 20;
@@ -79,11 +79,11 @@ impl Officer {
     fn order(&mut self) -> (RedScope, Instant) {
         self.ordered += 1;
         let mission: MissionId = format!("m{}", self.ordered).parse().unwrap();
-        let order = RaiseOrderV1 {
+        let order = RaiseOrder {
             order_id: random(),
             scope: RedScope::Mission(mission),
             verbs: Vec::new(),
-            rollback_candidate_plan_digest_optional: None,
+            rollback_candidate_plan_digest: None,
             reason: Text::lossy("a benchmark"),
         };
         let scope = home::genesis(&self.organism.organism_folder()).scope();

@@ -5,7 +5,7 @@ mod outages;
 use redlatch_client::client::request::Request;
 use redlatch_client::{Client, ClientConfig};
 use redlatch_proto::v1::QueueRequest;
-use redlatch_types::records::{BuildResult, BuildV1, ContentsV1, QueueActV1};
+use redlatch_types::records::{BuildResult, CandidateBuild, LandingContents, QueueAct};
 use redlatch_types::{Bytes, Digest};
 
 use super::*;
@@ -251,14 +251,15 @@ fn build_another_commit(organism: &Organism, clone: &Checkout, request: &str) {
     let (commit, source) = (clone.commit("extra", request), clone.folder.display().to_string());
     git(&organism.bare(), &["fetch", "-q", &source, &format!("HEAD:refs/redlatch/candidate/{commit}")]);
     let ancestors = Some(vec![id("HEAD~"), id("HEAD~^{tree}")]);
-    let contents = ContentsV1::new(id("HEAD^{tree}"), ancestors);
-    let build = BuildV1 { onto: id("origin/main"), result: BuildResult::Commit(id("HEAD"), contents, Digest::ZERO) };
+    let contents = LandingContents::new(id("HEAD^{tree}"), ancestors);
+    let build =
+        CandidateBuild { onto: id("origin/main"), result: BuildResult::Commit(id("HEAD"), contents, Digest::ZERO) };
     let request = request.parse().expect("an id");
     let config = ClientConfig::read(&organism.organism_folder().join("clients/gate/client.toml")).expect("valid");
     let submitted = async {
         let client = Client::open(config).expect("valid");
         let (signer, _) = client.signer().await.expect("the gate");
-        for act in [QueueActV1::Advance(request), QueueActV1::Build(request, build)] {
+        for act in [QueueAct::Advance(request), QueueAct::Build(request, build)] {
             let command = Request::unrepeatable();
             let answer = client.submit_stamped(&signer, &command, 60_000, |it| signer.queue(it, &command, &act)).await;
             answer.expect("an answer").accepted().expect("the journal cannot read git");

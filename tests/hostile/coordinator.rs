@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use redlatch_ballot::Subset;
-use redlatch_ballot::messages::{BallotPacketV1, SealedAnswerV1, SigningPackageV1};
+use redlatch_ballot::messages::{BallotPacket, SealedAnswer, SigningRequest};
 use redlatch_base::keys::load_key;
 use redlatch_journal::IndexKey;
 use redlatch_proto::v1;
@@ -18,7 +18,7 @@ use redlatch_tests::cluster::STEP_TIMEOUT;
 use redlatch_tests::home::Home;
 use redlatch_types::event::Event;
 use redlatch_types::receipt::Receipt;
-use redlatch_types::records::{SealLine, SealSheetV1};
+use redlatch_types::records::{SealLine, SealList};
 use redlatch_types::{Canonical, Envelope, IntentDigest, SigningKey};
 
 use super::Folder;
@@ -117,29 +117,29 @@ impl Coordinator {
         }
     }
 
-    fn sign(&self, verifier: &str, package: &SigningPackageV1) -> VerifierAnswer {
+    fn sign(&self, verifier: &str, package: &SigningRequest) -> VerifierAnswer {
         self.ask(verifier, Question::Sign(Box::new(package.clone())))
     }
 
     /// Freezes an intent and collects the sealed answers of all four verifiers.
-    fn seals(&mut self) -> (IntentDigest, String, Vec<SealedAnswerV1>) {
+    fn seals(&mut self) -> (IntentDigest, String, Vec<SealedAnswer>) {
         let (intent, receipt) = self.freeze();
         let leaf = Receipt::parse(receipt.as_bytes()).expect("a receipt").leaf;
         let Ok(Event::Frozen(_, _, frozen, _)) = Event::from_canonical(&leaf) else {
             panic!("no freeze");
         };
-        let packet = BallotPacketV1 { intent: frozen.to_canonical().into(), term: 1, fresh: random() };
+        let packet = BallotPacket { intent: frozen.to_canonical().into(), term: 1, fresh: random() };
         let request = v1::BallotRequest { packet: packet.to_canonical(), freeze_receipt: receipt.clone() };
         let seal = |verifier| {
             let answer = self.ask(verifier, Question::Ballot(request.clone()));
-            SealedAnswerV1::from_canonical(&answer.expect("a seal")).expect("canonical")
+            SealedAnswer::from_canonical(&answer.expect("a seal")).expect("canonical")
         };
         let answers = VERIFIERS.into_iter().map(seal).collect();
         (intent, receipt, answers)
     }
 
     /// Returns a valid signing package for the first three verifiers.
-    fn package(&mut self) -> SigningPackageV1 {
+    fn package(&mut self) -> SigningRequest {
         let (intent, receipt, answers) = self.seals();
         let sheet = sheet(intent, &answers);
         let open = |verifier| {
@@ -155,12 +155,12 @@ impl Coordinator {
     fn package_of(
         &self,
         receipt: &str,
-        answers: &[SealedAnswerV1],
-        sheet: SealSheetV1,
+        answers: &[SealedAnswer],
+        sheet: SealList,
         votes: Vec<Envelope>,
-    ) -> SigningPackageV1 {
+    ) -> SigningRequest {
         let issued = answers.iter().take(3).map(|it| it.commitments.clone().expect("issued"));
-        SigningPackageV1 {
+        SigningRequest {
             intent_digest: sheet.intent_digest,
             subset: Subset::without(4).expect("a member"),
             sheet,
@@ -213,11 +213,11 @@ impl Coordinator {
 
 enum Question {
     Ballot(v1::BallotRequest),
-    Open(SealSheetV1),
-    Sign(Box<SigningPackageV1>),
+    Open(SealList),
+    Sign(Box<SigningRequest>),
 }
 
-fn sheet(intent: IntentDigest, answers: &[SealedAnswerV1]) -> SealSheetV1 {
-    let line = |it: &SealedAnswerV1| SealLine { verifier_id: it.sealed.verifier_id.clone(), seal: it.sealed.seal };
-    SealSheetV1 { intent_digest: intent, seals: answers.iter().map(line).collect() }
+fn sheet(intent: IntentDigest, answers: &[SealedAnswer]) -> SealList {
+    let line = |it: &SealedAnswer| SealLine { verifier_id: it.sealed.verifier_id.clone(), seal: it.sealed.seal };
+    SealList { intent_digest: intent, seals: answers.iter().map(line).collect() }
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use redlatch_ballot::messages::{BallotPacketV1, SealedAnswerV1, SignatureShareV1};
+use redlatch_ballot::messages::{BallotPacket, SealedAnswer, SignatureShare};
 use redlatch_base::Ignore;
 use redlatch_base::keys::load_key;
 use redlatch_base::transport::{self, Limits, Listener, Routes};
@@ -18,7 +18,7 @@ use redlatch_proto::v1::voter_answer::Result as Wire;
 use redlatch_tests::caller::{Caller, VerifierCalls, credentials, random};
 use redlatch_tests::home::{self, Home};
 use redlatch_tests::identity::issued;
-use redlatch_types::records::{SealSheetV1, SealedVoteV1, VoteV1, VoteVerdict};
+use redlatch_types::records::{SealList, SealedVote, VerifierVote, VoteVerdict};
 use redlatch_types::sign::{Record, preimage};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, KeyEpoch, RosterEpoch, Scope, SigningKey};
 use tonic::{Request, Response, Status};
@@ -132,7 +132,7 @@ async fn flood(mut victim: VerifierCalls, lie: PathBuf) {
 impl LyingVerifier {
     /// Returns a new vote with a random salt.
     fn vote(&self, intent: IntentDigest) -> Envelope {
-        let vote = VoteV1 {
+        let vote = VerifierVote {
             intent_digest: intent,
             verifier_id: NAME.parse().expect("a name"),
             verdict: VoteVerdict::Approve,
@@ -145,8 +145,8 @@ impl LyingVerifier {
     }
 
     fn sealed(&self, vote: &Envelope) -> Vec<u8> {
-        let answer = SealedAnswerV1 {
-            sealed: SealedVoteV1::of(vote, NAME.parse().expect("a name")),
+        let answer = SealedAnswer {
+            sealed: SealedVote::of(vote, NAME.parse().expect("a name")),
             commitments: None,
             opened_sheet: None,
         };
@@ -173,7 +173,7 @@ fn bytes_of(answer: &v1::VoterAnswer) -> &[u8] {
 impl Verifier for LyingVerifier {
     async fn ballot(&self, request: Request<v1::BallotRequest>) -> Result<Response<v1::VoterAnswer>, Status> {
         let request = request.into_inner();
-        let packet = BallotPacketV1::from_canonical(&request.packet).expect("a node sent it");
+        let packet = BallotPacket::from_canonical(&request.packet).expect("a node sent it");
         let intent = IntentDigest(Digest::of(&packet.intent.0));
         let honest = self.for_nodes.clone().ballot(request.clone()).await?.into_inner();
         let previous = self.answers.lock().expect("no thread may panic with the lock").replace(intent, honest.clone());
@@ -188,11 +188,11 @@ impl Verifier for LyingVerifier {
             "equivocate" => answer_with(self.sealed(&self.vote(intent))),
             "copy" => {
                 let first = self.first.clone().ballot(request).await?.into_inner();
-                let first = SealedAnswerV1::from_canonical(bytes_of(&first)).expect("canonical");
-                let mut answer = SealedAnswerV1::from_canonical(bytes_of(&honest)).expect("canonical");
+                let first = SealedAnswer::from_canonical(bytes_of(&first)).expect("canonical");
+                let mut answer = SealedAnswer::from_canonical(bytes_of(&honest)).expect("canonical");
                 // A node can learn the first verifier's seal. The hostile verifier copies it with a
                 // valid signature of its own.
-                let copied = preimage(VoteV1::TYPE, &self.scope, &first.sealed.seal);
+                let copied = preimage(VerifierVote::TYPE, &self.scope, &first.sealed.seal);
                 answer.sealed.seal = first.sealed.seal;
                 answer.sealed.signature = self.key.sign(&copied);
                 answer.commitments = None;
@@ -209,7 +209,7 @@ impl Verifier for LyingVerifier {
 
     async fn open(&self, request: Request<v1::OpenRequest>) -> Result<Response<v1::VoterAnswer>, Status> {
         let request = request.into_inner();
-        let mut sheet = SealSheetV1::from_canonical(&request.sheet).expect("a node sent it");
+        let mut sheet = SealList::from_canonical(&request.sheet).expect("a node sent it");
         let answer = match current_lie(&self.lie).as_str() {
             "equivocate" => answer_with(self.vote(sheet.intent_digest).to_canonical()),
             "garbage-opened" => answer_with(garbage()),
@@ -231,7 +231,7 @@ impl Verifier for LyingVerifier {
             "garbage-share" => answer_with(garbage()),
             "bad-share" => {
                 let share = Envelope::from_canonical(bytes_of(&honest)).expect("canonical");
-                let mut share = SignatureShareV1::from_canonical(&share.body.0).expect("canonical");
+                let mut share = SignatureShare::from_canonical(&share.body.0).expect("canonical");
                 let mut scalar = share.share.0.clone();
                 scalar[0] ^= 1;
                 share.share = Bytes(scalar);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1::ProgressResponse;
 use redlatch_types::event::{Accepted, Event, Reply};
-use redlatch_types::records::AgentQuorumDecisionV1;
+use redlatch_types::records::QuorumDecision;
 use redlatch_types::{Canonical, EventId, IntentDigest};
 
 use crate::caller::{Caller, Signer, random};
@@ -83,11 +83,11 @@ impl Ballots {
     }
 
     /// Returns the quorum's decisions in the journal, by intent.
-    pub fn decisions(&self) -> BTreeMap<IntentDigest, AgentQuorumDecisionV1> {
+    pub fn decisions(&self) -> BTreeMap<IntentDigest, QuorumDecision> {
         let decision = |leaf: Vec<u8>| match Event::from_canonical(&leaf) {
             Ok(Event::Authorized(it)) => {
                 let body = &it.quorum()?.decision.body.0;
-                let decision = AgentQuorumDecisionV1::from_canonical(body).expect("canonical");
+                let decision = QuorumDecision::from_canonical(body).expect("canonical");
                 Some((decision.binding.intent_digest, decision))
             }
             _ => None,

@@ -20,8 +20,8 @@ use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_proto::v1::verifier_client::VerifierClient;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
-    ActionPayload, CausalEnvelopeV1, GenesisV1, GitRef, LandPayload, PermitBeatV1, ProposalV1, RedScope, RedVerdictV1,
-    RollbackPlan, SentinelRedOutboxV1, StatusV1, Text, WithdrawalV1,
+    ActionPayload, ActionProposal, CommandHeader, Genesis, GitRef, LandPayload, NodeStatement, PermitBeat, RedRecord,
+    RedScope, RedVerdict, RollbackPlan, Text, Withdrawal,
 };
 use redlatch_types::{
     Bytes, Canonical, Digest, Envelope, EventId, IntentDigest, Name, OutboxEpoch, Signed, SigningKey, SubjectId,
@@ -53,7 +53,7 @@ const HOUR_MS: u64 = 3_600_000;
 pub struct Caller {
     runtime: Runtime,
     dialer: Dialer,
-    genesis: GenesisV1,
+    genesis: Genesis,
     organism: PathBuf,
     /// The nodes' listeners for clients, by node.
     addresses: BTreeMap<String, String>,
@@ -185,17 +185,17 @@ impl Caller {
 
     /// Asks the actuator for a permit beat, its signed list of everything that is stopped. Returns
     /// `None` if the actuator does not answer.
-    pub fn permit_beat(&self) -> Option<PermitBeatV1> {
+    pub fn permit_beat(&self) -> Option<PermitBeat> {
         let nonce = random().0.to_vec();
         let mut actuator = self.actuator();
         let asked = self.run(actuator.permit(v1::PermitRequest { nonce }));
         let answer = asked.ok()?.into_inner();
         let beat = Envelope::from_canonical(&answer.permit_beat).expect("an envelope");
-        Some(PermitBeatV1::from_canonical(&beat.body.0).expect("a permit beat"))
+        Some(PermitBeat::from_canonical(&beat.body.0).expect("a permit beat"))
     }
 
     /// Asks one node for its signed status. Returns `None` if there is no answer in time.
-    pub fn status(&self, node: &str, within: Duration) -> Option<Signed<StatusV1>> {
+    pub fn status(&self, node: &str, within: Duration) -> Option<Signed<NodeStatement>> {
         let nodes = self.only_node(node);
         let asked = self.run(nodes.status(node, random(), None, within));
         asked.ok()
@@ -257,7 +257,7 @@ pub fn random() -> Digest {
 pub struct Signer {
     subject: SubjectId,
     key: SigningKey,
-    genesis: GenesisV1,
+    genesis: Genesis,
 }
 
 impl Signer {
@@ -290,10 +290,10 @@ impl Signer {
         };
         let audience = land.resource.repository.clone();
         let payload = ActionPayload::Land(land);
-        let proposal = ProposalV1 {
+        let proposal = ActionProposal {
             applicable_grant_id: Some(self.genesis.grants[0].id()),
-            executor_subject_id_optional: Some("gate".parse().expect("a name")),
-            ..ProposalV1::new(audience, payload, RollbackPlan::MoveRefBack, state_time + HOUR_MS, HOUR_MS)
+            executor_subject_id: Some("gate".parse().expect("a name")),
+            ..ActionProposal::new(audience, payload, RollbackPlan::MoveRefBack, state_time + HOUR_MS, HOUR_MS)
         };
         let payload = Bytes(proposal.to_canonical());
         let envelope = self.envelope(state_time, event, &payload);
@@ -302,7 +302,7 @@ impl Signer {
 
     /// Withdraws an intent. Returns the encoded command.
     pub fn withdraw(&self, state_time: u64, event: EventId, intent: IntentDigest) -> Vec<u8> {
-        let withdrawal = WithdrawalV1 { intent_digest: intent, reason: Text::lossy("a test") };
+        let withdrawal = Withdrawal { intent_digest: intent, reason: Text::lossy("a test") };
         let payload = Bytes(withdrawal.to_canonical());
         let envelope = self.envelope(state_time, event, &payload);
         RawCommand::Withdraw(envelope, payload).to_canonical()
@@ -311,7 +311,7 @@ impl Signer {
     fn envelope(&self, state_time: u64, event: EventId, payload: &Bytes) -> Envelope {
         let enrolled = self.genesis.subjects.iter();
         let mut enrolled = enrolled.filter(|subject| subject.subject_id == self.subject);
-        let record = CausalEnvelopeV1::new(
+        let record = CommandHeader::new(
             event,
             self.subject.clone(),
             enrolled.next().expect("enrolled").actor_kind,
@@ -326,7 +326,7 @@ impl Signer {
 /// A chain of REDs (orders to stop something), signed with the sentinel's real key.
 pub struct Outbox {
     key: SigningKey,
-    genesis: GenesisV1,
+    genesis: Genesis,
     number: u64,
     root: Digest,
 }
@@ -346,24 +346,24 @@ impl Outbox {
     /// Adds a RED for this scope. Returns the encoded command with which a node records it.
     pub fn red(&mut self, scope: &RedScope) -> Vec<u8> {
         let (scope_kind, scope_value) = scope.to_kind_and_value();
-        let verdict = RedVerdictV1 {
+        let verdict = RedVerdict {
             verdict_id: random(),
             scope_kind,
             scope_value,
             negative_verbs: Vec::new(),
-            rollback_candidate_plan_digest_optional: None,
+            rollback_candidate_plan_digest: None,
             reason: Text::lossy("a test says stop"),
             issued_at: self.genesis.created_at,
         };
         let red_verdict = Bytes(verdict.to_canonical());
         let number = OutboxEpoch(self.number + 1);
         let digest = Digest::of(&red_verdict.0);
-        let root = SentinelRedOutboxV1::root_after(&self.root, number, &digest, None);
-        let entry = SentinelRedOutboxV1 {
+        let root = RedRecord::root_after(&self.root, number, &digest, None);
+        let entry = RedRecord {
             outbox_epoch: number,
             previous_outbox_root_digest: self.root,
             red_verdict,
-            source_intent_digest_optional: None,
+            source_intent_digest: None,
             signed_outbox_root_digest: root,
             protected_latest_outbox_epoch: number,
         };

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use redlatch_types::records::GenesisV1;
+use redlatch_types::records::Genesis;
 use redlatch_types::{Canonical, Envelope};
 
 /// A fixture with the folder of an organism (one deployment of redlatch).
@@ -13,10 +13,10 @@ pub trait Home {
 }
 
 /// The organism's genesis.
-pub fn genesis(organism: &Path) -> GenesisV1 {
+pub fn genesis(organism: &Path) -> Genesis {
     let bytes = std::fs::read(organism.join("genesis.cbor")).expect("`redlatch init` creates it");
     let envelope = Envelope::from_canonical(&bytes).expect("an envelope");
-    let signed = envelope.open::<GenesisV1>().expect("signed by the root");
+    let signed = envelope.open::<Genesis>().expect("signed by the root");
     signed.record().clone()
 }
 

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use redlatch_base::exit::ExitCode;
-use redlatch_types::records::GenesisV1;
+use redlatch_types::records::Genesis;
 use rustix::process::Signal;
 use tokio::net::TcpSocket;
 
@@ -89,7 +89,7 @@ impl Launcher {
     }
 
     /// The organism's genesis.
-    pub fn genesis(&self) -> GenesisV1 {
+    pub fn genesis(&self) -> Genesis {
         home::genesis(&self.organism_folder())
     }
 

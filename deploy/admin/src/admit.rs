@@ -33,7 +33,7 @@ use redlatch_client::in_force::InForce;
 use redlatch_client::intent::cause::Circumstances;
 use redlatch_client::propose::{await_change, propose_once};
 use redlatch_client::{Client, Failure, FollowUp, Reporter};
-use redlatch_types::records::{ActionPayload, AdmissionV1, HumanKeyV1, OrganismKind};
+use redlatch_types::records::{ActionPayload, EnrolledKey, OrganismKind, TlsAdmission};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Name, SubjectId};
 
@@ -78,7 +78,7 @@ pub struct Admit {
     pub address: IpAddr,
     /// The passkeys of a person whom `new` creates. Without any, that person gets a software authenticator in a file.
     #[arg(skip)]
-    pub passkeys: Vec<HumanKeyV1>,
+    pub passkeys: Vec<EnrolledKey>,
 }
 
 /// Proposes the admission, waits for the persons, and writes the file for the newcomer. `folder` is the
@@ -304,7 +304,7 @@ async fn finish(
     client: Client,
     folder: Option<&Path>,
     newcomer: &Newcomer,
-    admission: AdmissionV1,
+    admission: TlsAdmission,
 ) -> Result<AdmissionFile, Failure> {
     // Report nothing: it is expected here that nodes show the change before the witnesses have signed it.
     let mut client = client.with_reporter(Reporter::default());

@@ -37,8 +37,8 @@ pub(crate) fn suffice(organism: &Path, client: &Client, rules: &InForce) -> bool
 
 /// False if the person is revoked, or if all their keys are.
 fn is_active(person: &SubjectId, rules: &InForce) -> bool {
-    rules.subjects.iter().any(|it| it.subject_id == *person && it.revoked_at_optional.is_none())
-        && rules.human_keys.iter().any(|it| it.subject_id == *person && it.revoked_at_optional.is_none())
+    rules.subjects.iter().any(|it| it.subject_id == *person && it.revoked_at.is_none())
+        && rules.human_keys.iter().any(|it| it.subject_id == *person && it.revoked_at.is_none())
 }
 
 fn has_authenticator(organism: &Path, person: &SubjectId) -> bool {

@@ -31,7 +31,7 @@ use redlatch_base::{setup, world};
 use redlatch_client::answer::{Severity, Trouble};
 use redlatch_client::{ExitCode, Failure, rosters};
 use redlatch_link::nodes;
-use redlatch_types::records::{GenesisV1, RosterV1};
+use redlatch_types::records::{Genesis, Roster};
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Canonical, Digest};
 use serde::de::DeserializeOwned;
@@ -99,7 +99,7 @@ struct ProcessConfig {
 pub(crate) struct Wanted {
     folder: PathBuf,
     callers: Callers,
-    genesis: GenesisV1,
+    genesis: Genesis,
     chain: RosterChain,
     /// How many rosters the nodes have added to the stored chain. `None` if no node has provided the chain, so that
     /// only the stored chain is used.
@@ -239,13 +239,13 @@ pub(crate) async fn trouble(folder: &Path) -> Option<Trouble> {
 
 /// If this party was installed from an act of the root, returns the roster of that act. The nodes have this roster only
 /// after an operator has submitted the act with `root bring`.
-fn installed_roster(folder: &Path, config: &ProcessConfig) -> Result<Option<RosterV1>, Failure> {
+fn installed_roster(folder: &Path, config: &ProcessConfig) -> Result<Option<Roster>, Failure> {
     if config.tls.roster.as_os_str().is_empty() {
         return Ok(None);
     }
     let path = folder.join(&config.tls.roster);
     host::check_owner(&path)?;
-    RosterV1::from_canonical(&file::read_file(&path)?).map(Some).map_err(|it| unusable(&path, it))
+    Roster::from_canonical(&file::read_file(&path)?).map(Some).map_err(|it| unusable(&path, it))
 }
 
 /// Extends the chain as far as the nodes prove it. Returns the number of new rosters. After a failure, returns `None`
@@ -253,7 +253,7 @@ fn installed_roster(folder: &Path, config: &ProcessConfig) -> Result<Option<Rost
 async fn follow(
     folder: &Path,
     config: &ProcessConfig,
-    installed: Option<&RosterV1>,
+    installed: Option<&Roster>,
     chain: &mut RosterChain,
 ) -> Option<usize> {
     let mut tls = config.tls.clone();
@@ -280,7 +280,7 @@ async fn follow(
 fn openings(
     config: &ProcessConfig,
     callers: &Callers,
-    roster: &RosterV1,
+    roster: &Roster,
     has_left: impl Fn(&str) -> bool,
 ) -> Vec<Opening> {
     let directory = Directory::default();

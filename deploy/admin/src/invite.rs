@@ -25,7 +25,7 @@ use redlatch_base::world;
 use redlatch_client::answer::Invited;
 use redlatch_client::{Failure, Reporter};
 use redlatch_types::limits::HOUR_MS;
-use redlatch_types::records::HumanKeyV1;
+use redlatch_types::records::EnrolledKey;
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Name, SubjectId};
 
@@ -134,7 +134,7 @@ pub async fn first_passkeys(
     persons: &[SubjectId],
     reporter: &Reporter,
     mut confirm: impl FnMut(&SubjectId, &str) -> Result<bool, Failure>,
-) -> Result<Vec<HumanKeyV1>, Failure> {
+) -> Result<Vec<EnrolledKey>, Failure> {
     let store = Invitations::of_console(folder);
     let invite = |person: &SubjectId| {
         let (invitation, link) = Invite::new(InvitedRole::Person, person.as_str(), folder).create(origin)?;

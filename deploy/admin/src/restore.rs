@@ -21,7 +21,7 @@ use redlatch_node::restore::{Restored, check_inputs, restore};
 use redlatch_node::salvage::StoppedNode;
 use redlatch_tiles::TileFolder;
 use redlatch_types::Signed;
-use redlatch_types::records::RootActV1;
+use redlatch_types::records::RootAct;
 
 use crate::advised::{Advised, check_confirmed};
 use crate::recover::development;
@@ -40,7 +40,7 @@ pub fn node(
 ) -> Result<Advised<RestoredStores>, Failure> {
     let _lock = lock_saved(backup, Lock::Read, reporter)?;
     let act = root::read_act(act)?;
-    let Some(recovery) = &act.record().recovery_optional else {
+    let Some(recovery) = &act.record().recovery else {
         let text = "this act of the root begins no new history";
         return Err(Failure::new(ExitCode::Usage, text).hint("submit it to the running nodes: redlatch root bring ACT"));
     };
@@ -131,10 +131,10 @@ pub async fn development_organism(
 fn restore_store(
     node: &NodeConfig,
     backup: &Path,
-    act: &Signed<RootActV1>,
+    act: &Signed<RootAct>,
     reporter: &Reporter,
 ) -> Result<Restored, Failure> {
-    let recovery = act.record().recovery_optional.as_ref();
+    let recovery = act.record().recovery.as_ref();
     let size = recovery.map_or(0, |it| it.kept.size);
     let mut progress = Meter::new("restored", 0, size, reporter);
     let restored = restore(node, backup, act, &mut |leaves| progress.show(leaves));

@@ -37,11 +37,11 @@ use redlatch_types::builds::BootPolicy;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{APPROVAL_LEVEL, REPLACEMENT_LEVEL, VOTERS_MIN};
-use redlatch_types::records::{JournalHeadV1, RootActV1, RosterV1, fingerprint};
+use redlatch_types::records::{JournalHead, RootAct, Roster, fingerprint};
 use redlatch_types::{Canonical, Digest, Envelope, Refusal, Signed, SigningKey};
 
 use crate::advised::{Advised, check_confirmed};
-use crate::found::act_file::{ActFileV1, HostSetupV1, is_seated};
+use crate::found::act_file::{EncodedActFile, HostSetup, is_seated};
 use additions::{Addition, Pin};
 pub use additions::{Additions, Build};
 pub use allowances::Allowances;
@@ -163,22 +163,22 @@ fn replacing_act(
     arguments: &DraftAct,
     successors: &Successors,
     in_force: &InForce,
-    kept: JournalHeadV1,
+    kept: JournalHead,
     now: u64,
-) -> Result<RootActV1, Failure> {
+) -> Result<RootAct, Failure> {
     let mut act = arguments.changes.for_recovery(in_force, now)?;
     arguments.allowances.add_to(&mut act, in_force)?;
     successors.seat(&mut act, &in_force.roster, kept, in_force.feature_level)?;
     check_voters(&in_force.roster, &act.roster)?;
     if act.roster.sentinel.key != in_force.roster.sentinel.key {
-        act.old_outbox_root_optional = Some(in_force.outbox_root.unwrap_or(Digest::ZERO));
+        act.old_outbox_root = Some(in_force.outbox_root.unwrap_or(Digest::ZERO));
     }
     Ok(act)
 }
 
 /// Refuses a roster that running nodes would refuse because of its voters. The early check saves a wasted trip to the
 /// root's machine.
-fn check_voters(before: &RosterV1, after: &RosterV1) -> Result<(), Failure> {
+fn check_voters(before: &Roster, after: &Roster) -> Result<(), Failure> {
     if before.voters().filter(|it| after.node(it.node_id).is_some()).count() < before.majority() {
         return Err(Failure::new(ExitCode::Refused, "a running journal must keep a majority of its voters")
             .hint("replace fewer nodes, or use a recovery: docs/runbook/lost-majority.md"));
@@ -209,18 +209,18 @@ async fn proven_rules(client: &Client) -> Result<InForce, Failure> {
 
 /// Whether the reported roster has the same parties as the proven one. A later roster may differ in which nodes vote,
 /// because a node can rejoin as a learner while too few verifiers are left to sign the proof of that change.
-fn has_proven_parties(reported: &RosterV1, proven: &RosterV1) -> bool {
+fn has_proven_parties(reported: &Roster, proven: &Roster) -> bool {
     if reported.roster_epoch <= proven.roster_epoch {
         return reported == proven;
     }
-    let mut with_proven_votes = RosterV1 { roster_epoch: proven.roster_epoch, ..reported.clone() };
+    let mut with_proven_votes = Roster { roster_epoch: proven.roster_epoch, ..reported.clone() };
     with_proven_votes.nodes.iter_mut().zip(&proven.nodes).for_each(|(node, known)| node.seat = known.seat);
     with_proven_votes == *proven
 }
 
 /// The latest head that a majority of the nodes has signed.
-async fn last_head(client: &Client) -> Result<JournalHeadV1, Failure> {
-    client.fresh_head().await.map(|it| JournalHeadV1 { size: it.size, root: it.root })
+async fn last_head(client: &Client) -> Result<JournalHead, Failure> {
+    client.fresh_head().await.map(|it| JournalHead { size: it.size, root: it.root })
 }
 
 pub(crate) fn drafted(draft: &Draft, file: &Path, successors: &Successors) -> DraftedAct {
@@ -257,7 +257,7 @@ async fn warn_of_refused_builds(client: &Client) -> Result<(), Failure> {
 ///
 /// A higher feature level avoids the freeze. The advice says to upgrade every process before raising the level, because
 /// sentinel, actuator and gates also read the journal, and old builds cannot read the records of a higher level.
-fn effect_of_additions(act: &RootActV1) -> String {
+fn effect_of_additions(act: &RootAct) -> String {
     if act.only_adds_pins() {
         return "this act will freeze nothing: it only adds builds or repositories".to_owned();
     }
@@ -296,13 +296,13 @@ pub(crate) fn sign_with(
         draft.scope.organism_epoch,
         root_act(&draft.act)
     );
-    let mut terms = draft.setup.as_ref().map(HostSetupV1::terms).unwrap_or_default();
+    let mut terms = draft.setup.as_ref().map(HostSetup::terms).unwrap_or_default();
     terms += &screen::root_act(&summary, &draft.act, &key.public_key().to_string());
     check_confirmed(confirm(&terms)?, "signed")?;
     let envelope = Envelope::try_seal(draft.scope, &key, &draft.act)?;
     let has_new_hosts = draft.setup.is_some();
     let bytes = match draft.setup {
-        Some(setup) => ActFileV1 { act: envelope, setup }.to_canonical(),
+        Some(setup) => EncodedActFile { act: envelope, setup }.to_canonical(),
         None => envelope.to_canonical(),
     };
     create_once(&out, &bytes)?;
@@ -313,7 +313,7 @@ pub(crate) fn sign_with(
         file: arguments.out.display().to_string(),
     };
     let install = "first, on each new host: redlatch install ACT; read the fingerprint aloud to its administrator";
-    Ok(Advised::new(answer).and_if(has_new_hosts, install).and(match draft.act.recovery_optional {
+    Ok(Advised::new(answer).and_if(has_new_hosts, install).and(match draft.act.recovery {
         Some(_) => "next, on every node host: redlatch restore BACKUP ACT --config NODE.toml",
         None => "next, on a machine that reaches the nodes: redlatch root bring ACT",
     }))
@@ -323,11 +323,11 @@ pub(crate) fn sign_with(
 ///
 /// # Errors
 /// [`Failure`] if the file is not an act, or if its signature is not valid.
-pub(crate) fn read_act(path: &Path) -> Result<Signed<RootActV1>, Failure> {
+pub(crate) fn read_act(path: &Path) -> Result<Signed<RootAct>, Failure> {
     let bytes = file::read_file(path)?;
     let envelope =
-        Envelope::from_canonical(&bytes).or_else(|_| ActFileV1::from_canonical(&bytes).map(|it| it.act)).ok();
-    let signed = envelope.and_then(|envelope| envelope.open::<RootActV1>().ok());
+        Envelope::from_canonical(&bytes).or_else(|_| EncodedActFile::from_canonical(&bytes).map(|it| it.act)).ok();
+    let signed = envelope.and_then(|envelope| envelope.open::<RootAct>().ok());
     signed.ok_or_else(|| {
         let text = format!("{} is not a signed act of a root", path.display());
         Failure::new(ExitCode::Usage, text).hint("create one with redlatch root sign")
@@ -342,7 +342,7 @@ pub async fn submit(client: &Client, path: &Path) -> Result<Advised<AppliedAct>,
     let signed = read_act(path)?;
     let act = signed.record();
     let envelope = signed.envelope().clone();
-    if act.recovery_optional.is_some() {
+    if act.recovery.is_some() {
         let text = "this act begins a new history of the journal, and running nodes refuse it";
         return Err(Failure::new(ExitCode::Usage, text)
             .hint("restore every node host with it: redlatch restore BACKUP ACT --config NODE.toml"));
@@ -380,7 +380,7 @@ fn may_be_repeat(refusal: Refusal) -> bool {
 }
 
 /// Whether the journal contains exactly this act with exactly this signature.
-async fn is_in_journal(client: &Client, act: &RootActV1, envelope: &Envelope) -> Result<bool, Failure> {
+async fn is_in_journal(client: &Client, act: &RootAct, envelope: &Envelope) -> Result<bool, Failure> {
     let at = At::IndexKey(IndexKey::RootAct(act.number).to_bytes());
     match client.ask(async |time_left| client.nodes.leaf(at, time_left).await).await {
         Ok((_, leaf)) => Ok(matches!(

@@ -22,7 +22,7 @@ use redlatch_client::in_force::InForce;
 use redlatch_client::mission::outline::Outline;
 use redlatch_client::{Client, ClientConfig, ExitCode, Failure};
 use redlatch_types::Name;
-use redlatch_types::records::{ActorKind, ClientIdentityV1, ConstitutionV1, GitRef, ServedPathsV1, Text};
+use redlatch_types::records::{ActorKind, ClientIdentity, Constitution, GitRef, ServedFiles, Text};
 
 /// How many of the latest ended missions the service knows.
 const ENDED_KEPT_MAX: u64 = 1_024;
@@ -37,7 +37,7 @@ pub struct Facts {
     /// The repositories in the brain's scope that have served paths, by name.
     pub repositories: BTreeMap<String, Served>,
     /// All subjects, also revoked ones.
-    pub subjects: Vec<ClientIdentityV1>,
+    pub subjects: Vec<ClientIdentity>,
     missions: Vec<Outline>,
 }
 
@@ -56,7 +56,7 @@ impl Facts {
     /// The facts that come from the rules: all subjects, and the repositories that the brain `brain_name` may serve.
     fn of_rules(rules: InForce, brain_name: &str, config: &ClientConfig) -> Facts {
         let brain = enrolled(&rules.subjects, Role::Brain, brain_name);
-        let in_scope = |it: &&ServedPathsV1| brain.is_some_and(|brain| brain.scopes.contains(&it.repository));
+        let in_scope = |it: &&ServedFiles| brain.is_some_and(|brain| brain.scopes.contains(&it.repository));
         let served = rules.constitution.served_paths.iter().filter(in_scope);
         let repositories = served.map(|served| {
             let name = served.repository.as_str();
@@ -82,7 +82,7 @@ impl Facts {
 
     /// The facts for the brain of one repository. Maintainers are the enrolled persons.
     pub fn for_brain(&self, repository: &str) -> Organism {
-        let active = self.subjects.iter().filter(|it| it.revoked_at_optional.is_none());
+        let active = self.subjects.iter().filter(|it| it.revoked_at.is_none());
         let persons = active.clone().filter(|it| it.actor_kind == ActorKind::Human);
         let is_this_repository = |place: &Name| place.as_str() == repository;
         let missions = self.missions.iter().filter(|it| it.places.iter().any(is_this_repository));
@@ -110,9 +110,9 @@ impl Facts {
 }
 
 /// Finds the subject with a certificate's name. `None` if it is unknown or revoked, or if its role is not `role`.
-fn enrolled<'a>(subjects: &'a [ClientIdentityV1], role: Role, name: &str) -> Option<&'a ClientIdentityV1> {
+fn enrolled<'a>(subjects: &'a [ClientIdentity], role: Role, name: &str) -> Option<&'a ClientIdentity> {
     let subject = subjects.iter().find(|it| it.subject_id.as_str() == name)?;
-    (subject.revoked_at_optional.is_none() && Role::of_subject(subject.actor_kind) == role).then_some(subject)
+    (subject.revoked_at.is_none() && Role::of_subject(subject.actor_kind) == role).then_some(subject)
 }
 
 fn texts<T: ToString>(values: &[T]) -> Vec<String> {
@@ -120,7 +120,7 @@ fn texts<T: ToString>(values: &[T]) -> Vec<String> {
 }
 
 /// The ratified blocks of a repository.
-pub fn blocks(constitution: &ConstitutionV1, repository: &str) -> Vec<Block> {
+pub fn blocks(constitution: &Constitution, repository: &str) -> Vec<Block> {
     let all = constitution.blocks.iter().filter(|it| !it.is_archived());
     all.filter(|it| it.branch.repository.as_str() == repository)
         .map(|it| Block { name: it.name.to_string(), paths: texts(&it.paths) })
@@ -242,7 +242,7 @@ mod tests {
     use redlatch_types::MissionNumber;
     use redlatch_types::event::Event;
     use redlatch_types::records::{
-        BranchKind, BranchV1, LongText, MissionActV1, MissionDecision, ProofMethod, StepPhase,
+        BranchKind, LongText, MissionAct, MissionBranch, MissionDecision, ProofMethod, StepPhase,
     };
 
     use super::*;
@@ -256,14 +256,14 @@ mod tests {
         let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let agent = enrolled(&rules.subjects, Role::Client, "agent").expect("an agent").clone();
         let repository = agent.scopes[0].clone();
-        rules.subjects.push(ClientIdentityV1 {
+        rules.subjects.push(ClientIdentity {
             subject_id: "brain".parse().expect("a name"),
             actor_kind: ActorKind::Brain,
             ..agent
         });
         rules.constitution.served_paths = Vec::from(
             [repository.clone(), name("other")]
-                .map(|repository| ServedPathsV1 { repository, paths: vec![Text::lossy("src")] }),
+                .map(|repository| ServedFiles { repository, paths: vec![Text::lossy("src")] }),
         );
         (rules, repository.to_string())
     }
@@ -279,14 +279,14 @@ mod tests {
         assert_eq!(Vec::from_iter(served.keys()), [&repository]);
         let permits = |path| served[&repository].paths.permits(path);
         assert_eq!(["src/a/b.rs", "SRC/a.rs", "src2/a.rs", ".env"].map(permits), [true, false, false, false]);
-        rules.subjects.last_mut().expect("the brain").revoked_at_optional = Some(1);
+        rules.subjects.last_mut().expect("the brain").revoked_at = Some(1);
         assert!(facts(rules).repositories.is_empty());
     }
 
     #[test]
     fn a_caller_needs_its_own_role_the_scope_and_no_revocation() {
         let (rules, repository) = rules();
-        let may_ask = |role, change: fn(&mut ClientIdentityV1)| {
+        let may_ask = |role, change: fn(&mut ClientIdentity)| {
             let mut rules = rules.clone();
             rules.subjects.iter_mut().filter(|it| it.subject_id.as_str() == "agent").for_each(change);
             let organism = redlatch_kit::genesis_of_init().organism_id();
@@ -295,7 +295,7 @@ mod tests {
         assert!(may_ask(Role::Client, |_| ()));
         assert!(!may_ask(Role::Operator, |_| ()));
         assert!(!may_ask(Role::Client, |it| it.scopes.clear()));
-        assert!(!may_ask(Role::Client, |it| it.revoked_at_optional = Some(1)));
+        assert!(!may_ask(Role::Client, |it| it.revoked_at = Some(1)));
     }
 
     #[test]
@@ -338,7 +338,7 @@ mod tests {
             let mut world = World::with_work(blocker("any").contract);
             let mission = MissionNumber(1);
             let mut contract = contract(StepPhase::Work, ProofMethod::Judgement, "notes", "yes");
-            contract.task_optional = Some(LongText::lossy("mind the gap"));
+            contract.task = Some(LongText::lossy("mind the gap"));
             let expected = is_carried.then(|| (contract.place.clone(), "mind the gap".to_owned()));
             let solved = |world: &mut World| {
                 world.claim_value(mission, digest("solved"));
@@ -346,8 +346,8 @@ mod tests {
                 world.ok(reading);
             };
             solved(&mut world);
-            let branch = BranchV1 { kind: BranchKind::CarryForward, contract, ..blocker("notes") };
-            world.act(mission, MissionActV1::Branch(Box::new(branch)));
+            let branch = MissionBranch { kind: BranchKind::CarryForward, contract, ..blocker("notes") };
+            world.act(mission, MissionAct::Branch(Box::new(branch)));
             // The last approval is that of the mission's acceptance.
             for decision in [answer, MissionDecision::Approve] {
                 let command = world.alice_answers(mission, decision);

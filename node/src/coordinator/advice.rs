@@ -20,7 +20,7 @@ use redlatch_journal::authority::IntentStage;
 use redlatch_proto::v1;
 use redlatch_service::logs::INTENT_ID;
 use redlatch_store::Engine;
-use redlatch_types::records::{AuthorityVariant, FindingsV1, RosterVerifier};
+use redlatch_types::records::{AuthorityVariant, EvaluatorFindings, RosterVerifier};
 use redlatch_types::{Canonical, IntentDigest};
 
 use super::PartyClients;
@@ -139,8 +139,8 @@ async fn ask<E: Engine>(
     for _ in 0..ATTEMPTS_MAX {
         match parties.advise(name, request.clone()).await {
             Response::Answer(bytes) => {
-                let findings = FindingsV1::from_canonical(&bytes).ok();
-                let is_about = |it: &FindingsV1| it.verifier_id == *name && it.intent_digest == *digest;
+                let findings = EvaluatorFindings::from_canonical(&bytes).ok();
+                let is_about = |it: &EvaluatorFindings| it.verifier_id == *name && it.intent_digest == *digest;
                 match findings.filter(is_about) {
                     Some(findings) => context.progress.advised(digest, verifier, &findings),
                     None => {

@@ -17,7 +17,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::{admit, decide};
 use redlatch_store::Engine;
 use redlatch_types::command::{HumanAuthorization, PolicyAuthorization, RawCommand};
-use redlatch_types::records::{AuthorityVariant, SentinelVerdictV1, Verdict};
+use redlatch_types::records::{AuthorityVariant, SentinelVerdict, Verdict};
 use redlatch_types::{Canonical, Envelope, IntentDigest, Refusal};
 
 use super::ballot::freeze_receipt;
@@ -46,7 +46,7 @@ pub(super) async fn run<E: Engine>(
     let Some(verdict) = ask_sentinel(&context, &parties, &digest, receipt).await else {
         return;
     };
-    let Ok(signed) = verdict.open::<SentinelVerdictV1>() else {
+    let Ok(signed) = verdict.open::<SentinelVerdict>() else {
         let note = "the sentinel's verdict cannot be read";
         return context.progress.waiting(&digest, Refusal::SentinelRequired, note);
     };

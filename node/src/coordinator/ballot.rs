@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use redlatch_ballot::coordinator::{AnswerFault, Blame, Deadlines, Request};
-use redlatch_ballot::messages::{BallotPacketV1, PublicKeyPackageV1, SealedAnswerV1};
+use redlatch_ballot::messages::{BallotPacket, GroupKeyPackage, SealedAnswer};
 use redlatch_ballot::{Coordinator, FreezeProof, FrozenIntent, Step, Terms};
 use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
@@ -33,10 +33,10 @@ use redlatch_proto::v1;
 use redlatch_service::logs::INTENT_ID;
 use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
-use redlatch_types::in_force::{ActiveKeyV1, InForceV1};
+use redlatch_types::in_force::{ActiveKey, GovernanceInForce};
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::Receipt;
-use redlatch_types::records::{SealSheetV1, SentinelVerdictV1, VoteV1, VoteVerdict};
+use redlatch_types::records::{SealList, SentinelVerdict, VerifierVote, VoteVerdict};
 use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, Refusal, Signed, VerifierId};
 use tokio::sync::mpsc;
 
@@ -193,7 +193,7 @@ fn terms<E: Engine>(context: &NodeContext<E>) -> Option<Terms> {
         let key = governance.quorum_key.as_ref()?;
         // The applied state is complete, so no earlier acts are needed.
         let next = state.log.frontier.size();
-        Some(InForceV1 {
+        Some(GovernanceInForce {
             next,
             epoch_next: next,
             acts_since: Vec::new(),
@@ -204,7 +204,7 @@ fn terms<E: Engine>(context: &NodeContext<E>) -> Option<Terms> {
             kernel: governance.kernel.clone(),
             constitution: governance.constitution.clone(),
             autonomy_epoch: governance.epoch.autonomy_epoch,
-            quorum_key: Some(ActiveKeyV1 {
+            quorum_key: Some(ActiveKey {
                 epoch: key.epoch,
                 group_key: key.group_key,
                 public_key_package_digest: key.public_key_package_digest,
@@ -225,7 +225,7 @@ fn terms<E: Engine>(context: &NodeContext<E>) -> Option<Terms> {
 async fn public_key_package(
     parties: &PartyClients,
     terms: &Terms,
-) -> Result<PublicKeyPackageV1, BTreeMap<VerifierId, VerifierStatus>> {
+) -> Result<GroupKeyPackage, BTreeMap<VerifierId, VerifierStatus>> {
     let pinned = terms.quorum_key().map(|it| it.public_key_package_digest);
     if let Some(remembered) = parties.package(pinned) {
         return Ok(remembered);
@@ -260,7 +260,7 @@ impl<E: Engine> Ballot<E> {
     }
 
     /// Carries out the coordinator's steps and passes it the answers, until the ballot ends.
-    async fn drive(&self, setup: BallotSetup, keys: &PublicKeyPackageV1, mut inputs: mpsc::UnboundedReceiver<Input>) {
+    async fn drive(&self, setup: BallotSetup, keys: &GroupKeyPackage, mut inputs: mpsc::UnboundedReceiver<Input>) {
         let term = self.context.raft.metrics().term.saturating_mul(BALLOT_TERMS_PER_RAFT_TERM);
         let extra_ms = extra_ms(&self.parties);
         let deadlines = Deadlines {
@@ -301,8 +301,7 @@ impl<E: Engine> Ballot<E> {
         let request = step.request().map(|(_, request)| request);
         match step {
             Step::Ask { to, term } => {
-                let packet =
-                    BallotPacketV1 { intent: self.intent.clone().into(), term, fresh: self.fresh_digest(term) };
+                let packet = BallotPacket { intent: self.intent.clone().into(), term, fresh: self.fresh_digest(term) };
                 let call = VerifierRequest::Ballot(v1::BallotRequest {
                     packet: packet.to_canonical(),
                     freeze_receipt: self.receipt.to_string(),
@@ -353,7 +352,7 @@ impl<E: Engine> Ballot<E> {
     }
 
     /// Fetches the reasons for a vote in a separate task, for people.
-    fn fetch_findings(&self, vote: &VoteV1) {
+    fn fetch_findings(&self, vote: &VerifierVote) {
         let context = Arc::clone(&self.context);
         let parties = Arc::clone(&self.parties);
         let digest = self.digest;
@@ -447,7 +446,7 @@ impl<E: Engine> Ballot<E> {
             Input::Verdict(envelope) => {
                 let steps = coordinator.handle_verdict(&envelope, now);
                 // The coordinator accepts only verdicts that the sentinel has signed.
-                if let (Ok(_), Ok(verdict)) = (&steps, SentinelVerdictV1::from_canonical(&envelope.body.0)) {
+                if let (Ok(_), Ok(verdict)) = (&steps, SentinelVerdict::from_canonical(&envelope.body.0)) {
                     self.context.progress.verdict(&self.digest, &verdict);
                 }
                 self.steps_or_note("sentinel", steps)
@@ -465,7 +464,7 @@ impl<E: Engine> Ballot<E> {
                 tracing::warn!({ INTENT_ID } = %self.digest, verifier = %from, %refusal, "a verifier refused");
                 self.context.progress.voter_refused(&self.digest, &from, refusal);
                 // A verifier that has already opened its vote for another sheet sends that sheet with its refusal.
-                let opened_sheet = opened_sheet.and_then(|it| SealSheetV1::from_canonical(&it).ok());
+                let opened_sheet = opened_sheet.and_then(|it| SealList::from_canonical(&it).ok());
                 match (request, opened_sheet) {
                     (Request::Sheet(_), Some(sheet)) => coordinator.handle_other_sheet(&from, sheet, now),
                     _ => coordinator.handle_refusal(&from, request, refusal, now),
@@ -494,7 +493,7 @@ impl<E: Engine> Ballot<E> {
         };
         match request {
             Request::Packet(_) => {
-                let Ok(answer) = SealedAnswerV1::from_canonical(bytes) else {
+                let Ok(answer) = SealedAnswer::from_canonical(bytes) else {
                     return unreadable();
                 };
                 let late = coordinator.sheet().is_some_and(|it| it.seal_of(from).is_none());
@@ -522,7 +521,7 @@ impl<E: Engine> Ballot<E> {
     }
 
     /// Records an opened vote for people.
-    fn opened(&self, vote: &VoteV1) {
+    fn opened(&self, vote: &VerifierVote) {
         self.context.progress.opened(&self.digest, vote);
         if vote.verdict == VoteVerdict::Reject {
             self.fetch_findings(vote);

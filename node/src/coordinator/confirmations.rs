@@ -9,7 +9,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use redlatch_proto::v1;
 use redlatch_store::Engine;
-use redlatch_types::records::{ChangeConfirmationV1, FindingsV1};
+use redlatch_types::records::{ChangeConfirmation, EvaluatorFindings};
 use redlatch_types::{Canonical, Envelope, IntentDigest, Refusal};
 
 use super::PartyClients;
@@ -48,13 +48,13 @@ pub(super) async fn collect<E: Engine>(
     let mut willing = verifiers.len() as u64;
     while let Some((verifier, response)) = answers.next().await {
         let Response::Answer(bytes) = response else { continue };
-        let signed = Envelope::from_canonical(&bytes).ok().and_then(|it| it.open::<ChangeConfirmationV1>().ok());
+        let signed = Envelope::from_canonical(&bytes).ok().and_then(|it| it.open::<ChangeConfirmation>().ok());
         if let Some(signed) = signed
             && (signed.record().intent_digest, *signed.key(), *signed.scope()) == (digest, verifier.vote_key, scope)
         {
             confirmations.push(signed.envelope().clone());
             domains.insert(&verifier.failure_domain);
-        } else if let Ok(findings) = FindingsV1::from_canonical(&bytes) {
+        } else if let Ok(findings) = EvaluatorFindings::from_canonical(&bytes) {
             // A verifier that objects sends its findings in place of a confirmation.
             context.progress.advised(&digest, verifier, &findings);
             willing -= 1;

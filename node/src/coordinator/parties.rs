@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
-use redlatch_ballot::messages::PublicKeyPackageV1;
+use redlatch_ballot::messages::GroupKeyPackage;
 use redlatch_base::Ignore;
 use redlatch_base::transport::{Dialer, Link, Service, TransportError};
 use redlatch_base::world::Monotonic;
@@ -20,7 +20,7 @@ use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_proto::v1::verifier_client::VerifierClient;
 use redlatch_types::limits::EVALUATION_MS_MAX;
 use redlatch_types::note::{Note, SignatureLine};
-use redlatch_types::records::{FindingsV1, RosterV1, SealLine, SealSheetV1, VoteV1};
+use redlatch_types::records::{EvaluatorFindings, Roster, SealLine, SealList, VerifierVote};
 use redlatch_types::{Canonical, Digest, Envelope, Name, Refusal, VerifierId};
 
 /// Time limit for a call that only reads.
@@ -71,7 +71,7 @@ pub(crate) enum WitnessAnswer {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum VerifierStatus {
     /// It can vote, and its share belongs to this public key package.
-    Ready(PublicKeyPackageV1),
+    Ready(GroupKeyPackage),
     /// It runs, but cannot vote yet.
     NotReady,
     /// It was not reached.
@@ -96,7 +96,7 @@ pub(crate) struct PartyClients {
     configured: BTreeMap<String, String>,
     verifiers: Mutex<BTreeMap<VerifierId, VerifierLinks>>,
     /// The last package of the quorum's public keys that enough verifiers reported.
-    package: Mutex<Option<PublicKeyPackageV1>>,
+    package: Mutex<Option<GroupKeyPackage>>,
     sentinel: Mutex<Option<SentinelLinks>>,
     /// When each party has last answered in a ballot.
     answered: Mutex<BTreeMap<Party, Monotonic>>,
@@ -158,7 +158,7 @@ struct SentinelLinks {
 }
 
 impl SentinelLinks {
-    fn new(dialer: &Dialer, roster: &RosterV1, address: &str) -> Result<SentinelLinks, TransportError> {
+    fn new(dialer: &Dialer, roster: &Roster, address: &str) -> Result<SentinelLinks, TransportError> {
         let connect = || link(dialer, Role::Sentinel, roster.sentinel.name.as_str(), address);
         Ok(SentinelLinks { address: address.to_owned(), verdicts: connect()?, probe: connect()? })
     }
@@ -178,7 +178,7 @@ impl PartyClients {
     /// [`TransportError::NotAnAddress`] for an unusable address or name.
     pub(crate) fn new(
         dialer: &Dialer,
-        roster: &RosterV1,
+        roster: &Roster,
         addresses: &PartyAddresses,
     ) -> Result<PartyClients, TransportError> {
         // Keep every configured verifier, because the current roster may not yet contain the name of a replacement.
@@ -200,7 +200,7 @@ impl PartyClients {
 
     /// Updates the clients for a new roster: adds clients for new parties and changed addresses, and drops the clients
     /// of verifiers that have left.
-    pub(crate) fn follow(&self, roster: &RosterV1) {
+    pub(crate) fn follow(&self, roster: &Roster) {
         if let Some(links) = self.sentinel().as_mut()
             && links.probe.peer().name != roster.sentinel.name.as_str()
             && let Ok(renamed) = SentinelLinks::new(&self.dialer, roster, &links.address)
@@ -239,13 +239,13 @@ impl PartyClients {
     }
 
     /// The remembered public key package, if it has this digest.
-    pub(super) fn package(&self, pinned: Option<Digest>) -> Option<PublicKeyPackageV1> {
+    pub(super) fn package(&self, pinned: Option<Digest>) -> Option<GroupKeyPackage> {
         let remembered = self.package.lock().unwrap_or_else(PoisonError::into_inner);
         remembered.clone().filter(|it| Some(it.digest()) == pinned)
     }
 
     /// Remembers the public key package. `None` makes the next ballot ask the verifiers again.
-    pub(super) fn remember(&self, package: Option<PublicKeyPackageV1>) {
+    pub(super) fn remember(&self, package: Option<GroupKeyPackage>) {
         *self.package.lock().unwrap_or_else(PoisonError::into_inner) = package;
     }
 
@@ -261,7 +261,7 @@ impl PartyClients {
         let answer = answer.into_inner();
         self.note_key_response(verifier, &answer);
         let bytes = answer.public_key_package.filter(|_| answer.can_sign);
-        let package = bytes.and_then(|it| PublicKeyPackageV1::from_canonical(&it).ok());
+        let package = bytes.and_then(|it| GroupKeyPackage::from_canonical(&it).ok());
         package.map_or(VerifierStatus::NotReady, VerifierStatus::Ready)
     }
 
@@ -465,7 +465,7 @@ impl PartyClients {
     }
 
     /// Asks a verifier to open its vote after the ballot was decided without that vote.
-    async fn open_late(&self, verifier: &VerifierId, sheet: &SealSheetV1) -> Option<Envelope> {
+    async fn open_late(&self, verifier: &VerifierId, sheet: &SealList) -> Option<Envelope> {
         let mut client = self.client(verifier)?;
         let request = v1::OpenRequest { sheet: sheet.to_canonical() };
         let call = world::timeout(READ_DEADLINE, client.open(request)).await;
@@ -476,7 +476,7 @@ impl PartyClients {
     }
 
     /// Fetches findings from a verifier. `None` unless the bytes match the digest.
-    pub(super) async fn findings(&self, verifier: &VerifierId, digest: &Digest) -> Option<FindingsV1> {
+    pub(super) async fn findings(&self, verifier: &VerifierId, digest: &Digest) -> Option<EvaluatorFindings> {
         let mut client = self.client(verifier)?;
         let request = v1::FindingsRequest { digest: digest.0.to_vec() };
         let call = world::timeout(READ_DEADLINE, client.findings(request)).await;
@@ -484,11 +484,14 @@ impl PartyClients {
         if Digest::of(&bytes) != *digest {
             return None;
         }
-        FindingsV1::from_canonical(&bytes).ok()
+        EvaluatorFindings::from_canonical(&bytes).ok()
     }
 
     /// Fetches the findings of several verifiers: the reasons for their votes.
-    pub(crate) async fn fetch_all_findings(&self, votes: &[(VerifierId, Digest)]) -> BTreeMap<VerifierId, FindingsV1> {
+    pub(crate) async fn fetch_all_findings(
+        &self,
+        votes: &[(VerifierId, Digest)],
+    ) -> BTreeMap<VerifierId, EvaluatorFindings> {
         let asked = votes.iter().map(|(verifier, digest)| async move {
             let found = self.findings(verifier, digest).await?;
             (found.verifier_id == *verifier).then(|| (verifier.clone(), found))
@@ -500,16 +503,16 @@ impl PartyClients {
     /// votes.
     pub(crate) async fn fetch_late_votes(
         &self,
-        sheet: &SealSheetV1,
+        sheet: &SealList,
         unopened: &[SealLine],
-    ) -> BTreeMap<VerifierId, VoteV1> {
+    ) -> BTreeMap<VerifierId, VerifierVote> {
         let asked = unopened.iter().map(|line| async move {
             let vote = self.open_late(&line.verifier_id, sheet).await?;
             // Ignore a vote that differs from the sealed one.
             if vote.digest() != line.seal {
                 return None;
             }
-            let record = VoteV1::from_canonical(&vote.body.0).ok()?;
+            let record = VerifierVote::from_canonical(&vote.body.0).ok()?;
             Some((line.verifier_id.clone(), record))
         });
         join_all(asked).await.into_iter().flatten().collect()

@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use redlatch_proto::v1;
 use redlatch_types::records::{
-    CountedVote, FindingV1, FindingsV1, RosterV1, RosterVerifier, SentinelVerdictV1, Verdict, VoteV1,
+    CountedVote, EvaluatorFinding, EvaluatorFindings, Roster, RosterVerifier, SentinelVerdict, Verdict, VerifierVote,
 };
 use redlatch_types::{IntentDigest, Refusal, VerifierId};
 
@@ -73,7 +73,7 @@ impl Progress {
     }
 
     /// Records the start of a ballot. All voters are silent so far.
-    pub(super) fn started(&self, digest: &IntentDigest, roster: &RosterV1) {
+    pub(super) fn started(&self, digest: &IntentDigest, roster: &Roster) {
         self.change(digest, |it| {
             it.refusal = None;
             for verifier in &roster.verifiers {
@@ -130,7 +130,7 @@ impl Progress {
     }
 
     /// Records an opened vote.
-    pub(super) fn opened(&self, digest: &IntentDigest, record: &VoteV1) {
+    pub(super) fn opened(&self, digest: &IntentDigest, record: &VerifierVote) {
         self.change_vote(digest, &record.verifier_id, |vote| {
             vote.state = "opened".to_owned();
             vote.verdict = record.verdict.to_string();
@@ -140,7 +140,7 @@ impl Progress {
 
     /// Records the findings of an opened vote. Does nothing if the record was deleted meanwhile,
     /// because a new record would have no votes, and would be shown in place of the votes in the journal.
-    pub(crate) fn record_findings(&self, digest: &IntentDigest, findings: &FindingsV1) {
+    pub(crate) fn record_findings(&self, digest: &IntentDigest, findings: &EvaluatorFindings) {
         let mut records = self.lock();
         let record = records.by_intent.get_mut(digest);
         if let Some(vote) = record.and_then(|it| it.votes.get_mut(&findings.verifier_id)) {
@@ -149,7 +149,7 @@ impl Progress {
     }
 
     /// Records a verifier's advice on an intent that persons decide.
-    pub(super) fn advised(&self, digest: &IntentDigest, verifier: &RosterVerifier, findings: &FindingsV1) {
+    pub(super) fn advised(&self, digest: &IntentDigest, verifier: &RosterVerifier, findings: &EvaluatorFindings) {
         let advice = v1::Advice {
             verifier: verifier.verifier_id.to_string(),
             failure_domain: verifier.failure_domain.to_string(),
@@ -162,11 +162,11 @@ impl Progress {
     }
 
     /// Records the sentinel's verdict.
-    pub(super) fn verdict(&self, digest: &IntentDigest, verdict: &SentinelVerdictV1) {
+    pub(super) fn verdict(&self, digest: &IntentDigest, verdict: &SentinelVerdict) {
         self.change(digest, |it| {
             it.verdict = verdict.verdict.to_string();
             if verdict.verdict != Verdict::Green {
-                let reason = verdict.reason_optional.as_ref();
+                let reason = verdict.reason.as_ref();
                 it.verdict_reason = reason.map_or_else(String::new, ToString::to_string);
             }
         });
@@ -251,8 +251,8 @@ fn note_once(record: &mut DecisionRecord, note: &str) {
 }
 
 /// Converts findings into the messages that are shown to people.
-fn finding_lines(findings: &FindingsV1) -> Vec<v1::ProgressFinding> {
-    let line = |finding: &FindingV1| v1::ProgressFinding {
+fn finding_lines(findings: &EvaluatorFindings) -> Vec<v1::ProgressFinding> {
+    let line = |finding: &EvaluatorFinding| v1::ProgressFinding {
         evaluator: finding.evaluator.to_string(),
         verdict: finding.verdict.to_string(),
         sentences: finding.sentences.iter().map(ToString::to_string).collect(),
@@ -263,7 +263,7 @@ fn finding_lines(findings: &FindingsV1) -> Vec<v1::ProgressFinding> {
 
 /// Describes a vote that has counted in a decision in the journal. `findings` is present if the verifier still has
 /// them.
-pub(crate) fn counted_vote(vote: &CountedVote, findings: Option<&FindingsV1>) -> v1::ProgressVote {
+pub(crate) fn counted_vote(vote: &CountedVote, findings: Option<&EvaluatorFindings>) -> v1::ProgressVote {
     v1::ProgressVote {
         verifier: vote.verifier_id.to_string(),
         failure_domain: vote.failure_domain.to_string(),
@@ -279,8 +279,8 @@ pub(crate) fn counted_vote(vote: &CountedVote, findings: Option<&FindingsV1>) ->
 /// since.
 pub(crate) fn unopened_vote(
     verifier: &RosterVerifier,
-    vote: Option<&VoteV1>,
-    findings: Option<&FindingsV1>,
+    vote: Option<&VerifierVote>,
+    findings: Option<&EvaluatorFindings>,
 ) -> v1::ProgressVote {
     v1::ProgressVote {
         verifier: verifier.verifier_id.to_string(),
@@ -338,10 +338,13 @@ mod tests {
             witness_key: PublicKey([2; 32]),
             builds_digest: Digest::ZERO,
             policy_digest: Digest::ZERO,
-            admission_optional: None,
+            admission: None,
         };
-        let findings =
-            FindingsV1 { intent_digest: intent(1), verifier_id: verifier.verifier_id.clone(), findings: Vec::new() };
+        let findings = EvaluatorFindings {
+            intent_digest: intent(1),
+            verifier_id: verifier.verifier_id.clone(),
+            findings: Vec::new(),
+        };
         progress.advised(&intent(1), &verifier, &findings);
         progress.advised(&intent(1), &verifier, &findings);
         let shown = progress.of(&intent(1)).expect("known");
@@ -355,8 +358,11 @@ mod tests {
         let progress = Progress::default();
         progress.abstained(&intent(1), Refusal::InsufficientQuorum);
         progress.forget();
-        let findings =
-            FindingsV1 { intent_digest: intent(1), verifier_id: "va".parse().expect("a name"), findings: Vec::new() };
+        let findings = EvaluatorFindings {
+            intent_digest: intent(1),
+            verifier_id: "va".parse().expect("a name"),
+            findings: Vec::new(),
+        };
         progress.record_findings(&intent(1), &findings);
         assert!(progress.of(&intent(1)).is_none());
     }

@@ -13,7 +13,7 @@ use redlatch_journal::admit::SignedApproval;
 use redlatch_journal::authority::IntentStage;
 use redlatch_journal::{Authority, check_approval};
 use redlatch_types::limits::POLICY_RECEIPTS_MAX;
-use redlatch_types::records::{AuthorityVariant, GateReceiptV1, HumanApprovalV1};
+use redlatch_types::records::{AuthorityVariant, GateReceipt, HumanApproval};
 use redlatch_types::{Canonical, ChallengeId, Digest, Envelope, IntentDigest, Refusal, SubjectId};
 
 /// Most bytes of one receipt.
@@ -40,11 +40,7 @@ impl Support {
     ///
     /// # Errors
     /// The [`Refusal`] that a decision with this approval would get.
-    pub(crate) fn approve(
-        &mut self,
-        authority: &Authority,
-        approval: HumanApprovalV1,
-    ) -> Result<IntentDigest, Refusal> {
+    pub(crate) fn approve(&mut self, authority: &Authority, approval: HumanApproval) -> Result<IntentDigest, Refusal> {
         let signed = SignedApproval::check(approval)?;
         let (intent, person) = check_approval(authority, &signed)?;
         let challenge = signed.record().challenge_id;
@@ -82,7 +78,7 @@ impl Support {
         let mut valid = BTreeMap::new();
         for bytes in receipts {
             let envelope = Envelope::from_canonical(bytes).map_err(|_| Refusal::NotCanonical)?;
-            envelope.open::<GateReceiptV1>().map_err(|_| Refusal::BadSignature)?;
+            envelope.open::<GateReceipt>().map_err(|_| Refusal::BadSignature)?;
             let digest = envelope.evidence_digest();
             if !live.intent.evidence.contains(&digest) {
                 return Err(Refusal::CandidateMismatch);
@@ -120,7 +116,7 @@ impl Support {
     }
 
     /// The stored approvals, in ascending order of challenge.
-    pub(crate) fn approvals(&self, intent: &IntentDigest) -> Vec<HumanApprovalV1> {
+    pub(crate) fn approvals(&self, intent: &IntentDigest) -> Vec<HumanApproval> {
         let evidence = self.intents.get(intent);
         let approvals = evidence.into_iter().flat_map(|it| it.approvals.values());
         approvals.map(|(_, approval)| approval.record().clone()).collect()

@@ -130,8 +130,8 @@ fn below_level_7_enough_valid_approvals_start_a_decision_and_forged_ones_are_ref
     let mut support = Support::default();
 
     let good = world.approve(challenges_of_alice[0], &mut alice);
-    let forged = HumanApprovalV1 { signature: Bytes(vec![0; 70]), ..good.clone() };
-    let for_bobs_challenge = HumanApprovalV1 { challenge_id: challenge_of_bob, ..good.clone() };
+    let forged = HumanApproval { signature: Bytes(vec![0; 70]), ..good.clone() };
+    let for_bobs_challenge = HumanApproval { challenge_id: challenge_of_bob, ..good.clone() };
     for invalid in [forged, for_bobs_challenge] {
         let outcome = support.approve(&authority(&world), invalid);
         assert_eq!(outcome, Err(Refusal::BadAssertion));
@@ -283,13 +283,13 @@ fn leaves_the_hints_about_a_request_and_its_receipts_to_a_gate_that_sends_packs(
         let proposal = world.proposal("agent", MAIN, 0, 1);
         let land = proposal.payload.land().unwrap().clone();
         let packed = is_packed.then(|| land.resource.repository.clone()).into_iter().collect();
-        let contents = ContentsV1::new(land.new.clone(), None);
+        let contents = LandingContents::new(land.new.clone(), None);
         let result = BuildResult::Commit(land.new.clone(), contents, Digest::ZERO);
-        let build = BuildV1 { onto: land.old.clone(), result };
+        let build = CandidateBuild { onto: land.old.clone(), result };
         let entry = redlatch_journal::queue::Entry {
             id: Digest::ZERO,
             agent: id("agent"),
-            request: LandingRequestV1::new(land, LandingMethod::Exact, id("gate"), world.now()),
+            request: LandingRequest::new(land, LandingMethod::Exact, id("gate"), world.now()),
             requested_at: world.now(),
             built: Some(redlatch_journal::queue::Built { build, is_ahead: false, epoch: AutonomyEpoch(1) }),
             intent: None,
@@ -317,10 +317,10 @@ fn leaves_the_hints_about_a_request_and_its_receipts_to_a_gate_that_sends_packs(
 
 #[test]
 fn forwards_only_a_pack_that_a_gate_has_signed() {
-    use redlatch_link::candidate_pack::{PackStatementV1, SignedPack};
+    use redlatch_link::candidate_pack::{PackStatement, SignedPack};
     let world = World::new();
     let land = world.proposal("agent", MAIN, 0, 1).payload.land().unwrap().clone();
-    let statement = PackStatementV1 {
+    let statement = PackStatement {
         repository: land.resource.repository,
         candidates: vec![land.new.clone()],
         objects: Digest::of(&[]),

@@ -10,7 +10,7 @@ use redlatch_kit::{development_genesis, key, node_key, production_genesis};
 const BUNDLE: Digest = Digest([7; 32]);
 
 /// Node n1 with an empty disk, and a genesis that was made this long ago.
-fn beginning(mut genesis: GenesisV1, age_ms: i64, bundle: Option<Digest>) -> Beginning<SimEngine> {
+fn beginning(mut genesis: Genesis, age_ms: i64, bundle: Option<Digest>) -> Beginning<SimEngine> {
     genesis.created_at = now_unix_ms().saturating_add_signed(-age_ms);
     let own = ("n1", &key(node_key(1)));
     Beginning::new(&genesis, bundle, own, WallClock::system())

@@ -9,7 +9,7 @@ use redlatch_journal::{Authority, IndexKey};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1::LeafAt;
 use redlatch_proto::v1::leaf_at::At;
-use redlatch_types::records::ClientIdentityV1;
+use redlatch_types::records::ClientIdentity;
 use redlatch_types::{Digest, IntentDigest, SubjectId, TransactionId};
 use tonic::Status;
 
@@ -25,10 +25,10 @@ pub(super) enum Access {
 }
 
 /// The subject that the caller's certificate names, if it is revoked.
-pub(super) fn revoked<'a>(authority: &'a Authority, caller: &PeerIdentity) -> Option<&'a ClientIdentityV1> {
+pub(super) fn revoked<'a>(authority: &'a Authority, caller: &PeerIdentity) -> Option<&'a ClientIdentity> {
     let subjects = &authority.governance.as_ref()?.subjects;
     let subject = subjects.get(&caller.name.parse().ok()?)?;
-    (!caller.role.is_fixed() && subject.revoked_at_optional.is_some()).then_some(subject)
+    (!caller.role.is_fixed() && subject.revoked_at.is_some()).then_some(subject)
 }
 
 /// Refuses a revoked caller, unless `access` includes it.
@@ -53,8 +53,7 @@ fn has_work(authority: &Authority, gate: &SubjectId) -> bool {
         }
         _ => None,
     });
-    has_rollback(authority, gate.as_str())
-        || open.any(|it| it.intent.executor_subject_id_optional.as_ref() == Some(gate))
+    has_rollback(authority, gate.as_str()) || open.any(|it| it.intent.executor_subject_id.as_ref() == Some(gate))
 }
 
 /// Whether this executor has a rollback that is not done.

@@ -15,7 +15,7 @@ use redlatch_proto::v1;
 use redlatch_store::{Engine, StorageFault};
 use redlatch_types::event::Event;
 use redlatch_types::limits::RUN_LIVE_LOG_BYTES_MAX;
-use redlatch_types::records::{ActorKind, GateReceiptV1};
+use redlatch_types::records::{ActorKind, GateReceipt};
 use redlatch_types::{Canonical, Digest, Envelope, Name, SubjectId};
 use tonic::Status;
 
@@ -40,7 +40,7 @@ const ANNOUNCEMENT_BYTES_MAX: usize = 2 * RUN_LIVE_LOG_BYTES_MAX;
 pub(super) struct Reported {
     position: u64,
     pub(super) runner: SubjectId,
-    pub(super) receipt: GateReceiptV1,
+    pub(super) receipt: GateReceipt,
     envelope: Envelope,
 }
 
@@ -92,7 +92,7 @@ fn listed(authority: &Authority, dispatch: &Dispatch, job: &CheckJob, with_log: 
     let governance = authority.governance.as_ref();
     let check = governance.and_then(|it| it.requested_check(&job.request));
     let (running, is_in_setup) = dispatch.runner_of(&try_id(job)).unzip();
-    let has_setup = check.is_some_and(|it| it.terms.setup_optional.is_some());
+    let has_setup = check.is_some_and(|it| it.terms.setup.is_some());
     let state = match &job.result {
         None if authority.open_check(job).is_none() => "void",
         None if running.is_some() => "running",

@@ -12,8 +12,8 @@ use redlatch_journal::authority::IntentStage;
 use redlatch_store::{Engine, StorageFault};
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    AuthorityVariant, DeclineRelation, EarlierDeclineV1, PositiveAuthorityTransactionV1, RedVerdictV1,
-    SentinelRedOutboxV1, Text, VoteVerdict, WithdrawalV1,
+    AuthorityVariant, DeclineRelation, EarlierDecline, PositiveTransaction, RedRecord, RedVerdict, Text, VoteVerdict,
+    Withdrawal,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, Name};
 use tonic::Status;
@@ -33,7 +33,7 @@ pub(super) fn notes<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) 
             && live.intent.approved_review().is_none();
         let land = live.intent.payload.land()?;
         (is_for_persons && live.stage == IntentStage::Frozen)
-            .then(|| (land.candidate_digest(), live.intent.declined_optional.clone()))
+            .then(|| (land.candidate_digest(), live.intent.declined.clone()))
     });
     let Some((candidate, refused)) = landing else {
         return Ok(Vec::new());
@@ -52,8 +52,8 @@ pub(super) fn notes<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) 
 
 /// Says who has refused the work that a landing repeats, and why. `None` if another note already says so, or if the
 /// reason is unknown.
-fn reason_of<E: Engine>(context: &NodeContext<E>, refused: &EarlierDeclineV1) -> Result<Option<String>, StorageFault> {
-    let Some(intent) = refused.decliner_optional.as_ref().map(|it| it.intent_digest) else {
+fn reason_of<E: Engine>(context: &NodeContext<E>, refused: &EarlierDecline) -> Result<Option<String>, StorageFault> {
+    let Some(intent) = refused.decliner.as_ref().map(|it| it.intent_digest) else {
         return Ok(None);
     };
     match refused.relation {
@@ -78,15 +78,15 @@ fn reason_of_rollback<E: Engine>(context: &NodeContext<E>, intent: IntentDigest)
     let Some(Event::Authorized(decision)) = found(context, &IndexKey::Authorized(intent))? else {
         return Ok(None);
     };
-    let landing = PositiveAuthorityTransactionV1::id_of(&decision.capability_id);
+    let landing = PositiveTransaction::id_of(&decision.capability_id);
     let Some(Event::RollbackOrdered(order)) = found(context, &IndexKey::Rollback(landing))? else {
         return Ok(None);
     };
     let Some(Event::RedLatched(.., red)) = found(context, &IndexKey::Latch(order.latch_epoch))? else {
         return Ok(None);
     };
-    let record = SentinelRedOutboxV1::from_canonical(&red.body.0).ok();
-    Ok(record.and_then(|it| RedVerdictV1::from_canonical(&it.red_verdict.0).ok()).map(|it| it.reason))
+    let record = RedRecord::from_canonical(&red.body.0).ok();
+    Ok(record.and_then(|it| RedVerdict::from_canonical(&it.red_verdict.0).ok()).map(|it| it.reason))
 }
 
 /// The event that the journal's index has under this key.
@@ -175,7 +175,7 @@ fn end_of<E: Engine>(
             parts.push(last);
         }
         Some(Event::Withdrawn(_, origin)) => {
-            let reason = WithdrawalV1::from_canonical(&origin.payload.0).map(|it| it.reason.to_string());
+            let reason = Withdrawal::from_canonical(&origin.payload.0).map(|it| it.reason.to_string());
             parts.push(format!("withdrawn; its proposer wrote: {}", reason.unwrap_or_default()));
         }
         Some(Event::Queue(change, _)) => {

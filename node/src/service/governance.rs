@@ -6,7 +6,7 @@ use redlatch_model::view;
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_store::Engine;
-use redlatch_types::records::FeatureSupportV1;
+use redlatch_types::records::FeatureSupport;
 use redlatch_types::{Canonical, Envelope};
 use tonic::Status;
 
@@ -55,7 +55,7 @@ pub(super) fn feature<E: Engine>(context: &NodeContext<E>, role: Role) -> Result
     });
     let (scope, roster_epoch) = in_force.ok_or_else(no_genesis)?;
     let support =
-        FeatureSupportV1 { node_id: context.raft.node_id(), roster_epoch, feature_level: context.feature_level };
+        FeatureSupport { node_id: context.raft.node_id(), roster_epoch, feature_level: context.feature_level };
     let support =
         Envelope::try_seal(scope, &context.record_key, &support).map_err(|it| NoAnswer::Unavailable.status(it.0))?;
     Ok(v1::FeatureResponse { support: support.to_canonical() })

@@ -19,7 +19,7 @@ use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_store::Engine;
 use redlatch_types::event::Event;
-use redlatch_types::records::{AgentQuorumDecisionV1, AuthorityVariant, OrganismKind, SealLine, SealSheetV1, Verdict};
+use redlatch_types::records::{AuthorityVariant, OrganismKind, QuorumDecision, SealLine, SealList, Verdict};
 use redlatch_types::{Canonical, Digest, IntentDigest, VerifierId};
 use tonic::Status;
 
@@ -137,7 +137,7 @@ fn past_stage<E: Engine>(context: &NodeContext<E>, intent: &IntentDigest) -> Res
 fn decision<E: Engine>(
     context: &NodeContext<E>,
     intent: &IntentDigest,
-) -> Result<Option<(AgentQuorumDecisionV1, SealSheetV1)>, Status> {
+) -> Result<Option<(QuorumDecision, SealList)>, Status> {
     let storage = |fault| answer::storage_status(&fault);
     let key = IndexKey::Authorized(*intent).to_bytes();
     let Some(position) = context.raft.find(&key).map_err(storage)? else {
@@ -147,7 +147,7 @@ fn decision<E: Engine>(
     Ok(leaf.and_then(|leaf| match Event::from_canonical(&leaf).ok()? {
         Event::Authorized(it) => {
             let quorum = it.quorum()?;
-            let decision = AgentQuorumDecisionV1::from_canonical(&quorum.decision.body.0);
+            let decision = QuorumDecision::from_canonical(&quorum.decision.body.0);
             Some((decision.ok()?, quorum.sheet.clone()))
         }
         _ => None,
@@ -193,8 +193,8 @@ fn missing_findings(vote: &v1::ProgressVote) -> Option<(VerifierId, Digest)> {
 /// whose vote was still sealed at the decision to open it now, so that people see every dissent.
 async fn progress_of_decision<E: Engine>(
     context: &NodeContext<E>,
-    decision: &AgentQuorumDecisionV1,
-    sheet: &SealSheetV1,
+    decision: &QuorumDecision,
+    sheet: &SealList,
 ) -> v1::ProgressResponse {
     let counted = &decision.signed_votes_dissents;
     let unopened = &decision.unopened_seals;

@@ -24,7 +24,7 @@ use redlatch_raft::proposal_queues::{Class, ProposeError};
 use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
-use redlatch_types::records::{HumanApprovalV1, HumanDeclineV1, Text};
+use redlatch_types::records::{HumanApproval, HumanDecline, Text};
 use redlatch_types::{Canonical, IntentDigest, Refusal};
 use tonic::Status;
 
@@ -119,14 +119,14 @@ fn reason<E: Engine>(context: &NodeContext<E>, sent: &SentSupport, refusal: Refu
     if !matches!(refusal, Refusal::BadAssertion | Refusal::CounterNotGreater) {
         return String::new();
     }
-    let explain = |assertion: &HumanApprovalV1, decline_reason: Option<&Text>| {
+    let explain = |assertion: &HumanApproval, decline_reason: Option<&Text>| {
         let raft = &context.raft;
         raft.read(|state| explain_answer(&state.authority, assertion, decline_reason))
     };
     let refused = match sent {
-        SentSupport::Approval(bytes) => HumanApprovalV1::from_canonical(bytes).ok().and_then(|it| explain(&it, None)),
+        SentSupport::Approval(bytes) => HumanApproval::from_canonical(bytes).ok().and_then(|it| explain(&it, None)),
         SentSupport::Decline(bytes) => {
-            HumanDeclineV1::from_canonical(bytes).ok().and_then(|it| explain(&it.assertion, Some(&it.reason)))
+            HumanDecline::from_canonical(bytes).ok().and_then(|it| explain(&it.assertion, Some(&it.reason)))
         }
         SentSupport::Receipts(_) | SentSupport::Pack(_) => None,
     };
@@ -135,7 +135,7 @@ fn reason<E: Engine>(context: &NodeContext<E>, sent: &SentSupport, refusal: Refu
 
 /// Accepts an approval. Returns its intent, or the reason why it would not count.
 async fn approve<E: Engine>(context: &NodeContext<E>, bytes: &[u8]) -> Result<Result<IntentDigest, Refusal>, Status> {
-    let Ok(approval) = HumanApprovalV1::from_canonical(bytes) else {
+    let Ok(approval) = HumanApproval::from_canonical(bytes) else {
         return Ok(Err(Refusal::NotCanonical));
     };
     let records_approvals = context.raft.read(|state| state.authority.records_approvals());
@@ -147,7 +147,7 @@ async fn approve<E: Engine>(context: &NodeContext<E>, bytes: &[u8]) -> Result<Re
 
 /// Accepts a decline. Returns its intent, or the reason why it would not count.
 async fn decline<E: Engine>(context: &NodeContext<E>, bytes: &[u8]) -> Result<Result<IntentDigest, Refusal>, Status> {
-    match HumanDeclineV1::from_canonical(bytes) {
+    match HumanDecline::from_canonical(bytes) {
         Ok(decline) => record(context, RawCommand::RecordDecline(Box::new(decline))).await,
         Err(_) => Ok(Err(Refusal::NotCanonical)),
     }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use redlatch_types::policy::Policy;
-use redlatch_types::records::GenesisV1;
+use redlatch_types::records::Genesis;
 use redlatch_types::{Canonical, Envelope, OrganismId, Signed, SigningKey};
 
 use crate::exit::{ExitCode, ProcessError};
@@ -111,7 +111,7 @@ pub fn read_file(what: &'static str, path: &Path) -> Result<Vec<u8>, SetupFailur
 }
 
 /// Reads a genesis file and checks that the root it names has signed it.
-pub fn read_genesis(path: &Path) -> Result<Signed<GenesisV1>, SetupFailure> {
+pub fn read_genesis(path: &Path) -> Result<Signed<Genesis>, SetupFailure> {
     let bytes = read_file("genesis", path)?;
     let envelope = Envelope::from_canonical(&bytes).ok();
     let genesis = envelope.and_then(|envelope| signed_genesis(&envelope));
@@ -128,7 +128,7 @@ pub fn read_policy(path: &Path) -> Result<Policy, SetupFailure> {
 ///
 /// # Errors
 /// [`SetupFailure`] that names the part that does not fit.
-pub fn own_genesis(genesis: &Envelope, credentials: &Credentials, policy: &Policy) -> Result<GenesisV1, SetupFailure> {
+pub fn own_genesis(genesis: &Envelope, credentials: &Credentials, policy: &Policy) -> Result<Genesis, SetupFailure> {
     let signed = signed_genesis(genesis).ok_or_else(|| SetupFailure::NotAGenesis { path: "genesis".into() })?;
     let organism = signed.record().organism_id();
     check_organism(organism, credentials)?;
@@ -149,8 +149,8 @@ pub fn check_organism(genesis: OrganismId, credentials: &Credentials) -> Result<
 
 /// Verifies a genesis. Returns `None` unless it is signed by the root key that it names, and for the signing scope that
 /// the genesis itself defines.
-pub fn signed_genesis(envelope: &Envelope) -> Option<Signed<GenesisV1>> {
-    let signed: Signed<GenesisV1> = envelope.open().ok()?;
+pub fn signed_genesis(envelope: &Envelope) -> Option<Signed<Genesis>> {
+    let signed: Signed<Genesis> = envelope.open().ok()?;
     let genesis = signed.record();
     let by_root = *signed.key() == genesis.kernel.pinned_external_root_key && *signed.scope() == genesis.scope();
     by_root.then_some(signed)

@@ -4,7 +4,7 @@
 use std::collections::{HashMap, HashSet};
 
 use cedar_policy::{Context, Entities, Entity, EntityUid, Request, Schema};
-use redlatch_types::records::{CallV1, SovereignActionIntentV1};
+use redlatch_types::records::{GuardedCall, Intent};
 use redlatch_types::{IntentDigest, SubjectId};
 
 use crate::value::{Value, entity, number, record, subject, text, tier, to_message};
@@ -15,7 +15,7 @@ pub struct Question<'a> {
     /// Digest of the intent.
     pub digest: IntentDigest,
     /// The frozen intent.
-    pub intent: &'a SovereignActionIntentV1,
+    pub intent: &'a Intent,
     /// The state time at which the journal stored (froze) the intent, in milliseconds.
     pub frozen_at: u64,
     /// Facts that only this caller knows, by their names in its schema.
@@ -50,14 +50,14 @@ impl Question<'_> {
         let head = |bytes: &[u8]| (!bytes.is_empty()).then(|| text(&hex::encode(bytes)));
         let optional_subject = |it: &Option<SubjectId>| it.as_ref().map(subject).transpose();
         let effects = intent.effects.iter().map(|it| text(it.word()));
-        let mission = intent.mission_id_optional.as_ref();
+        let mission = intent.mission_id.as_ref();
         let variant = intent.required_authority_variant;
         let attributes = [
             ("intent", Some(text(&self.digest.to_string()))),
             ("caller", Some(subject(&intent.caller_subject_id)?)),
             ("authority", Some(subject(&intent.decision_subject_id)?)),
-            ("executor", optional_subject(&intent.executor_subject_id_optional)?),
-            ("promotion_target", optional_subject(&intent.promotion_target_subject_id_optional)?),
+            ("executor", optional_subject(&intent.executor_subject_id)?),
+            ("promotion_target", optional_subject(&intent.promotion_target_subject_id)?),
             ("audience", Some(text(intent.audience.as_str()))),
             ("mission", mission.map(|it| text(it.as_str()))),
             ("variant", Some(text(variant.word()))),
@@ -84,7 +84,7 @@ impl Question<'_> {
 const ARGUMENTS: &str = "arguments";
 const INPUTS: &str = "inputs";
 
-fn call(call: &CallV1) -> Result<Value, String> {
+fn call(call: &GuardedCall) -> Result<Value, String> {
     record([
         ("name", text(call.action.as_str())),
         ("definition", text(&call.definition_digest.to_string())),
@@ -99,12 +99,12 @@ fn values(id: &str, tags: impl Iterator<Item = (String, Value)>) -> Result<Entit
 
 /// Returns the entities that policies can inspect: the resource `id`, as a member of its realm, and for a guarded call
 /// also its arguments and inputs.
-fn entities(intent: &SovereignActionIntentV1, id: EntityUid, schema: &Schema) -> Result<Entities, String> {
+fn entities(intent: &Intent, id: EntityUid, schema: &Schema) -> Result<Entities, String> {
     let changed_resource = intent.payload.resource();
     let attributes = HashMap::from([("path".to_owned(), text(changed_resource.path()))]);
     let realm = entity("Realm", changed_resource.realm())?;
     let mut all = vec![Entity::new(id, attributes, HashSet::from([realm])).map_err(to_message)?];
-    if let Some(CallV1 { arguments, inputs, .. }) = intent.payload.call().map(|it| &it.call) {
+    if let Some(GuardedCall { arguments, inputs, .. }) = intent.payload.call().map(|it| &it.call) {
         let arguments = arguments.iter().map(|it| (it.name.to_string(), text(it.value.as_str())));
         let inputs = inputs.iter().map(|it| (it.name.to_string(), text(&it.digest.to_string())));
         all.extend([values(ARGUMENTS, arguments)?, values(INPUTS, inputs)?]);

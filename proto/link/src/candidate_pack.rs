@@ -12,7 +12,7 @@
 use minicbor::{Decode, Encode};
 use redlatch_proto::v1;
 use redlatch_types::limits::MINUTE_MS;
-use redlatch_types::records::{ActorKind, ClientIdentityV1};
+use redlatch_types::records::{ActorKind, ClientIdentity};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name, OrganismId, PublicKey, Record, Signed};
 
 /// Largest git pack, in bytes. The evidence files together have the same limit.
@@ -34,7 +34,7 @@ const STATEMENT_AGE_MAX_MS: u64 = 10 * MINUTE_MS;
 /// organism epoch 0.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct PackStatementV1 {
+pub struct PackStatement {
     /// The repository's name in gates and grants.
     #[n(0)]
     pub repository: Name,
@@ -52,14 +52,14 @@ pub struct PackStatementV1 {
     pub made_at: u64,
 }
 
-impl Record for PackStatementV1 {
+impl Record for PackStatement {
     const TYPE: &'static str = "pack-statement";
 }
 
 /// A pack within the limits, whose content matches its signed statement. The signer is not checked yet.
 #[derive(Clone, Debug)]
 pub struct SignedPack {
-    statement: Signed<PackStatementV1>,
+    statement: Signed<PackStatement>,
     objects: Vec<u8>,
     evidence: Vec<Vec<u8>>,
 }
@@ -76,7 +76,7 @@ impl SignedPack {
         if !is_within_limits {
             return None;
         }
-        let statement = Envelope::from_canonical(&statement).ok()?.open::<PackStatementV1>().ok()?;
+        let statement = Envelope::from_canonical(&statement).ok()?.open::<PackStatement>().ok()?;
         let stated = statement.record();
         let matches = (1..=CANDIDATES_MAX).contains(&stated.candidates.len())
             && stated.objects == Digest::of(&objects)
@@ -85,11 +85,11 @@ impl SignedPack {
     }
 
     /// Whether this subject has signed the pack for this organism, and is a git gate of its repository.
-    pub fn is_from_gate(&self, subject: &ClientIdentityV1, organism: OrganismId) -> bool {
+    pub fn is_from_gate(&self, subject: &ClientIdentity, organism: OrganismId) -> bool {
         self.statement.scope().organism_id == organism
             && subject.public_key == *self.statement.key()
             && subject.actor_kind == ActorKind::Gate
-            && subject.revoked_at_optional.is_none()
+            && subject.revoked_at.is_none()
             && subject.scopes.contains(&self.statement().repository)
     }
 
@@ -105,7 +105,7 @@ impl SignedPack {
     }
 
     /// What the gate has signed.
-    pub fn statement(&self) -> &PackStatementV1 {
+    pub fn statement(&self) -> &PackStatement {
         self.statement.record()
     }
 
@@ -135,7 +135,7 @@ mod tests {
     }
 
     fn pack(objects: Vec<u8>, evidence: Vec<Vec<u8>>) -> v1::CandidatePack {
-        let statement = PackStatementV1 {
+        let statement = PackStatement {
             repository: "repo".parse().unwrap(),
             candidates: vec![Bytes(vec![1; 20])],
             objects: Digest::of(&objects),
@@ -178,7 +178,7 @@ mod tests {
     #[test]
     fn only_a_current_gate_of_the_repository_can_sign_a_pack() {
         let pack = SignedPack::open(pack(vec![1], Vec::new())).unwrap();
-        let gate = ClientIdentityV1 {
+        let gate = ClientIdentity {
             subject_id: "gate".parse().unwrap(),
             actor_kind: ActorKind::Gate,
             public_key: key(1).public_key(),
@@ -187,17 +187,17 @@ mod tests {
             scopes: vec!["repo".parse().unwrap()],
             issuer: "root".parse().unwrap(),
             created_at: 0,
-            revoked_at_optional: None,
-            person_optional: None,
-            admission_optional: None,
+            revoked_at: None,
+            person: None,
+            admission: None,
         };
         assert!(pack.is_from_gate(&gate, ORGANISM));
         assert!(!pack.is_from_gate(&gate, OrganismId(Digest::ZERO)));
         let others = [
-            ClientIdentityV1 { public_key: key(2).public_key(), ..gate.clone() },
-            ClientIdentityV1 { actor_kind: ActorKind::Agent, ..gate.clone() },
-            ClientIdentityV1 { scopes: vec!["other".parse().unwrap()], ..gate.clone() },
-            ClientIdentityV1 { revoked_at_optional: Some(1), ..gate },
+            ClientIdentity { public_key: key(2).public_key(), ..gate.clone() },
+            ClientIdentity { actor_kind: ActorKind::Agent, ..gate.clone() },
+            ClientIdentity { scopes: vec!["other".parse().unwrap()], ..gate.clone() },
+            ClientIdentity { revoked_at: Some(1), ..gate },
         ];
         assert!(others.iter().all(|it| !pack.is_from_gate(it, ORGANISM)));
     }

@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::limits::CHANGED_FILES_MAX;
-use redlatch_types::records::{ChangedLinesV1, FileLinesV1};
+use redlatch_types::records::{ChangedLines, FileLines};
 use redlatch_types::{Bytes, Digest};
 
 use crate::rebuild::Objects;
@@ -49,7 +49,7 @@ impl<'a> Change<'a> {
 ///
 /// # Errors
 /// Git's reason, if it fails.
-pub async fn between(objects: &dyn Objects, old: &Bytes, new: &Bytes) -> Result<Option<ChangedLinesV1>, String> {
+pub async fn between(objects: &dyn Objects, old: &Bytes, new: &Bytes) -> Result<Option<ChangedLines>, String> {
     let [old, new] = [old, new].map(|it| hex::encode(&it.0));
     let diff = ["diff-tree", "-r", "-z", "--raw", "--no-renames", "--ignore-submodules=none", &old, &new];
     let listed = run(objects, &diff, b"").await?;
@@ -65,8 +65,8 @@ pub async fn between(objects: &dyn Objects, old: &Bytes, new: &Bytes) -> Result<
     let Some(texts) = read_texts(objects, &blobs).await? else {
         return Ok(None);
     };
-    let lines = ChangedLinesV1 { files: changes.iter().map(|it| compare(it, &texts)).collect() };
-    Ok(Some(lines).filter(ChangedLinesV1::is_within_limits))
+    let lines = ChangedLines { files: changes.iter().map(|it| compare(it, &texts)).collect() };
+    Ok(Some(lines).filter(ChangedLines::is_within_limits))
 }
 
 /// Takes the blob out of the changes of each file that has only moved, so that its lines count neither as removed nor
@@ -123,7 +123,7 @@ async fn read_texts<'a>(
 
 /// Returns the fingerprints of the added and the removed lines of one path. Whitespace around a line is ignored, and so
 /// are lines that have only punctuation, such as `}`.
-fn compare(change: &Change<'_>, texts: &BTreeMap<&str, Vec<u8>>) -> FileLinesV1 {
+fn compare(change: &Change<'_>, texts: &BTreeMap<&str, Vec<u8>>) -> FileLines {
     // For each line, how much more often the new version has it than the old one.
     let mut surplus: BTreeMap<&[u8], i64> = BTreeMap::new();
     for (blob, sign) in [(change.new, 1), (change.old, -1)] {
@@ -139,7 +139,7 @@ fn compare(change: &Change<'_>, texts: &BTreeMap<&str, Vec<u8>>) -> FileLinesV1 
         let lines = surplus.iter().filter(|(_, count)| count.signum() == sign);
         Vec::from_iter(BTreeSet::from_iter(lines.map(|(line, _)| fingerprint(&[line]))))
     };
-    let mut file = FileLinesV1 { path: fingerprint(&[change.path]), added: with_sign(1), removed: with_sign(-1) };
+    let mut file = FileLines { path: fingerprint(&[change.path]), added: with_sign(1), removed: with_sign(-1) };
     // No line differs, so the change is a move, a new mode or a reordering, for example. Identify such a change by one
     // fingerprint of its exact result.
     if file.added.is_empty() && file.removed.is_empty() {

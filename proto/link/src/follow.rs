@@ -51,7 +51,7 @@ use redlatch_base::transport::{Dialer, TransportError};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::event::Event;
-use redlatch_types::in_force::{Applied, InForceV1};
+use redlatch_types::in_force::{Applied, GovernanceInForce};
 use redlatch_types::policy::{NotMet, RequiredSigners};
 use redlatch_types::proven::NotProven;
 use redlatch_types::proven::ProvenEvent;
@@ -64,7 +64,7 @@ pub use compare::{ProvenLatches, ReadPoint, SyncState};
 use deferred::{Deferred, DeferredKind};
 use history::HistorySearch;
 use replacement::ReplacementSearch;
-pub use trust::{Trust, TrustError, TrustV1};
+pub use trust::{StoredTrust, Trust, TrustError};
 
 use crate::nodes::{CallError, EndWatch, Nodes};
 
@@ -428,7 +428,7 @@ impl Follower {
             tracing::warn!(position = leaf.position, "skipping an event of a later build");
             return Ok(LeafResult::Done(None));
         };
-        let changes_governance = InForceV1::is_changed_by(&event);
+        let changes_governance = GovernanceInForce::is_changed_by(&event);
         match wanted(&event) {
             Wanted::No if !changes_governance => return Ok(LeafResult::Done(None)),
             Wanted::Unproven if !changes_governance => {
@@ -446,7 +446,7 @@ impl Follower {
             return Err(misbehaved("the leaf begins another history of the journal".to_owned()));
         }
         // Most changes must be applied in order, so they wait while an earlier change is deferred.
-        let needs_order = InForceV1::needs_order(&event) && !is_applied;
+        let needs_order = GovernanceInForce::needs_order(&event) && !is_applied;
         if needs_order && self.deferred.blocks(leaf.position) {
             // If the blocked leaf is an act that replaces parties, `replacement.rs` tries to unblock it.
             self.replacement.is_act_blocked |=

@@ -18,7 +18,7 @@ use redlatch_base::transport::{Dialer, Link, TransportError};
 use redlatch_base::{client_type, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::founding_client::FoundingClient;
-use redlatch_types::records::{BundleV1, FoundingWordV1, Text};
+use redlatch_types::records::{FoundingBundle, FoundingConsent, Text};
 use redlatch_types::{Canonical, Digest, Envelope, Scope, SigningKey};
 use tonic::Status;
 
@@ -46,7 +46,7 @@ pub fn bundle_digest(genesis_file: &Path, genesis: &Envelope) -> Result<Option<D
     };
     let envelope = Envelope::from_canonical(&bytes).ok();
     let matching = envelope.filter(|envelope| {
-        let bundle = envelope.open::<BundleV1>();
+        let bundle = envelope.open::<FoundingBundle>();
         bundle.is_ok_and(|it| it.record().genesis == *genesis && *it.key() == genesis.key)
     });
     match matching {
@@ -74,7 +74,7 @@ pub struct Speaker {
 impl Speaker {
     /// The signed word. `is_empty` says that the party is a seat without any memory of the organism.
     pub fn word(&self, is_empty: bool) -> Envelope {
-        let word = FoundingWordV1 {
+        let word = FoundingConsent {
             bundle_digest: self.bundle_digest,
             party: Text::lossy(&self.party),
             is_empty,

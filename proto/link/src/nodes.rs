@@ -46,7 +46,7 @@ use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_types::event::{Accepted, Reply};
 use redlatch_types::policy::RequiredSigners;
-use redlatch_types::records::{RollbackOrderV1, RosterV1, StatusV1};
+use redlatch_types::records::{NodeStatement, RollbackOrder, Roster};
 use redlatch_types::{
     Canonical, Digest, Envelope, EventId, IntentDigest, OrganismId, PublicKey, Refusal, ResourceId, Signed, SubjectId,
 };
@@ -83,7 +83,7 @@ pub struct Member {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct OpenRollback {
     /// The order.
-    pub order: RollbackOrderV1,
+    pub order: RollbackOrder,
     /// The executor's last answer; empty before the first.
     pub answer: String,
 }
@@ -224,7 +224,7 @@ impl Nodes {
     /// address, all nodes of that roster have left. The client then uses the nodes of the latest known roster.
     pub fn of_roster(
         dialer: &Dialer,
-        roster: &RosterV1,
+        roster: &Roster,
         configured: &BTreeMap<String, String>,
     ) -> Result<Nodes, TransportError> {
         let directory = dialer.directory();
@@ -267,7 +267,7 @@ impl Nodes {
         nonce: Digest,
         intent: Option<IntentDigest>,
         deadline: Duration,
-    ) -> Result<Signed<StatusV1>, CallError> {
+    ) -> Result<Signed<NodeStatement>, CallError> {
         let peer = self.peer(node)?;
         let request =
             v1::StatusRequest { nonce: nonce.0.to_vec(), intent_digest: intent.map(|digest| digest.0.0.to_vec()) };
@@ -279,7 +279,11 @@ impl Nodes {
 
     /// Returns a fresh signed status of any node. Clients date their records by its state time, which is the journal's
     /// clock, and not by their own clock.
-    pub async fn fetch_any_status(&self, nonce: Digest, deadline: Duration) -> Result<Signed<StatusV1>, CallError> {
+    pub async fn fetch_any_status(
+        &self,
+        nonce: Digest,
+        deadline: Duration,
+    ) -> Result<Signed<NodeStatement>, CallError> {
         self.fetch_status_since(0, nonce, deadline).await
     }
 
@@ -290,7 +294,7 @@ impl Nodes {
         history: u64,
         nonce: Digest,
         deadline: Duration,
-    ) -> Result<Signed<StatusV1>, CallError> {
+    ) -> Result<Signed<NodeStatement>, CallError> {
         self.fetch_status_about(None, history, nonce, deadline).await
     }
 
@@ -301,7 +305,7 @@ impl Nodes {
         history: u64,
         nonce: Digest,
         deadline: Duration,
-    ) -> Result<Signed<StatusV1>, CallError> {
+    ) -> Result<Signed<NodeStatement>, CallError> {
         let request =
             v1::StatusRequest { nonce: nonce.0.to_vec(), intent_digest: intent.map(|digest| digest.0.0.to_vec()) };
         let ask = async |client: &mut Client, it: Request<(v1::StatusRequest, u64)>| {
@@ -320,13 +324,13 @@ impl Nodes {
         bytes: &[u8],
         nonce: Digest,
         intent: Option<IntentDigest>,
-    ) -> Result<Signed<StatusV1>, CallError> {
+    ) -> Result<Signed<NodeStatement>, CallError> {
         let envelope = Envelope::from_canonical(bytes).map_err(|fault| misbehaved(peer, &fault))?;
-        let status = envelope.open::<StatusV1>().map_err(|fault| misbehaved(peer, &fault))?;
+        let status = envelope.open::<NodeStatement>().map_err(|fault| misbehaved(peer, &fault))?;
         let answers_request = *status.key() == peer.member.record_key
             && status.scope().organism_id == self.0.organism
             && status.record().nonce == nonce
-            && status.record().intent_digest_optional == intent;
+            && status.record().intent_digest == intent;
         if answers_request {
             Ok(status)
         } else {
@@ -441,7 +445,7 @@ impl Nodes {
         })
         .await;
         let open = outcome.read()?.rollbacks.into_iter().map(|it| {
-            let order = RollbackOrderV1::from_canonical(&it.order)?;
+            let order = RollbackOrder::from_canonical(&it.order)?;
             let answer = it.answer;
             Ok(OpenRollback { order, answer })
         });
@@ -603,7 +607,7 @@ impl Nodes {
 }
 
 /// The members of a roster with their configured addresses. Nodes without an address are left out.
-pub fn members(roster: &RosterV1, addresses: &BTreeMap<String, String>) -> Vec<Member> {
+pub fn members(roster: &Roster, addresses: &BTreeMap<String, String>) -> Vec<Member> {
     let member = |node: &redlatch_types::records::RosterNode| {
         let address = addresses.get(node.name.as_str())?.clone();
         Some(Member { name: node.name.to_string(), address, record_key: node.record_key })
@@ -619,7 +623,7 @@ fn client(link: &Link) -> Client {
 /// else, not even the signature.
 fn refuse_earlier(history: u64, answer: Response<v1::StatusResponse>) -> Result<Response<v1::StatusResponse>, Status> {
     let envelope = Envelope::from_canonical(&answer.get_ref().status).ok();
-    let status = envelope.and_then(|it| StatusV1::from_canonical(&it.body.0).ok());
+    let status = envelope.and_then(|it| NodeStatement::from_canonical(&it.body.0).ok());
     match status.filter(|it| it.history < history) {
         None => Ok(answer),
         Some(earlier) => Err(NoAnswer::Unavailable.status(format!(

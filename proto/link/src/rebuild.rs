@@ -16,7 +16,7 @@ use std::process::Output;
 
 use futures::future::BoxFuture;
 use redlatch_types::limits::{LATEST_LEVEL, NOTE_LEVEL};
-use redlatch_types::records::{CheckV1, LandingMethod, RequestedV1, RollbackOrderV1, path_matcher};
+use redlatch_types::records::{CheckRule, LandingMethod, RequestedLanding, RollbackOrder, path_matcher};
 use redlatch_types::{Bytes, Digest};
 
 use redlatch_base::text::cut_list;
@@ -60,7 +60,7 @@ pub enum BuildError {
 #[derive(Clone)]
 pub struct Rebuild<'a> {
     objects: &'a dyn Objects,
-    request: &'a RequestedV1,
+    request: &'a RequestedLanding,
     onto: String,
     head: String,
     reapplies_undone: bool,
@@ -85,7 +85,7 @@ struct Commit {
 
 impl<'a> Rebuild<'a> {
     /// Prepares to build `request` on top of `onto`. Does not run git yet.
-    pub fn new(objects: &'a dyn Objects, request: &'a RequestedV1, onto: &Bytes) -> Rebuild<'a> {
+    pub fn new(objects: &'a dyn Objects, request: &'a RequestedLanding, onto: &Bytes) -> Rebuild<'a> {
         let head = hex::encode(&request.head.0);
         let onto = hex::encode(&onto.0);
         Rebuild {
@@ -236,7 +236,7 @@ impl<'a> Rebuild<'a> {
     ///
     /// # Errors
     /// [`BuildError::Git`] if git fails.
-    pub async fn change_digest(&self, built: &Bytes, checks: &[&CheckV1], level: u64) -> Result<Digest, BuildError> {
+    pub async fn change_digest(&self, built: &Bytes, checks: &[&CheckRule], level: u64) -> Result<Digest, BuildError> {
         let built = &hex::encode(&built.0);
         let diff = ["diff-tree", "-r", "-z", "--raw", "--no-renames", "--ignore-submodules=none", &self.onto, built];
         let paths = self.run(&diff, b"").await?;
@@ -311,7 +311,7 @@ impl<'a> Rebuild<'a> {
     }
 
     async fn merge(&self, tree: String) -> Result<String, BuildError> {
-        let default_message = match self.request.pull_request_optional {
+        let default_message = match self.request.pull_request {
             Some(number) => format!("Merge pull request {number}\n"),
             None => format!("Merge commit {}\n", self.head),
         };
@@ -413,7 +413,7 @@ impl<'a> Rebuild<'a> {
         let mut undone = BTreeSet::new();
         for revert in self.list(&self.head, below, &["--basic-regexp", "--grep=^The stop with latch "]).await? {
             let commit = self.read(&revert).await?;
-            let Some((old, _)) = RollbackOrderV1::reverted_by(&String::from_utf8_lossy(&commit.message)) else {
+            let Some((old, _)) = RollbackOrder::reverted_by(&String::from_utf8_lossy(&commit.message)) else {
                 continue;
             };
             // `old` is the commit before the undone landing. An agent can write such a message too, so check the claim:

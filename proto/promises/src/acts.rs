@@ -24,9 +24,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use redlatch_types::event::{Basis, Event};
 use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::records::{
-    ActionClass, ActionPayload, EvidenceActV1, GateReceiptV1, GateVerdict, HumanKeyV1, MissionBasis, MissionChange,
-    MissionDisposition, MissionEventV1, MissionScopeV1, RedScope, ReviewVerdict, RunChange, RunnerEvidence,
-    SovereignActionIntentV1,
+    ActionClass, ActionPayload, EnrolledKey, EvidenceAct, GateReceipt, GateVerdict, Intent, MissionBasis,
+    MissionChange, MissionDisposition, MissionEventRecord, MissionScope, RedScope, ReviewVerdict, RunChange,
+    RunnerEvidence,
 };
 use redlatch_types::{
     Digest, GroundNumber, HumanKeyId, IntentDigest, MissionNumber, Name, PublicKey, SubjectId, TransactionId,
@@ -71,10 +71,10 @@ pub struct Acts {
     feature_level: u64,
     approvals_required: u64,
     subjects: BTreeMap<PublicKey, SubjectId>,
-    passkeys: BTreeMap<HumanKeyId, HumanKeyV1>,
+    passkeys: BTreeMap<HumanKeyId, EnrolledKey>,
     /// By subject: the position of the last latch that names it.
     latched: BTreeMap<SubjectId, u64>,
-    intents: BTreeMap<IntentDigest, Intent>,
+    intents: BTreeMap<IntentDigest, ObservedIntent>,
     transactions: BTreeMap<TransactionId, IntentDigest>,
     /// By digest of a passed check's receipt: the runner and the position of its first report.
     checks: BTreeMap<Digest, Signed>,
@@ -88,7 +88,7 @@ pub struct Acts {
 type Results = Vec<Vec<Signed>>;
 
 #[derive(Clone, Debug)]
-struct Intent {
+struct ObservedIntent {
     cover: Cover,
     involved: BTreeSet<SubjectId>,
     /// By person: the position of the last approval.
@@ -98,7 +98,7 @@ struct Intent {
 
 #[derive(Clone, Debug)]
 struct Mission {
-    scope: MissionScopeV1,
+    scope: MissionScope,
     proposer: Option<SubjectId>,
     agent: SubjectId,
     /// The agent for which workers act.
@@ -216,11 +216,11 @@ impl Acts {
         })
     }
 
-    fn read_intent(&self, digest: IntentDigest, intent: &SovereignActionIntentV1) -> Intent {
+    fn read_intent(&self, digest: IntentDigest, intent: &Intent) -> ObservedIntent {
         let mut scopes = covering_scopes(digest, intent);
         let checks = intent.evidence.iter().filter_map(|it| self.checks.get(it));
         let mut rests_on: Results = checks.map(|it| vec![it.clone()]).collect();
-        let number = intent.mission_id_optional.as_ref();
+        let number = intent.mission_id.as_ref();
         if let Some(number) = number.and_then(|it| it.number())
             && let Some(mission) = self.missions.get(&number).filter(|_| self.is_strict())
         {
@@ -233,7 +233,7 @@ impl Acts {
             }
         }
         let review = intent.approved_review().and_then(|it| self.intents.get(&it.intent_digest));
-        Intent {
+        ObservedIntent {
             cover: match &intent.payload {
                 ActionPayload::ResetFrozen(it) => Cover::Reset(it.grounds.iter().copied().collect()),
                 _ if intent.action.is_operational() => Cover::Scopes(scopes),
@@ -253,7 +253,7 @@ impl Acts {
             return Some(stop_of_person(person));
         }
         let able = self.passkeys.values().filter(|it| {
-            it.revoked_at_optional.is_none()
+            it.revoked_at.is_none()
                 && it.scopes.contains(&ActionClass::ResetFrozen)
                 && !intent.involved.contains(&it.subject_id)
         });
@@ -265,7 +265,7 @@ impl Acts {
     /// Like `intent_act`, for a requested or passed check, and for a passed gate or an approving review of a release. A
     /// failed result permits nothing, so it is not an act.
     fn result_act(&mut self, position: u64, event: &Event) -> Option<(String, Cover, Results)> {
-        let has_passed = |it: &GateReceiptV1| it.verdict_and_findings.verdict == GateVerdict::Passed;
+        let has_passed = |it: &GateReceipt| it.verdict_and_findings.verdict == GateVerdict::Passed;
         let check_scopes = |repository: &Name| {
             BTreeSet::from([
                 RedScope::Everything,
@@ -282,18 +282,18 @@ impl Acts {
             Event::CheckReported(runner, receipt, signed) if has_passed(receipt) => {
                 let report = self.checks.entry(signed.evidence_digest());
                 report.or_insert((runner.clone(), position));
-                let definition = &receipt.check_optional.as_ref()?.definition_digest;
+                let definition = &receipt.check.as_ref()?.definition_digest;
                 (runner, check_scopes(self.repositories.get(definition)?))
             }
             Event::Evidence(act, by) => {
                 let signed = (by.subject_id.clone(), position);
                 let number = match &**act {
-                    EvidenceActV1::Gate(number, it) if has_passed(it) => {
+                    EvidenceAct::Gate(number, it) if has_passed(it) => {
                         let gates = &mut self.missions.get_mut(number)?.gates;
                         gates.insert(it.gate_id.clone(), signed);
                         number
                     }
-                    EvidenceActV1::Review(number, _, it) if it.verdict == ReviewVerdict::Approve => {
+                    EvidenceAct::Review(number, _, it) if it.verdict == ReviewVerdict::Approve => {
                         self.missions.get_mut(number)?.reviews.push(signed);
                         number
                     }
@@ -310,7 +310,7 @@ impl Acts {
     }
 
     /// Like `intent_act`, for an event of a mission. Also applies the event to the mission's state here.
-    fn mission_act(&mut self, position: u64, event: &MissionEventV1) -> Option<(String, Cover, Results)> {
+    fn mission_act(&mut self, position: u64, event: &MissionEventRecord) -> Option<(String, Cover, Results)> {
         let signer = self.signer_of(&event.basis);
         let is_strict = self.is_strict();
         if let MissionChange::Drafted(scope) = &event.change {
@@ -367,7 +367,7 @@ impl Acts {
 }
 
 impl Mission {
-    fn new(scope: &MissionScopeV1, proposer: Option<SubjectId>) -> Mission {
+    fn new(scope: &MissionScope, proposer: Option<SubjectId>) -> Mission {
         Mission {
             scope: scope.clone(),
             proposer,
@@ -415,7 +415,7 @@ impl Mission {
 
     fn is_worker(&self, agent: &SubjectId) -> bool {
         let steps = self.scope.steps.iter();
-        let mut work = steps.filter_map(|it| it.terms.work_optional.as_ref());
+        let mut work = steps.filter_map(|it| it.terms.work.as_ref());
         work.any(|it| it.workers.contains(agent))
     }
 
@@ -427,7 +427,7 @@ impl Mission {
         scopes.extend(agents.map(RedScope::Subject));
         if is_strict {
             let mut steps = self.scope.steps.iter();
-            let is_release = steps.any(|it| it.terms.release_optional.is_some());
+            let is_release = steps.any(|it| it.terms.release.is_some());
             scopes.extend(is_release.then_some(RedScope::ActionClass(ActionClass::ReleasePromote)));
             scopes.extend(self.scope.places.iter().cloned().map(RedScope::Repository));
             scopes.extend(self.proposer.clone().map(RedScope::Subject));

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::event::Event;
-use redlatch_types::records::{RedScope, SovereignActionIntentV1};
+use redlatch_types::records::{Intent, RedScope};
 use redlatch_types::{Digest, EventId, GroundNumber, IntentDigest, LatchNumber, SubjectId, TransactionId};
 
 /// What a leaf of the journal says, as far as the checks need it. A leaf is one event.
@@ -114,19 +114,19 @@ pub fn fact_of_event(event: &Event) -> Fact {
 }
 
 /// Every subject that an intent names.
-pub fn involved_subjects(intent: &SovereignActionIntentV1) -> BTreeSet<SubjectId> {
+pub fn involved_subjects(intent: &Intent) -> BTreeSet<SubjectId> {
     let subjects = [
         Some(&intent.decision_subject_id),
         Some(&intent.caller_subject_id),
         Some(&intent.proposer_subject_id),
-        intent.executor_subject_id_optional.as_ref(),
-        intent.promotion_target_subject_id_optional.as_ref(),
+        intent.executor_subject_id.as_ref(),
+        intent.promotion_target_subject_id.as_ref(),
     ];
     subjects.into_iter().flatten().cloned().collect()
 }
 
 /// The scopes that an intent's own leaf names. [`crate::acts`] adds those of its mission.
-pub(crate) fn covering_scopes(digest: IntentDigest, intent: &SovereignActionIntentV1) -> BTreeSet<RedScope> {
+pub(crate) fn covering_scopes(digest: IntentDigest, intent: &Intent) -> BTreeSet<RedScope> {
     let subjects = involved_subjects(intent).into_iter();
     let mut scopes: BTreeSet<RedScope> = subjects.map(RedScope::Subject).collect();
     scopes.insert(RedScope::Intent(digest));
@@ -136,6 +136,6 @@ pub(crate) fn covering_scopes(digest: IntentDigest, intent: &SovereignActionInte
     scopes.extend(repository.ok().map(RedScope::Repository));
     let source = intent.promoted_manifest().map(|it| &it.terms.branch.repository);
     scopes.extend(source.cloned().map(RedScope::Repository));
-    scopes.extend(intent.mission_id_optional.clone().map(RedScope::Mission));
+    scopes.extend(intent.mission_id.clone().map(RedScope::Mission));
     scopes
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::event::Event;
 use redlatch_types::limits::SCOPE_LEVEL;
-use redlatch_types::records::{BaseV1, GitRef, LandPayload, OutcomeKind, ProtectionV1};
+use redlatch_types::records::{BaseBranch, GitRef, LandPayload, OutcomeKind, RefProtection};
 use redlatch_types::{Bytes, IntentDigest, TransactionId};
 
 use crate::facts::{Fact, fact_of_event};
@@ -19,7 +19,7 @@ pub struct Heads {
     /// The first broken promise, as a sentence.
     pub finding: Option<String>,
     feature_level: u64,
-    protections: Vec<ProtectionV1>,
+    protections: Vec<RefProtection>,
     /// The heads of protected refs.
     heads: BTreeMap<GitRef, Bytes>,
     landings: BTreeMap<IntentDigest, LandPayload>,
@@ -87,11 +87,9 @@ impl Heads {
 
     fn contradiction(&self, event: &Event) -> Option<String> {
         match (event, fact_of_event(event)) {
-            (Event::CheckRequested(job, _), _) => {
-                self.false_base(&job.request.land, job.request.base_optional.as_ref()?)
-            }
+            (Event::CheckRequested(job, _), _) => self.false_base(&job.request.land, job.request.base.as_ref()?),
             (Event::Frozen(digest, _, intent, _), _) => match intent.payload.land() {
-                Some(land) => self.false_base(land, intent.base_optional.as_ref()?),
+                Some(land) => self.false_base(land, intent.base.as_ref()?),
                 None => self.false_release(digest),
             },
             (_, Fact::Positive { intent, .. }) => self.false_release(&intent),
@@ -101,7 +99,7 @@ impl Heads {
     }
 
     /// Describes the violation if `base` is not the known head of a protected branch.
-    fn false_base(&self, land: &LandPayload, base: &BaseV1) -> Option<String> {
+    fn false_base(&self, land: &LandPayload, base: &BaseBranch) -> Option<String> {
         let branch = GitRef { repository: land.resource.repository.clone(), reference: base.reference.clone() };
         (self.heads.get(&branch) != Some(&base.head))
             .then(|| format!("has a base on {} that was not reached under protection", base.reference))
@@ -120,7 +118,7 @@ impl Heads {
 }
 
 /// In a repository without an entry in `protections`, every branch is protected.
-fn is_protected(protections: &[ProtectionV1], branch: &GitRef) -> bool {
+fn is_protected(protections: &[RefProtection], branch: &GitRef) -> bool {
     let mut of_repository = protections.iter().filter(|it| it.repository == branch.repository);
     of_repository.all(|it| it.covers(branch.reference.as_str()))
 }

@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use redlatch_types::event::Event;
-use redlatch_types::records::EffectOutcomeV1;
+use redlatch_types::records::EffectOutcome;
 use redlatch_types::{Canonical, Digest, IntentDigest, MarkerNumber, TransactionId};
 
 /// One step of an intent towards its effect.
@@ -58,7 +58,7 @@ impl IntentStep {
                 (Some(it.intent_digest), None, produces, u64::MAX)
             }
             Event::EffectReported(id, _, _, outcome) => {
-                let record = outcome.open::<EffectOutcomeV1>().ok()?;
+                let record = outcome.open::<EffectOutcome>().ok()?;
                 let consumes = Some(marker(id, record.record().marker));
                 (intent_of(id), consumes, outcome.digest(), u64::MAX)
             }

@@ -3,7 +3,7 @@
 //! Unlike the alarm in `alarm.rs`, this one does not stop the process. It only sets a metric and gives a warning.
 
 use redlatch_base::build_id::build_id;
-use redlatch_types::records::RosterV1;
+use redlatch_types::records::Roster;
 
 use crate::diagnostics::{Diagnostics, Gauge, GaugeName};
 
@@ -20,7 +20,7 @@ impl BuildAlarm {
     }
 
     /// Compares the running build with a proven roster. Returns a warning for the log when the alarm begins.
-    pub fn update(&self, roster: &RosterV1) -> Option<String> {
+    pub fn update(&self, roster: &Roster) -> Option<String> {
         let was_unlisted = self.0.value() > 0;
         let is_unlisted = roster.builds.lacks_service(build_id);
         self.0.set(usize::from(is_unlisted));

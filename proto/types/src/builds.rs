@@ -2,12 +2,12 @@
 //! hexadecimal and ascending order. A *build* is one executable, named by its SHA-256.
 //!
 //! For the sentinel and the actuator, the roster pins the SHA-256 of that file, and acts of the root can add later
-//! lists. For nodes, verifiers and other services, the roster can hold the lists themselves (`BuildsV1`).
+//! lists. For nodes, verifiers and other services, the roster can hold the lists themselves (`AllowedBuilds`).
 
 use crate::bytes::Digest;
 use crate::ids::Name;
 use crate::pins::any_build;
-use crate::records::{AddedPinV1, BuildsV1, PinnedParty, RosterV1, RosterVerifier, SafetyKernelV1};
+use crate::records::{AddedPin, AllowedBuilds, PinnedParty, Roster, RosterVerifier, SafetyKernel};
 
 /// Most builds on one list.
 pub const BUILDS_MAX: usize = 1_024;
@@ -75,7 +75,7 @@ pub enum BootPolicy {
 
 impl BootPolicy {
     /// The policy of a kernel. Earlier builds accepted any digest, so an unknown digest means [`BootPolicy::Alarm`].
-    pub fn of(kernel: &SafetyKernelV1) -> BootPolicy {
+    pub fn of(kernel: &SafetyKernel) -> BootPolicy {
         if kernel.verified_boot_policy_digest == BootPolicy::Refuse.digest() {
             BootPolicy::Refuse
         } else {
@@ -98,7 +98,7 @@ impl BootPolicy {
     }
 }
 
-impl BuildsV1 {
+impl AllowedBuilds {
     /// Whether there is no list, as in every roster below feature level 9.
     pub fn is_empty(&self) -> bool {
         self.nodes.is_empty() && self.verifiers.is_empty() && self.services.is_empty()
@@ -135,7 +135,7 @@ impl BuildsV1 {
     }
 }
 
-impl AddedPinV1 {
+impl AddedPin {
     /// Whether both lists are valid, and the later one has every build of the earlier one and at
     /// least one more.
     pub fn only_adds_builds(&self) -> bool {
@@ -146,12 +146,12 @@ impl AddedPinV1 {
     }
 }
 
-impl RosterV1 {
+impl Roster {
     /// The next roster, in which sentinel and actuator may also run these builds and policies.
     /// Each addition has the `earlier` text of a list or policy, and the `later` text that is to be pinned too.
     /// `None` if the party is unknown, if the earlier text is not the latest that this roster pins, or if the party
     /// already has the most added pins.
-    pub fn with_added_pins(&self, builds: &[AddedPinV1], policies: &[AddedPinV1]) -> Option<RosterV1> {
+    pub fn with_added_pins(&self, builds: &[AddedPin], policies: &[AddedPin]) -> Option<Roster> {
         let mut next = self.clone();
         next.roster_epoch = self.roster_epoch.next();
         for it in builds {
@@ -175,7 +175,7 @@ impl RosterV1 {
 }
 
 /// Pins the later text. Returns `None` if the earlier text is not `latest`, or if `pins` is full.
-fn add(pins: &mut Vec<Digest>, latest: Digest, added: &AddedPinV1) -> Option<()> {
+fn add(pins: &mut Vec<Digest>, latest: Digest, added: &AddedPin) -> Option<()> {
     let follows = latest == Digest::of(&added.earlier.0);
     if !follows || pins.len() >= ADDED_PINS_MAX {
         return None;
@@ -198,8 +198,8 @@ mod tests {
 
     #[test]
     fn a_service_reads_its_build_only_if_it_has_a_list() {
-        assert!(!BuildsV1::default().lacks_service(|| panic!("hashed without a list")));
-        let listed = BuildsV1 { services: vec![Digest([0xaa; 32])], ..BuildsV1::default() };
+        assert!(!AllowedBuilds::default().lacks_service(|| panic!("hashed without a list")));
+        let listed = AllowedBuilds { services: vec![Digest([0xaa; 32])], ..AllowedBuilds::default() };
         for (build, is_lacking) in [("aa".repeat(32), false), ("bb".repeat(32), true), ("unknown".to_owned(), true)] {
             assert_eq!(listed.lacks_service(|| build.as_str()), is_lacking);
         }
@@ -213,7 +213,7 @@ mod tests {
         };
         let only_adds = |earlier: Bytes, later: Bytes| {
             let party = "sentinel".parse().expect("a name");
-            AddedPinV1 { party, earlier, later }.only_adds_builds()
+            AddedPin { party, earlier, later }.only_adds_builds()
         };
         assert!(only_adds(list(&["a"]), list(&["b", "a", "b"])));
         assert!(!only_adds(list(&["a"]), list(&["a"])));

@@ -28,7 +28,7 @@ use crate::ids::RosterEpoch;
 use crate::in_force::{NotApplied, RootInForce};
 use crate::policy::{Policy, PolicyError, RequiredSigners};
 use crate::receipt::{Receipt, ReceiptError, verify_for};
-use crate::records::{GenesisV1, RootActV1, RosterV1};
+use crate::records::{Genesis, RootAct, Roster};
 use crate::sign::Scope;
 
 /// Why a link does not lead to the next roster.
@@ -84,7 +84,7 @@ pub fn replaces_parties(link: &Receipt) -> bool {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrustedRoster {
     origin: Origin,
-    roster: RosterV1,
+    roster: Roster,
     root: RootInForce,
     policy: Policy,
 }
@@ -94,7 +94,7 @@ impl TrustedRoster {
     ///
     /// # Errors
     /// [`PolicyError`] if the roster cannot be turned into a policy.
-    pub fn of_genesis(genesis: &GenesisV1) -> Result<TrustedRoster, PolicyError> {
+    pub fn of_genesis(genesis: &Genesis) -> Result<TrustedRoster, PolicyError> {
         let root = RootInForce::of_genesis(genesis);
         TrustedRoster::of_roster(genesis.origin(), genesis.roster.clone(), root)
     }
@@ -104,7 +104,7 @@ impl TrustedRoster {
     ///
     /// # Errors
     /// [`PolicyError`] if the roster cannot be turned into a policy.
-    pub fn of_roster(origin: Origin, roster: RosterV1, root: RootInForce) -> Result<TrustedRoster, PolicyError> {
+    pub fn of_roster(origin: Origin, roster: Roster, root: RootInForce) -> Result<TrustedRoster, PolicyError> {
         let policy = Policy::of(&origin, &roster)?;
         let root = RootInForce { roster_epoch: roster.roster_epoch, ..root };
         Ok(TrustedRoster { origin, roster, root, policy })
@@ -116,7 +116,7 @@ impl TrustedRoster {
     }
 
     /// The trusted roster.
-    pub fn roster(&self) -> &RosterV1 {
+    pub fn roster(&self) -> &Roster {
         &self.roster
     }
 
@@ -159,8 +159,8 @@ impl TrustedRoster {
     }
 
     /// Returns the journal's name (its origin) after an act of the root. Only a recovery changes it.
-    fn origin_after(&self, act: &RootActV1) -> Result<Origin, BadLink> {
-        let Some(recovery) = &act.recovery_optional else {
+    fn origin_after(&self, act: &RootAct) -> Result<Origin, BadLink> {
+        let Some(recovery) = &act.recovery else {
             return Ok(self.origin);
         };
         let trusted = self.origin.history;
@@ -176,7 +176,7 @@ impl TrustedRoster {
         Ok(next)
     }
 
-    fn follow_change(&self, roster: RosterV1) -> Result<TrustedRoster, BadLink> {
+    fn follow_change(&self, roster: Roster) -> Result<TrustedRoster, BadLink> {
         let trusted = self.roster.roster_epoch;
         let found = roster.roster_epoch;
         if found != trusted.next() {

@@ -16,7 +16,7 @@ use thiserror::Error;
 use crate::bytes::Digest;
 use crate::ids::OrganismId;
 use crate::note::{KeyError, KeyName, decode_base64, decode_decimal, encode_base64};
-use crate::records::{GenesisV1, OrganismClass, OrganismKind, SafetyKernelV1};
+use crate::records::{Genesis, OrganismClass, OrganismKind, SafetyKernel};
 
 const PRODUCTION_PREFIX: &str = "redlatch";
 const DEVELOPMENT_PREFIX: &str = "redlatch-dev";
@@ -74,7 +74,7 @@ pub struct Origin {
     pub history: u64,
 }
 
-impl GenesisV1 {
+impl Genesis {
     /// The name of the journal's first history.
     pub fn origin(&self) -> Origin {
         let stage = match self.kind {
@@ -90,7 +90,7 @@ impl Origin {
     /// Returns the origin of the same journal in history number `history`, in which `kernel` is in force. For a journal
     /// that began on one server, the kernel says whether it has moved to separate servers.
     #[must_use]
-    pub fn under(&self, kernel: &SafetyKernelV1, history: u64) -> Origin {
+    pub fn under(&self, kernel: &SafetyKernel, history: u64) -> Origin {
         let stage = match self.stage {
             Stage::OneServer | Stage::Grown(_) => kernel.grown_at().map_or(Stage::OneServer, Stage::Grown),
             Stage::Production | Stage::Development => self.stage,

@@ -12,8 +12,7 @@ use minicbor::{Decode, Encode};
 use crate::bytes::Bytes;
 use crate::ids::{CapabilityId, IntentDigest, TickNumber, TransactionId};
 use crate::records::{
-    AbortReason, HumanApprovalV1, HumanDeclineV1, MissionAnswerV1, MissionReadingV1, RosterV1, SafetyActionIntentV1,
-    SealSheetV1,
+    AbortReason, ContractEvidence, HumanApproval, HumanDecline, MissionAnswer, Roster, SafetyActionIntent, SealList,
 };
 use crate::sign::Envelope;
 
@@ -81,7 +80,7 @@ commands! {
     LatchRed(#[n(0)] Vec<Envelope>),
     /// Store an attempt to carry out a stop, before the actuator signs the attempt.
     #[n(13)]
-    StoreSafetyIntent(#[n(0)] Box<SafetyActionIntentV1>),
+    StoreSafetyIntent(#[n(0)] Box<SafetyActionIntent>),
     /// Prepare a safety transaction, which is the transaction that carries out a stop. Signed by the pinned actuator.
     #[n(14)]
     PrepareSafety(#[n(0)] Envelope),
@@ -129,22 +128,22 @@ commands! {
     CountBoot(#[n(0)] Envelope),
     /// Record a person's approval. Signed by the person's authenticator.
     #[n(28)]
-    RecordApproval(#[n(0)] Box<HumanApprovalV1>),
+    RecordApproval(#[n(0)] Box<HumanApproval>),
     /// Record that a person declines an intent. Signed by the person's authenticator.
     #[n(29)]
-    RecordDecline(#[n(0)] Box<HumanDeclineV1>),
+    RecordDecline(#[n(0)] Box<HumanDecline>),
     /// Act on a mission. Contains the signed envelope and the command's canonical bytes.
     #[n(30)]
     Mission(#[n(0)] Envelope, #[n(1)] Bytes),
     /// Prove that a mission's current step or branch has met its contract. Contains the evidence that a runner signed.
     #[n(31)]
-    VerifyMission(#[n(0)] Box<MissionReadingV1>),
+    VerifyMission(#[n(0)] Box<ContractEvidence>),
     /// Record a person's answer about a mission. Signed by the person's authenticator.
     #[n(32)]
-    AnswerMission(#[n(0)] Box<MissionAnswerV1>),
+    AnswerMission(#[n(0)] Box<MissionAnswer>),
     /// Take the next step in adding a node that persons have approved. Contains the roster after the step.
     #[n(33)]
-    AdvanceRoster(#[n(0)] Box<RosterV1>),
+    AdvanceRoster(#[n(0)] Box<Roster>),
     /// Ask the runners for a named check. Contains the signed envelope and the request's canonical
     /// bytes.
     #[n(34)]
@@ -197,7 +196,7 @@ pub struct HumanAuthorization {
     /// Approvals, ascending by challenge. Empty from feature level 7 on, because the journal then records
     /// each approval when it arrives.
     #[n(2)]
-    pub approvals: Vec<HumanApprovalV1>,
+    pub approvals: Vec<HumanApproval>,
     /// The verifiers' confirmations, if persons have approved a change. Not encoded if empty.
     #[n(3)]
     #[cbor(skip_if = "Vec::is_empty")]
@@ -234,7 +233,7 @@ pub struct Authorization {
     pub votes: Vec<Envelope>,
     /// The list of the votes' seals.
     #[n(3)]
-    pub sheet: SealSheetV1,
+    pub sheet: SealList,
     /// The decision, signed with the group key.
     #[n(4)]
     pub decision: Envelope,

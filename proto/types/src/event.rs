@@ -18,12 +18,12 @@ use crate::ids::{
     MarkerNumber, OutboxEpoch, RosterEpoch, SubjectId, TickNumber, TransactionId,
 };
 use crate::records::{
-    AbortReason, AdmissionV1, AuthorityDecisionV1, AutonomyActivationReceiptV1, AutonomyCapabilityV1, AutonomyEpochV1,
-    AutonomyGrantV1, BootClaimV1, CheckJobV1, ClientIdentityV1, CommitMarkerV1, ConstitutionV1, EvidenceActV1,
-    GateReceiptV1, GateReportV1, GenesisV1, HumanApprovalV1, HumanDecisionV1, HumanDeclineV1, HumanKeyV1, LandPayload,
-    MissionEventV1, OutcomeKind, OwnerChallengeV1, PolicyDecisionV1, PositiveAuthorityTransactionV1, QueueEventV1,
-    RecoveryV1, RedLatchReceiptV1, RedScope, RepositoryV1, RollbackOrderV1, RootActV1, RosterV1, SafetyActionIntentV1,
-    SafetyCapabilityV1, SafetyMarkerV1, SealSheetV1, SovereignActionIntentV1, Text,
+    AbortReason, AddedRepository, ApprovalChallenge, AuthorityDecision, AutonomyActivationReceipt, AutonomyCapability,
+    AutonomyGrant, BootClaim, CheckAssignment, ClientIdentity, CommitMarker, Constitution, EnrolledKey, EpochRecord,
+    EvidenceAct, GateReceipt, GateReport, Genesis, HumanApproval, HumanDecision, HumanDecline, Intent, JournalRecovery,
+    LandPayload, MissionEventRecord, OutcomeKind, PolicyDecision, PositiveTransaction, QueueEvent, RedLatchReceipt,
+    RedScope, RollbackOrder, RootAct, Roster, SafetyActionIntent, SafetyCapability, SafetyMarker, SealList, Text,
+    TlsAdmission,
 };
 use crate::refusal::Refusal;
 use crate::sign::Envelope;
@@ -109,7 +109,7 @@ pub enum ChainPlace {
 /// A digest of the replicated state, with the position in the journal that it belongs to.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct StateRootV1 {
+pub struct StateRoot {
     /// Digest of the state's canonical bytes.
     #[n(0)]
     pub authority_digest: Digest,
@@ -133,7 +133,7 @@ pub struct StateRootV1 {
 pub enum Event {
     /// The organism started.
     #[n(1)]
-    Bootstrapped(#[n(0)] Box<GenesisV1>, #[n(1)] Envelope),
+    Bootstrapped(#[n(0)] Box<Genesis>, #[n(1)] Envelope),
     /// State time moved forward. Contains the tick's number, the new state time and the nodes' clock readings.
     #[n(2)]
     Ticked(#[n(0)] TickNumber, #[n(1)] u64, #[n(2)] Vec<Envelope>),
@@ -144,16 +144,16 @@ pub enum Event {
     /// The intent is frozen. From now on verifiers and sentinel may sign statements about it. The number is the state
     /// time of this event. The origination is absent if the journal has frozen a waiting revocation again.
     #[n(4)]
-    Frozen(#[n(0)] IntentDigest, #[n(1)] u64, #[n(2)] Box<SovereignActionIntentV1>, #[n(3)] Option<Box<Origination>>),
+    Frozen(#[n(0)] IntentDigest, #[n(1)] u64, #[n(2)] Box<Intent>, #[n(3)] Option<Box<Origination>>),
     /// An authority has decided, and the capability is issued.
     #[n(5)]
     Authorized(#[n(0)] Box<Authorized>),
     /// The capability is used up and the transaction is stored. No effect is visible yet.
     #[n(6)]
-    Prepared(#[n(0)] TransactionId, #[n(1)] Box<PositiveAuthorityTransactionV1>),
+    Prepared(#[n(0)] TransactionId, #[n(1)] Box<PositiveTransaction>),
     /// The commit marker: the executor may now claim the effect.
     #[n(7)]
-    Committed(#[n(0)] Box<CommitMarkerV1>),
+    Committed(#[n(0)] Box<CommitMarker>),
     /// The transaction ended without an effect.
     #[n(8)]
     Aborted(#[n(0)] TransactionId, #[n(1)] IntentDigest, #[n(2)] AbortReason),
@@ -171,7 +171,7 @@ pub enum Event {
     EffectWithheld(#[n(0)] TransactionId, #[n(1)] MarkerNumber),
     /// A RED is latched. From now on nothing positive happens in its scope.
     #[n(13)]
-    RedLatched(#[n(0)] Box<RedLatchReceiptV1>, #[n(1)] ChainPlace, #[n(2)] Ground, #[n(3)] Envelope),
+    RedLatched(#[n(0)] Box<RedLatchReceipt>, #[n(1)] ChainPlace, #[n(2)] Ground, #[n(3)] Envelope),
     /// The missing predecessors of an early RED have arrived, so the watermark moves to it.
     #[n(14)]
     RedChained(#[n(0)] OutboxEpoch, #[n(1)] Digest),
@@ -181,22 +181,22 @@ pub enum Event {
     /// A stop lowered a grant in its mandate's scope by one tier. Contains the old id and the new
     /// grant.
     #[n(25)]
-    GrantDemoted(#[n(0)] GrantId, #[n(1)] Box<AutonomyGrantV1>),
+    GrantDemoted(#[n(0)] GrantId, #[n(1)] Box<AutonomyGrant>),
     /// An attempt to carry out a stop is stored.
     #[n(16)]
-    SafetyIntentStored(#[n(0)] Box<SafetyActionIntentV1>),
+    SafetyIntentStored(#[n(0)] Box<SafetyActionIntent>),
     /// A safety transaction is prepared. No effect is visible yet.
     #[n(17)]
-    SafetyPrepared(#[n(0)] TransactionId, #[n(1)] Box<SafetyCapabilityV1>, #[n(2)] Envelope),
+    SafetyPrepared(#[n(0)] TransactionId, #[n(1)] Box<SafetyCapability>, #[n(2)] Envelope),
     /// This transaction, and no other, has claimed the latch.
     #[n(18)]
     LatchCommitting(#[n(0)] LatchNumber, #[n(1)] TransactionId),
     /// The commit marker of a stop. It is in the same Raft entry as the claim of the latch.
     #[n(19)]
-    SafetyCommitted(#[n(0)] Box<SafetyMarkerV1>),
+    SafetyCommitted(#[n(0)] Box<SafetyMarker>),
     /// The next autonomy epoch is in force. It is in the same Raft entry as the marker.
     #[n(20)]
-    EpochPublished(#[n(0)] Box<AutonomyEpochV1>),
+    EpochPublished(#[n(0)] Box<EpochRecord>),
     /// The stop is finished.
     #[n(21)]
     SafetyTerminal(#[n(0)] LatchNumber, #[n(1)] TransactionId),
@@ -209,28 +209,28 @@ pub enum Event {
     Refused(#[n(0)] SubjectId, #[n(1)] Refusal, #[n(2)] Digest),
     /// Digest of the state after all previous events.
     #[n(24)]
-    StateRoot(#[n(0)] StateRootV1),
+    StateRoot(#[n(0)] StateRoot),
     /// A person may now be asked to approve an intent.
     #[n(26)]
-    ChallengeIssued(#[n(0)] ChallengeId, #[n(1)] Box<OwnerChallengeV1>, #[n(2)] Box<Origination>),
+    ChallengeIssued(#[n(0)] ChallengeId, #[n(1)] Box<ApprovalChallenge>, #[n(2)] Box<Origination>),
     /// A committed change of the organism is in force. The change itself follows in the same entry.
     #[n(27)]
-    Activated(#[n(0)] TransactionId, #[n(1)] MarkerNumber, #[n(2)] Box<AutonomyActivationReceiptV1>),
+    Activated(#[n(0)] TransactionId, #[n(1)] MarkerNumber, #[n(2)] Box<AutonomyActivationReceipt>),
     /// This constitution is now in force.
     #[n(28)]
-    ConstitutionAmended(#[n(0)] Box<ConstitutionV1>),
+    ConstitutionAmended(#[n(0)] Box<Constitution>),
     /// This grant is now in force. If the event has a grant id, the new grant replaces the grant with that id.
     #[n(29)]
-    GrantGiven(#[n(0)] Option<GrantId>, #[n(1)] Box<AutonomyGrantV1>),
+    GrantGiven(#[n(0)] Option<GrantId>, #[n(1)] Box<AutonomyGrant>),
     /// This subject is enrolled, changed or revoked.
     #[n(30)]
-    SubjectChanged(#[n(0)] Box<ClientIdentityV1>),
+    SubjectChanged(#[n(0)] Box<ClientIdentity>),
     /// This key of a person is enrolled, changed or revoked.
     #[n(31)]
-    HumanKeyChanged(#[n(0)] Box<HumanKeyV1>),
+    HumanKeyChanged(#[n(0)] Box<EnrolledKey>),
     /// This roster is now in force.
     #[n(32)]
-    RosterChanged(#[n(0)] Box<RosterV1>),
+    RosterChanged(#[n(0)] Box<Roster>),
     /// The quorum's key is void. The verifiers must confirm a new one.
     #[n(33)]
     QuorumKeyVoided(#[n(0)] KeyEpoch),
@@ -239,7 +239,7 @@ pub enum Event {
     GroundsReset(#[n(0)] Vec<GroundNumber>),
     /// The offline root acted. There is no stop if the act only added builds.
     #[n(35)]
-    RootActed(#[n(0)] Box<RootActV1>, #[n(1)] Option<Ground>, #[n(2)] Envelope),
+    RootActed(#[n(0)] Box<RootAct>, #[n(1)] Option<Ground>, #[n(2)] Envelope),
     /// Commands of this feature level are allowed.
     #[n(36)]
     FeatureLevelRaised(#[n(0)] u64, #[n(1)] Vec<Envelope>),
@@ -248,7 +248,7 @@ pub enum Event {
     EffectResolved(#[n(0)] TransactionId, #[n(1)] OutcomeKind, #[n(2)] Bytes),
     /// A node that lost its disk has returned.
     #[n(38)]
-    NodeRejoined(#[n(0)] Box<RosterV1>, #[n(1)] Envelope),
+    NodeRejoined(#[n(0)] Box<Roster>, #[n(1)] Envelope),
     /// The stop path is proven. The first number is the state time that the test pulse names; the
     /// second is the state time of this event. Contains the sentinel's pulse and the actuator's
     /// statement that it stored the pulse.
@@ -257,23 +257,23 @@ pub enum Event {
     /// A stop orders the rollback of a committed effect. The executor reports its outcome like that
     /// of any effect.
     #[n(40)]
-    RollbackOrdered(#[n(0)] Box<RollbackOrderV1>),
+    RollbackOrdered(#[n(0)] Box<RollbackOrder>),
     /// A verifier has started. The journal keeps the boot's number even if the verifier's disk loses it.
     #[n(41)]
-    BootCounted(#[n(0)] Box<BootClaimV1>, #[n(1)] Envelope),
+    BootCounted(#[n(0)] Box<BootClaim>, #[n(1)] Envelope),
     /// A person approved the intent. The approval counts until the intent is decided or ends.
     #[n(42)]
-    ApprovalRecorded(#[n(0)] IntentDigest, #[n(1)] SubjectId, #[n(2)] Box<HumanApprovalV1>),
+    ApprovalRecorded(#[n(0)] IntentDigest, #[n(1)] SubjectId, #[n(2)] Box<HumanApproval>),
     /// A person declined the intent. Their approval of it no longer counts.
     #[n(43)]
-    DeclineRecorded(#[n(0)] IntentDigest, #[n(1)] SubjectId, #[n(2)] Box<HumanDeclineV1>),
+    DeclineRecorded(#[n(0)] IntentDigest, #[n(1)] SubjectId, #[n(2)] Box<HumanDecline>),
     /// The intent ended, because too few persons remain who could approve it. Names the person who
     /// declined last, and their reason.
     #[n(44)]
     Declined(#[n(0)] IntentDigest, #[n(1)] SubjectId, #[n(2)] Text),
     /// A mission changed.
     #[n(45)]
-    Mission(#[n(0)] Box<MissionEventV1>),
+    Mission(#[n(0)] Box<MissionEventRecord>),
     /// An operator has confirmed the export of the records of this many missions, counted in the order in which they
     /// ended.
     #[n(46)]
@@ -283,26 +283,26 @@ pub enum Event {
     Voided(#[n(0)] IntentDigest, #[n(1)] TransactionId),
     /// Persons have added a repository.
     #[n(48)]
-    RepositoryAdded(#[n(0)] Box<RepositoryV1>),
+    RepositoryAdded(#[n(0)] Box<AddedRepository>),
     /// A proposer has asked for a named check.
     #[n(49)]
-    CheckRequested(#[n(0)] Box<CheckJobV1>, #[n(1)] Box<Origination>),
+    CheckRequested(#[n(0)] Box<CheckAssignment>, #[n(1)] Box<Origination>),
     /// This runner has reported how a named check ended.
     #[n(50)]
-    CheckReported(#[n(0)] SubjectId, #[n(1)] Box<GateReceiptV1>, #[n(2)] Envelope),
+    CheckReported(#[n(0)] SubjectId, #[n(1)] Box<GateReceipt>, #[n(2)] Envelope),
     /// A gate has reported what it has seen of its repository.
     #[n(51)]
-    GateReported(#[n(0)] Box<GateReportV1>, #[n(1)] Envelope),
+    GateReported(#[n(0)] Box<GateReport>, #[n(1)] Envelope),
     /// Persons have accepted that a ref has moved without its gate.
     #[n(52)]
     HeadAdopted(#[n(0)] Box<LandPayload>),
     /// A client has recorded evidence, or has asked for it.
     #[n(53)]
-    Evidence(#[n(0)] Box<EvidenceActV1>, #[n(1)] Box<Origination>),
+    Evidence(#[n(0)] Box<EvidenceAct>, #[n(1)] Box<Origination>),
     /// A landing request has changed. The origination is absent if no client command caused the change, as can happen
     /// when a request ends.
     #[n(54)]
-    Queue(#[n(0)] Box<QueueEventV1>, #[n(1)] Option<Box<Origination>>),
+    Queue(#[n(0)] Box<QueueEvent>, #[n(1)] Option<Box<Origination>>),
 }
 
 /// Body of [`Event::Authorized`].
@@ -311,10 +311,10 @@ pub enum Event {
 pub struct Authorized {
     /// The decision. An intent has only one.
     #[n(0)]
-    pub decision: AuthorityDecisionV1,
+    pub decision: AuthorityDecision,
     /// The capability. It can be used once.
     #[n(1)]
-    pub capability: AutonomyCapabilityV1,
+    pub capability: AutonomyCapability,
     /// The capability's id.
     #[n(2)]
     pub capability_id: CapabilityId,
@@ -341,10 +341,10 @@ pub enum Basis {
     Quorum(#[n(0)] Box<QuorumBasis>),
     /// Persons decided. Contains the decision, and the approvals in the order of its approvers.
     #[n(2)]
-    Human(#[n(0)] Box<HumanDecisionV1>, #[n(1)] Vec<HumanApprovalV1>),
+    Human(#[n(0)] Box<HumanDecision>, #[n(1)] Vec<HumanApproval>),
     /// Policy clauses decided. Contains the decision and the gate receipts.
     #[n(3)]
-    Policy(#[n(0)] Box<PolicyDecisionV1>, #[n(1)] Vec<Envelope>),
+    Policy(#[n(0)] Box<PolicyDecision>, #[n(1)] Vec<Envelope>),
 }
 
 /// The evidence for a quorum's decision.
@@ -356,7 +356,7 @@ pub struct QuorumBasis {
     pub votes: Vec<Envelope>,
     /// The list of the votes' seals.
     #[n(1)]
-    pub sheet: SealSheetV1,
+    pub sheet: SealList,
     /// The quorum's decision.
     #[n(2)]
     pub decision: Envelope,
@@ -396,9 +396,9 @@ enum SigningClass {
 #[derive(Clone, Copy)]
 pub(crate) enum GovernanceChange<'a> {
     /// This roster is in force.
-    Roster(&'a RosterV1),
+    Roster(&'a Roster),
     /// This constitution is in force.
-    Constitution(&'a ConstitutionV1),
+    Constitution(&'a Constitution),
     /// The quorum has this key, with the digest of its public key package.
     KeyActivated(KeyEpoch, PublicKey, Digest),
     /// The quorum's key of this epoch is void.
@@ -406,11 +406,11 @@ pub(crate) enum GovernanceChange<'a> {
     /// This autonomy epoch is in force.
     Epoch(AutonomyEpoch),
     /// The offline root signed this act.
-    RootAct(&'a RootActV1, &'a Envelope),
+    RootAct(&'a RootAct, &'a Envelope),
     /// This subject has this admission.
-    Subject(&'a ClientIdentityV1, &'a AdmissionV1),
+    Subject(&'a ClientIdentity, &'a TlsAdmission),
     /// Persons have added this repository.
-    Repository(&'a RepositoryV1),
+    Repository(&'a AddedRepository),
 }
 
 impl Event {
@@ -456,8 +456,8 @@ impl Event {
             | Event::Activated(..)
             | Event::FeatureLevelRaised(..) => SigningClass::Positive,
             Event::Mission(event) if event.change.is_positive() => SigningClass::Positive,
-            Event::SubjectChanged(it) if it.revoked_at_optional.is_none() => SigningClass::WidensTrust,
-            Event::HumanKeyChanged(it) if it.revoked_at_optional.is_none() => SigningClass::WidensTrust,
+            Event::SubjectChanged(it) if it.revoked_at.is_none() => SigningClass::WidensTrust,
+            Event::HumanKeyChanged(it) if it.revoked_at.is_none() => SigningClass::WidensTrust,
             Event::GrantGiven(..)
             | Event::GroundsReset(..)
             | Event::RosterChanged(..)
@@ -510,7 +510,7 @@ impl Event {
     }
 
     /// The roster that this event puts into force, if any.
-    pub fn roster(&self) -> Option<&RosterV1> {
+    pub fn roster(&self) -> Option<&Roster> {
         match self.governance_change()? {
             GovernanceChange::Roster(roster) => Some(roster),
             GovernanceChange::RootAct(act, _) => Some(&act.roster),
@@ -524,11 +524,11 @@ impl Event {
     }
 
     /// The recovery that begins a new history with this event, if any.
-    pub fn recovery(&self) -> Option<&RecoveryV1> {
+    pub fn recovery(&self) -> Option<&JournalRecovery> {
         let GovernanceChange::RootAct(act, _) = self.governance_change()? else {
             return None;
         };
-        act.recovery_optional.as_ref()
+        act.recovery.as_ref()
     }
 
     /// Returns what the event changes for processes outside the cluster, or `None` if it changes nothing for them. A
@@ -541,7 +541,7 @@ impl Event {
             Event::QuorumKeyVoided(epoch) => GovernanceChange::KeyVoided(*epoch),
             Event::EpochPublished(epoch) => GovernanceChange::Epoch(epoch.autonomy_epoch),
             Event::RootActed(act, _, envelope) => GovernanceChange::RootAct(act, envelope),
-            Event::SubjectChanged(it) => GovernanceChange::Subject(it, it.admission_optional.as_ref()?),
+            Event::SubjectChanged(it) => GovernanceChange::Subject(it, it.admission.as_ref()?),
             Event::RepositoryAdded(it) => GovernanceChange::Repository(it),
             Event::Bootstrapped(..)
             | Event::Ticked(..)

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //!   genesis ─▶ parties: nodes, verifiers, sentinel, actuator, persons
-//!   FoundingWordV1 of each ─▶ FoundingWords ─▶ missing: who has not agreed, and why a word does not count
+//!   FoundingConsent of each ─▶ FoundingWords ─▶ missing: who has not agreed, and why a word does not count
 //! ```
 //!
 //! A word names the founding bundle that contains the party's keys. So the word does not count for a founding that
@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::limits::{HOUR_MS, MINUTE_MS};
-use crate::records::{ActorKind, FoundingWordV1, GenesisV1};
+use crate::records::{ActorKind, FoundingConsent, Genesis};
 use crate::{Digest, Envelope, PublicKey, Scope, Signed};
 
 /// How long a word stays valid after it was signed.
@@ -37,7 +37,7 @@ pub struct FoundingParty {
 
 /// The parties whose words a genesis needs: every node, verifier, sentinel and actuator, and every
 /// enrolled person.
-pub fn parties(genesis: &GenesisV1) -> Vec<FoundingParty> {
+pub fn parties(genesis: &Genesis) -> Vec<FoundingParty> {
     let seat =
         |role: &str, name: &str, key: PublicKey| FoundingParty { name: format!("{role}/{name}"), key, is_seat: true };
     let roster = &genesis.roster;
@@ -118,13 +118,13 @@ pub struct FoundingWords {
     scope: Scope,
     bundle_digest: Digest,
     parties: Vec<FoundingParty>,
-    words: BTreeMap<String, Signed<FoundingWordV1>>,
+    words: BTreeMap<String, Signed<FoundingConsent>>,
 }
 
 impl FoundingWords {
     /// Creates an empty collection for `genesis`. `bundle_digest` identifies the founding bundle that contains the
     /// genesis.
-    pub fn new(genesis: &GenesisV1, bundle_digest: Digest) -> FoundingWords {
+    pub fn new(genesis: &Genesis, bundle_digest: Digest) -> FoundingWords {
         FoundingWords { scope: genesis.scope(), bundle_digest, parties: parties(genesis), words: BTreeMap::new() }
     }
 
@@ -135,7 +135,7 @@ impl FoundingWords {
     /// # Errors
     /// [`NotAWord`] if the party that it names has not signed it.
     pub fn receive(&mut self, envelope: &Envelope, now_ms: u64) -> Result<Option<Objection>, NotAWord> {
-        let signed: Signed<FoundingWordV1> = envelope.open().map_err(|_| NotAWord::Unreadable)?;
+        let signed: Signed<FoundingConsent> = envelope.open().map_err(|_| NotAWord::Unreadable)?;
         if *signed.scope() != self.scope {
             return Err(NotAWord::Unreadable);
         }
@@ -179,7 +179,7 @@ impl FoundingWords {
     }
 
     /// Why this word does not count now. `None` if it counts.
-    fn objection(&self, party: &FoundingParty, word: &FoundingWordV1, now_ms: u64) -> Option<Objection> {
+    fn objection(&self, party: &FoundingParty, word: &FoundingConsent, now_ms: u64) -> Option<Objection> {
         if word.bundle_digest != self.bundle_digest {
             Some(Objection::OtherBundle)
         } else if party.is_seat && !word.is_empty {

@@ -2,8 +2,8 @@
 //! cluster rebuilds it from proven events of the journal.
 //!
 //! ```text
-//!   genesis ─▶ InForceV1 ──RosterChanged · ConstitutionAmended · EpochPublished · … , each proven──▶ InForceV1
-//!                        ──RootActed, signed by the root in force──▶ InForceV1 of the next organism epoch
+//!   genesis ─▶ GovernanceInForce ──RosterChanged · ConstitutionAmended · EpochPublished · … , each proven──▶ GovernanceInForce
+//!                        ──RootActed, signed by the root in force──▶ GovernanceInForce of the next organism epoch
 //! ```
 //!
 //! Each roster, constitution and act of the root names its predecessor: by an epoch, a digest, or
@@ -30,21 +30,21 @@ use crate::event::{Event, GovernanceChange};
 use crate::ids::{AutonomyEpoch, KeyEpoch, Name, RosterEpoch, SubjectId};
 use crate::proven::ProvenEvent;
 use crate::records::{
-    ActorKind, AdmissionV1, ClientIdentityV1, ConstitutionV1, GenesisV1, RecoveryV1, RootActV1, RosterV1,
-    SafetyKernelV1, Text,
+    ActorKind, ClientIdentity, Constitution, Genesis, JournalRecovery, RootAct, Roster, SafetyKernel, Text,
+    TlsAdmission,
 };
 use crate::sign::{Envelope, Scope};
 
 mod kept;
 mod vouched;
 
-pub use kept::{HistoryStartV1, KeptLeaves, NewHistory};
+pub use kept::{HistoryStart, KeptLeaves, NewHistory};
 pub use vouched::VouchedLeaves;
 
 /// The quorum's key in force.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct ActiveKeyV1 {
+pub struct ActiveKey {
     /// Version of the key.
     #[n(0)]
     pub epoch: KeyEpoch,
@@ -59,7 +59,7 @@ pub struct ActiveKeyV1 {
 /// The governance in force up to one leaf of the journal.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct InForceV1 {
+pub struct GovernanceInForce {
     /// All relevant leaves before this position are applied.
     #[n(0)]
     pub next: u64,
@@ -68,19 +68,19 @@ pub struct InForceV1 {
     pub scope: Scope,
     /// The roster.
     #[n(2)]
-    pub roster: RosterV1,
+    pub roster: Roster,
     /// The kernel.
     #[n(3)]
-    pub kernel: SafetyKernelV1,
+    pub kernel: SafetyKernel,
     /// The constitution.
     #[n(4)]
-    pub constitution: ConstitutionV1,
+    pub constitution: Constitution,
     /// The autonomy epoch.
     #[n(5)]
     pub autonomy_epoch: AutonomyEpoch,
     /// The quorum's key, if it has one.
     #[n(6)]
-    pub quorum_key: Option<ActiveKeyV1>,
+    pub quorum_key: Option<ActiveKey>,
     /// Number of acts of the root so far.
     #[n(7)]
     pub root_acts: u64,
@@ -102,7 +102,7 @@ pub struct InForceV1 {
     /// [`crate::limits::ADMISSION_LEVEL`] can read the bytes.
     #[n(12)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
-    pub admitted: BTreeMap<SubjectId, AdmittedV1>,
+    pub admitted: BTreeMap<SubjectId, AdmittedSubject>,
     /// Path or URL of each repository that persons have added. Not encoded if empty.
     #[n(13)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
@@ -112,7 +112,7 @@ pub struct InForceV1 {
 /// What a service that accepts TLS connections needs to know about an admitted subject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct AdmittedV1 {
+pub struct AdmittedSubject {
     /// Position of the leaf that these facts come from. Earlier leaves about the subject are ignored.
     #[n(0)]
     pub position: u64,
@@ -130,23 +130,21 @@ pub struct AdmittedV1 {
     pub is_revoked: bool,
 }
 
-impl AdmittedV1 {
+impl AdmittedSubject {
     /// Returns the admissions in a list of subjects that the nodes have reported. Skips subjects without an admission.
     /// The list does not say which leaf an admission comes from, so each gets the position 0.
-    pub fn of_all(subjects: &[ClientIdentityV1]) -> impl Iterator<Item = (&SubjectId, AdmittedV1)> {
-        subjects
-            .iter()
-            .filter_map(|it| Some((&it.subject_id, AdmittedV1::of(it, it.admission_optional.as_deref()?, 0))))
+    pub fn of_all(subjects: &[ClientIdentity]) -> impl Iterator<Item = (&SubjectId, AdmittedSubject)> {
+        subjects.iter().filter_map(|it| Some((&it.subject_id, AdmittedSubject::of(it, it.admission.as_deref()?, 0))))
     }
 
     /// A subject's admission, as the leaf at `position` states it.
-    pub fn of(subject: &ClientIdentityV1, admission: &AdmissionV1, position: u64) -> AdmittedV1 {
-        AdmittedV1 {
+    pub fn of(subject: &ClientIdentity, admission: &TlsAdmission, position: u64) -> AdmittedSubject {
+        AdmittedSubject {
             position,
             kind: subject.actor_kind,
             pin: admission.pin(),
             expires_at: admission.expires_at,
-            is_revoked: subject.revoked_at_optional.is_some(),
+            is_revoked: subject.revoked_at.is_some(),
         }
     }
 }
@@ -178,12 +176,12 @@ pub enum NotApplied {
     NotByTheRoot,
 }
 
-impl InForceV1 {
+impl GovernanceInForce {
     /// The governance that a genesis puts into force. The caller has verified the genesis'
     /// signature.
-    pub fn of_genesis(genesis: &GenesisV1) -> InForceV1 {
+    pub fn of_genesis(genesis: &Genesis) -> GovernanceInForce {
         let active = genesis.activations.last();
-        InForceV1 {
+        GovernanceInForce {
             next: 0,
             scope: genesis.scope(),
             roster: genesis.roster.clone(),
@@ -254,7 +252,7 @@ impl InForceV1 {
                 return Ok(Applied::Terms);
             }
             GovernanceChange::Subject(subject, admission) => {
-                let admitted = AdmittedV1::of(subject, admission, position);
+                let admitted = AdmittedSubject::of(subject, admission, position);
                 self.admitted.insert(subject.subject_id.clone(), admitted);
                 return Ok(Applied::Terms);
             }
@@ -275,7 +273,7 @@ impl InForceV1 {
                     return Err(NotApplied::OutOfOrder);
                 }
                 self.last_key_epoch = self.last_key_epoch.max(epoch);
-                self.quorum_key = Some(ActiveKeyV1 { epoch, group_key, public_key_package_digest });
+                self.quorum_key = Some(ActiveKey { epoch, group_key, public_key_package_digest });
                 Applied::Terms
             }
             GovernanceChange::KeyVoided(epoch) => {
@@ -295,7 +293,7 @@ impl InForceV1 {
 
     /// Raises the autonomy epoch for the act of the root at `position`. A recovery also lowers the positions of the
     /// admissions.
-    fn after_root_act(&mut self, recovery: Option<&RecoveryV1>, position: u64) {
+    fn after_root_act(&mut self, recovery: Option<&JournalRecovery>, position: u64) {
         if recovery.is_some() {
             // The new history uses the positions of the lost leaves again. An admission that kept the position of a
             // lost leaf would make `has_applied` ignore new leaves about its subject.
@@ -321,11 +319,11 @@ impl InForceV1 {
         self.epoch_next = position.saturating_add(1);
     }
 
-    fn apply_roster(&mut self, roster: &RosterV1) -> Result<Applied, NotApplied> {
+    fn apply_roster(&mut self, roster: &Roster) -> Result<Applied, NotApplied> {
         if roster.roster_epoch != self.roster.roster_epoch.next() {
             return Err(NotApplied::OutOfOrder);
         }
-        let pinned = |it: &RosterV1| (it.sentinel.clone(), it.actuator.clone());
+        let pinned = |it: &Roster| (it.sentinel.clone(), it.actuator.clone());
         if pinned(roster) != pinned(&self.roster) {
             return Err(NotApplied::OtherPins);
         }
@@ -341,7 +339,7 @@ impl InForceV1 {
 
     /// Puts the roster into force. If the verifiers change, their key ends, even if someone
     /// withholds the event that voided it.
-    fn replace_roster(&mut self, roster: &RosterV1) {
+    fn replace_roster(&mut self, roster: &Roster) {
         if self.roster.verifiers != roster.verifiers {
             self.quorum_key = None;
         }
@@ -360,11 +358,11 @@ impl InForceV1 {
     }
 
     /// Checks that the root in force has signed this act as its next one.
-    pub fn check_root_act(&self, act: &RootActV1, envelope: &Envelope) -> Result<(), NotApplied> {
+    pub fn check_root_act(&self, act: &RootAct, envelope: &Envelope) -> Result<(), NotApplied> {
         self.root_in_force().check(act, envelope)
     }
 
-    fn apply_root_act(&mut self, act: &RootActV1, envelope: &Envelope) -> Result<Applied, NotApplied> {
+    fn apply_root_act(&mut self, act: &RootAct, envelope: &Envelope) -> Result<Applied, NotApplied> {
         self.check_root_act(act, envelope)?;
         if act.only_adds_pins() {
             self.root_acts = act.number;
@@ -379,7 +377,7 @@ impl InForceV1 {
         }
         self.replace_roster(&act.roster);
         self.root_acts = act.number;
-        if let Some(recovery) = &act.recovery_optional {
+        if let Some(recovery) = &act.recovery {
             self.quorum_key = None;
             self.last_key_epoch = KeyEpoch(recovery.last_number);
         }
@@ -405,13 +403,13 @@ pub struct RootInForce {
 
 impl RootInForce {
     /// The root of a genesis.
-    pub fn of_genesis(genesis: &GenesisV1) -> RootInForce {
-        InForceV1::of_genesis(genesis).root_in_force()
+    pub fn of_genesis(genesis: &Genesis) -> RootInForce {
+        GovernanceInForce::of_genesis(genesis).root_in_force()
     }
 
     /// Checks that the root has signed this act, and that the act is the next one.
-    pub fn check(&self, act: &RootActV1, envelope: &Envelope) -> Result<(), NotApplied> {
-        match &act.recovery_optional {
+    pub fn check(&self, act: &RootAct, envelope: &Envelope) -> Result<(), NotApplied> {
+        match &act.recovery {
             Some(recovery) => self.before(recovery)?.check_next(act, envelope),
             None => self.check_next(act, envelope),
         }
@@ -424,10 +422,10 @@ impl RootInForce {
     ///
     /// # Errors
     /// [`NotApplied`] if an earlier act is missing or invalid, or if one of those three numbers is above `last_number`.
-    pub fn before(&self, recovery: &RecoveryV1) -> Result<RootInForce, NotApplied> {
+    pub fn before(&self, recovery: &JournalRecovery) -> Result<RootInForce, NotApplied> {
         let mut root = *self;
         for envelope in &recovery.earlier_acts {
-            let signed = envelope.open::<RootActV1>().map_err(|_| NotApplied::NotByTheRoot)?;
+            let signed = envelope.open::<RootAct>().map_err(|_| NotApplied::NotByTheRoot)?;
             let act = signed.record();
             if act.number <= root.acts {
                 continue;
@@ -455,8 +453,8 @@ impl RootInForce {
 
     /// Checks the next act, and returns the state after it. Other events may have changed the roster since the previous
     /// act. So the epoch of the replaced roster is derived from the act itself, unless the act is a recovery.
-    fn follow(mut self, act: &RootActV1, envelope: &Envelope) -> Result<RootInForce, NotApplied> {
-        if act.recovery_optional.is_none() {
+    fn follow(mut self, act: &RootAct, envelope: &Envelope) -> Result<RootInForce, NotApplied> {
+        if act.recovery.is_none() {
             let replaced = act.roster.roster_epoch.0.saturating_sub(1);
             self.roster_epoch = RosterEpoch(replaced);
         }
@@ -464,8 +462,8 @@ impl RootInForce {
         Ok(self.after(act))
     }
 
-    fn check_next(&self, act: &RootActV1, envelope: &Envelope) -> Result<(), NotApplied> {
-        let signed = envelope.open::<RootActV1>().map_err(|_| NotApplied::NotByTheRoot)?;
+    fn check_next(&self, act: &RootAct, envelope: &Envelope) -> Result<(), NotApplied> {
+        let signed = envelope.open::<RootAct>().map_err(|_| NotApplied::NotByTheRoot)?;
         let by_root =
             *signed.key() == self.key && signed.scope().organism_id == self.scope.organism_id && signed.record() == act;
         if !by_root {
@@ -483,10 +481,10 @@ impl RootInForce {
 
     /// The state of the root after an act that was checked.
     #[must_use]
-    pub fn after(&self, act: &RootActV1) -> RootInForce {
+    pub fn after(&self, act: &RootAct) -> RootInForce {
         // An act that only adds builds or repositories keeps the organism epoch. Every other act raises it by one.
         let raised_by = u64::from(!act.only_adds_pins());
-        let recovery = act.recovery_optional.as_ref();
+        let recovery = act.recovery.as_ref();
         let epoch = recovery.map_or(self.scope.organism_epoch, |it| it.last_number);
         RootInForce {
             scope: Scope { organism_epoch: epoch.saturating_add(raised_by), ..self.scope },

@@ -22,7 +22,7 @@ use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::limits::ADMISSION_LEVEL;
 use crate::reach::Reach;
-use crate::records::{RedScope, RedVerdictV1, SovereignActionIntentV1};
+use crate::records::{Intent, RedScope, RedVerdict};
 
 /// A verb that a safety transaction may carry out. There are no others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
@@ -58,7 +58,7 @@ impl NegativeVerb {
         NegativeVerb::Rollback,
     ];
 
-    /// The verb's number in a [`RedVerdictV1`].
+    /// The verb's number in a [`RedVerdict`].
     pub fn number(self) -> u64 {
         self as u64 + 1
     }
@@ -145,7 +145,7 @@ impl Mandate {
     /// A RED about one intent also freezes its proposer, but it rolls back only that intent. The
     /// proposer's other effects are not rolled back. A RED on a repository stops the promotions of its
     /// releases, but rolls back only effects in that repository.
-    pub fn rolls_back(&self, intent: &SovereignActionIntentV1) -> bool {
+    pub fn rolls_back(&self, intent: &Intent) -> bool {
         let is_intent = |scope: &RedScope| matches!(scope, RedScope::Intent(_));
         let names_intent = self.scopes.iter().any(is_intent);
         let scopes = self.scopes.iter().filter(|it| !names_intent || is_intent(it));
@@ -154,13 +154,13 @@ impl Mandate {
     }
 
     /// Whether the mandate stops this intent.
-    pub fn covers(&self, intent: &SovereignActionIntentV1) -> bool {
+    pub fn covers(&self, intent: &Intent) -> bool {
         Reach::of_intent(intent).meets(&self.scopes)
     }
 }
 
 /// Whether `scope` covers `intent`.
-pub fn covers(scope: &RedScope, intent: &SovereignActionIntentV1) -> bool {
+pub fn covers(scope: &RedScope, intent: &Intent) -> bool {
     Reach::of_intent(intent).contains(scope)
 }
 
@@ -169,14 +169,14 @@ pub fn covers(scope: &RedScope, intent: &SovereignActionIntentV1) -> bool {
 /// `verdict` has the bytes from the outbox entry. `source` is the frozen intent that the entry
 /// names, if the journal has it. The result is [`Mandate::everything`] if this build cannot read or
 /// does not know a part of the verdict, or if the intent does not bind the rollback.
-pub fn mandate(verdict: &Bytes, source: Option<&SovereignActionIntentV1>) -> Mandate {
+pub fn mandate(verdict: &Bytes, source: Option<&Intent>) -> Mandate {
     readable_mandate(verdict, source).unwrap_or_else(Mandate::everything)
 }
 
 /// Computes the mandate that the verdict asks for. Returns `None` if a part of the verdict is unreadable or unknown, or
 /// if the verdict refers to an intent or a rollback plan that does not match `source`.
-fn readable_mandate(verdict: &Bytes, source: Option<&SovereignActionIntentV1>) -> Option<Mandate> {
-    let verdict = RedVerdictV1::from_canonical(&verdict.0).ok()?;
+fn readable_mandate(verdict: &Bytes, source: Option<&Intent>) -> Option<Mandate> {
+    let verdict = RedVerdict::from_canonical(&verdict.0).ok()?;
     let scope = RedScope::from_kind_and_value(verdict.scope_kind, &verdict.scope_value)?;
     let mut scopes = vec![scope.clone()];
     if let RedScope::Intent(digest) = scope {
@@ -189,7 +189,7 @@ fn readable_mandate(verdict: &Bytes, source: Option<&SovereignActionIntentV1>) -
     for number in &verdict.negative_verbs {
         verbs.push(NegativeVerb::from_number(*number)?);
     }
-    let rollback = verdict.rollback_candidate_plan_digest_optional;
+    let rollback = verdict.rollback_candidate_plan_digest;
     if verbs.contains(&NegativeVerb::Rollback) || rollback.is_some() {
         let intent = source?;
         if rollback != Some(intent.rollback.digest(&intent.payload)) {

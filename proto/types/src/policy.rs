@@ -31,7 +31,7 @@ use thiserror::Error;
 use crate::bytes::PublicKey;
 use crate::checkpoint::{Origin, Stage};
 use crate::note::{Algorithm, KeyError, VerifierKey};
-use crate::records::RosterV1;
+use crate::records::Roster;
 
 #[cfg(test)]
 pub(crate) mod fixtures;
@@ -208,18 +208,18 @@ impl Policy {
 
     /// The policy for a whole roster. Its voters are the nodes, and its verifiers are the
     /// witnesses.
-    pub fn of(origin: &Origin, roster: &RosterV1) -> Result<Policy, PolicyError> {
+    pub fn of(origin: &Origin, roster: &Roster) -> Result<Policy, PolicyError> {
         Policy::from_roster(origin, roster, true)
     }
 
     /// The policy for the same journal under another roster. It has witnesses only if this policy
     /// has witnesses. A threshold that is stricter than the default stays so, by as many signatures.
-    pub fn with_roster(&self, roster: &RosterV1) -> Result<Policy, PolicyError> {
+    pub fn with_roster(&self, roster: &Roster) -> Result<Policy, PolicyError> {
         self.for_roster(&self.origin, roster)
     }
 
     /// Like [`Policy::with_roster`], but for `origin`, which may name another history of the journal.
-    pub fn for_roster(&self, origin: &Origin, roster: &RosterV1) -> Result<Policy, PolicyError> {
+    pub fn for_roster(&self, origin: &Origin, roster: &Roster) -> Result<Policy, PolicyError> {
         Ok(Policy::from_roster(origin, roster, self.witnesses.is_some())?.with_margins_of(self))
     }
 
@@ -233,7 +233,7 @@ impl Policy {
         self
     }
 
-    fn from_roster(origin: &Origin, roster: &RosterV1, has_witnesses: bool) -> Result<Policy, PolicyError> {
+    fn from_roster(origin: &Origin, roster: &Roster, has_witnesses: bool) -> Result<Policy, PolicyError> {
         let nodes = roster.voters().map(|node| NodeKeys {
             label: node.name.to_string(),
             log: node.log_key,
@@ -249,7 +249,7 @@ impl Policy {
 
     /// Whether the policy's keys are the keys of this roster. If the policy has no witnesses, only the nodes' keys are
     /// compared.
-    pub fn has_keys_of(&self, roster: &RosterV1) -> bool {
+    pub fn has_keys_of(&self, roster: &Roster) -> bool {
         let keys = |members: &[Member]| members.iter().map(|it| *it.key.key()).collect();
         let voters: BTreeSet<PublicKey> = roster.voters().map(|it| it.cosigner_key).collect();
         let logs: BTreeSet<PublicKey> = roster.voters().map(|it| it.log_key).collect();

@@ -87,7 +87,7 @@ impl ProvenEvent {
 mod tests {
     use super::*;
     use crate::bytes::Digest;
-    use crate::event::StateRootV1;
+    use crate::event::StateRoot;
     use crate::ids::{GroundNumber, LatchNumber, MarkerNumber, OutboxEpoch, RosterEpoch, TickNumber, TransactionId};
     use crate::merkle::leaf_hash;
     use crate::policy::fixtures::Organism;
@@ -118,7 +118,7 @@ mod tests {
         let reset = Event::GroundsReset(vec![GroundNumber(1)]);
         assert!(!proven(&reset, &[]) && !proven(&reset, &[0, 1]));
         assert!(proven(&reset, &[0, 1, 2]));
-        let subject = |revoked| crate::records::ClientIdentityV1 {
+        let subject = |revoked| crate::records::ClientIdentity {
             subject_id: "deputy".parse().unwrap(),
             actor_kind: crate::records::ActorKind::Operator,
             public_key: crate::SigningKey::from_seed([1; 32]).public_key(),
@@ -127,14 +127,14 @@ mod tests {
             scopes: Vec::new(),
             issuer: "governor".parse().unwrap(),
             created_at: 1,
-            revoked_at_optional: revoked,
-            person_optional: None,
-            admission_optional: None,
+            revoked_at: revoked,
+            person: None,
+            admission: None,
         };
         let changed = |revoked| Event::SubjectChanged(Box::new(subject(revoked)));
         assert!(!proven(&changed(None), &[0, 1]) && proven(&changed(None), &[0, 1, 2]));
         assert!(proven(&changed(Some(2)), &[]), "a revocation needs no witnesses");
-        let root = StateRootV1 {
+        let root = StateRoot {
             authority_digest: crate::Digest::ZERO,
             term: 1,
             index: 1,

@@ -9,13 +9,13 @@
 
 use crate::ids::{MissionId, Name, SubjectId};
 use crate::limits::{LATEST_LEVEL, SCOPE_LEVEL};
-use crate::records::{ActionClass, ClientIdentityV1, RedScope, ReleaseTermsV1, SovereignActionIntentV1};
+use crate::records::{ActionClass, ClientIdentity, Intent, RedScope, ReleaseTerms};
 
 /// Everything by which a RED can name an act.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Reach<'a> {
     /// The intent, if the act is a step of one.
-    pub intent: Option<&'a SovereignActionIntentV1>,
+    pub intent: Option<&'a Intent>,
     /// The classes of actions that the act serves.
     pub classes: Vec<ActionClass>,
     /// The missions that it serves.
@@ -32,16 +32,16 @@ pub struct Reach<'a> {
 
 impl<'a> Reach<'a> {
     /// The reach of an intent.
-    pub fn of_intent(intent: &'a SovereignActionIntentV1) -> Reach<'a> {
+    pub fn of_intent(intent: &'a Intent) -> Reach<'a> {
         Reach::of_intent_at(intent, LATEST_LEVEL)
     }
 
     /// The reach of an intent in a journal of this feature level.
-    pub fn of_intent_at(intent: &'a SovereignActionIntentV1, level: u64) -> Reach<'a> {
+    pub fn of_intent_at(intent: &'a Intent, level: u64) -> Reach<'a> {
         let mut reach = Reach {
             intent: Some(intent),
             classes: intent.classes().collect(),
-            missions: intent.mission_id_optional.iter().cloned().collect(),
+            missions: intent.mission_id.iter().cloned().collect(),
             realms: Name::new(intent.payload.resource().realm()).into_iter().collect(),
             parties: intent.roles().cloned().collect(),
             listed: Vec::new(),
@@ -56,7 +56,7 @@ impl<'a> Reach<'a> {
     }
 
     /// The reach of all work on a release: its source repository, and the realm that publishes it.
-    pub fn of_release(terms: &ReleaseTermsV1) -> Reach<'a> {
+    pub fn of_release(terms: &ReleaseTerms) -> Reach<'a> {
         Reach {
             classes: vec![ActionClass::ReleasePromote],
             realms: vec![terms.branch.repository.clone(), terms.realm.clone()],
@@ -75,7 +75,7 @@ impl<'a> Reach<'a> {
     }
 
     /// The reach of an agent's work in all its repositories.
-    pub fn of_subject(subject: &ClientIdentityV1) -> Reach<'a> {
+    pub fn of_subject(subject: &ClientIdentity) -> Reach<'a> {
         Reach::of_landing_work(&subject.scopes, &subject.subject_id)
     }
 

@@ -27,7 +27,7 @@ use crate::event::{Event, GovernanceChange};
 use crate::ids::RosterEpoch;
 use crate::policy::{Policy, PolicyError, RequiredSigners};
 use crate::receipt::Receipt;
-use crate::records::{GenesisV1, RosterNode, RosterV1};
+use crate::records::{Genesis, Roster, RosterNode};
 use crate::sign::Scope;
 
 /// Why a link is refused. The chain has not changed.
@@ -98,13 +98,13 @@ impl RosterChain {
     ///
     /// # Errors
     /// [`PolicyError`] if the roster cannot be turned into a policy.
-    pub fn of_genesis(genesis: &GenesisV1) -> Result<RosterChain, PolicyError> {
+    pub fn of_genesis(genesis: &Genesis) -> Result<RosterChain, PolicyError> {
         let chain = RosterChain::from(TrustedRoster::of_genesis(genesis)?);
         Ok(RosterChain { first_boot_policy: BootPolicy::of(&genesis.kernel), ..chain })
     }
 
     /// The last proven roster.
-    pub fn roster(&self) -> &RosterV1 {
+    pub fn roster(&self) -> &Roster {
         self.last.roster()
     }
 

@@ -16,7 +16,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::records::AddedPinV1;
+use crate::records::AddedPin;
 
 /// Longest policy that an act of the root can extend, in bytes.
 pub const POLICY_BYTES_MAX: usize = 64 * 1_024;
@@ -30,7 +30,7 @@ struct PolicyText<'a> {
     other_lines: Vec<&'a str>,
 }
 
-impl AddedPinV1 {
+impl AddedPin {
     /// The entries that the later policy allows in addition, in ascending order. `None` if no
     /// entry was added, if the policies differ in anything else, or if a text is ambiguous.
     pub fn added_repositories(&self) -> Option<Vec<&str>> {
@@ -104,7 +104,7 @@ mod tests {
                        \"b:r/[x]\",\n]\nevidence_min = 1\n";
 
     fn added(earlier: &str, later: &str) -> Option<Vec<String>> {
-        let pin = AddedPinV1 {
+        let pin = AddedPin {
             party: "sentinel".parse().expect("a name"),
             earlier: Bytes(earlier.as_bytes().to_vec()),
             later: Bytes(later.as_bytes().to_vec()),

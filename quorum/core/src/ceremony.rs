@@ -30,8 +30,8 @@ use redlatch_types::{Bytes, Canonical, Digest, Envelope, Record, Signed};
 use zeroize::Zeroizing;
 
 use crate::group;
-use crate::messages::{CeremonyId, CeremonyRound1V1, CeremonyRound2V1, PublicKeyPackageV1};
-use crate::records::{BootRecordV1, CeremonyRecordV1, Row, ShareRow};
+use crate::messages::{CeremonyId, CeremonyRound1, CeremonyRound2, GroupKeyPackage};
+use crate::records::{BootRecord, CeremonyRecord, Row, ShareRow};
 use crate::share::InactiveShare;
 use crate::tally::{MEMBERS, THRESHOLD};
 use crate::terms::{OwnSeat, Terms};
@@ -53,7 +53,7 @@ pub enum CeremonyEffect {
         /// Canonical bytes of the signed round-2 message.
         message: Zeroizing<Vec<u8>>,
     },
-    /// Submit this signed [`redlatch_types::records::KeyConfirmationV1`]. Four of them activate the
+    /// Submit this signed [`redlatch_types::records::KeyConfirmation`]. Four of them activate the
     /// key in the journal.
     Confirm(Envelope),
 }
@@ -76,11 +76,11 @@ pub struct Ceremony {
     seat: OwnSeat,
     id: CeremonyId,
     deadline: u64,
-    boot: BootRecordV1,
+    boot: BootRecord,
     stage: Stage,
     /// The round-1 messages that have arrived, by FROST identifier of the sender. Includes this member's
     /// own message.
-    round1: BTreeMap<u16, Signed<CeremonyRound1V1>>,
+    round1: BTreeMap<u16, Signed<CeremonyRound1>>,
     /// Digest and secret share of each round-2 message, by FROST identifier of the sender.
     round2: BTreeMap<u16, (Digest, Zeroizing<Vec<u8>>)>,
 }
@@ -97,8 +97,8 @@ impl Ceremony {
         terms: Terms,
         seat: OwnSeat,
         id: CeremonyId,
-        stored: Option<&CeremonyRecordV1>,
-        boot: BootRecordV1,
+        stored: Option<&CeremonyRecord>,
+        boot: BootRecord,
         deadline: u64,
         rng: &mut (impl RngCore + CryptoRng),
     ) -> Result<(Ceremony, Vec<CeremonyEffect>), CeremonyFault> {
@@ -125,7 +125,7 @@ impl Ceremony {
             boot,
         };
         let effects = vec![
-            CeremonyEffect::Persist(vec![Row::Ceremony(CeremonyRecordV1 { ceremony: id })]),
+            CeremonyEffect::Persist(vec![Row::Ceremony(CeremonyRecord { ceremony: id })]),
             CeremonyEffect::Broadcast(envelope),
         ];
         Ok((ceremony, effects))
@@ -151,7 +151,7 @@ impl Ceremony {
     /// # Errors
     /// [`CeremonyFault`]. A message that the named member did not sign is ignored.
     pub fn handle_round1(&mut self, envelope: &Envelope) -> Result<Vec<CeremonyEffect>, CeremonyFault> {
-        let signed: Signed<CeremonyRound1V1> = self.open(envelope)?;
+        let signed: Signed<CeremonyRound1> = self.open(envelope)?;
         let message = signed.record();
         let member = self.member(&signed, message.identifier)?;
         if message.ceremony != self.id {
@@ -187,7 +187,7 @@ impl Ceremony {
     /// round 1.
     pub fn handle_round2(&mut self, message: &[u8]) -> Result<Vec<CeremonyEffect>, CeremonyFault> {
         let envelope = Envelope::from_canonical(message).map_err(|_| CeremonyFault::NotCanonical)?;
-        let signed: Signed<CeremonyRound2V1> = self.open(&envelope)?;
+        let signed: Signed<CeremonyRound2> = self.open(&envelope)?;
         let message = signed.record();
         let member = self.member(&signed, message.sender)?;
         if message.ceremony != self.id {
@@ -300,7 +300,7 @@ impl Ceremony {
         let mut effects = Vec::new();
         for (identifier, package) in packages {
             let to = group::number(identifier).ok_or(CeremonyFault::BadResult)?;
-            let message = CeremonyRound2V1 {
+            let message = CeremonyRound2 {
                 ceremony: self.id,
                 sender: self.seat.identifier,
                 recipient: to,
@@ -339,7 +339,7 @@ impl Ceremony {
         }
         let (package, keys) = dkg::part3(secret, &self.other_packages()?, &received).map_err(blame)?;
         let bad = |_| CeremonyFault::BadResult;
-        let public = PublicKeyPackageV1 {
+        let public = GroupKeyPackage {
             quorum_key_epoch: self.id.quorum_key_epoch,
             group_key: group::group_key(keys.verifying_key()).map_err(bad)?,
             verifying_shares: group::verifying_shares(&keys).map_err(bad)?,
@@ -362,14 +362,14 @@ impl Ceremony {
     fn store_and_confirm(&self, share: &InactiveShare) -> Result<Vec<CeremonyEffect>, CeremonyFault> {
         let confirmation = share.confirmation(&self.seat).map_err(|_| CeremonyFault::BadResult)?;
         let confirmation = Envelope::try_seal(self.terms.scope(), &self.seat.key, &confirmation)?;
-        let boot = BootRecordV1 { key_epoch: self.boot.key_epoch.max(share.epoch()), ..self.boot.clone() };
+        let boot = BootRecord { key_epoch: self.boot.key_epoch.max(share.epoch()), ..self.boot.clone() };
         let row = ShareRow { quorum_key_epoch: share.epoch(), group_key: share.group_key(), bytes: share.to_bytes() };
         Ok(vec![CeremonyEffect::Persist(vec![Row::Share(row), Row::Boot(boot)]), CeremonyEffect::Confirm(confirmation)])
     }
 
     /// Digest over all round-1 messages, the group key, the organism and the epochs. All four
     /// members must confirm the same digest.
-    fn transcript_digest(&self, public: &PublicKeyPackageV1) -> Digest {
+    fn transcript_digest(&self, public: &GroupKeyPackage) -> Digest {
         let parts = (self.terms.scope(), self.round1_digest(), public.digest());
         Digest::of_parts(&[b"redlatch/v1/ceremony-transcript\0", &parts.to_canonical()])
     }
@@ -380,10 +380,10 @@ fn blame(error: frost_ed25519::Error) -> CeremonyFault {
     error.culprits().into_iter().find_map(group::number).map_or(CeremonyFault::BadResult, CeremonyFault::BadPackage)
 }
 
-fn round1_message(seat: &OwnSeat, ceremony: CeremonyId, package: &dkg::round1::Package) -> Option<CeremonyRound1V1> {
+fn round1_message(seat: &OwnSeat, ceremony: CeremonyId, package: &dkg::round1::Package) -> Option<CeremonyRound1> {
     let commitment = package.commitment().serialize().ok()?;
     let proof = package.proof_of_knowledge().serialize().ok()?;
-    Some(CeremonyRound1V1 {
+    Some(CeremonyRound1 {
         ceremony,
         verifier_id: seat.verifier_id.clone(),
         identifier: seat.identifier,
@@ -394,7 +394,7 @@ fn round1_message(seat: &OwnSeat, ceremony: CeremonyId, package: &dkg::round1::P
 
 /// Decodes a round-1 message. `None` unless it has exactly [`THRESHOLD`] valid points and a well-formed
 /// proof. The FROST library verifies the proof later, when round 2 begins.
-fn round1_package(message: &CeremonyRound1V1) -> Option<dkg::round1::Package> {
+fn round1_package(message: &CeremonyRound1) -> Option<dkg::round1::Package> {
     if message.commitment.len() != usize::from(THRESHOLD) {
         return None;
     }

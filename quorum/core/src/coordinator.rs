@@ -31,12 +31,12 @@ mod step;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_types::records::{SealSheetV1, SealedVoteV1, SentinelVerdictV1, Verdict, VoteV1};
+use redlatch_types::records::{SealList, SealedVote, SentinelVerdict, Verdict, VerifierVote};
 use redlatch_types::{Digest, Envelope, IntentDigest, Refusal, Signed, VerifierId};
 
 use crate::decision::{self, BallotIntent};
 use crate::group;
-use crate::messages::{PublicKeyPackageV1, SealedAnswerV1, SigningCommitmentsV1};
+use crate::messages::{GroupKeyPackage, SealedAnswer, SigningCommitments};
 use crate::terms::{FrozenIntent, Terms};
 use opening::Opening;
 use signing::Signing;
@@ -53,11 +53,11 @@ pub struct Coordinator {
     /// The term of the last request for commitments. It rises with each such request.
     term: u64,
     /// The newest sealed vote of each verifier.
-    answers: BTreeMap<VerifierId, SealedAnswerV1>,
+    answers: BTreeMap<VerifierId, SealedAnswer>,
     /// Verifiers that sent no seal, because they refused or could not be reached.
     refused: BTreeMap<VerifierId, Refusal>,
     /// The sheet that each verifier claims to have opened. Only a verifier's first claim is kept.
-    claimed_sheets: BTreeMap<VerifierId, SealSheetV1>,
+    claimed_sheets: BTreeMap<VerifierId, SealList>,
     /// Digests of the sheets that were given up, because a voter did not open a disputed seal.
     abandoned_sheets: BTreeSet<Digest>,
     /// The time until which the coordinator waits for the fourth seal. Set once the verifiers that have sent
@@ -66,11 +66,11 @@ pub struct Coordinator {
     /// The current sheet and its votes.
     opening: Option<Opening>,
     /// Seals that are not on the sheet.
-    late: BTreeMap<VerifierId, SealedVoteV1>,
-    green: Option<Signed<SentinelVerdictV1>>,
+    late: BTreeMap<VerifierId, SealedVote>,
+    green: Option<Signed<SentinelVerdict>>,
     signing: Signing,
     /// The newest commitments of each verifier, by its number in the roster.
-    issues: BTreeMap<u16, Signed<SigningCommitmentsV1>>,
+    issues: BTreeMap<u16, Signed<SigningCommitments>>,
     over: bool,
 }
 
@@ -85,7 +85,7 @@ impl Coordinator {
     pub fn begin(
         terms: Terms,
         frozen: FrozenIntent,
-        keys: &PublicKeyPackageV1,
+        keys: &GroupKeyPackage,
         term: u64,
         deadlines: Deadlines,
     ) -> Result<(Coordinator, Vec<Step>), AnswerFault> {
@@ -129,17 +129,17 @@ impl Coordinator {
     }
 
     /// The sheet. `None` until one is fixed or adopted.
-    pub fn sheet(&self) -> Option<&SealSheetV1> {
+    pub fn sheet(&self) -> Option<&SealList> {
         self.opening.as_ref().map(Opening::sheet)
     }
 
     /// The opened votes of the sheet, dissents included.
-    pub fn votes(&self) -> impl Iterator<Item = &Signed<VoteV1>> {
+    pub fn votes(&self) -> impl Iterator<Item = &Signed<VerifierVote>> {
         self.opening.iter().flat_map(Opening::votes)
     }
 
     /// Seals that came after the sheet was fixed. They do not count for the decision, and are only for display.
-    pub fn late(&self) -> impl Iterator<Item = &SealedVoteV1> {
+    pub fn late(&self) -> impl Iterator<Item = &SealedVote> {
         self.late.values()
     }
 
@@ -166,7 +166,7 @@ impl Coordinator {
     pub fn handle_sealed(
         &mut self,
         from: &VerifierId,
-        answer: SealedAnswerV1,
+        answer: SealedAnswer,
         now: u64,
     ) -> Result<Vec<Step>, AnswerFault> {
         let (member, commitments) = self.check_sealed(from, &answer)?;
@@ -186,7 +186,7 @@ impl Coordinator {
         if let Some(opened) = &answer.opened_sheet {
             self.claimed_sheets.entry(from.clone()).or_insert_with(|| opened.clone());
         }
-        let issue = |it: &Signed<SigningCommitmentsV1>| it.record().issue;
+        let issue = |it: &Signed<SigningCommitments>| it.record().issue;
         // `None` sorts below every issue number. So a verifier's first commitments are always newer, and an answer
         // without commitments is never newer.
         let is_newer = commitments.as_ref().map(issue) > self.issues.get(&member).map(issue);
@@ -242,7 +242,7 @@ impl Coordinator {
     /// # Errors
     /// [`AnswerFault::NotAVerdict`]. The verdict is then ignored.
     pub fn handle_verdict(&mut self, verdict: &Envelope, now: u64) -> Result<Vec<Step>, AnswerFault> {
-        let signed: Signed<SentinelVerdictV1> = verdict.open().map_err(|_| AnswerFault::NotAVerdict)?;
+        let signed: Signed<SentinelVerdict> = verdict.open().map_err(|_| AnswerFault::NotAVerdict)?;
         let by_the_sentinel = *signed.key() == self.terms.roster().sentinel.key
             && *signed.scope() == self.terms.scope()
             && signed.record().intent_digest == self.frozen.digest();

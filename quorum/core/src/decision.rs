@@ -8,8 +8,7 @@
 
 use redlatch_types::limits::VERDICT_TTL_MS_MAX;
 use redlatch_types::records::{
-    AgentQuorumDecisionV1, CommonBindingSet, CountedVote, SealSheetV1, SentinelVerdictV1, SovereignActionIntentV1,
-    Verdict,
+    CommonBindingSet, CountedVote, Intent, QuorumDecision, SealList, SentinelVerdict, Verdict,
 };
 use redlatch_types::sign::{Record, preimage};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, Signature, Signed};
@@ -21,7 +20,7 @@ use crate::terms::Terms;
 #[derive(Debug, Clone, Copy)]
 pub struct BallotIntent<'a> {
     /// The frozen intent.
-    pub intent: &'a SovereignActionIntentV1,
+    pub intent: &'a Intent,
     /// Its digest.
     pub digest: IntentDigest,
     /// State time of the freeze.
@@ -45,7 +44,7 @@ pub fn check_green(
     terms: &Terms,
     ballot_intent: BallotIntent<'_>,
     now: u64,
-    green: &Signed<SentinelVerdictV1>,
+    green: &Signed<SentinelVerdict>,
 ) -> Result<(), NoGreen> {
     let sentinel = &terms.roster().sentinel;
     let verdict = green.record();
@@ -58,7 +57,7 @@ pub fn check_green(
         && verdict.sentinel_identity_key_binary_policy_digest == sentinel.pin_digest()
         && verdict.metric_evidence_rollback_digest == intent.metric_evidence_rollout_rollback_digest
         && verdict.risk_scope_digest == intent.risk_scope_digest
-        && verdict.candidate_digest_optional == intent.candidate_digest_optional
+        && verdict.candidate_digest == intent.candidate_digest
         && verdict.constitution_epoch == intent.constitution_epoch
         && verdict.autonomy_epoch == intent.autonomy_epoch;
     let is_in_time = verdict.issued_at >= ballot_intent.frozen_at
@@ -75,20 +74,20 @@ pub fn check_green(
 pub fn build_decision(
     terms: &Terms,
     ballot_intent: BallotIntent<'_>,
-    green: &Signed<SentinelVerdictV1>,
-    sheet: &SealSheetV1,
+    green: &Signed<SentinelVerdict>,
+    sheet: &SealList,
     counted: Vec<CountedVote>,
     subset: Subset,
-) -> Option<AgentQuorumDecisionV1> {
+) -> Option<QuorumDecision> {
     let spec = terms.independence();
     let intent = ballot_intent.intent;
     let members = subset.members().into_iter();
     let signers = members.map(|it| Some(terms.by_identifier(it)?.verifier_id.clone()));
     let mut signers = signers.collect::<Option<Vec<_>>>()?;
     signers.sort();
-    Some(AgentQuorumDecisionV1 {
+    Some(QuorumDecision {
         binding: CommonBindingSet::of(intent, ballot_intent.digest),
-        executor_subject_id: intent.executor_subject_id_optional.clone()?,
+        executor_subject_id: intent.executor_subject_id.clone()?,
         four_verifier_principals: spec.four_voting_verifier_principals.iter().map(|s| s.verifier_id.clone()).collect(),
         unopened_seals: sheet.unopened(&counted),
         signed_votes_dissents: counted,
@@ -109,13 +108,13 @@ pub fn build_decision(
 }
 
 /// The bytes that the three verifiers sign together for `decision`.
-pub fn message(terms: &Terms, decision: &AgentQuorumDecisionV1) -> Vec<u8> {
+pub fn message(terms: &Terms, decision: &QuorumDecision) -> Vec<u8> {
     let digest = Digest::of(&decision.to_canonical());
-    preimage(AgentQuorumDecisionV1::TYPE, &terms.scope(), &digest)
+    preimage(QuorumDecision::TYPE, &terms.scope(), &digest)
 }
 
 /// The decision with the quorum's signature. `None` if the quorum has no key.
-pub fn envelope(terms: &Terms, decision: &AgentQuorumDecisionV1, signature: Signature) -> Option<Envelope> {
+pub fn envelope(terms: &Terms, decision: &QuorumDecision, signature: Signature) -> Option<Envelope> {
     Some(Envelope {
         scope: terms.scope(),
         key: terms.quorum_key()?.group_key,

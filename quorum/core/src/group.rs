@@ -17,7 +17,7 @@ use frost_ed25519::round2::SignatureShare;
 use frost_ed25519::{CheaterDetection, Identifier, SigningPackage, VerifyingKey, aggregate_custom};
 use redlatch_types::{Bytes, PublicKey, Signature};
 
-use crate::messages::{NonceCommitmentV1, PublicKeyPackageV1, VerifyingShareV1};
+use crate::messages::{EncodedNonceCommitment, GroupKeyPackage, PublicShare};
 use crate::tally::{MEMBERS, THRESHOLD};
 
 /// The bytes are not a valid point or scalar of the group.
@@ -48,12 +48,12 @@ pub(crate) fn group_key(key: &VerifyingKey) -> Result<PublicKey, NotOfTheGroup> 
 thread_local! {
     /// A cache of the public key package that this thread has decoded last. Decoding checks each point, which takes as
     /// long as a signature check, and all ballots use the same package.
-    static DECODED: RefCell<Option<(PublicKeyPackageV1, PublicKeyPackage)>> = const { RefCell::new(None) };
+    static DECODED: RefCell<Option<(GroupKeyPackage, PublicKeyPackage)>> = const { RefCell::new(None) };
 }
 
 /// Decodes a record into the library's public key package, with a threshold of three. The record must list exactly the
 /// four members.
-pub(crate) fn public_key_package(record: &PublicKeyPackageV1) -> Result<PublicKeyPackage, NotOfTheGroup> {
+pub(crate) fn public_key_package(record: &GroupKeyPackage) -> Result<PublicKeyPackage, NotOfTheGroup> {
     DECODED.with_borrow_mut(|last| match last {
         Some((cached_record, package)) if cached_record == record => Ok(package.clone()),
         _ => {
@@ -64,7 +64,7 @@ pub(crate) fn public_key_package(record: &PublicKeyPackageV1) -> Result<PublicKe
     })
 }
 
-fn decode_package(record: &PublicKeyPackageV1) -> Result<PublicKeyPackage, NotOfTheGroup> {
+fn decode_package(record: &GroupKeyPackage) -> Result<PublicKeyPackage, NotOfTheGroup> {
     let numbers: Vec<u16> = record.verifying_shares.iter().map(|s| s.identifier).collect();
     if numbers != [1, 2, 3, 4] {
         return Err(NotOfTheGroup);
@@ -78,18 +78,18 @@ fn decode_package(record: &PublicKeyPackageV1) -> Result<PublicKeyPackage, NotOf
 }
 
 /// The four public shares as lines of a record, in ascending order.
-pub(crate) fn verifying_shares(package: &PublicKeyPackage) -> Result<Vec<VerifyingShareV1>, NotOfTheGroup> {
+pub(crate) fn verifying_shares(package: &PublicKeyPackage) -> Result<Vec<PublicShare>, NotOfTheGroup> {
     let mut lines = Vec::new();
     for member in 1..=MEMBERS {
         let share = package.verifying_shares().get(&identifier(member)?).ok_or(NotOfTheGroup)?;
-        lines.push(VerifyingShareV1 { identifier: member, share: Bytes(share.serialize()?) });
+        lines.push(PublicShare { identifier: member, share: Bytes(share.serialize()?) });
     }
     Ok(lines)
 }
 
 /// The four public shares as points of the curve.
-pub(crate) fn points(record: &PublicKeyPackageV1) -> Result<BTreeMap<u16, EdwardsPoint>, NotOfTheGroup> {
-    let point = |line: &VerifyingShareV1| {
+pub(crate) fn points(record: &GroupKeyPackage) -> Result<BTreeMap<u16, EdwardsPoint>, NotOfTheGroup> {
+    let point = |line: &PublicShare| {
         let bytes = CompressedEdwardsY::from_slice(&line.share.0).map_err(|_| NotOfTheGroup)?;
         let point = bytes.decompress().ok_or(NotOfTheGroup)?;
         Ok((line.identifier, point))
@@ -123,8 +123,8 @@ pub(crate) fn combined_without(left_out: u16, shares: &BTreeMap<u16, EdwardsPoin
 /// A signer passes its own commitment in `own`, both encoded and as points, so that this commitment need not be decoded
 /// again. The coordinator passes `None`.
 pub(crate) fn signing_package(
-    commitments: &[(u16, &NonceCommitmentV1)],
-    own: Option<(&NonceCommitmentV1, SigningCommitments)>,
+    commitments: &[(u16, &EncodedNonceCommitment)],
+    own: Option<(&EncodedNonceCommitment, SigningCommitments)>,
     message: &[u8],
 ) -> Result<SigningPackage, NotOfTheGroup> {
     let mut lines = BTreeMap::new();
@@ -182,7 +182,7 @@ mod tests {
 
     #[test]
     fn decodes_every_commitment_except_the_exact_bytes_of_the_signer() {
-        let record = |bytes: &[u8]| NonceCommitmentV1 {
+        let record = |bytes: &[u8]| EncodedNonceCommitment {
             subset: Subset::ALL[0],
             hiding: Bytes(bytes.to_vec()),
             binding: Bytes(bytes.to_vec()),

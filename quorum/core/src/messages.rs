@@ -8,7 +8,7 @@
 //! half of a nonce. `lib.rs` shows the order of the messages, and explains seal and sheet.
 
 use minicbor::{Decode, Encode};
-use redlatch_types::records::{SealSheetV1, SealedVoteV1};
+use redlatch_types::records::{SealList, SealedVote};
 use redlatch_types::{
     Bytes, Canonical, Digest, Envelope, IntentDigest, KeyEpoch, PublicKey, Record, RosterEpoch, VerifierId,
 };
@@ -18,7 +18,7 @@ use crate::tally::Subset;
 /// A coordinator's request for a sealed vote. The freeze receipt and the evidence are sent with it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct BallotPacketV1 {
+pub struct BallotPacket {
     /// Canonical bytes of the intent, the same for all four verifiers.
     #[n(0)]
     pub intent: Bytes,
@@ -34,7 +34,7 @@ pub struct BallotPacketV1 {
 /// The public half of a nonce pair (RFC 9591 §5.1), for one group of three signers.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(map)]
-pub struct NonceCommitmentV1 {
+pub struct EncodedNonceCommitment {
     /// The three signers. The nonce can be used for no other group.
     #[n(0)]
     pub subset: Subset,
@@ -49,7 +49,7 @@ pub struct NonceCommitmentV1 {
 /// The commitments that a verifier sends together with its sealed vote.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct SigningCommitmentsV1 {
+pub struct SigningCommitments {
     /// The intent.
     #[n(0)]
     pub intent_digest: IntentDigest,
@@ -71,12 +71,12 @@ pub struct SigningCommitmentsV1 {
     pub issue: u64,
     /// One commitment for each subset that the verifier belongs to, in ascending order.
     #[n(6)]
-    pub commitments: Vec<NonceCommitmentV1>,
+    pub commitments: Vec<EncodedNonceCommitment>,
 }
 
-impl SigningCommitmentsV1 {
+impl SigningCommitments {
     /// The commitment for `subset`.
-    pub fn for_subset(&self, subset: Subset) -> Option<&NonceCommitmentV1> {
+    pub fn for_subset(&self, subset: Subset) -> Option<&EncodedNonceCommitment> {
         self.commitments.iter().find(|c| c.subset == subset)
     }
 }
@@ -84,24 +84,24 @@ impl SigningCommitmentsV1 {
 /// A verifier's answer to a packet.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct SealedAnswerV1 {
+pub struct SealedAnswer {
     /// Its sealed vote.
     #[n(0)]
-    pub sealed: SealedVoteV1,
-    /// Signed [`SigningCommitmentsV1`]. `None` if the verifier has no usable nonces for this intent, and has not
+    pub sealed: SealedVote,
+    /// Signed [`SigningCommitments`]. `None` if the verifier has no usable nonces for this intent, and has not
     /// generated new ones.
     #[n(1)]
     pub commitments: Option<Envelope>,
     /// The seal sheet for which the verifier has revealed its vote. A new coordinator adopts it.
     #[n(2)]
-    pub opened_sheet: Option<SealSheetV1>,
+    pub opened_sheet: Option<SealList>,
 }
 
 /// A coordinator's request for three signature shares. It does not contain the message: each signer
 /// builds it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct SigningPackageV1 {
+pub struct SigningRequest {
     /// The intent.
     #[n(0)]
     pub intent_digest: IntentDigest,
@@ -110,19 +110,19 @@ pub struct SigningPackageV1 {
     pub subset: Subset,
     /// The seal sheet: the list of votes that count. All three signers have opened it.
     #[n(2)]
-    pub sheet: SealSheetV1,
+    pub sheet: SealList,
     /// The opened votes of the sheet, in ascending order of voter.
     #[n(3)]
     pub votes: Vec<Envelope>,
     /// The sentinel's GREEN.
     #[n(4)]
     pub green: Envelope,
-    /// The three signed [`SigningCommitmentsV1`], in ascending order of identifier.
+    /// The three signed [`SigningCommitments`], in ascending order of identifier.
     #[n(5)]
     pub commitments: Vec<Envelope>,
 }
 
-impl SigningPackageV1 {
+impl SigningRequest {
     /// The digest of the whole package. A nonce signs at most one package, which this digest identifies.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
@@ -132,7 +132,7 @@ impl SigningPackageV1 {
 /// A verifier's share of the group signature (RFC 9591 §5.2).
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct SignatureShareV1 {
+pub struct SignatureShare {
     /// The intent.
     #[n(0)]
     pub intent_digest: IntentDigest,
@@ -150,7 +150,7 @@ pub struct SignatureShareV1 {
 /// A member's public share.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct VerifyingShareV1 {
+pub struct PublicShare {
     /// FROST identifier.
     #[n(0)]
     pub identifier: u16,
@@ -163,7 +163,7 @@ pub struct VerifyingShareV1 {
 /// with it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct PublicKeyPackageV1 {
+pub struct GroupKeyPackage {
     /// Epoch of the key.
     #[n(0)]
     pub quorum_key_epoch: KeyEpoch,
@@ -172,10 +172,10 @@ pub struct PublicKeyPackageV1 {
     pub group_key: PublicKey,
     /// The four public shares, in ascending order.
     #[n(2)]
-    pub verifying_shares: Vec<VerifyingShareV1>,
+    pub verifying_shares: Vec<PublicShare>,
 }
 
-impl PublicKeyPackageV1 {
+impl GroupKeyPackage {
     /// Digest of the package. A key confirmation names it.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
@@ -200,7 +200,7 @@ pub struct CeremonyId {
 /// Round 1 of the ceremony, sent to all members.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct CeremonyRound1V1 {
+pub struct CeremonyRound1 {
     /// The ceremony.
     #[n(0)]
     pub ceremony: CeremonyId,
@@ -221,7 +221,7 @@ pub struct CeremonyRound1V1 {
 /// Round 2 of the ceremony, sent to one recipient over a confidential channel.
 #[derive(Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct CeremonyRound2V1 {
+pub struct CeremonyRound2 {
     /// The ceremony.
     #[n(0)]
     pub ceremony: CeremonyId,
@@ -239,15 +239,15 @@ pub struct CeremonyRound2V1 {
     pub share: Bytes,
 }
 
-impl Record for SigningCommitmentsV1 {
+impl Record for SigningCommitments {
     const TYPE: &'static str = "signing-commitments";
 }
-impl Record for SignatureShareV1 {
+impl Record for SignatureShare {
     const TYPE: &'static str = "signature-share";
 }
-impl Record for CeremonyRound1V1 {
+impl Record for CeremonyRound1 {
     const TYPE: &'static str = "ceremony-round-1";
 }
-impl Record for CeremonyRound2V1 {
+impl Record for CeremonyRound2 {
     const TYPE: &'static str = "ceremony-round-2";
 }

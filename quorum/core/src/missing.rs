@@ -118,7 +118,7 @@ mod tests {
             witness_key: SigningKey::from_seed([10 + number; 32]).public_key(),
             builds_digest: Digest::ZERO,
             policy_digest: Digest::ZERO,
-            admission_optional: None,
+            admission: None,
         };
         (1..).zip(domains).map(verifier).collect()
     }

@@ -11,7 +11,7 @@ use rand_core::{CryptoRng, Error, RngCore};
 use redlatch_types::{Bytes, Digest};
 
 use crate::group::NotOfTheGroup;
-use crate::messages::NonceCommitmentV1;
+use crate::messages::EncodedNonceCommitment;
 use crate::planted::Bug;
 use crate::share::KeyShare;
 use crate::tally::Subset;
@@ -19,7 +19,7 @@ use crate::tally::Subset;
 /// A nonce pair with its public half.
 pub(crate) struct Nonce {
     secret: SigningNonces,
-    commitment: NonceCommitmentV1,
+    commitment: EncodedNonceCommitment,
 }
 
 impl Nonce {
@@ -33,7 +33,7 @@ impl Nonce {
     ) -> Result<Nonce, NotOfTheGroup> {
         let mut hedged = Hedged { inner: rng, context: *context, drawn: 0 };
         let (secret, public) = commit(share.package().signing_share(), &mut hedged);
-        let commitment = NonceCommitmentV1 {
+        let commitment = EncodedNonceCommitment {
             subset,
             hiding: Bytes(public.hiding().serialize()?),
             binding: Bytes(public.binding().serialize()?),
@@ -42,7 +42,7 @@ impl Nonce {
     }
 
     /// The public half.
-    pub(crate) fn commitment(&self) -> &NonceCommitmentV1 {
+    pub(crate) fn commitment(&self) -> &EncodedNonceCommitment {
         &self.commitment
     }
 

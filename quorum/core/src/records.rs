@@ -5,7 +5,7 @@
 //! intent. Records are canonical CBOR and are always replaced as a whole.
 
 use minicbor::{Decode, Encode};
-use redlatch_types::records::SealSheetV1;
+use redlatch_types::records::SealList;
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, KeyEpoch, OrganismId, PublicKey, VerifierId};
 use zeroize::Zeroizing;
 
@@ -15,7 +15,7 @@ use crate::verifier::Answer;
 /// The boot counter of a verifier. It is written at each start, before the verifier sends anything.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct BootRecordV1 {
+pub struct BootRecord {
     /// The organism.
     #[n(0)]
     pub organism_id: OrganismId,
@@ -34,7 +34,7 @@ pub struct BootRecordV1 {
 /// in memory only, so they are lost when the boot `boot_generation` ends.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct IssueV1 {
+pub struct NonceBatch {
     /// Number of the boot that generated the nonces.
     #[n(0)]
     pub boot_generation: u64,
@@ -50,7 +50,7 @@ pub struct IssueV1 {
 /// while the ballot is still in memory, the verifier repeats this share.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct ReleasedV1 {
+pub struct SentShare {
     /// The package.
     #[n(0)]
     pub package_digest: Digest,
@@ -62,7 +62,7 @@ pub struct ReleasedV1 {
 /// Everything that a verifier stores about one ballot. It is never deleted.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct BallotRecordV1 {
+pub struct BallotRecord {
     /// The intent.
     #[n(0)]
     pub intent_digest: IntentDigest,
@@ -77,21 +77,21 @@ pub struct BallotRecordV1 {
     pub vote: Envelope,
     /// All issues of commitments, in ascending order.
     #[n(4)]
-    pub issues: Vec<IssueV1>,
+    pub issues: Vec<NonceBatch>,
     /// The seal sheet for which the verifier has revealed its vote. The verifier opens no other sheet for this intent.
     #[n(5)]
-    pub opened_sheet: Option<SealSheetV1>,
+    pub opened_sheet: Option<SealList>,
     /// The signature shares that earlier builds stored. This build stores no shares: a restart loses all
     /// nonces, so no stored record is needed to keep a nonce from signing twice.
     #[n(6)]
-    pub released: Vec<ReleasedV1>,
+    pub released: Vec<SentShare>,
 }
 
 /// A ceremony that this verifier has begun. It is never resumed, because its secrets were in memory
 /// only.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct CeremonyRecordV1 {
+pub struct CeremonyRecord {
     /// The ceremony.
     #[n(0)]
     pub ceremony: CeremonyId,
@@ -110,11 +110,11 @@ pub struct ShareRow {
 /// One row of a verifier's store.
 pub enum Row {
     /// The boot counter. There is one such row.
-    Boot(BootRecordV1),
+    Boot(BootRecord),
     /// One ballot, by intent.
-    Ballot(Box<BallotRecordV1>),
+    Ballot(Box<BallotRecord>),
     /// One begun ceremony, by its id.
-    Ceremony(CeremonyRecordV1),
+    Ceremony(CeremonyRecord),
     /// One key share, by epoch and group key.
     Share(ShareRow),
 }

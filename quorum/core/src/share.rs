@@ -16,12 +16,12 @@
 //! copies of the FROST library. Neither type has `Clone`, `Debug` or serde.
 
 use frost_ed25519::keys::{KeyPackage, SigningShare, VerifyingShare};
-use redlatch_types::records::KeyConfirmationV1;
+use redlatch_types::records::KeyConfirmation;
 use redlatch_types::{Bytes, Digest, Envelope, KeyEpoch, OrganismId, PublicKey, RosterEpoch};
 use zeroize::Zeroizing;
 
 use crate::group;
-use crate::messages::{PublicKeyPackageV1, VerifyingShareV1};
+use crate::messages::{GroupKeyPackage, PublicShare};
 use crate::tally::{MEMBERS, THRESHOLD};
 use crate::terms::{OwnSeat, QuorumKey, Terms};
 
@@ -71,7 +71,7 @@ pub struct InactiveShare {
     identifier: u16,
     roster_epoch: RosterEpoch,
     transcript_digest: Digest,
-    public: PublicKeyPackageV1,
+    public: GroupKeyPackage,
     secret: Zeroizing<[u8; 32]>,
 }
 
@@ -81,7 +81,7 @@ impl InactiveShare {
         identifier: u16,
         roster_epoch: RosterEpoch,
         transcript_digest: Digest,
-        public: PublicKeyPackageV1,
+        public: GroupKeyPackage,
         package: &KeyPackage,
     ) -> Result<InactiveShare, ShareError> {
         let bytes = Zeroizing::new(package.signing_share().serialize());
@@ -109,7 +109,7 @@ impl InactiveShare {
     }
 
     /// The public key package. Coordinators need it to combine signature shares.
-    pub fn public(&self) -> &PublicKeyPackageV1 {
+    pub fn public(&self) -> &GroupKeyPackage {
         &self.public
     }
 
@@ -149,9 +149,9 @@ impl InactiveShare {
     ///
     /// # Errors
     /// As [`InactiveShare::self_test`].
-    pub fn confirmation(&self, seat: &OwnSeat) -> Result<KeyConfirmationV1, ShareError> {
+    pub fn confirmation(&self, seat: &OwnSeat) -> Result<KeyConfirmation, ShareError> {
         self.self_test()?;
-        Ok(KeyConfirmationV1 {
+        Ok(KeyConfirmation {
             verifier_id: seat.verifier_id.clone(),
             quorum_key_epoch: self.epoch(),
             roster_epoch: self.roster_epoch,
@@ -214,14 +214,14 @@ impl InactiveShare {
         let transcript_digest = Digest(reader.take()?);
         let mut verifying_shares = Vec::new();
         for member in 1..=MEMBERS {
-            verifying_shares.push(VerifyingShareV1 { identifier: member, share: Bytes(reader.take::<32>()?.to_vec()) });
+            verifying_shares.push(PublicShare { identifier: member, share: Bytes(reader.take::<32>()?.to_vec()) });
         }
         Ok(InactiveShare {
             organism_id,
             identifier,
             roster_epoch,
             transcript_digest,
-            public: PublicKeyPackageV1 { quorum_key_epoch, group_key, verifying_shares },
+            public: GroupKeyPackage { quorum_key_epoch, group_key, verifying_shares },
             secret: Zeroizing::new(reader.take()?),
         })
     }
@@ -259,7 +259,7 @@ impl InactiveShare {
 /// A share of the key in force. It can sign, and can be neither copied nor printed.
 pub struct KeyShare {
     epoch: KeyEpoch,
-    public: PublicKeyPackageV1,
+    public: GroupKeyPackage,
     package: KeyPackage,
 }
 
@@ -270,7 +270,7 @@ impl KeyShare {
     }
 
     /// The public key package.
-    pub fn public(&self) -> &PublicKeyPackageV1 {
+    pub fn public(&self) -> &GroupKeyPackage {
         &self.public
     }
 

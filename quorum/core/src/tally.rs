@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{
-    CountedVote, IndependenceSpecV1, SafetyKernelV1, SealSheetV1, SovereignActionIntentV1, VoteV1, VoteVerdict,
+    CountedVote, IndependenceRule, Intent, SafetyKernel, SealList, VerifierVote, VoteVerdict,
 };
 use redlatch_types::{IntentDigest, Signed, SubjectId, VerifierId};
 
@@ -34,7 +34,7 @@ pub struct Floors {
 
 impl Floors {
     /// The stricter values of kernel and constitution.
-    pub fn of(kernel: &SafetyKernelV1, spec: &IndependenceSpecV1) -> Floors {
+    pub fn of(kernel: &SafetyKernel, spec: &IndependenceRule) -> Floors {
         Floors {
             threshold: spec.quorum_threshold.max(kernel.minimum_quorum_threshold),
             domains: spec.minimum_failure_domains.max(kernel.minimum_failure_domains),
@@ -100,13 +100,13 @@ pub enum TallyFault {
 }
 
 /// Whether this verifier may not vote, because it has a role in the intent.
-pub fn is_excluded(intent: &SovereignActionIntentV1, verifier: &VerifierId) -> bool {
+pub fn is_excluded(intent: &Intent, verifier: &VerifierId) -> bool {
     intent.involves(&SubjectId(verifier.0.clone()))
 }
 
 /// Checks a sheet without its votes. It must be for this intent, be a sorted set, and list at least three voters, all
 /// in the roster. Its seals must be distinct, because a repeated seal is a copy of another verifier's vote.
-pub fn check_sheet(terms: &Terms, intent: IntentDigest, sheet: &SealSheetV1) -> Result<(), TallyFault> {
+pub fn check_sheet(terms: &Terms, intent: IntentDigest, sheet: &SealList) -> Result<(), TallyFault> {
     let seals: BTreeSet<_> = sheet.seals.iter().map(|l| &l.seal).collect();
     let is_valid = sheet.intent_digest == intent
         && sheet.is_sorted_set()
@@ -127,10 +127,10 @@ pub fn check_sheet(terms: &Terms, intent: IntentDigest, sheet: &SealSheetV1) -> 
 /// [`TallyFault`] with the first fault. No vote counts then.
 pub fn count(
     terms: &Terms,
-    intent: &SovereignActionIntentV1,
+    intent: &Intent,
     digest: IntentDigest,
-    sheet: &SealSheetV1,
-    votes: &[Signed<VoteV1>],
+    sheet: &SealList,
+    votes: &[Signed<VerifierVote>],
 ) -> Result<Vec<CountedVote>, TallyFault> {
     check_sheet(terms, digest, sheet)?;
     let mut counted: Vec<CountedVote> = Vec::new();
@@ -149,10 +149,10 @@ pub fn count(
 /// Checks one opened vote against the sheet, the roster and the intent. Returns the vote as the decision lists it.
 pub fn count_one(
     terms: &Terms,
-    intent: &SovereignActionIntentV1,
+    intent: &Intent,
     digest: IntentDigest,
-    sheet: &SealSheetV1,
-    vote: &Signed<VoteV1>,
+    sheet: &SealList,
+    vote: &Signed<VerifierVote>,
 ) -> Result<CountedVote, TallyFault> {
     let record = vote.record();
     let verifier = terms

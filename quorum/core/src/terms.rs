@@ -7,10 +7,9 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::event::Event;
-use redlatch_types::in_force::InForceV1;
+use redlatch_types::in_force::GovernanceInForce;
 use redlatch_types::records::{
-    CANONICALIZATION_VERSION, GenesisV1, IndependenceSpecV1, KeyConfirmationV1, RosterV1, RosterVerifier,
-    SovereignActionIntentV1,
+    CANONICALIZATION_VERSION, Genesis, IndependenceRule, Intent, KeyConfirmation, Roster, RosterVerifier,
 };
 use redlatch_types::sign::check_key;
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, KeyEpoch, PublicKey, Scope, SigningKey, VerifierId};
@@ -31,7 +30,7 @@ pub struct QuorumKey {
 impl QuorumKey {
     /// The key that this confirmation names. The caller must have read the confirmation from the key's activation in
     /// the journal.
-    pub fn of(confirmation: &KeyConfirmationV1) -> QuorumKey {
+    pub fn of(confirmation: &KeyConfirmation) -> QuorumKey {
         QuorumKey {
             epoch: confirmation.quorum_key_epoch,
             group_key: confirmation.group_key,
@@ -61,8 +60,8 @@ pub enum BadTerms {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Terms {
     scope: Scope,
-    roster: RosterV1,
-    independence: IndependenceSpecV1,
+    roster: Roster,
+    independence: IndependenceRule,
     floors: Floors,
     constitution_digest: Digest,
     quorum_signature_required: bool,
@@ -75,12 +74,12 @@ impl Terms {
     ///
     /// # Errors
     /// [`BadTerms`] unless the genesis has four distinct verifiers with distinct valid keys.
-    pub fn of_genesis(genesis: &GenesisV1) -> Result<Terms, BadTerms> {
-        Terms::in_force(&InForceV1::of_genesis(genesis))
+    pub fn of_genesis(genesis: &Genesis) -> Result<Terms, BadTerms> {
+        Terms::in_force(&GovernanceInForce::of_genesis(genesis))
     }
 
     /// Builds the terms from the latest proven roster, kernel, constitution and key.
-    pub fn in_force(proven: &InForceV1) -> Result<Terms, BadTerms> {
+    pub fn in_force(proven: &GovernanceInForce) -> Result<Terms, BadTerms> {
         check_verifiers(&proven.roster)?;
         let independence = proven.constitution.independence_spec.clone();
         let key = proven.quorum_key.as_ref();
@@ -102,7 +101,7 @@ impl Terms {
 
     /// Whether an intent was frozen under these terms. A verifier refuses any other intent, because
     /// its vote would name the wrong terms.
-    pub fn govern(&self, intent: &SovereignActionIntentV1) -> bool {
+    pub fn govern(&self, intent: &Intent) -> bool {
         intent.constitution_digest == self.constitution_digest
             && intent.independence_spec_digest == self.independence.digest()
             && intent.quorum_policy_digest == self.quorum_policy_digest()
@@ -117,7 +116,7 @@ impl Terms {
     }
 
     /// The same terms with a later roster of the same organism.
-    pub fn with_roster(mut self, roster: RosterV1) -> Result<Terms, BadTerms> {
+    pub fn with_roster(mut self, roster: Roster) -> Result<Terms, BadTerms> {
         check_verifiers(&roster)?;
         self.roster = roster;
         Ok(self)
@@ -129,12 +128,12 @@ impl Terms {
     }
 
     /// The roster in force.
-    pub fn roster(&self) -> &RosterV1 {
+    pub fn roster(&self) -> &Roster {
         &self.roster
     }
 
     /// The constitution's rule about independent verifiers.
-    pub fn independence(&self) -> &IndependenceSpecV1 {
+    pub fn independence(&self) -> &IndependenceRule {
         &self.independence
     }
 
@@ -169,7 +168,7 @@ impl Terms {
     }
 }
 
-fn check_verifiers(roster: &RosterV1) -> Result<(), BadTerms> {
+fn check_verifiers(roster: &Roster) -> Result<(), BadTerms> {
     let identifiers: Vec<u16> = roster.verifiers.iter().map(|v| v.identifier).collect();
     if identifiers != [1, 2, 3, 4] {
         return Err(BadTerms::Seats);
@@ -268,7 +267,7 @@ pub enum FreezeMismatch {
 /// An intent whose bytes match the frozen digest. Only [`FrozenIntent::check`] creates one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FrozenIntent {
-    intent: SovereignActionIntentV1,
+    intent: Intent,
     bytes: Bytes,
     digest: IntentDigest,
     state_time: u64,
@@ -285,7 +284,7 @@ impl FrozenIntent {
         if digest != proof.intent_digest {
             return Err(FreezeMismatch::OtherBytes);
         }
-        let intent = SovereignActionIntentV1::from_canonical(bytes).map_err(|_| FreezeMismatch::NotCanonical)?;
+        let intent = Intent::from_canonical(bytes).map_err(|_| FreezeMismatch::NotCanonical)?;
         let rule = intent.intent_canonicalization_version;
         if rule != CANONICALIZATION_VERSION || rule != proof.canonicalization_version {
             return Err(FreezeMismatch::OtherRule);
@@ -294,7 +293,7 @@ impl FrozenIntent {
     }
 
     /// The intent.
-    pub fn intent(&self) -> &SovereignActionIntentV1 {
+    pub fn intent(&self) -> &Intent {
         &self.intent
     }
 

@@ -25,16 +25,14 @@ mod tests;
 use std::collections::BTreeMap;
 
 use rand_core::{CryptoRng, RngCore};
-use redlatch_types::records::{
-    AuthorityVariant, ChangeConfirmationV1, SealSheetV1, SealedVoteV1, SovereignActionIntentV1, VoteV1,
-};
+use redlatch_types::records::{AuthorityVariant, ChangeConfirmation, Intent, SealList, SealedVote, VerifierVote};
 use redlatch_types::{AutonomyEpoch, Canonical, Digest, Envelope, IntentDigest};
 
 use crate::decision::BallotIntent;
-use crate::messages::{SealedAnswerV1, SigningCommitmentsV1};
+use crate::messages::{SealedAnswer, SigningCommitments};
 use crate::nonce::Nonce;
 use crate::planted::Bug;
-use crate::records::{BallotRecordV1, IssueV1, ReleasedV1, Row, VerifierEffect};
+use crate::records::{BallotRecord, NonceBatch, Row, SentShare, VerifierEffect};
 use crate::share::KeyShare;
 use crate::tally::{self, Subset};
 use crate::terms::{FrozenIntent, OwnSeat, Terms};
@@ -50,13 +48,13 @@ pub const SESSIONS_OPEN_MAX: usize = 64;
 
 /// A ballot in memory: its stored record, the decoded intent, and the nonces of this boot.
 struct Session {
-    record: BallotRecordV1,
-    intent: SovereignActionIntentV1,
-    vote: VoteV1,
+    record: BallotRecord,
+    intent: Intent,
+    vote: VerifierVote,
     /// The unused nonces, one for each group of three signers.
     nonces: BTreeMap<Subset, Nonce>,
     /// The signature shares that were sent since the ballot came into memory.
-    released: Vec<ReleasedV1>,
+    released: Vec<SentShare>,
     /// The value of `Verifier::requests` at the last request about this ballot.
     last_request: u64,
 }
@@ -115,7 +113,7 @@ impl Verifier {
         Ok(Envelope::try_seal(
             self.terms.scope(),
             &self.seat.key,
-            &ChangeConfirmationV1 { intent_digest: frozen.digest() },
+            &ChangeConfirmation { intent_digest: frozen.digest() },
         )?)
     }
 
@@ -146,7 +144,7 @@ impl Verifier {
 
     /// The record of a ballot in memory. It equals the store's row, because all effects of earlier
     /// calls were carried out.
-    pub fn record(&self, intent: &IntentDigest) -> Option<&BallotRecordV1> {
+    pub fn record(&self, intent: &IntentDigest) -> Option<&BallotRecord> {
         self.sessions.get(intent).map(|it| &it.record)
     }
 
@@ -170,7 +168,7 @@ impl Verifier {
         &mut self,
         frozen: &FrozenIntent,
         asked: CommitmentRequest,
-        stored: Option<&BallotRecordV1>,
+        stored: Option<&BallotRecord>,
         rng: &mut (impl RngCore + CryptoRng),
     ) -> Result<Next, Refused> {
         self.observe(frozen.state_time());
@@ -192,7 +190,7 @@ impl Verifier {
         frozen: &FrozenIntent,
         evaluation: Evaluation,
         asked: CommitmentRequest,
-        stored: Option<&BallotRecordV1>,
+        stored: Option<&BallotRecord>,
         rng: &mut (impl RngCore + CryptoRng),
     ) -> Result<Vec<VerifierEffect>, Refused> {
         self.check_votable(frozen)?;
@@ -201,7 +199,7 @@ impl Verifier {
         }
         let vote = self.vote_record(frozen, evaluation, rng)?;
         let envelope = Envelope::try_seal(self.terms.scope(), &self.seat.key, &vote)?;
-        let record = BallotRecordV1 {
+        let record = BallotRecord {
             intent_digest: frozen.digest(),
             intent: frozen.bytes().clone(),
             frozen_at: frozen.state_time(),
@@ -230,11 +228,7 @@ impl Verifier {
     /// # Errors
     /// [`Refused`]. Nothing has changed then. [`Refused::AlreadyOpened`] contains the sheet that
     /// was opened before.
-    pub fn open(
-        &mut self,
-        sheet: &SealSheetV1,
-        stored: Option<&BallotRecordV1>,
-    ) -> Result<Vec<VerifierEffect>, Refused> {
+    pub fn open(&mut self, sheet: &SealList, stored: Option<&BallotRecord>) -> Result<Vec<VerifierEffect>, Refused> {
         let digest = sheet.intent_digest;
         if !self.recall(&digest, stored)? {
             return Err(Refused::UnknownIntent);
@@ -287,7 +281,7 @@ impl Verifier {
 
     /// Checks that the intent has not expired, and belongs to the current autonomy epoch. The verifier knows
     /// time and epoch only from the proofs that it has received, so both may lag behind the journal.
-    fn check_in_force(&self, intent: &SovereignActionIntentV1) -> Result<(), Refused> {
+    fn check_in_force(&self, intent: &Intent) -> Result<(), Refused> {
         if intent.expires_at <= self.state_time {
             return Err(Refused::Expired);
         }
@@ -299,7 +293,7 @@ impl Verifier {
 
     /// Returns whether this verifier has voted on the intent. If so, the ballot is in memory afterwards: it is loaded
     /// from `stored` if necessary. If not, there is room in memory for a new ballot.
-    fn recall(&mut self, digest: &IntentDigest, stored: Option<&BallotRecordV1>) -> Result<bool, Refused> {
+    fn recall(&mut self, digest: &IntentDigest, stored: Option<&BallotRecord>) -> Result<bool, Refused> {
         self.requests += 1;
         if let Some(session) = self.sessions.get_mut(digest) {
             session.last_request = self.requests;
@@ -310,8 +304,8 @@ impl Verifier {
         let Some(record) = stored else {
             return Ok(false);
         };
-        let intent = SovereignActionIntentV1::from_canonical(&record.intent.0).map_err(|_| Refused::UnknownIntent)?;
-        let vote = VoteV1::from_canonical(&record.vote.body.0).map_err(|_| Refused::UnknownIntent)?;
+        let intent = Intent::from_canonical(&record.intent.0).map_err(|_| Refused::UnknownIntent)?;
+        let vote = VerifierVote::from_canonical(&record.vote.body.0).map_err(|_| Refused::UnknownIntent)?;
         let mut record = record.clone();
         if Bug::SheetForgotten.planted() {
             record.opened_sheet = None;
@@ -345,11 +339,11 @@ impl Verifier {
         frozen: &FrozenIntent,
         evaluation: Evaluation,
         rng: &mut (impl RngCore + CryptoRng),
-    ) -> Result<VoteV1, Refused> {
+    ) -> Result<VerifierVote, Refused> {
         let key = self.terms.quorum_key().ok_or(Refused::StaleRoster)?;
         let mut salt = Digest::ZERO;
         rng.fill_bytes(&mut salt.0);
-        Ok(VoteV1 {
+        Ok(VerifierVote {
             intent_digest: frozen.digest(),
             verifier_id: self.seat.verifier_id.clone(),
             verdict: evaluation.verdict,
@@ -389,7 +383,7 @@ impl Verifier {
     }
 
     /// Whether the vote was cast under the roster and the quorum key that are in force.
-    fn vote_is_current(&self, vote: &VoteV1) -> bool {
+    fn vote_is_current(&self, vote: &VerifierVote) -> bool {
         vote.roster_epoch == self.terms.roster().roster_epoch
             && Some(vote.quorum_key_epoch) == self.terms.quorum_key().map(|k| k.epoch)
     }
@@ -416,7 +410,7 @@ impl Verifier {
             let nonce = Nonce::draw(share, subset, &context, rng).map_err(|_| Refused::BadPackage)?;
             nonces.insert(subset, nonce);
         }
-        let commitments = SigningCommitmentsV1 {
+        let commitments = SigningCommitments {
             intent_digest: session.record.intent_digest,
             verifier_id: self.seat.verifier_id.clone(),
             vote_digest: session.record.vote.digest(),
@@ -425,7 +419,7 @@ impl Verifier {
             issue: number,
             commitments: nonces.values().map(|n| n.commitment().clone()).collect(),
         };
-        session.record.issues.push(IssueV1 {
+        session.record.issues.push(NonceBatch {
             boot_generation: self.generation,
             term: asked.term,
             commitments: Envelope::try_seal(self.terms.scope(), &self.seat.key, &commitments)?,
@@ -447,8 +441,8 @@ impl Verifier {
             .last()
             .filter(|i| i.boot_generation == self.generation && !session.nonces.is_empty())
             .map(|i| i.commitments.clone());
-        VerifierEffect::Send(Answer::Sealed(Box::new(SealedAnswerV1 {
-            sealed: SealedVoteV1::of(&session.record.vote, self.seat.verifier_id.clone()),
+        VerifierEffect::Send(Answer::Sealed(Box::new(SealedAnswer {
+            sealed: SealedVote::of(&session.record.vote, self.seat.verifier_id.clone()),
             commitments,
             opened_sheet: session.record.opened_sheet.clone(),
         })))
@@ -461,6 +455,6 @@ impl Session {
     }
 }
 
-fn persist(record: &BallotRecordV1) -> VerifierEffect {
+fn persist(record: &BallotRecord) -> VerifierEffect {
     VerifierEffect::Persist(vec![Row::Ballot(Box::new(record.clone()))])
 }

@@ -31,7 +31,7 @@ use redlatch_types::checkpoint::{Checkpoint, Origin};
 use redlatch_types::merkle::{self, ProofError};
 use redlatch_types::note::Note;
 use redlatch_types::policy::{HeadError, NotMet, Policy, RequiredSigners};
-use redlatch_types::records::{JournalHeadV1, RecoveryV1};
+use redlatch_types::records::{JournalHead, JournalRecovery};
 use redlatch_types::{Bytes, Digest};
 
 use crate::planted::Bug;
@@ -39,7 +39,7 @@ use crate::planted::Bug;
 /// A witness's record. It must be durable before the witness answers.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct WitnessRecordV1 {
+pub struct WitnessRecord {
     /// The last cosigned head with the nodes' signatures, in text form (a signed note). Empty if the witness
     /// has entered a history and has not cosigned any head.
     #[n(0)]
@@ -49,19 +49,19 @@ pub struct WitnessRecordV1 {
     pub contradiction: Option<Bytes>,
     /// The history that the witness has entered. Absent in a journal that was never recovered.
     #[n(2)]
-    pub entered: Option<EnteredHistoryV1>,
+    pub entered: Option<EnteredHistory>,
 }
 
 /// A history of the journal that a witness has entered by an act of the root.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct EnteredHistoryV1 {
+pub struct EnteredHistory {
     /// Number of the history.
     #[n(0)]
     pub history: u64,
     /// The first proof in this history must begin here.
     #[n(1)]
-    pub begin: JournalHeadV1,
+    pub begin: JournalHead,
 }
 
 /// A head that a node submits for cosigning.
@@ -82,18 +82,18 @@ pub struct Presented {
 pub enum Witnessing {
     /// Cosign the head once the record is durable. `None` means that this witness has cosigned
     /// the head before, so there is nothing to store.
-    Cosign(Option<WitnessRecordV1>),
+    Cosign(Option<WitnessRecord>),
     /// The head is not cosigned, because the proof must begin at the witness's last head. Contains that last head.
     Last(Box<Note>),
     /// The witness has not cosigned any head of this history. The proof must begin at this size.
     Begin(u64),
     /// The witness has seen two histories. Once the record is durable, tell the sentinel.
-    Forked(WitnessRecordV1),
+    Forked(WitnessRecord),
 }
 
 impl Witnessing {
     /// The record that must be durable before the answer.
-    pub fn keeps(&self) -> Option<&WitnessRecordV1> {
+    pub fn keeps(&self) -> Option<&WitnessRecord> {
         match self {
             Witnessing::Cosign(record) => record.as_ref(),
             Witnessing::Forked(record) => Some(record),
@@ -164,9 +164,9 @@ struct Last {
 pub struct Witness {
     last: Option<Last>,
     contradiction: Option<Note>,
-    entered: Option<EnteredHistoryV1>,
+    entered: Option<EnteredHistory>,
     /// The head that the root has named as kept when it last replaced parties in this history.
-    kept_head: Option<JournalHeadV1>,
+    kept_head: Option<JournalHead>,
 }
 
 impl Witness {
@@ -175,7 +175,7 @@ impl Witness {
     /// # Errors
     /// [`UnreadableRecord`]. The witness must not start anew, because it could then cosign another
     /// history.
-    pub fn resume(stored: Option<&WitnessRecordV1>) -> Result<Witness, UnreadableRecord> {
+    pub fn resume(stored: Option<&WitnessRecord>) -> Result<Witness, UnreadableRecord> {
         let Some(stored) = stored else {
             return Ok(Witness::default());
         };
@@ -202,7 +202,7 @@ impl Witness {
     /// never cosigned, its first head must extend that head. Without this rule, two new witnesses could cosign a
     /// journal that lacks leaves which the lost witnesses had cosigned.
     #[must_use]
-    pub fn with_kept_head(self, kept_head: Option<JournalHeadV1>) -> Witness {
+    pub fn with_kept_head(self, kept_head: Option<JournalHead>) -> Witness {
         Witness { kept_head, ..self }
     }
 
@@ -229,14 +229,14 @@ impl Witness {
     ///
     /// # Errors
     /// [`NotEntered`]. Nothing has changed then.
-    pub fn enter(&mut self, recovery: &RecoveryV1) -> Result<Option<WitnessRecordV1>, NotEntered> {
+    pub fn enter(&mut self, recovery: &JournalRecovery) -> Result<Option<WitnessRecord>, NotEntered> {
         let history = recovery.history;
         if history <= self.history() {
             return Ok(None);
         }
         let own_head = self.begin();
         let size = own_head.size;
-        let contradicts = |it: &JournalHeadV1| it.size == size && it.root != own_head.root;
+        let contradicts = |it: &JournalHead| it.size == size && it.root != own_head.root;
         if [recovery.kept, recovery.last_seen].iter().any(contradicts) {
             return Err(NotEntered::OtherLeaves { history, size });
         }
@@ -252,7 +252,7 @@ impl Witness {
         // it. The first proof then begins at the kept head.
         let kept = recovery.kept;
         let begin = if size > kept.size { kept } else { own_head };
-        self.entered = Some(EnteredHistoryV1 { history, begin });
+        self.entered = Some(EnteredHistory { history, begin });
         Ok(Some(self.record()))
     }
 
@@ -336,11 +336,11 @@ impl Witness {
     }
 
     /// The tree where the next proof must begin.
-    fn begin(&self) -> JournalHeadV1 {
+    fn begin(&self) -> JournalHead {
         match (self.last_of_this_history(), &self.entered) {
-            (Some(last), _) => JournalHeadV1 { size: last.head.size, root: last.head.root },
+            (Some(last), _) => JournalHead { size: last.head.size, root: last.head.root },
             (None, Some(entered)) => entered.begin,
-            (None, None) => JournalHeadV1 { size: 0, root: merkle::empty_root() },
+            (None, None) => JournalHead { size: 0, root: merkle::empty_root() },
         }
     }
 
@@ -350,9 +350,9 @@ impl Witness {
         Witnessing::Cosign(Some(self.record()))
     }
 
-    fn record(&self) -> WitnessRecordV1 {
+    fn record(&self) -> WitnessRecord {
         let bytes = |note: &Note| Bytes(note.to_string().into_bytes());
-        WitnessRecordV1 {
+        WitnessRecord {
             last: self.last().map(bytes).unwrap_or_default(),
             contradiction: self.contradiction.as_ref().map(bytes),
             entered: self.entered,

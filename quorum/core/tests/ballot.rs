@@ -6,7 +6,7 @@ use redlatch_ballot::tally::TallyFault;
 use redlatch_ballot::verifier::CommitmentRequest;
 use redlatch_ballot::*;
 use redlatch_types::event::Event;
-use redlatch_types::in_force::{ActiveKeyV1, InForceV1};
+use redlatch_types::in_force::{ActiveKey, GovernanceInForce};
 use redlatch_types::records::*;
 use redlatch_types::sign::{Record, preimage, verify};
 use redlatch_types::*;
@@ -25,7 +25,7 @@ fn the_journal_accepts_a_decision_of_four_verifiers() {
     let decision = &authorization.decision;
     let group = quorum.terms.quorum_key().unwrap().group_key;
     assert_eq!(decision.key, group);
-    let message = preimage(AgentQuorumDecisionV1::TYPE, &decision.scope, &decision.digest());
+    let message = preimage(QuorumDecision::TYPE, &decision.scope, &decision.digest());
     assert_eq!(verify(&group, &message, &decision.signature), Ok(()));
     quorum.accept(authorization);
     assert!(verdicts.blamed.is_empty());
@@ -36,11 +36,11 @@ fn the_strict_check_accepts_only_the_unchanged_group_signature() {
     let mut quorum = TestQuorum::new();
     let frozen = quorum.freeze(1);
     let decision = quorum.ballot(&frozen, &approve, &[]).authorization.unwrap().decision;
-    assert!(decision.open::<AgentQuorumDecisionV1>().is_ok());
+    assert!(decision.open::<QuorumDecision>().is_ok());
     for at in 0..64 {
         let mut bad = decision.clone();
         bad.signature.0[at] ^= 1;
-        assert!(bad.open::<AgentQuorumDecisionV1>().is_err(), "byte {at}");
+        assert!(bad.open::<QuorumDecision>().is_err(), "byte {at}");
     }
 }
 
@@ -50,7 +50,7 @@ fn three_approvals_decide_and_the_dissent_is_recorded() {
     let frozen = quorum.freeze(1);
     let dissent = |i: usize| if i == 2 { reject(i) } else { approve(i) };
     let authorization = quorum.ballot(&frozen, &dissent, &[]).authorization.unwrap();
-    let signed = authorization.decision.open::<AgentQuorumDecisionV1>().unwrap();
+    let signed = authorization.decision.open::<QuorumDecision>().unwrap();
     let verdicts: Vec<_> = signed.record().signed_votes_dissents.iter().map(|v| v.verdict).collect();
     let (yes, no) = (VoteVerdict::Approve, VoteVerdict::Reject);
     assert_eq!(verdicts, [yes, yes, no, yes]);
@@ -142,7 +142,7 @@ fn asks_for_no_signature_without_a_green() {
 
 /// Alters a share and signs it again with its sender's key.
 fn falsified(scope: Scope, at: usize, share: &Envelope) -> Envelope {
-    let mut record = share.open::<SignatureShareV1>().unwrap().record().clone();
+    let mut record = share.open::<SignatureShare>().unwrap().record().clone();
     record.share.0[at] ^= 1;
     Envelope::seal(scope, &key(VERIFIERS[at].1), &record)
 }
@@ -176,7 +176,7 @@ fn only_the_first_share_for_a_package_counts() {
     for (to, package) in packages {
         let at = member(&to);
         let share = quorum.voters[at].sign(&package).unwrap();
-        let mut other = share.open::<SignatureShareV1>().unwrap().record().clone();
+        let mut other = share.open::<SignatureShare>().unwrap().record().clone();
         other.package_digest = Digest::ZERO;
         let other = Envelope::seal(scope, &key(VERIFIERS[at].1), &other);
         let dropped = coordinator.handle_share(&to, &other, 0);
@@ -192,7 +192,7 @@ fn only_the_first_share_for_a_package_counts() {
         panic!("{last:?}");
     };
     assert_eq!(blame.verifier_id, name(1));
-    let evidence = blame.share.open::<SignatureShareV1>().unwrap();
+    let evidence = blame.share.open::<SignatureShare>().unwrap();
     assert_eq!(evidence.record().package_digest, blame.package.digest());
 }
 
@@ -202,7 +202,7 @@ fn up_to_packages(
     frozen: &FrozenIntent,
     coordinator: &mut Coordinator,
     mut steps: Vec<Step>,
-) -> Vec<(VerifierId, SigningPackageV1)> {
+) -> Vec<(VerifierId, SigningRequest)> {
     let mut packages = Vec::new();
     while let Some(step) = steps.pop() {
         steps.extend(match step {
@@ -285,7 +285,7 @@ fn replaces_a_silent_signer_and_names_the_actual_signers() {
         let (mut quorum, verdicts) = with_silent(&[], &[silent]);
         let authorization = verdicts.authorization.expect("the other three sign");
         assert_eq!(authorization.votes.len(), 4);
-        let decision = authorization.decision.open::<AgentQuorumDecisionV1>();
+        let decision = authorization.decision.open::<QuorumDecision>();
         let mut others: Vec<_> = (0..4).filter(|it| *it != silent).map(name).collect();
         others.sort();
         assert_eq!(decision.unwrap().record().signers, others);
@@ -307,7 +307,7 @@ fn the_decision_names_a_vote_that_was_never_opened() {
         assert_eq!(authorization.sheet.seals.len(), 4);
         assert_eq!(authorization.votes.len(), 3);
         let decision = &authorization.decision;
-        let decision = decision.open::<AgentQuorumDecisionV1>().unwrap();
+        let decision = decision.open::<QuorumDecision>().unwrap();
         let named = &decision.record().unopened_seals;
         assert_eq!(named[..], authorization.sheet.seals[closed..=closed]);
         // The vote can still be opened later. It matches the seal in the record.
@@ -379,7 +379,7 @@ fn waits_for_the_fourth_seal_as_long_again_as_the_others_took() {
 
 #[test]
 fn one_lying_verifier_cannot_stop_a_ballot() {
-    type Lie = fn(&mut TestQuorum, &mut Coordinator, &SealSheetV1);
+    type Lie = fn(&mut TestQuorum, &mut Coordinator, &SealList);
     let lies: [Lie; 3] = [
         |_, coordinator, sheet| {
             let mut other = sheet.clone();
@@ -405,10 +405,10 @@ fn one_lying_verifier_cannot_stop_a_ballot() {
         if n == 2 {
             // Member 0 sealed a vote under a roster that is not in force.
             let mut record = quorum.voters[0].disk.ballot(&frozen.digest()).unwrap();
-            let mut vote = record.vote.open::<VoteV1>().unwrap().record().clone();
+            let mut vote = record.vote.open::<VerifierVote>().unwrap().record().clone();
             vote.roster_epoch = RosterEpoch(9);
             record.vote = Envelope::seal(quorum.world.scope(), &key(VERIFIERS[0].1), &vote);
-            answers[0].sealed = SealedVoteV1::of(&record.vote, name(0));
+            answers[0].sealed = SealedVote::of(&record.vote, name(0));
             answers[0].commitments = None;
             quorum.voters[0].disk.write(&[Row::Ballot(Box::new(record))]);
         }
@@ -537,24 +537,24 @@ fn a_changed_roster_ends_the_ballot_as_stale() {
 }
 
 /// The terms in force in the test's journal.
-fn in_force(quorum: &TestQuorum) -> InForceV1 {
+fn in_force(quorum: &TestQuorum) -> GovernanceInForce {
     let Event::Bootstrapped(genesis, _) = &quorum.world.events[0] else {
         panic!("the first event is the genesis");
     };
     let key = quorum.terms.quorum_key().unwrap();
-    InForceV1 {
-        quorum_key: Some(ActiveKeyV1 {
+    GovernanceInForce {
+        quorum_key: Some(ActiveKey {
             epoch: key.epoch,
             group_key: key.group_key,
             public_key_package_digest: key.public_key_package_digest,
         }),
-        ..InForceV1::of_genesis(genesis)
+        ..GovernanceInForce::of_genesis(genesis)
     }
 }
 
 #[test]
 fn votes_only_under_the_terms_in_force_and_in_its_own_seat() {
-    type Change = fn(&mut InForceV1);
+    type Change = fn(&mut GovernanceInForce);
     let changes: [(&str, Change, bool); 5] = [
         ("nothing", |_| {}, true),
         ("another constitution", |it| it.constitution.objectives_non_goals.push(Text::lossy("more")), false),

@@ -4,7 +4,7 @@ use redlatch_ballot::messages::*;
 use redlatch_ballot::records::*;
 use redlatch_ballot::*;
 use redlatch_types::command::RawCommand;
-use redlatch_types::in_force::InForceV1;
+use redlatch_types::in_force::GovernanceInForce;
 use redlatch_types::records::*;
 use redlatch_types::*;
 
@@ -52,7 +52,7 @@ impl TestCeremony {
 
 fn begin(terms: &Terms, voter: &mut TestVerifier, id: CeremonyId) -> Result<(Ceremony, Envelope), CeremonyFault> {
     let known = voter.disk.0.get(&Row::ceremony_key(&id));
-    let known = known.map(|b| CeremonyRecordV1::from_canonical(b).unwrap());
+    let known = known.map(|b| CeremonyRecord::from_canonical(b).unwrap());
     let boot = voter.verifier.as_ref().unwrap().boot_record(KeyEpoch(0));
     let (run, effects) =
         Ceremony::begin(terms.clone(), voter.seat.clone(), id, known.as_ref(), boot, 1_000, &mut voter.rng)?;
@@ -100,7 +100,7 @@ fn a_share_cannot_sign_before_the_journal_activates_its_key() {
     let mut voters = voters(&terms);
     let confirmations = ceremony(&terms, &mut voters, 1);
     let sealed = voters[0].stored_share().unwrap();
-    let confirmed = confirmations[0].open::<KeyConfirmationV1>().unwrap().record().clone();
+    let confirmed = confirmations[0].open::<KeyConfirmation>().unwrap().record().clone();
     let key = QuorumKey::of(&confirmed);
     let mut later = key.clone();
     later.epoch = KeyEpoch(2);
@@ -129,14 +129,14 @@ fn four_confirmations_name_one_transcript_and_one_public_package() {
     let mut records: Vec<_> = confirmations
         .iter()
         .map(|c| {
-            let r = c.open::<KeyConfirmationV1>().unwrap().record().clone();
+            let r = c.open::<KeyConfirmation>().unwrap().record().clone();
             (r.transcript_digest, r.group_key, r.public_key_package_digest)
         })
         .collect();
     records.dedup();
     assert_eq!(records.len(), 1);
     let other = ceremony(&terms, &mut voters, 2);
-    let other = other[0].open::<KeyConfirmationV1>().unwrap();
+    let other = other[0].open::<KeyConfirmation>().unwrap();
     assert_ne!(other.record().transcript_digest, records[0].0);
     // The share of the first ceremony is kept.
     assert_eq!(voters[0].disk.shares().len(), 2);
@@ -186,7 +186,7 @@ fn the_recipient_names_the_sender_of_a_bad_share() {
         }
         let mut envelope = Envelope::from_canonical(&message).unwrap();
         if from == 0 {
-            let mut said = CeremonyRound2V1::from_canonical(&envelope.body.0).unwrap();
+            let mut said = CeremonyRound2::from_canonical(&envelope.body.0).unwrap();
             said.share.0[0] ^= 1;
             envelope = Envelope::seal(envelope.scope, &key(VERIFIERS[0].1), &said);
         }
@@ -244,7 +244,7 @@ fn stores_share_and_boot_record_together_before_the_confirmation() {
     };
     assert_eq!(share.quorum_key_epoch, KeyEpoch(1));
     assert_eq!(boot.key_epoch, KeyEpoch(1));
-    assert!(confirmation.open::<KeyConfirmationV1>().is_ok());
+    assert!(confirmation.open::<KeyConfirmation>().is_ok());
 }
 
 #[test]
@@ -284,7 +284,7 @@ fn confirms_no_share_that_could_not_sign() {
 fn never_uses_a_key_epoch_twice() {
     let (_, genesis) = journal_with(["east", "north", "south", "west"]);
     // The quorum had a key that is void now.
-    let known = InForceV1 { last_key_epoch: KeyEpoch(1), ..InForceV1::of_genesis(&genesis) };
+    let known = GovernanceInForce { last_key_epoch: KeyEpoch(1), ..GovernanceInForce::of_genesis(&genesis) };
     let terms = Terms::in_force(&known).unwrap();
     let mut voters = voters(&terms);
     for (epoch, stale) in [(1, true), (2, false), (3, true)] {
@@ -298,7 +298,7 @@ fn never_uses_a_key_epoch_twice() {
 fn refuses_a_round_1_message_that_its_member_did_not_sign() {
     let mut test_ceremony = TestCeremony::new();
     let run = &mut test_ceremony.runs[0];
-    let said = CeremonyRound1V1::from_canonical(&test_ceremony.first[1].body.0).unwrap();
+    let said = CeremonyRound1::from_canonical(&test_ceremony.first[1].body.0).unwrap();
     let scope = test_ceremony.terms.scope();
     let by_a_client = Envelope::seal(scope, &key(AGENT), &said);
     assert_eq!(fault(run.handle_round1(&by_a_client)), CeremonyFault::NotAuthorised);
@@ -329,8 +329,8 @@ fn a_message_of_another_ceremony_does_not_block_the_valid_one() {
 #[test]
 fn refuses_a_copied_proof_of_possession() {
     let mut test_ceremony = TestCeremony::new();
-    let victim = CeremonyRound1V1::from_canonical(&test_ceremony.first[1].body.0).unwrap();
-    let copied = CeremonyRound1V1 { verifier_id: name(2), identifier: 3, ..victim };
+    let victim = CeremonyRound1::from_canonical(&test_ceremony.first[1].body.0).unwrap();
+    let copied = CeremonyRound1 { verifier_id: name(2), identifier: 3, ..victim };
     let copied = Envelope::seal(test_ceremony.terms.scope(), &key(VERIFIERS[2].1), &copied);
     let run = &mut test_ceremony.runs[0];
     run.handle_round1(&test_ceremony.first[1]).unwrap();
@@ -343,7 +343,7 @@ fn refuses_a_copied_proof_of_possession() {
 fn no_message_can_change_threshold_or_members() {
     // A polynomial of degree 1 instead of 2 would lower the threshold to two of four.
     let mut test_ceremony = TestCeremony::new();
-    let mut low = CeremonyRound1V1::from_canonical(&test_ceremony.first[2].body.0).unwrap();
+    let mut low = CeremonyRound1::from_canonical(&test_ceremony.first[2].body.0).unwrap();
     low.commitment.pop();
     let low = Envelope::seal(test_ceremony.terms.scope(), &key(VERIFIERS[2].1), &low);
     let run = &mut test_ceremony.runs[0];
@@ -379,7 +379,7 @@ fn refuses_a_round_2_message_that_its_member_did_not_sign() {
     let told = test_ceremony.round1();
     let (_, _, message) = told.iter().find(|(from, to, _)| *from == 1 && *to == 1).unwrap();
     let envelope = Envelope::from_canonical(message).unwrap();
-    let said = CeremonyRound2V1::from_canonical(&envelope.body.0).unwrap();
+    let said = CeremonyRound2::from_canonical(&envelope.body.0).unwrap();
     let forged = Envelope::seal(envelope.scope, &key(VERIFIERS[2].1), &said);
     assert_eq!(fault(test_ceremony.runs[0].handle_round2(&forged.to_canonical())), CeremonyFault::NotAuthorised);
     assert!(test_ceremony.runs[0].handle_round2(message).is_ok());
@@ -391,7 +391,7 @@ fn refuses_a_secret_share_that_differs_from_its_public_share() {
     let terms = Terms::of_genesis(&genesis).unwrap();
     let mut voters = voters(&terms);
     let confirmations = ceremony(&terms, &mut voters, 1);
-    let confirmed = confirmations[0].open::<KeyConfirmationV1>().unwrap();
+    let confirmed = confirmations[0].open::<KeyConfirmation>().unwrap();
     let key = QuorumKey::of(confirmed.record());
     let mut bytes = voters[0].disk.shares().remove(0);
     // An attacker replaces the secret and corrects the checksum.

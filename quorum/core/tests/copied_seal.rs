@@ -1,10 +1,10 @@
 //! One verifier sends the seal of another as its own. The other three must still decide.
 
 use redlatch_ballot::coordinator::AnswerFault;
-use redlatch_ballot::messages::SealedAnswerV1;
+use redlatch_ballot::messages::SealedAnswer;
 use redlatch_ballot::*;
 use redlatch_kit::{VERIFIERS, key};
-use redlatch_types::records::VoteV1;
+use redlatch_types::records::VerifierVote;
 use redlatch_types::sign::{Record, preimage};
 
 use crate::world::*;
@@ -23,11 +23,11 @@ enum Case {
 }
 
 /// The copier's answer: the victim's seal under the copier's own signature.
-fn copy(answers: &[SealedAnswerV1], copier: usize, victim: usize) -> SealedAnswerV1 {
+fn copy(answers: &[SealedAnswer], copier: usize, victim: usize) -> SealedAnswer {
     let mut answer = answers[copier].clone();
     let sealed = &mut answer.sealed;
     sealed.seal = answers[victim].sealed.seal;
-    let signed = preimage(VoteV1::TYPE, &sealed.scope, &sealed.seal);
+    let signed = preimage(VerifierVote::TYPE, &sealed.scope, &sealed.seal);
     sealed.signature = key(VERIFIERS[copier].1).sign(&signed);
     answer.commitments = None;
     answer

@@ -25,7 +25,7 @@ fn a_sealed_answer_does_not_reveal_the_verdict() {
         let answer = quorum.voters[at].packet(&frozen, commitment_request(1), evaluation).unwrap();
         let said = answer.to_canonical();
         let stored = quorum.voters[at].disk.ballot(&frozen.digest()).unwrap();
-        let vote = VoteV1::from_canonical(&stored.vote.body.0).unwrap();
+        let vote = VerifierVote::from_canonical(&stored.vote.body.0).unwrap();
         for hidden in [vote.salt.0, vote.findings_digest.0] {
             assert!(!said.windows(32).any(|w| w == hidden));
         }
@@ -54,9 +54,12 @@ fn a_copied_seal_is_refused_by_coordinator_and_verifier() {
     let as_it_is = coordinator.handle_sealed(&name(3), answers[0].clone(), 0);
     assert_eq!(as_it_is, Err(AnswerFault::NotAuthorised));
     // Under the copier's own name: it can sign the digest itself.
-    let stolen =
-        resign::<VoteV1>(&quorum.voters[0].disk.ballot(&frozen.digest()).unwrap().vote, &key(VERIFIERS[3].1), |_| {});
-    let copy = SealedAnswerV1 { sealed: SealedVoteV1::of(&stolen, name(3)), commitments: None, opened_sheet: None };
+    let stolen = resign::<VerifierVote>(
+        &quorum.voters[0].disk.ballot(&frozen.digest()).unwrap().vote,
+        &key(VERIFIERS[3].1),
+        |_| {},
+    );
+    let copy = SealedAnswer { sealed: SealedVote::of(&stolen, name(3)), commitments: None, opened_sheet: None };
     assert_eq!(copy.sealed.seal, answers[0].sealed.seal);
     let copied = coordinator.handle_sealed(&name(3), copy.clone(), 0);
     assert_eq!(copied, Err(AnswerFault::CopiedSeal));
@@ -75,7 +78,7 @@ fn a_verifier_opens_one_sheet_and_only_with_its_own_seal_in_it() {
         ("without the own seal", sheet_of(&frozen, &answers[1..])),
         ("two lines", sheet_of(&frozen, &answers[..2])),
     ];
-    let mut change = |what, f: &dyn Fn(&mut SealSheetV1)| {
+    let mut change = |what, f: &dyn Fn(&mut SealList)| {
         let mut sheet = good.clone();
         f(&mut sheet);
         cases.push((what, sheet));
@@ -113,7 +116,7 @@ fn refuses_a_vote_under_another_name() {
     let sheet = coordinator.sheet().unwrap().clone();
     let own_vote = quorum.voters[0].open(&sheet).unwrap();
     assert_eq!(coordinator.handle_opened(&name(1), sheet.digest(), &own_vote, 0), Err(AnswerFault::NotAuthorised));
-    let changed = resign::<VoteV1>(&own_vote, &key(VERIFIERS[0].1), |v| {
+    let changed = resign::<VerifierVote>(&own_vote, &key(VERIFIERS[0].1), |v| {
         v.verdict = VoteVerdict::Reject;
     });
     assert_eq!(coordinator.handle_opened(&name(0), sheet.digest(), &changed, 0), Err(AnswerFault::NotTheSeal));
@@ -358,7 +361,7 @@ fn an_expired_green_and_an_expired_intent_get_no_share() {
     let mut quorum = TestQuorum::new();
     let frozen = quorum.freeze(1);
     let package = quorum.package(&frozen, first_three(), approve);
-    let green = package.green.open::<SentinelVerdictV1>().unwrap();
+    let green = package.green.open::<SentinelVerdict>().unwrap();
     let verifier = quorum.voters[0].verifier.as_mut().unwrap();
     verifier.observe(green.record().expires_at);
     assert_eq!(quorum.voters[0].sign(&package), Err(Refused::SentinelRequired));
@@ -444,8 +447,8 @@ fn does_not_count_the_vote_of_a_verifier_with_a_role_in_the_intent() {
     let mut quorum = TestQuorum::new();
     let frozen = quorum.freeze(1);
     let package = quorum.package(&frozen, first_three(), approve);
-    let votes: Vec<Signed<VoteV1>> = package.votes.iter().map(|v| v.open().unwrap()).collect();
-    let count = |intent: &SovereignActionIntentV1| {
+    let votes: Vec<Signed<VerifierVote>> = package.votes.iter().map(|v| v.open().unwrap()).collect();
+    let count = |intent: &Intent| {
         let sheet = &package.sheet;
         redlatch_ballot::tally::count(&quorum.terms, intent, frozen.digest(), sheet, &votes)
     };
@@ -455,8 +458,8 @@ fn does_not_count_the_vote_of_a_verifier_with_a_role_in_the_intent() {
         let voter = SubjectId(name(role).0);
         match role {
             0 => intent.proposer_subject_id = voter,
-            1 => intent.executor_subject_id_optional = Some(voter),
-            2 => intent.promotion_target_subject_id_optional = Some(voter),
+            1 => intent.executor_subject_id = Some(voter),
+            2 => intent.promotion_target_subject_id = Some(voter),
             _ => intent.caller_subject_id = voter,
         }
         assert_eq!(count(&intent), Err(TallyFault::SelfAuthorization));
@@ -519,7 +522,7 @@ fn copies_of_one_verifier_draw_different_nonces_for_different_requests() {
         let commitment_request = redlatch_ballot::verifier::CommitmentRequest { term: 1, fresh: Digest::of(&[fresh]) };
         let answer = copy.packet(&frozen, commitment_request, approve(0)).unwrap();
         let signed = answer.commitments.unwrap();
-        let record = SigningCommitmentsV1::from_canonical(&signed.body.0).unwrap();
+        let record = SigningCommitments::from_canonical(&signed.body.0).unwrap();
         commitments.push(record.commitments);
     }
     assert_ne!(commitments[0], commitments[1]);

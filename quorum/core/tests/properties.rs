@@ -50,23 +50,23 @@ fn act() -> impl Strategy<Value = Timed> {
 /// Everything that the hostile coordinator knows.
 struct Known {
     frozen: FrozenIntent,
-    seals: BTreeMap<usize, SealedAnswerV1>,
+    seals: BTreeMap<usize, SealedAnswer>,
     issues: BTreeMap<usize, Vec<Envelope>>,
     votes: BTreeMap<usize, Envelope>,
     opened: BTreeMap<usize, BTreeSet<Digest>>,
     greens: Vec<Envelope>,
-    released: Vec<(usize, SigningPackageV1, Envelope)>,
+    released: Vec<(usize, SigningRequest, Envelope)>,
 }
 
 impl Known {
     /// One of two sheets: with all known seals, or with the first three.
-    fn sheet(&self, which: usize) -> Option<SealSheetV1> {
+    fn sheet(&self, which: usize) -> Option<SealList> {
         let take = if which == 0 { 4 } else { 3 };
         let answers: Vec<_> = self.seals.values().take(take).cloned().collect();
         (answers.len() >= 3).then(|| sheet_of(&self.frozen, &answers))
     }
 
-    fn package(&self, subset: usize, issues: [usize; 3], sheet: usize, green: usize) -> Option<SigningPackageV1> {
+    fn package(&self, subset: usize, issues: [usize; 3], sheet: usize, green: usize) -> Option<SigningRequest> {
         let subset = Subset::ALL[subset];
         let sheet = self.sheet(sheet)?;
         let mut commitments = Vec::new();
@@ -77,7 +77,7 @@ impl Known {
             commitments.push(known[at].clone());
         }
         let votes = sheet.seals.iter().filter_map(|l| self.votes.get(&member(&l.verifier_id)).cloned()).collect();
-        Some(SigningPackageV1 {
+        Some(SigningRequest {
             intent_digest: self.frozen.digest(),
             subset,
             sheet,
@@ -201,7 +201,7 @@ fn no_shared_commitment(known: &Known) {
         let of_mine = package
             .commitments
             .iter()
-            .map(|c| SigningCommitmentsV1::from_canonical(&c.body.0).unwrap())
+            .map(|c| SigningCommitments::from_canonical(&c.body.0).unwrap())
             .find(|c| c.verifier_id == name(*at))
             .unwrap();
         let pair = of_mine.for_subset(package.subset).unwrap();
@@ -217,7 +217,7 @@ fn no_shared_commitment(known: &Known) {
 fn released_implies_approved(quorum: &TestQuorum, known: &Known) {
     for (at, package, _) in &known.released {
         let stored = quorum.voters[*at].disk.ballot(&package.intent_digest);
-        let vote = VoteV1::from_canonical(&stored.unwrap().vote.body.0).unwrap();
+        let vote = VerifierVote::from_canonical(&stored.unwrap().vote.body.0).unwrap();
         assert_eq!(vote.verdict, VoteVerdict::Approve);
         assert_eq!(vote.intent_digest, package.intent_digest);
         let line = package.sheet.seal_of(&name(*at));

@@ -1,6 +1,6 @@
 //! Tests when a witness cosigns a head, and when it detects two histories.
 
-use redlatch_ballot::witness::{NotWitnessed, Witness, WitnessRecordV1, Witnessing};
+use redlatch_ballot::witness::{NotWitnessed, Witness, WitnessRecord, Witnessing};
 use redlatch_kit::history;
 use redlatch_types::checkpoint::{Origin, Stage};
 use redlatch_types::merkle::{ProofError, empty_root};
@@ -24,7 +24,7 @@ fn journal(size: u64, apart: u64, signers: [u8; 2]) -> history::History {
     history::History::new(origin(), size, apart, signers)
 }
 
-fn kept(step: Witnessing) -> WitnessRecordV1 {
+fn kept(step: Witnessing) -> WitnessRecord {
     match step {
         Witnessing::Cosign(Some(record)) | Witnessing::Forked(record) => record,
         other => panic!("{other:?}"),

@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use redlatch_ballot::FrozenIntent;
-use redlatch_types::records::{
-    AutonomyGrantV1, BlockV1, CheckV1, PathRules, ProtectionV1, SovereignActionIntentV1, Text,
-};
+use redlatch_types::records::{AutonomyGrant, CheckRule, Intent, PathRules, RefProtection, RepositoryBlock, Text};
 use redlatch_types::{Digest, Name, PublicKey};
 
 /// One intent to judge. Each field is either proven by the journal or is this verifier's own data. No field relies on
@@ -16,7 +14,7 @@ pub struct Case {
     /// The intent, as it is frozen in the journal.
     pub frozen: Arc<FrozenIntent>,
     /// The grant that the intent relies on. `None` if there is none, or if this verifier has not read it yet.
-    pub grant: Option<AutonomyGrantV1>,
+    pub grant: Option<AutonomyGrant>,
     /// Keys of revoked subjects and replaced keys, as far as this verifier has read the journal.
     pub ended_keys: BTreeSet<PublicKey>,
     /// Path or URL of a landing's repository, if persons have added it.
@@ -24,15 +22,15 @@ pub struct Case {
     /// Keys of the runners that persons have admitted for a landing's repository.
     pub admitted_runners: BTreeSet<PublicKey>,
     /// The checks that the constitution can require of a landing, each with the keys of its runners.
-    pub checks: Vec<(CheckV1, BTreeSet<PublicKey>)>,
+    pub checks: Vec<(CheckRule, BTreeSet<PublicKey>)>,
     /// The ratified blocks of a landing's repository.
-    pub blocks: Vec<BlockV1>,
+    pub blocks: Vec<RepositoryBlock>,
     /// Who owns the paths of a landing's repository.
     pub path_rules: PathRules,
     /// Whether the constitution allows submodule entries in a landing's repository.
     pub allows_submodules: bool,
     /// Which refs of a landing's repository are protected. `None` means that all refs are protected.
-    pub protection: Option<ProtectionV1>,
+    pub protection: Option<RefProtection>,
     /// This verifier's earlier ballots on similar intents.
     pub past: BallotHistory,
     /// A fresh random value. If the answer of an external judge contains this value, the answer cannot be a replay.
@@ -65,7 +63,7 @@ impl Case {
     }
 
     /// The intent.
-    pub fn intent(&self) -> &SovereignActionIntentV1 {
+    pub fn intent(&self) -> &Intent {
         self.frozen.intent()
     }
 }

@@ -10,9 +10,9 @@
 use std::fmt::Display;
 
 use redlatch_types::Bytes;
-use redlatch_types::records::BaseV1;
-use redlatch_types::records::CheckV1;
-use redlatch_types::records::PullRequestV1;
+use redlatch_types::records::BaseBranch;
+use redlatch_types::records::CheckRule;
+use redlatch_types::records::PullRequestLink;
 use redlatch_types::records::*;
 use redlatch_types::time::rfc3339;
 use serde_json::{Map, Value, json};
@@ -92,16 +92,16 @@ fn ballot_count(it: &BallotCount) -> Value {
     fields!(BallotCount { "ballots" = ballots: text, "approved" = approved: text })(it)
 }
 
-fn intent(it: &SovereignActionIntentV1) -> Value {
-    let mut written = fields!(SovereignActionIntentV1 {
+fn intent(it: &Intent) -> Value {
+    let mut written = fields!(Intent {
         "intent_canonicalization_version" = intent_canonicalization_version: text,
         "issuer_subject_id" = issuer_subject_id: text,
         "decision_subject_id" = decision_subject_id: text,
         "caller_subject_id" = caller_subject_id: text,
         "proposer_subject_id" = proposer_subject_id: text,
-        "executor_subject_id" = executor_subject_id_optional: optional(text),
-        "delegation_grant_digest" = delegation_grant_digest_optional: optional(text),
-        "promotion_target_subject_id" = promotion_target_subject_id_optional: optional(text),
+        "executor_subject_id" = executor_subject_id: optional(text),
+        "delegation_grant_digest" = delegation_grant_digest: optional(text),
+        "promotion_target_subject_id" = promotion_target_subject_id: optional(text),
         "audience" = audience: text,
         "action" = action: text,
         "payload" = payload: payload,
@@ -116,7 +116,7 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
         "tier" = tier: text,
         "risk" = risk: text,
         "risk_scope_digest" = risk_scope_digest: text,
-        "candidate_digest" = candidate_digest_optional: optional(text),
+        "candidate_digest" = candidate_digest: optional(text),
         "constitution_digest" = constitution_digest: text,
         "constitution_epoch" = constitution_epoch: text,
         "autonomy_epoch" = autonomy_epoch: text,
@@ -133,24 +133,24 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
         "metric_evidence_rollout_rollback_digest" = metric_evidence_rollout_rollback_digest: text,
         "evidence" = evidence: list(text),
         "rollback" = rollback: rollback,
-        "mission_id" = mission_id_optional: optional(text),
+        "mission_id" = mission_id: optional(text),
         "idempotency_key" = idempotency_key: text,
         "nonce" = nonce: text,
         "expires_at" = expires_at: time,
         "effect_deadline_ms" = effect_deadline_ms: text,
         "ingress" = ingress: text,
         "effects" = effects: list(text),
-        "base" = base_optional: optional(base),
+        "base" = base: optional(base),
         "waived_checks" = waived_checks: list(text),
         "redefined_checks" = redefined_checks: list(text),
         "blocks" = blocks: list(block_receipt),
-        "measured" = measured_optional: optional(|it: &Box<_>| evidence::measured(it)),
-        "contents" = contents_optional: optional(|it: &Box<_>| declined::contents(it)),
-        "request" = request_optional: optional(|it: &Box<_>| queue::request(it)),
-        "change" = change_optional: optional(|it: &Box<_>| queue::change(it)),
-        "declined" = declined_optional: optional(|it: &Box<_>| declined::earlier(it)),
-        "pull_request" = pull_request_optional: optional(pull_request),
-    } without marked_notes, typed_notes, feature_level_optional, void_receipts)(it);
+        "measured" = measured: optional(|it: &Box<_>| evidence::measured(it)),
+        "contents" = contents: optional(|it: &Box<_>| declined::contents(it)),
+        "request" = request: optional(|it: &Box<_>| queue::request(it)),
+        "change" = change: optional(|it: &Box<_>| queue::change(it)),
+        "declined" = declined: optional(|it: &Box<_>| declined::earlier(it)),
+        "pull_request" = pull_request: optional(pull_request),
+    } without marked_notes, typed_notes, feature_level, void_receipts)(it);
     written["weakened_checks"] = warnings(it);
     written
 }
@@ -159,7 +159,7 @@ fn intent(it: &SovereignActionIntentV1) -> Value {
 ///
 /// The notes that name owners, or only record an earlier failed run of a check, are left out. Otherwise a policy that
 /// refuses all warnings would refuse them.
-fn warnings(intent: &SovereignActionIntentV1) -> Value {
+fn warnings(intent: &Intent) -> Value {
     let warnings = intent.notes().into_iter().filter(|(_, it)| it.kind.is_warning() && it.kind != NoteKind::Owners);
     warnings.map(|(name, it)| json!({ "check": text(&name), "reasons": [text(&it.text)] })).collect()
 }
@@ -258,10 +258,10 @@ fn swap(it: &SwapPayload) -> Value {
 }
 
 /// Converts a guarded call as its action receives it, and so without its rule about repeats.
-pub(super) fn call(it: &CallV1) -> Value {
-    let CallV1 { action, definition_digest, arguments, inputs, repeat_rule: _, is_again: _ } = it;
-    let argument = fields!(CallArgumentV1 { "name" = name: text, "value" = value: text });
-    let input = fields!(CallInputV1 { "name" = name: text, "digest" = digest: text, "bytes" = bytes: text });
+pub(super) fn call(it: &GuardedCall) -> Value {
+    let GuardedCall { action, definition_digest, arguments, inputs, repeat_rule: _, is_again: _ } = it;
+    let argument = fields!(CallArgument { "name" = name: text, "value" = value: text });
+    let input = fields!(CallInput { "name" = name: text, "digest" = digest: text, "bytes" = bytes: text });
     json!({
         "action": text(action),
         "definition_digest": text(definition_digest),
@@ -270,12 +270,12 @@ pub(super) fn call(it: &CallV1) -> Value {
     })
 }
 
-fn constitution(it: &ConstitutionV1) -> Value {
-    let mut written = fields!(ConstitutionV1 {
+fn constitution(it: &Constitution) -> Value {
+    let mut written = fields!(Constitution {
         "constitution_epoch" = constitution_epoch: text,
         "previous_constitution_digest" = previous_constitution_digest: text,
         "effective_at" = effective_at: time,
-        "expires_at" = expires_at_optional: optional(time),
+        "expires_at" = expires_at: optional(time),
         "allowed_autonomy_modes" = allowed_autonomy_modes: list(text),
         "objectives_non_goals" = objectives_non_goals: list(text),
         "budgets_risk_actions_digest" = budgets_risk_actions_digest: text,
@@ -293,7 +293,7 @@ fn constitution(it: &ConstitutionV1) -> Value {
         "protections" = protections: list(paths::protection),
         "reserved_resources" = reserved_resources: list(scope),
         "blocks" = blocks: list(block),
-        "evidence" = evidence_optional: optional(|it: &Box<_>| evidence::rule(it)),
+        "evidence" = evidence: optional(|it: &Box<_>| evidence::rule(it)),
         "served_paths" = served_paths: list(paths::served),
         "change_approvals" = change_approvals: list(text),
         "forges" = forges: list(queue::forge_rules),
@@ -303,16 +303,16 @@ fn constitution(it: &ConstitutionV1) -> Value {
     written
 }
 
-fn base(it: &BaseV1) -> Value {
-    fields!(BaseV1 { "reference" = reference: text, "head" = head: hex })(it)
+fn base(it: &BaseBranch) -> Value {
+    fields!(BaseBranch { "reference" = reference: text, "head" = head: hex })(it)
 }
 
-fn pull_request(it: &PullRequestV1) -> Value {
-    fields!(PullRequestV1 { "number" = number: text, "head" = head: hex })(it)
+fn pull_request(it: &PullRequestLink) -> Value {
+    fields!(PullRequestLink { "number" = number: text, "head" = head: hex })(it)
 }
 
-fn check(it: &CheckV1) -> Value {
-    fields!(CheckV1 {
+fn check(it: &CheckRule) -> Value {
+    fields!(CheckRule {
         "repository" = repository: text,
         "name" = name: text,
         "ref_prefixes" = ref_prefixes: list(text),
@@ -333,14 +333,14 @@ fn check_options(it: &CheckOptions) -> Value {
     })(it)
 }
 
-fn check_terms(it: &CheckTermsV1) -> Value {
-    fields!(CheckTermsV1 {
-        "setup" = setup_optional: optional(text),
+fn check_terms(it: &CheckTerms) -> Value {
+    fields!(CheckTerms {
+        "setup" = setup: optional(text),
         "dependency_paths" = dependency_paths: list(text),
         "test_paths" = test_paths: list(text),
         "old_tests_may_change" = old_tests_may_change: |it: &bool| json!(it),
         "needs_lfs" = needs_lfs: |it: &bool| json!(it),
-        "ci" = ci_optional: optional(text),
+        "ci" = ci: optional(text),
         "hosts" = hosts: list(text),
         "setup_hosts" = setup_hosts: list(text),
         "exempt_paths" = exempt_paths: list(text),
@@ -361,20 +361,20 @@ fn branch(it: &GitRef) -> Value {
     json!({ "repository": text(&it.repository), "reference": text(&it.reference) })
 }
 
-fn block(it: &BlockV1) -> Value {
-    fields!(BlockV1 {
+fn block(it: &RepositoryBlock) -> Value {
+    fields!(RepositoryBlock {
         "name" = name: text,
         "branch" = branch: branch,
         "paths" = paths: list(text),
         "checks" = checks: list(check),
         "boundary_version" = boundary_version: text,
         "contract_version" = contract_version: text,
-        "risk" = risk_optional: optional(text),
+        "risk" = risk: optional(text),
     })(it)
 }
 
-fn block_receipt(BlockReceiptV1 { scope, checks }: &BlockReceiptV1) -> Value {
-    let scope = fields!(BlockScopeV1 {
+fn block_receipt(BlockReceipt { scope, checks }: &BlockReceipt) -> Value {
+    let scope = fields!(BlockScope {
         "name" = name: text,
         "boundary_version" = boundary_version: text,
         "contract_version" = contract_version: text,
@@ -385,13 +385,13 @@ fn block_receipt(BlockReceiptV1 { scope, checks }: &BlockReceiptV1) -> Value {
     json!({ "scope": scope, "checks": Value::Object(checks.collect()) })
 }
 
-fn relying_party(it: &RelyingPartyV1) -> Value {
-    fields!(RelyingPartyV1 { "rp_id" = rp_id: text, "origins" = origins: list(text) })(it)
+fn relying_party(it: &PasskeySite) -> Value {
+    fields!(PasskeySite { "rp_id" = rp_id: text, "origins" = origins: list(text) })(it)
 }
 
-fn independence(it: &IndependenceSpecV1) -> Value {
+fn independence(it: &IndependenceRule) -> Value {
     let seat = fields!(VerifierSeat { "verifier_id" = verifier_id: text, "failure_domain" = failure_domain: text });
-    fields!(IndependenceSpecV1 {
+    fields!(IndependenceRule {
         "four_voting_verifier_principals" = four_voting_verifier_principals: list(seat),
         "quorum_threshold" = quorum_threshold: text,
         "minimum_failure_domains" = minimum_failure_domains: text,
@@ -401,8 +401,8 @@ fn independence(it: &IndependenceSpecV1) -> Value {
     })(it)
 }
 
-fn clause(it: &PolicyClauseV1) -> Value {
-    fields!(PolicyClauseV1 {
+fn clause(it: &PolicyClause) -> Value {
+    fields!(PolicyClause {
         "clause_id" = clause_id: text,
         "action_classes" = action_classes: list(text),
         "risk_domains" = risk_domains: list(text),
@@ -419,14 +419,14 @@ fn scope(it: &ResourceScope) -> Value {
 fn promotion(it: &PromotionPayload) -> Value {
     fields!(PromotionPayload {
         "grant" = grant: grant,
-        "replaces" = replaces_optional: optional(text),
+        "replaces" = replaces: optional(text),
         "dataset_digest" = dataset_digest: text,
         "rollback_digest" = rollback_digest: text,
     })(it)
 }
 
-fn grant(it: &AutonomyGrantV1) -> Value {
-    fields!(AutonomyGrantV1 {
+fn grant(it: &AutonomyGrant) -> Value {
+    fields!(AutonomyGrant {
         "subject_id" = subject_id: text,
         "role_id" = role_id: text,
         "mode" = mode: text,
@@ -441,13 +441,13 @@ fn grant(it: &AutonomyGrantV1) -> Value {
         "constitution_epoch" = constitution_epoch: text,
         "autonomy_epoch" = autonomy_epoch: text,
         "delegate_subject_ids" = delegate_subject_ids: list(text),
-        "daily_budget" = daily_budget_optional: optional(text),
-        "restorable_tier" = restorable_tier_optional: optional(text),
+        "daily_budget" = daily_budget: optional(text),
+        "restorable_tier" = restorable_tier: optional(text),
     })(it)
 }
 
-fn subject(it: &ClientIdentityV1) -> Value {
-    fields!(ClientIdentityV1 {
+fn subject(it: &ClientIdentity) -> Value {
+    fields!(ClientIdentity {
         "subject_id" = subject_id: text,
         "actor_kind" = actor_kind: text,
         "public_key" = public_key: text,
@@ -456,14 +456,14 @@ fn subject(it: &ClientIdentityV1) -> Value {
         "scopes" = scopes: list(text),
         "issuer" = issuer: text,
         "created_at" = created_at: time,
-        "revoked_at" = revoked_at_optional: optional(time),
-        "person" = person_optional: optional(text),
-        "admission" = admission_optional: optional(|it: &Box<_>| admission(it)),
+        "revoked_at" = revoked_at: optional(time),
+        "person" = person: optional(text),
+        "admission" = admission: optional(|it: &Box<_>| admission(it)),
     })(it)
 }
 
-fn human_key(it: &HumanKeyV1) -> Value {
-    fields!(HumanKeyV1 {
+fn human_key(it: &EnrolledKey) -> Value {
+    fields!(EnrolledKey {
         "subject_id" = subject_id: text,
         "credential_id" = credential_id: hex,
         "public_key" = public_key: hex,
@@ -473,11 +473,11 @@ fn human_key(it: &HumanKeyV1) -> Value {
         "enrollment_evidence" = enrollment_evidence: text,
         "scopes" = scopes: list(text),
         "created_at" = created_at: time,
-        "rotated_at" = rotated_at_optional: optional(time),
-        "revoked_at" = revoked_at_optional: optional(time),
+        "rotated_at" = rotated_at: optional(time),
+        "revoked_at" = revoked_at: optional(time),
         "counter" = counter: number_or_flag,
         "backup_eligible" = backup_eligible: number_or_flag,
-        "relying_party" = relying_party_optional: optional(text),
+        "relying_party" = relying_party: optional(text),
     })(it)
 }
 
@@ -489,8 +489,8 @@ fn node(it: &RosterNode) -> Value {
         "log_key" = log_key: text,
         "cosigner_key" = cosigner_key: text,
         "record_key" = record_key: text,
-        "admission" = admission_optional: optional(|it: &Box<_>| admission(it)),
-        "joining" = joining_optional: optional(joining),
+        "admission" = admission: optional(|it: &Box<_>| admission(it)),
+        "joining" = joining: optional(joining),
     })(it)
 }
 
@@ -503,12 +503,12 @@ fn verifier(it: &RosterVerifier) -> Value {
         "witness_key" = witness_key: text,
         "builds_digest" = builds_digest: text,
         "policy_digest" = policy_digest: text,
-        "admission" = admission_optional: optional(|it: &Box<_>| admission(it)),
+        "admission" = admission: optional(|it: &Box<_>| admission(it)),
     })(it)
 }
 
-fn admission(it: &AdmissionV1) -> Value {
-    fields!(AdmissionV1 {
+fn admission(it: &TlsAdmission) -> Value {
+    fields!(TlsAdmission {
         "tls_key" = tls_key: hex,
         "expires_at" = expires_at: time,
         "enrolment" = enrolment: hex,
@@ -517,15 +517,15 @@ fn admission(it: &AdmissionV1) -> Value {
     })(it)
 }
 
-fn joining(it: &JoiningV1) -> Value {
-    fields!(JoiningV1 { "replaces" = replaces_optional: optional(text) })(it)
+fn joining(it: &NodeJoining) -> Value {
+    fields!(NodeJoining { "replaces" = replaces: optional(text) })(it)
 }
 
 fn admit(it: &AdmitPayload) -> Value {
     fields!(AdmitPayload {
         "subject" = subject: subject,
         "human_keys" = human_keys: list(human_key),
-        "grant" = grant_optional: optional(promotion),
+        "grant" = grant: optional(promotion),
     })(it)
 }
 
@@ -534,12 +534,12 @@ fn repository(it: &RepositoryPayload) -> Value {
         "repository" = repository: location,
         "gate" = gate: subject,
         "subjects" = subjects: list(text),
-        "constitution" = constitution_optional: |it: &Option<Box<_>>| it.as_deref().map_or(Value::Null, constitution),
+        "constitution" = constitution: |it: &Option<Box<_>>| it.as_deref().map_or(Value::Null, constitution),
     })(it)
 }
 
-fn location(it: &RepositoryV1) -> Value {
-    fields!(RepositoryV1 { "name" = name: text, "url" = url: text })(it)
+fn location(it: &AddedRepository) -> Value {
+    fields!(AddedRepository { "name" = name: text, "url" = url: text })(it)
 }
 
 fn renewal(it: &RenewalPayload) -> Value {
@@ -547,7 +547,7 @@ fn renewal(it: &RenewalPayload) -> Value {
         "grant_id" = grant_id: text,
         "subject_id" = subject_id: text,
         "budget" = budget: text,
-        "daily_budget" = daily_budget_optional: optional(text),
+        "daily_budget" = daily_budget: optional(text),
         "expires_at" = expires_at: time,
         "dataset_digest" = dataset_digest: text,
         "rollback_digest" = rollback_digest: text,

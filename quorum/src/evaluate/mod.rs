@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   frozen intent ─┐              ┌▶ git · evidence · model · cedar · http · … ┐
-//!   its grant ─────┼▶ Case ▶ Panel┤  (those of the action's class)            ├▶ FindingsV1 ─▶ APPROVE if all approve
+//!   its grant ─────┼▶ Case ▶ Panel┤  (those of the action's class)            ├▶ EvaluatorFindings ─▶ APPROVE if all approve
 //!   own ballots ───┘              └▶ none: one finding that rejects ──────────┘
 //! ```
 //!
@@ -53,7 +53,7 @@ use redlatch_link::candidate_pack::SignedPack;
 use redlatch_link::json;
 use redlatch_types::Name;
 use redlatch_types::checkpoint::Stage;
-use redlatch_types::records::{ActionClass, FindingV1, Text, VoteVerdict};
+use redlatch_types::records::{ActionClass, EvaluatorFinding, Text, VoteVerdict};
 
 pub use case::{BallotCount, BallotHistory, Case, Upcoming};
 pub(crate) use panel::Judgement;
@@ -181,7 +181,7 @@ impl Report {
     }
 
     /// Converts the report to a finding. An evaluator that has checked nothing rejects.
-    fn finding(mut self, evaluator: Name, case: &Case) -> FindingV1 {
+    fn finding(mut self, evaluator: Name, case: &Case) -> EvaluatorFinding {
         if self.is_only_too_large {
             self.seen.push(ONLY_TOO_LARGE.to_owned());
             // Shorten the reasons, so that the cut below keeps that sentence.
@@ -196,7 +196,7 @@ impl Report {
             sentences.push(Text::lossy(&format!("and {} more", count - SENTENCES_MAX)));
         }
         // A node of release 1.1.0 cannot read this member.
-        let is_only_too_large = self.is_only_too_large && case.intent().feature_level_optional.is_some();
-        FindingV1 { evaluator, verdict, sentences, is_only_too_large }
+        let is_only_too_large = self.is_only_too_large && case.intent().feature_level.is_some();
+        EvaluatorFinding { evaluator, verdict, sentences, is_only_too_large }
     }
 }

@@ -16,7 +16,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_link::candidate_pack::SignedPack;
 use redlatch_service::logs::INTENT_ID;
 use redlatch_types::checkpoint::Stage;
-use redlatch_types::records::{ActionClass, FindingV1, FindingsV1, LandingMethod, Text, VoteVerdict};
+use redlatch_types::records::{ActionClass, EvaluatorFinding, EvaluatorFindings, LandingMethod, Text, VoteVerdict};
 use redlatch_types::{Name, VerifierId};
 use tokio::sync::Semaphore;
 
@@ -37,7 +37,7 @@ const TROUBLE_AGE_MAX: Duration = Duration::from_secs(5 * 60);
 /// What the evaluators say about an intent.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Judgement {
-    pub(crate) findings: FindingsV1,
+    pub(crate) findings: EvaluatorFindings,
     /// Whether an evaluator has rejected the change itself, and has not just failed.
     pub(crate) rejects_on_merits: bool,
 }
@@ -221,7 +221,7 @@ impl Panel {
         case: &Arc<Case>,
         verifier_id: &VerifierId,
         metrics: &VerifierMetrics,
-    ) -> FindingsV1 {
+    ) -> EvaluatorFindings {
         let class = case.intent().action;
         let judging = self.evaluators_of(class).iter();
         let judging: Vec<_> = judging.filter(|it| it.judges(class)).cloned().collect();
@@ -231,7 +231,7 @@ impl Panel {
 
     /// Runs only the builder, to find out whether an intent lands the change that persons have approved. A fault or a
     /// timeout is returned as an error, and not as a rejection, so that an outage cannot void the approval.
-    pub(crate) async fn confirm(&self, case: &Case, verifier_id: &VerifierId) -> Result<FindingsV1, String> {
+    pub(crate) async fn confirm(&self, case: &Case, verifier_id: &VerifierId) -> Result<EvaluatorFindings, String> {
         let builder = self.builder.as_ref().ok_or("this verifier cannot build commits")?;
         let _slot = self.slots.acquire().await;
         let report = world::timeout(self.deadline, builder.evaluate(case)).await;
@@ -241,7 +241,7 @@ impl Panel {
         );
         let report = report.map_err(|it| it.to_string())?;
         let findings = vec![report.finding(builder.name(), case)];
-        Ok(FindingsV1 { intent_digest: case.frozen.digest(), verifier_id: verifier_id.clone(), findings })
+        Ok(EvaluatorFindings { intent_digest: case.frozen.digest(), verifier_id: verifier_id.clone(), findings })
     }
 
     fn note_trouble(&self, trouble: Option<String>) {
@@ -256,12 +256,12 @@ impl Panel {
         case: &Arc<Case>,
         verifier_id: &VerifierId,
         metrics: &VerifierMetrics,
-    ) -> (FindingsV1, Vec<Objection>) {
+    ) -> (EvaluatorFindings, Vec<Objection>) {
         // This wait has no deadline of its own. It ends, because each evaluation ahead of it has one. The semaphore is
         // never closed.
         let slots = if case.intent().action.is_operational() { &self.slots } else { &self.governance_slots };
         let _slot = slots.acquire().await;
-        let is_built = case.intent().request_optional.as_ref().is_some_and(|it| it.method != LandingMethod::Exact);
+        let is_built = case.intent().request.as_ref().is_some_and(|it| it.method != LandingMethod::Exact);
         let needs_builder = is_built || case.path_rules.has_owners();
         let builder = if needs_builder { self.builder.as_ref() } else { None };
         let running = evaluators.iter().chain(builder).map(|it| {
@@ -292,12 +292,15 @@ impl Panel {
             objections.push(Some(Objection::Fault));
         }
         let objections = objections.into_iter().flatten().collect();
-        (FindingsV1 { intent_digest: case.frozen.digest(), verifier_id: verifier_id.clone(), findings }, objections)
+        (
+            EvaluatorFindings { intent_digest: case.frozen.digest(), verifier_id: verifier_id.clone(), findings },
+            objections,
+        )
     }
 }
 
 /// The finding for something that no evaluator judges.
-fn no_evaluator(what: impl std::fmt::Display, case: &Case) -> FindingV1 {
+fn no_evaluator(what: impl std::fmt::Display, case: &Case) -> EvaluatorFinding {
     let name = Name::new("panel").expect("a name");
     Report::against(format!("no evaluator is configured for {what}")).finding(name, case)
 }
@@ -388,11 +391,11 @@ mod tests {
         panel.evaluate(&Arc::new(case), &"va".parse().expect("a name"), &metrics).await
     }
 
-    async fn judged_by(panel: Panel) -> FindingsV1 {
+    async fn judged_by(panel: Panel) -> EvaluatorFindings {
         vote(&panel, land_case(&[], &[1; 20], vec![])).await.expect("a vote").findings
     }
 
-    async fn findings(names: &[&'static str]) -> FindingsV1 {
+    async fn findings(names: &[&'static str]) -> EvaluatorFindings {
         judged_by(Panel::new(scripted(names), Duration::from_millis(50))).await
     }
 

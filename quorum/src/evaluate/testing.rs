@@ -14,7 +14,7 @@ use super::Case;
 pub(crate) use redlatch_kit::key;
 
 /// The organism of the intents.
-pub(crate) fn organism() -> GenesisV1 {
+pub(crate) fn organism() -> Genesis {
     genesis(numbered_parties())
 }
 
@@ -24,7 +24,7 @@ pub(crate) fn scope() -> Scope {
 }
 
 /// The grants in the genesis. The intents rely on the first one.
-pub(crate) fn genesis_grants() -> Vec<AutonomyGrantV1> {
+pub(crate) fn genesis_grants() -> Vec<AutonomyGrant> {
     organism().grants
 }
 
@@ -34,22 +34,22 @@ pub(crate) fn candidate(new: &[u8]) -> Digest {
 }
 
 /// An unsigned receipt that a candidate has passed the gate `unit`.
-pub(crate) fn passed_receipt(candidate: Digest) -> GateReceiptV1 {
-    GateReceiptV1 {
+pub(crate) fn passed_receipt(candidate: Digest) -> GateReceipt {
+    GateReceipt {
         gate_id: "unit".parse().expect("a name"),
         spec_version: Text::lossy("1"),
         harness_fixture_digest: Digest::ZERO,
         environment_digest: Digest::ZERO,
         command: Text::lossy("make test"),
-        verdict_and_findings: GateFindingsV1 {
+        verdict_and_findings: GateFindings {
             verdict: GateVerdict::Passed,
-            exit_code_optional: Some(0),
+            exit_code: Some(0),
             started_at_clock: 1,
             ended_at_clock: 2,
             log_digest: Digest::ZERO,
             log_bytes: 3,
             findings: vec![],
-            metric_optional: None,
+            metric: None,
         },
         provider_key_version: 1,
         receipt_id: Digest::ZERO,
@@ -57,7 +57,7 @@ pub(crate) fn passed_receipt(candidate: Digest) -> GateReceiptV1 {
         artifact_digests: vec![],
         generated_at_clock: 3,
         evidence_refs: vec![],
-        check_optional: None,
+        check: None,
     }
 }
 
@@ -79,7 +79,7 @@ pub(crate) fn changed_case(
     old: &[u8],
     new: &[u8],
     evidence: Vec<Digest>,
-    change: impl FnOnce(&mut SovereignActionIntentV1, &mut u64),
+    change: impl FnOnce(&mut Intent, &mut u64),
 ) -> Case {
     let Event::Frozen(_, mut at, mut intent, origin) = land_frozen(old, new, evidence) else {
         panic!("no freeze");
@@ -98,15 +98,15 @@ fn land_frozen(old: &[u8], new: &[u8], mut evidence: Vec<Digest>) -> Event {
     let scope = genesis_record.scope();
     let grant = genesis_record.grants[0].id();
     let payload = ActionPayload::Land(land(old, new));
-    let proposal = ProposalV1 {
+    let proposal = ActionProposal {
         applicable_grant_id: Some(grant),
-        executor_subject_id_optional: Some(id("gate")),
+        executor_subject_id: Some(id("gate")),
         evidence,
-        ..ProposalV1::new(id("repo"), payload, RollbackPlan::MoveRefBack, START + 3_600_000, 600_000)
+        ..ActionProposal::new(id("repo"), payload, RollbackPlan::MoveRefBack, START + 3_600_000, 600_000)
     };
     let payload = proposal.to_canonical();
     let event_id = EventId(Digest::of(b"event"));
-    let envelope = CausalEnvelopeV1::new(event_id, id("agent"), ActorKind::Agent, &payload, START, START + 600_000);
+    let envelope = CommandHeader::new(event_id, id("agent"), ActorKind::Agent, &payload, START, START + 600_000);
     let commands = [
         RawCommand::Bootstrap(Envelope::seal(scope, &key(1), &genesis_record)),
         RawCommand::FreezeIntent(Envelope::seal(scope, &key(10), &envelope), Bytes(payload)),
@@ -128,11 +128,11 @@ fn land_frozen(old: &[u8], new: &[u8], mut evidence: Vec<Digest>) -> Event {
 
 /// The case of a guarded call: `publish` with the argument `tag` and the input `package`.
 pub(crate) fn call_case() -> Case {
-    let call = CallV1::new(
+    let call = GuardedCall::new(
         "publish".parse().expect("a name"),
         Digest::ZERO,
-        vec![CallArgumentV1 { name: Text::lossy("tag"), value: Text::lossy("next") }],
-        vec![CallInputV1 { name: Text::lossy("package"), digest: Digest::ZERO, bytes: 1 }],
+        vec![CallArgument { name: Text::lossy("tag"), value: Text::lossy("next") }],
+        vec![CallInput { name: Text::lossy("package"), digest: Digest::ZERO, bytes: 1 }],
     );
     let resource = ExternalResource { realm: "ops".parse().expect("a name"), path: Text::lossy("calls/npm") };
     let payload = ActionPayload::Call(Box::new(CallPayload::new(resource, Bytes::default(), call)));

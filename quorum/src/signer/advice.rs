@@ -21,7 +21,7 @@ use redlatch_ballot::FrozenIntent;
 use redlatch_base::key_value::Store;
 use redlatch_base::world;
 use redlatch_service::logs::INTENT_ID;
-use redlatch_types::records::{FindingsV1, VoteVerdict};
+use redlatch_types::records::{EvaluatorFindings, VoteVerdict};
 use redlatch_types::{Digest, Envelope, IntentDigest, Refusal};
 use tokio::sync::{Mutex, Semaphore};
 
@@ -37,11 +37,11 @@ const CONCURRENT_ADVICE_MAX: usize = 4;
 
 /// The findings on one intent, once they exist. The lock is held during the evaluation, so each intent is evaluated
 /// once.
-type Answer = Arc<Mutex<Option<FindingsV1>>>;
+type Answer = Arc<Mutex<Option<EvaluatorFindings>>>;
 
 /// What a verifier says about an intent that persons decide.
 pub(crate) enum Advice {
-    Findings(FindingsV1),
+    Findings(EvaluatorFindings),
     Confirmation(Envelope),
 }
 

@@ -3,7 +3,7 @@
 use redlatch_base::{Role, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::advise_response::Result as Wire;
-use redlatch_types::records::{FindingsV1, SovereignActionIntentV1, VoteVerdict};
+use redlatch_types::records::{EvaluatorFindings, Intent, VoteVerdict};
 use redlatch_types::{Canonical, Digest, IntentDigest};
 use tokio::task::JoinSet;
 
@@ -13,7 +13,7 @@ use crate::quorum::{Client, NAMES, Quorum, packet};
 /// Intents that a verifier evaluates for advice at the same time.
 const CONCURRENT_ADVICE: u8 = 4;
 
-async fn advice(client: &mut Client, intent: &SovereignActionIntentV1, receipt: &str) -> Wire {
+async fn advice(client: &mut Client, intent: &Intent, receipt: &str) -> Wire {
     let request = v1::AdviseRequest {
         intent: intent.to_canonical(),
         freeze_receipt: receipt.to_owned(),
@@ -49,7 +49,7 @@ async fn a_verifier_without_a_key_advises_and_evaluates_each_intent_once() {
     let Wire::Findings(bytes) = &first else {
         panic!("{first:?}");
     };
-    let findings = FindingsV1::from_canonical(bytes).unwrap();
+    let findings = EvaluatorFindings::from_canonical(bytes).unwrap();
     assert_eq!(findings.intent_digest, intent.digest());
     assert_eq!(findings.verdict(), VoteVerdict::Reject);
     let sentence = findings.findings[0].sentences[0].to_string();

@@ -1,7 +1,7 @@
 //! Tests key ceremony, ballot and signature while verifiers stop, crash, or return with a rolled back disk.
 
 use redlatch_ballot::coordinator::Abstention;
-use redlatch_ballot::messages::SealedAnswerV1;
+use redlatch_ballot::messages::SealedAnswer;
 use redlatch_base::Role;
 use redlatch_proto::v1;
 use redlatch_proto::v1::voter_answer::Result as Wire;
@@ -9,7 +9,7 @@ use redlatch_service::store::SyncFailure;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 use redlatch_types::records::{
-    AgentQuorumDecisionV1, FindingsV1, LandingMethod, RequestedV1, SealLine, SealSheetV1, VoteV1, VoteVerdict,
+    EvaluatorFindings, LandingMethod, QuorumDecision, RequestedLanding, SealLine, SealList, VerifierVote, VoteVerdict,
 };
 use redlatch_types::{Bytes, Canonical, Digest};
 use redlatch_verifier::{FatalCause, StartFailure};
@@ -26,7 +26,7 @@ async fn the_journal_accepts_a_decision_with_one_dissent() {
     quorum.ready(&NAMES).await;
     let (intent, receipt) = quorum.journal.freeze(7);
     let decided = quorum.ballot(&intent, &receipt, 16).await.unwrap();
-    let decision = decided.decision.open::<AgentQuorumDecisionV1>().unwrap();
+    let decision = decided.decision.open::<QuorumDecision>().unwrap();
     let counted = decision.record().signed_votes_dissents.clone();
     let verdicts: Vec<_> = counted.iter().map(|it| it.verdict).collect();
     use VoteVerdict::{Approve, Reject};
@@ -34,13 +34,13 @@ async fn the_journal_accepts_a_decision_with_one_dissent() {
     let accepted = quorum.journal.apply(&RawCommand::Authorize(Box::new(decided.clone())));
     assert!(matches!(accepted, Ok(Accepted::Authorized(_))), "{accepted:?}");
     // The vote is open, so the reason of the dissent can be read by its digest.
-    let dissent = decided.votes[3].open::<VoteV1>().unwrap().record().clone();
+    let dissent = decided.votes[3].open::<VerifierVote>().unwrap().record().clone();
     let mut client = quorum.clients().remove(&id("v4")).unwrap();
     let request = v1::FindingsRequest { digest: dissent.findings_digest.0.to_vec() };
     let answer = client.findings(request).await.unwrap().into_inner();
     let bytes = answer.findings.expect("findings of an opened vote");
     assert_eq!(Digest::of(&bytes), dissent.findings_digest);
-    let findings = FindingsV1::from_canonical(&bytes).unwrap();
+    let findings = EvaluatorFindings::from_canonical(&bytes).unwrap();
     let sentence = findings.findings[0].sentences[0].to_string();
     assert_eq!(sentence, "the file is too large");
 }
@@ -76,18 +76,18 @@ async fn repeats_a_rejection_in_the_same_request_after_a_restart() {
     {
         let (intent, receipt) = quorum.journal.freeze_copy(&original, |intent| {
             intent.nonce = Digest([nonce; 32]);
-            intent.request_optional = Some(Box::new(RequestedV1 {
+            intent.request = Some(Box::new(RequestedLanding {
                 request_id: Digest([request; 32]),
                 method: LandingMethod::Exact,
                 base: Bytes::default(),
                 head: Bytes(vec![7; 20]),
                 requested_at: 0,
-                pull_request_optional: None,
-                asker_optional: None,
+                pull_request: None,
+                asker: None,
             }));
         });
         let decided = quorum.ballot(&intent, &receipt, 16).await.unwrap();
-        assert_eq!(decided.votes[3].open::<VoteV1>().unwrap().record().verdict, verdict, "intent {nonce}");
+        assert_eq!(decided.votes[3].open::<VerifierVote>().unwrap().record().verdict, verdict, "intent {nonce}");
         // After the first ballot, the verifier restarts with an evaluator that approves.
         if quorum.against.remove("v4").is_some() {
             quorum.stop("v4").await;
@@ -97,9 +97,9 @@ async fn repeats_a_rejection_in_the_same_request_after_a_restart() {
     }
 }
 
-fn sealed(answer: v1::VoterAnswer) -> SealedAnswerV1 {
+fn sealed(answer: v1::VoterAnswer) -> SealedAnswer {
     match answer.result {
-        Some(Wire::Answer(bytes)) => SealedAnswerV1::from_canonical(&bytes).unwrap(),
+        Some(Wire::Answer(bytes)) => SealedAnswer::from_canonical(&bytes).unwrap(),
         other => panic!("{other:?}"),
     }
 }
@@ -115,7 +115,7 @@ async fn no_vote_and_no_share_leaves_before_its_sheet_is_durable() {
         let answer = client.ballot(packet(&intent, &receipt, 16)).await.unwrap();
         seals.push(SealLine { verifier_id: verifier_id.clone(), seal: sealed(answer.into_inner()).sealed.seal });
     }
-    let sheet = SealSheetV1 { intent_digest: intent.digest(), seals };
+    let sheet = SealList { intent_digest: intent.digest(), seals };
     quorum.disks["v3"].fail_next_sync(SyncFailure::Lost);
     let client = clients.get_mut(&id("v3")).unwrap();
     let request = v1::OpenRequest { sheet: sheet.to_canonical() };
@@ -151,7 +151,7 @@ async fn a_stored_vote_survives_a_crash_and_its_nonces_do_not() {
     let again = client.ballot(packet(&intent, &receipt, 18)).await.unwrap();
     let again = sealed(again.into_inner());
     assert_eq!(again.sealed, first.sealed, "a verifier must cast one vote per intent");
-    let commitments = |it: &SealedAnswerV1| it.commitments.clone().expect("issued");
+    let commitments = |it: &SealedAnswer| it.commitments.clone().expect("issued");
     assert_ne!(commitments(&again), commitments(&first), "a new boot must use new nonces");
     quorum.ballot(&intent, &receipt, 32).await.unwrap();
 }

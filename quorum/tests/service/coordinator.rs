@@ -9,7 +9,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use redlatch_ballot::coordinator::{Abstention, Deadlines, Request};
 use redlatch_ballot::messages::{
-    NonceCommitmentV1, PublicKeyPackageV1, SealedAnswerV1, SignatureShareV1, SigningCommitmentsV1, SigningPackageV1,
+    EncodedNonceCommitment, GroupKeyPackage, SealedAnswer, SignatureShare, SigningCommitments, SigningRequest,
 };
 use redlatch_ballot::{Coordinator, FreezeProof, FrozenIntent, Step, Terms};
 use redlatch_proto::v1;
@@ -29,7 +29,7 @@ const DEADLINES: Deadlines =
 pub(crate) struct Released {
     pub(crate) verifier: VerifierId,
     /// The commitment whose nonce the share used.
-    pub(crate) commitment: NonceCommitmentV1,
+    pub(crate) commitment: EncodedNonceCommitment,
     /// The signing package that it answers.
     pub(crate) package: Digest,
     pub(crate) share: Bytes,
@@ -39,9 +39,9 @@ pub(crate) struct Released {
 #[derive(Clone)]
 pub(crate) struct TestCoordinator {
     clients: BTreeMap<VerifierId, Client>,
-    keys: PublicKeyPackageV1,
+    keys: GroupKeyPackage,
     terms: Terms,
-    genesis: GenesisV1,
+    genesis: Genesis,
     released: Arc<Mutex<Vec<Released>>>,
 }
 
@@ -50,9 +50,9 @@ type Answer = (VerifierId, Request, Result<v1::VoterAnswer, tonic::Status>);
 impl TestCoordinator {
     pub(crate) fn new(
         clients: BTreeMap<VerifierId, Client>,
-        keys: PublicKeyPackageV1,
+        keys: GroupKeyPackage,
         terms: Terms,
-        genesis: GenesisV1,
+        genesis: Genesis,
     ) -> TestCoordinator {
         TestCoordinator { clients, keys, terms, genesis, released: Arc::default() }
     }
@@ -63,12 +63,7 @@ impl TestCoordinator {
     }
 
     /// Runs one ballot to its end. A verifier that is offline counts as refusing.
-    pub(crate) async fn ballot(
-        &self,
-        intent: &SovereignActionIntentV1,
-        receipt: &str,
-        term: u64,
-    ) -> Result<Authorization, Abstention> {
+    pub(crate) async fn ballot(&self, intent: &Intent, receipt: &str, term: u64) -> Result<Authorization, Abstention> {
         let leaf = Receipt::parse(receipt.as_bytes()).unwrap().leaf;
         let proof = FreezeProof::of_verified_leaf(&leaf).unwrap();
         let frozen = FrozenIntent::check(&proof, &intent.to_canonical()).unwrap();
@@ -76,7 +71,7 @@ impl TestCoordinator {
         let begun = Coordinator::begin(self.terms.clone(), frozen, &self.keys, term, DEADLINES);
         let (mut coordinator, mut steps) = begun.unwrap();
         let mut asked = FuturesUnordered::new();
-        let mut packages: BTreeMap<Digest, SigningPackageV1> = BTreeMap::new();
+        let mut packages: BTreeMap<Digest, SigningRequest> = BTreeMap::new();
         let mut now = 0;
         loop {
             while let Some(step) = steps.pop() {
@@ -113,7 +108,7 @@ impl TestCoordinator {
         let (to, mut client) = (to.clone(), self.clients[to].clone());
         let answer = match step {
             Step::Ask { term, .. } => {
-                let mut changed = redlatch_ballot::messages::BallotPacketV1::from_canonical(&packet.packet).unwrap();
+                let mut changed = redlatch_ballot::messages::BallotPacket::from_canonical(&packet.packet).unwrap();
                 changed.term = term;
                 packet.packet = changed.to_canonical();
                 client.ballot(packet).await
@@ -132,14 +127,14 @@ impl TestCoordinator {
     }
 
     /// Records a signature share, with the nonce commitment that it used.
-    fn record_share(&self, from: &VerifierId, package: &SigningPackageV1, answer: &v1::VoterAnswer) {
+    fn record_share(&self, from: &VerifierId, package: &SigningRequest, answer: &v1::VoterAnswer) {
         let Some(Wire::Answer(bytes)) = &answer.result else {
             return;
         };
         let share = Envelope::from_canonical(bytes).unwrap();
-        let share = SignatureShareV1::from_canonical(&share.body.0).unwrap();
+        let share = SignatureShare::from_canonical(&share.body.0).unwrap();
         let issued = package.commitments.iter();
-        let mut issued = issued.map(|it| SigningCommitmentsV1::from_canonical(&it.body.0).unwrap());
+        let mut issued = issued.map(|it| SigningCommitments::from_canonical(&it.body.0).unwrap());
         let own = issued.find(|it| it.verifier_id == *from).unwrap();
         self.released.lock().unwrap().push(Released {
             verifier: from.clone(),
@@ -159,12 +154,12 @@ fn deliver(coordinator: &mut Coordinator, answer: Answer, now: u64) -> Vec<Step>
     };
     match (result, request) {
         (Wire::Refusal(_), Request::Sheet(_)) if opened.is_some() => {
-            let sheet = SealSheetV1::from_canonical(&opened.unwrap()).unwrap();
+            let sheet = SealList::from_canonical(&opened.unwrap()).unwrap();
             coordinator.handle_other_sheet(&from, sheet, now)
         }
         (Wire::Refusal(code), _) => coordinator.handle_refusal(&from, request, code.parse().unwrap(), now),
         (Wire::Answer(bytes), Request::Packet(_)) => {
-            let answer = SealedAnswerV1::from_canonical(&bytes).unwrap();
+            let answer = SealedAnswer::from_canonical(&bytes).unwrap();
             coordinator.handle_sealed(&from, answer, now).unwrap()
         }
         (Wire::Answer(bytes), Request::Sheet(sheet)) => {
@@ -180,9 +175,9 @@ fn deliver(coordinator: &mut Coordinator, answer: Answer, now: u64) -> Vec<Step>
 }
 
 /// The sentinel's GREEN for an intent that was frozen at `state_time`.
-fn green(genesis: &GenesisV1, intent: &SovereignActionIntentV1, state_time: u64) -> Envelope {
+fn green(genesis: &Genesis, intent: &Intent, state_time: u64) -> Envelope {
     let digest = intent.digest();
-    let verdict = SentinelVerdictV1 {
+    let verdict = SentinelVerdict {
         verdict_id: Digest::of(b"verdict"),
         sentinel_identity_key_binary_policy_digest: genesis.roster.sentinel.pin_digest(),
         metric_evidence_rollback_digest: intent.metric_evidence_rollout_rollback_digest,
@@ -193,11 +188,11 @@ fn green(genesis: &GenesisV1, intent: &SovereignActionIntentV1, state_time: u64)
         constitution_epoch: intent.constitution_epoch,
         autonomy_epoch: intent.autonomy_epoch,
         risk_scope_digest: intent.risk_scope_digest,
-        candidate_digest_optional: intent.candidate_digest_optional,
+        candidate_digest: intent.candidate_digest,
         nonce: Digest::of(b"nonce"),
         issued_at: state_time,
         expires_at: state_time + 300_000,
-        reason_optional: None,
+        reason: None,
     };
     Envelope::seal(genesis.scope(), &key(2), &verdict)
 }

@@ -1,7 +1,7 @@
 //! Tests that a verifier does not sign after its disk has lost data. It could otherwise vote twice or reuse a nonce.
 
 use redlatch_ballot::Row;
-use redlatch_ballot::records::BootRecordV1;
+use redlatch_ballot::records::BootRecord;
 use redlatch_ballot::verifier::StartFault;
 use redlatch_base::Role;
 use redlatch_base::key_value::{Store, StoreError, Table, Writer};
@@ -23,9 +23,9 @@ fn tamper(disk: &SimDisk, change: impl Fn(&mut dyn Writer) -> Result<(), StoreEr
     disk.open().unwrap().write(change).unwrap();
 }
 
-fn boot(disk: &SimDisk) -> BootRecordV1 {
+fn boot(disk: &SimDisk) -> BootRecord {
     let row = disk.open().unwrap().get(SIGNER, &Row::boot_key()).unwrap();
-    BootRecordV1::from_canonical(&row.unwrap()).unwrap()
+    BootRecord::from_canonical(&row.unwrap()).unwrap()
 }
 
 /// The row key of the first share.
@@ -44,7 +44,7 @@ async fn refuses_to_start_from_an_incomplete_store() {
     // Votes and nonces are lost. The share still exists.
     tamper(&quorum.disks["v1"], |view| view.delete(SIGNER, &Row::boot_key()));
     // The boot record is older than the share.
-    let older = BootRecordV1 { key_epoch: KeyEpoch(0), ..boot(&quorum.disks["v2"]) };
+    let older = BootRecord { key_epoch: KeyEpoch(0), ..boot(&quorum.disks["v2"]) };
     tamper(&quorum.disks["v2"], |view| view.put(SIGNER, &Row::boot_key(), &older.to_canonical()));
     // The share is lost.
     let share = first_share(&quorum.disks["v3"]);

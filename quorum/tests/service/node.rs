@@ -8,7 +8,7 @@ use redlatch_kit::sentinel::policy;
 use redlatch_kit::{START, World, id, key, numbered_parties};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event, Reply};
-use redlatch_types::in_force::{ActiveKeyV1, InForceV1};
+use redlatch_types::in_force::{ActiveKey, GovernanceInForce};
 use redlatch_types::policy::Policy;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::*;
@@ -40,13 +40,13 @@ impl Journal {
         Journal::of(genesis)
     }
 
-    fn of(genesis: GenesisV1) -> Journal {
+    fn of(genesis: Genesis) -> Journal {
         let cluster = Cluster::new(genesis);
         cluster.lock().before_command = |shared, _, _, _| tick(&mut shared.world);
         Journal { cluster }
     }
 
-    pub(crate) fn genesis(&self) -> GenesisV1 {
+    pub(crate) fn genesis(&self) -> Genesis {
         self.cluster.genesis()
     }
 
@@ -88,18 +88,18 @@ impl Journal {
     }
 
     /// Freezes a landing. Returns the intent and the receipt of its freeze.
-    pub(crate) fn freeze(&self, new: u8) -> (SovereignActionIntentV1, String) {
+    pub(crate) fn freeze(&self, new: u8) -> (Intent, String) {
         let new = u32::from_be_bytes([new; 4]);
         self.freeze_under(self.genesis().grants[0].id(), new)
     }
 
     /// Like [`Journal::freeze`], for more than 255 intents.
-    pub(crate) fn freeze_nth(&self, new: u32) -> (SovereignActionIntentV1, String) {
+    pub(crate) fn freeze_nth(&self, new: u32) -> (Intent, String) {
         self.freeze_under(self.genesis().grants[0].id(), new)
     }
 
     /// Like [`Journal::freeze_nth`], under another grant of the agent.
-    pub(crate) fn freeze_under(&self, grant: GrantId, new: u32) -> (SovereignActionIntentV1, String) {
+    pub(crate) fn freeze_under(&self, grant: GrantId, new: u32) -> (Intent, String) {
         let new = new.to_be_bytes();
         let genesis = self.genesis();
         let payload = ActionPayload::Land(LandPayload {
@@ -107,14 +107,14 @@ impl Journal {
             old: Bytes(vec![]),
             new: Bytes(new.repeat(5)),
         });
-        let proposal = ProposalV1 {
+        let proposal = ActionProposal {
             applicable_grant_id: Some(grant),
-            executor_subject_id_optional: Some(id("gate")),
-            ..ProposalV1::new(id("repo"), payload, RollbackPlan::MoveRefBack, START + 3_600_000, 600_000)
+            executor_subject_id: Some(id("gate")),
+            ..ActionProposal::new(id("repo"), payload, RollbackPlan::MoveRefBack, START + 3_600_000, 600_000)
         };
         let payload = proposal.to_canonical();
         let event_id = EventId(Digest::of(&new));
-        let envelope = CausalEnvelopeV1::new(event_id, id("agent"), ActorKind::Agent, &payload, START, START + 600_000);
+        let envelope = CommandHeader::new(event_id, id("agent"), ActorKind::Agent, &payload, START, START + 600_000);
         let sealed = Envelope::seal(genesis.scope(), &key(10), &envelope);
         let command = RawCommand::FreezeIntent(sealed, Bytes(payload));
         let digest = self.cluster.world(|world| world.freeze(command));
@@ -127,16 +127,12 @@ impl Journal {
     }
 
     /// Freezes a landing that persons decide, by writing the event of such a freeze.
-    pub(crate) fn freeze_for_persons(&self, new: u8) -> (SovereignActionIntentV1, String) {
+    pub(crate) fn freeze_for_persons(&self, new: u8) -> (Intent, String) {
         self.freeze_copy(&self.freeze(new).1, |it| it.required_authority_variant = AuthorityVariant::Human)
     }
 
     /// Freezes a changed copy of the intent in a receipt, by writing the event of such a freeze.
-    pub(crate) fn freeze_copy(
-        &self,
-        receipt: &str,
-        change: impl FnOnce(&mut SovereignActionIntentV1),
-    ) -> (SovereignActionIntentV1, String) {
+    pub(crate) fn freeze_copy(&self, receipt: &str, change: impl FnOnce(&mut Intent)) -> (Intent, String) {
         let leaf = Receipt::parse(receipt.as_bytes()).unwrap().leaf;
         let Ok(Event::Frozen(_, at, mut intent, origin)) = Event::from_canonical(&leaf) else {
             panic!("the receipt must prove a freeze");
@@ -156,7 +152,7 @@ impl Journal {
         let mut constitution = governance.constitution.successor();
         let spec = &mut constitution.independence_spec;
         spec.four_voting_verifier_principals = roster.verifier_seats();
-        let epoch = AutonomyEpochV1 {
+        let epoch = EpochRecord {
             autonomy_epoch: governance.epoch.autonomy_epoch.next(),
             constitution_epoch: constitution.constitution_epoch,
             constitution_digest: constitution.digest(),
@@ -173,7 +169,7 @@ impl Journal {
     }
 
     /// Gives the agent another grant that differs from the one in the genesis by its budget.
-    pub(crate) fn give_grant(&self, budget: u64) -> AutonomyGrantV1 {
+    pub(crate) fn give_grant(&self, budget: u64) -> AutonomyGrant {
         let mut grant = self.genesis().grants[0].clone();
         grant.budget = budget;
         self.write(&[Event::GrantGiven(None, Box::new(grant.clone()))]);
@@ -196,20 +192,20 @@ impl Journal {
         self.cluster.world(|world| world.governance())
     }
 
-    pub(crate) fn in_force(&self) -> InForceV1 {
+    pub(crate) fn in_force(&self) -> GovernanceInForce {
         let governance = self.governance();
-        InForceV1 {
+        GovernanceInForce {
             scope: governance.scope(),
             roster: governance.roster.clone(),
             constitution: governance.constitution.clone(),
             autonomy_epoch: governance.epoch.autonomy_epoch,
-            quorum_key: governance.quorum_key.map(|key| ActiveKeyV1 {
+            quorum_key: governance.quorum_key.map(|key| ActiveKey {
                 epoch: key.epoch,
                 group_key: key.group_key,
                 public_key_package_digest: key.public_key_package_digest,
             }),
             last_key_epoch: governance.last_key_epoch,
-            ..InForceV1::of_genesis(&self.genesis())
+            ..GovernanceInForce::of_genesis(&self.genesis())
         }
     }
 

@@ -3,7 +3,7 @@
 use redlatch_base::{Role, world};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
-use redlatch_types::records::SentinelBeatV1;
+use redlatch_types::records::SentinelBeat;
 use redlatch_types::{Canonical, Digest, Envelope, OutboxEpoch};
 
 use crate::quorum::{NAMES, Quorum, TEST_TIMEOUT, key};
@@ -12,7 +12,7 @@ use crate::witness::{FakeSentinel, SentinelCalls};
 /// A beat after this many REDs, signed by the sentinel.
 fn beat(quorum: &Quorum, reds: u64) -> Vec<u8> {
     let genesis = quorum.journal.genesis();
-    let beat = SentinelBeatV1 {
+    let beat = SentinelBeat {
         sequence: reds,
         writer_generation: 1,
         outbox_epoch: OutboxEpoch(reds),

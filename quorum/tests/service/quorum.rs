@@ -11,7 +11,7 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng;
 use redlatch_ballot::Terms;
 use redlatch_ballot::coordinator::Abstention;
-use redlatch_ballot::messages::{BallotPacketV1, PublicKeyPackageV1};
+use redlatch_ballot::messages::{BallotPacket, GroupKeyPackage};
 use redlatch_base::Ignore;
 use redlatch_base::transport::Dialer;
 use redlatch_base::world::JoinHandle;
@@ -318,11 +318,11 @@ impl Quorum {
     }
 
     /// The public key package of any verifier that is online.
-    async fn keys(&self, clients: &mut BTreeMap<VerifierId, Client>) -> PublicKeyPackageV1 {
+    async fn keys(&self, clients: &mut BTreeMap<VerifierId, Client>) -> GroupKeyPackage {
         for client in clients.values_mut() {
             let answer = client.key(v1::KeyRequest {}).await;
             if let Some(bytes) = answer.ok().and_then(|it| it.into_inner().public_key_package) {
-                return PublicKeyPackageV1::from_canonical(&bytes).unwrap();
+                return GroupKeyPackage::from_canonical(&bytes).unwrap();
             }
         }
         panic!("a verifier must have a key");
@@ -330,7 +330,7 @@ impl Quorum {
 
     /// Waits until a verifier has read a grant. Each attempt is a ballot on a new intent, starting with candidate
     /// `first`.
-    pub(crate) async fn wait_for_grant(&self, name: &str, grant: &AutonomyGrantV1, first: u8) {
+    pub(crate) async fn wait_for_grant(&self, name: &str, grant: &AutonomyGrant, first: u8) {
         let mut client = self.client(Role::Node, "n1", name);
         for new in first.. {
             let (intent, receipt) = self.journal.freeze_under(grant.id(), new.into());
@@ -346,18 +346,13 @@ impl Quorum {
     }
 
     /// Runs one ballot to its end. A verifier that is offline counts as refusing.
-    pub(crate) async fn ballot(
-        &self,
-        intent: &SovereignActionIntentV1,
-        receipt: &str,
-        term: u64,
-    ) -> Result<Authorization, Abstention> {
+    pub(crate) async fn ballot(&self, intent: &Intent, receipt: &str, term: u64) -> Result<Authorization, Abstention> {
         let coordinator = self.coordinator().await;
         coordinator.ballot(intent, receipt, term).await
     }
 }
 
-pub(crate) fn packet(intent: &SovereignActionIntentV1, receipt: &str, term: u64) -> v1::BallotRequest {
-    let packet = BallotPacketV1 { intent: intent.to_canonical().into(), term, fresh: Digest::of(&term.to_be_bytes()) };
+pub(crate) fn packet(intent: &Intent, receipt: &str, term: u64) -> v1::BallotRequest {
+    let packet = BallotPacket { intent: intent.to_canonical().into(), term, fresh: Digest::of(&term.to_be_bytes()) };
     v1::BallotRequest { packet: packet.to_canonical(), freeze_receipt: receipt.to_owned() }
 }

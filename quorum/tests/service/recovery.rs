@@ -3,7 +3,7 @@
 use redlatch_base::Role;
 use redlatch_proto::v1;
 use redlatch_proto::v1::witness_response::Result as Wire;
-use redlatch_types::records::BootClaimV1;
+use redlatch_types::records::BootClaim;
 use redlatch_types::{Canonical, Envelope, KeyEpoch};
 
 use crate::keys::wait_for_restart_request;
@@ -17,7 +17,7 @@ async fn last(quorum: &Quorum, name: &str) -> (String, u64) {
     let answer = client.last(v1::LastRequest {}).await;
     let answer = answer.expect("the verifier must answer").into_inner();
     let claim = Envelope::from_canonical(&answer.claim).expect("an envelope");
-    let claim = claim.open::<BootClaimV1>().expect("a signed boot");
+    let claim = claim.open::<BootClaim>().expect("a signed boot");
     (answer.head, claim.record().generation)
 }
 

@@ -9,7 +9,7 @@ use rand_core::{RngCore, SeedableRng};
 use redlatch_base::world;
 use redlatch_service::store::SyncFailure;
 use redlatch_types::command::Authorization;
-use redlatch_types::records::AgentQuorumDecisionV1;
+use redlatch_types::records::QuorumDecision;
 use redlatch_types::sign::{Record, preimage};
 use ring::signature::{ED25519, UnparsedPublicKey};
 use tokio::sync::Semaphore;
@@ -130,7 +130,7 @@ async fn crashes_in_a_thousand_ballots_never_reuse_a_nonce() {
     let judge = UnparsedPublicKey::new(&ED25519, group.0);
     for authorization in &decided {
         let decision = &authorization.decision;
-        let message = preimage(AgentQuorumDecisionV1::TYPE, &decision.scope, &decision.digest());
+        let message = preimage(QuorumDecision::TYPE, &decision.scope, &decision.digest());
         judge.verify(&message, &decision.signature.0).expect("a valid signature of the group");
     }
     assert!(

@@ -15,7 +15,7 @@ use redlatch_types::checkpoint::Origin;
 use redlatch_types::limits::HEAD_BYTES_MAX;
 use redlatch_types::note::Note;
 use redlatch_types::policy::{HeadError, NotMet, Policy, RequiredSigners};
-use redlatch_types::records::HeadsContradictV1;
+use redlatch_types::records::ForkReport;
 use redlatch_types::{Canonical, Envelope};
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status};
@@ -173,9 +173,9 @@ async fn witnesses_reject_a_forked_journal_and_report_the_node_that_signed_both(
     assert_eq!(present(&quorum, "v1", &red_head).await, forked, "after two histories, the witness must cosign no head");
 
     let envelope = alarms.recv().await.unwrap();
-    let accusation = envelope.open::<HeadsContradictV1>().unwrap();
+    let accusation = envelope.open::<ForkReport>().unwrap();
     assert_eq!(*accusation.key(), key(21).public_key(), "v1 must sign the report with its vote key");
-    let evidence = HeadsContradictV1::of(&red_head.head, &commit_head.head);
+    let evidence = ForkReport::of(&red_head.head, &commit_head.head);
     assert_eq!(*accusation.record(), evidence);
     let signers = |note: &Note| {
         let lines = note.signatures().iter();

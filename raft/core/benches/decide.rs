@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use criterion::{BatchSize, Criterion};
 use redlatch_journal::{Authority, Command, admit, decide, evolve};
 use redlatch_types::command::RawCommand;
-use redlatch_types::records::{AgentQuorumDecisionV1, CausalEnvelopeV1, SentinelVerdictV1, VoteV1};
+use redlatch_types::records::{CommandHeader, QuorumDecision, SentinelVerdict, VerifierVote};
 use redlatch_types::sign::{forget_valid_signatures, preimage, verify};
 use redlatch_types::{Canonical, Envelope, PublicKey, Record, Signature};
 use world::*;
@@ -52,11 +52,11 @@ fn landing() -> (Vec<RecordedCommand>, Vec<Signed>) {
     step(&mut world, &freeze, &mut steps);
     let digest = *world.state.authority.intents.keys().next().expect("frozen");
     let given = world.authorization(digest, &approvals());
-    signed.push(Signed::of::<SentinelVerdictV1>(&given.green));
-    signed.extend(given.votes.iter().map(Signed::of::<VoteV1>));
-    signed.push(Signed::of::<AgentQuorumDecisionV1>(&given.decision));
+    signed.push(Signed::of::<SentinelVerdict>(&given.green));
+    signed.extend(given.votes.iter().map(Signed::of::<VerifierVote>));
+    signed.push(Signed::of::<QuorumDecision>(&given.decision));
     if let RawCommand::FreezeIntent(envelope, _) = &freeze {
-        signed.push(Signed::of::<CausalEnvelopeV1>(envelope));
+        signed.push(Signed::of::<CommandHeader>(envelope));
     }
     step(&mut world, &RawCommand::Authorize(Box::new(given)), &mut steps);
     let prepare = next(&world);

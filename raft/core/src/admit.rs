@@ -14,12 +14,11 @@ use redlatch_types::limits::{
     RED_SEGMENT_LEN_MAX,
 };
 use redlatch_types::records::{
-    AbortReason, AgentQuorumDecisionV1, BootClaimV1, CausalEnvelopeV1, ChallengeRequestV1, ChangeConfirmationV1,
-    CheckRequestV1, ClockReadingV1, EffectClaimV1, EffectOutcomeV1, EvidenceActV1, FeatureSupportV1, GateReceiptV1,
-    GateReportV1, GenesisV1, HumanApprovalV1, HumanDeclineV1, KeyConfirmationV1, MissionAnswerV1, MissionCommandV1,
-    MissionDecision, MissionReadingV1, OutboxAckV1, ProposalV1, PulseHeardV1, QueueActV1, ReadbackV1, RejoinV1,
-    RootActV1, RosterV1, RunnerEvidence, SafetyActionIntentV1, SafetyCapabilityV1, SealSheetV1, SentinelRedOutboxV1,
-    SentinelVerdictV1, TestPulseV1, Text, VoteV1, WithdrawalV1,
+    AbortReason, ActionProposal, BootClaim, ChallengeRequest, ChangeConfirmation, CheckRequest, ClockReading,
+    CommandHeader, ContractEvidence, EffectClaim, EffectOutcome, EvidenceAct, FeatureSupport, GateReceipt, GateReport,
+    Genesis, HumanApproval, HumanDecline, KeyConfirmation, MissionAnswer, MissionCommand, MissionDecision, OutboxAck,
+    PulseHeard, QueueAct, QuorumDecision, Readback, RedRecord, Rejoin, RootAct, Roster, RunnerEvidence,
+    SafetyActionIntent, SafetyCapability, SealList, SentinelVerdict, TestPulse, Text, VerifierVote, Withdrawal,
 };
 use redlatch_types::sign::{OpenError, SignedBytes};
 use redlatch_types::{
@@ -33,13 +32,13 @@ use crate::webauthn;
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Command {
     /// Starts the organism.
-    Bootstrap(Box<Signed<GenesisV1>>),
+    Bootstrap(Box<Signed<Genesis>>),
     /// Advances state time, from signed clock readings.
-    Tick(TickNumber, Vec<Signed<ClockReadingV1>>),
+    Tick(TickNumber, Vec<Signed<ClockReading>>),
     /// Activates a key of the quorum.
-    ActivateQuorumKey(Vec<Signed<KeyConfirmationV1>>),
+    ActivateQuorumKey(Vec<Signed<KeyConfirmation>>),
     /// Freezes an intent.
-    FreezeIntent(Box<ClientCommand<ProposalV1>>),
+    FreezeIntent(Box<ClientCommand<ActionProposal>>),
     /// Decides an intent by its quorum and issues the capability.
     Authorize(Box<Authorization>),
     /// Spends the capability and prepares the transaction.
@@ -49,27 +48,27 @@ pub enum Command {
     /// Ends a prepared transaction.
     Abort(TransactionId, AbortReason),
     /// Withdraws an intent.
-    Withdraw(Box<ClientCommand<WithdrawalV1>>),
+    Withdraw(Box<ClientCommand<Withdrawal>>),
     /// An executor announces that it is about to carry out an effect.
-    ClaimEffect(Signed<EffectClaimV1>),
+    ClaimEffect(Signed<EffectClaim>),
     /// Reports how an effect ended.
-    ReportOutcome(Signed<EffectOutcomeV1>),
+    ReportOutcome(Signed<EffectOutcome>),
     /// Latches REDs: stop orders of the sentinel.
     LatchRed(Vec<RedEntry>),
     /// Stores an attempt to carry out the stop of a latched RED.
-    StoreSafetyIntent(Box<SafetyActionIntentV1>),
+    StoreSafetyIntent(Box<SafetyActionIntent>),
     /// Prepares the transaction of a stop.
-    PrepareSafety(Box<Signed<SafetyCapabilityV1>>),
+    PrepareSafety(Box<Signed<SafetyCapability>>),
     /// Claims the latch for a stop.
     ClaimSafety(TransactionId),
     /// Ends the latch.
     FinishSafety(TransactionId),
     /// Closes an outbox entry.
-    AcknowledgeOutbox(Signed<OutboxAckV1>),
+    AcknowledgeOutbox(Signed<OutboxAck>),
     /// Writes a `StateRoot` leaf.
     Checkpoint,
     /// Issues a challenge to a person.
-    OpenChallenge(Box<ClientCommand<ChallengeRequestV1>>),
+    OpenChallenge(Box<ClientCommand<ChallengeRequest>>),
     /// Decides an intent by persons and issues the capability.
     AuthorizeHuman(Box<HumanAuthorization>),
     /// Decides an intent by policy and issues the capability.
@@ -77,44 +76,44 @@ pub enum Command {
     /// Puts a committed change of the organism into force.
     Activate(TransactionId),
     /// Replaces the kernel and the roster, signed with the offline root key.
-    RootAct(Box<Signed<RootActV1>>),
+    RootAct(Box<Signed<RootAct>>),
     /// Raises the feature level.
-    RaiseFeatureLevel(Vec<Signed<FeatureSupportV1>>),
+    RaiseFeatureLevel(Vec<Signed<FeatureSupport>>),
     /// Turns a node that has lost its disk into a learner.
-    Rejoin(Signed<RejoinV1>),
+    Rejoin(Signed<Rejoin>),
     /// Records that a test pulse passed the stop path.
-    ProveStopPath(Signed<TestPulseV1>, Signed<PulseHeardV1>),
+    ProveStopPath(Signed<TestPulse>, Signed<PulseHeard>),
     /// Records a verifier's boot, so that a repeated boot number can be detected.
-    CountBoot(Signed<BootClaimV1>),
+    CountBoot(Signed<BootClaim>),
     /// Moves a joining node to its next step, with the roster that results.
-    AdvanceRoster(Box<RosterV1>),
+    AdvanceRoster(Box<Roster>),
     /// Records a person's approval.
     RecordApproval(Box<SignedApproval>),
     /// Records that a person declines an intent.
     RecordDecline(Box<SignedDecline>),
     /// Acts on a mission.
-    Mission(Box<ClientCommand<MissionCommandV1>>),
+    Mission(Box<ClientCommand<MissionCommand>>),
     /// Proves the current contract of a mission.
     VerifyMission(Box<MissionReading>),
     /// Records a person's answer about a mission.
     AnswerMission(Box<SignedMissionAnswer>),
     /// Asks the runners for a named check.
-    RequestCheck(Box<ClientCommand<CheckRequestV1>>),
+    RequestCheck(Box<ClientCommand<CheckRequest>>),
     /// Records the result of a named check.
-    ReportCheck(Box<Signed<GateReceiptV1>>),
+    ReportCheck(Box<Signed<GateReceipt>>),
     /// A gate says what it has seen of its repository.
-    ReportGate(Box<Signed<GateReportV1>>),
+    ReportGate(Box<Signed<GateReport>>),
     /// Records evidence, or asks for it.
-    Evidence(Box<ClientCommand<EvidenceActV1>>),
+    Evidence(Box<ClientCommand<EvidenceAct>>),
     /// Asks for a landing, or acts on such a request.
-    Queue(Box<ClientCommand<QueueActV1>>),
+    Queue(Box<ClientCommand<QueueAct>>),
 }
 
 /// A client's command: its signed envelope and the payload that the envelope names.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct ClientCommand<T> {
     /// The envelope.
-    pub envelope: Signed<CausalEnvelopeV1>,
+    pub envelope: Signed<CommandHeader>,
     /// The payload.
     pub payload: T,
     /// The payload's canonical bytes.
@@ -127,13 +126,13 @@ pub struct Authorization {
     /// The intent.
     pub intent_digest: IntentDigest,
     /// The sentinel's GREEN.
-    pub green: Signed<SentinelVerdictV1>,
+    pub green: Signed<SentinelVerdict>,
     /// The opened votes.
-    pub votes: Vec<Signed<VoteV1>>,
+    pub votes: Vec<Signed<VerifierVote>>,
     /// The list of sealed votes, which fixed the votes before they were opened.
-    pub sheet: SealSheetV1,
+    pub sheet: SealList,
     /// The decision, signed with the group key.
-    pub decision: Signed<AgentQuorumDecisionV1>,
+    pub decision: Signed<QuorumDecision>,
 }
 
 /// The contents of an `AuthorizeHuman` command. Every signature in it is checked.
@@ -142,11 +141,11 @@ pub struct HumanAuthorization {
     /// The intent.
     pub intent_digest: IntentDigest,
     /// The sentinel's GREEN.
-    pub green: Signed<SentinelVerdictV1>,
+    pub green: Signed<SentinelVerdict>,
     /// The persons' approvals.
     pub approvals: Vec<SignedApproval>,
     /// The verifiers' confirmations, if persons have approved a change.
-    pub confirmations: Vec<Signed<ChangeConfirmationV1>>,
+    pub confirmations: Vec<Signed<ChangeConfirmation>>,
 }
 
 /// The contents of an `AuthorizePolicy` command. Every signature in it is checked.
@@ -155,16 +154,16 @@ pub struct PolicyAuthorization {
     /// The intent.
     pub intent_digest: IntentDigest,
     /// The sentinel's GREEN.
-    pub green: Signed<SentinelVerdictV1>,
+    pub green: Signed<SentinelVerdict>,
     /// The runners' signed results of the commands that they ran.
-    pub receipts: Vec<Signed<GateReceiptV1>>,
+    pub receipts: Vec<Signed<GateReceipt>>,
 }
 
 /// An approval with a valid signature of the key that it names. `decide` checks later what the
 /// approval claims, and whether this key may claim it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct SignedApproval {
-    record: HumanApprovalV1,
+    record: HumanApproval,
 }
 
 impl SignedApproval {
@@ -173,7 +172,7 @@ impl SignedApproval {
     ///
     /// # Errors
     /// [`Refusal::LimitExceeded`] if a part is too long, else [`Refusal::BadAssertion`].
-    pub fn check(record: HumanApprovalV1) -> Result<SignedApproval, Refusal> {
+    pub fn check(record: HumanApproval) -> Result<SignedApproval, Refusal> {
         let parts = [&record.authenticator_data, &record.client_data_json, &record.signature];
         if parts.iter().any(|p| p.0.len() > ASSERTION_PART_LEN_MAX) {
             return Err(Refusal::LimitExceeded);
@@ -190,12 +189,12 @@ impl SignedApproval {
     }
 
     /// The approval.
-    pub fn record(&self) -> &HumanApprovalV1 {
+    pub fn record(&self) -> &HumanApproval {
         &self.record
     }
 
     /// The assertion in an approval, with `credential_id` as its credential.
-    pub(crate) fn assertion<'a>(record: &'a HumanApprovalV1, credential_id: &'a [u8]) -> webauthn::Assertion<'a> {
+    pub(crate) fn assertion<'a>(record: &'a HumanApproval, credential_id: &'a [u8]) -> webauthn::Assertion<'a> {
         webauthn::Assertion {
             credential_id,
             authenticator_data: &record.authenticator_data.0,
@@ -216,7 +215,7 @@ pub struct SignedDecline {
 }
 
 impl SignedDecline {
-    fn check(record: HumanDeclineV1) -> Result<SignedDecline, Refusal> {
+    fn check(record: HumanDecline) -> Result<SignedDecline, Refusal> {
         Ok(SignedDecline { assertion: SignedApproval::check(record.assertion)?, reason: record.reason })
     }
 }
@@ -225,7 +224,7 @@ impl SignedDecline {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct MissionReading {
     /// The evidence as it was sent.
-    pub record: MissionReadingV1,
+    pub record: ContractEvidence,
     /// The statement in it.
     pub statement: RunnerStatement,
 }
@@ -234,9 +233,9 @@ pub struct MissionReading {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum RunnerStatement {
     /// A gate receipt.
-    Receipt(Box<Signed<GateReceiptV1>>),
+    Receipt(Box<Signed<GateReceipt>>),
     /// A readback: the runner's signed statement of what a file, ref or URL contains.
-    Readback(Box<Signed<ReadbackV1>>),
+    Readback(Box<Signed<Readback>>),
 }
 
 impl RunnerStatement {
@@ -270,13 +269,13 @@ impl RunnerStatement {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct SignedMissionAnswer {
     /// The answer.
-    pub(crate) record: MissionAnswerV1,
+    pub(crate) record: MissionAnswer,
     /// Its assertion.
     pub(crate) assertion: SignedApproval,
 }
 
 impl SignedMissionAnswer {
-    fn check(record: MissionAnswerV1) -> Result<SignedMissionAnswer, Refusal> {
+    fn check(record: MissionAnswer) -> Result<SignedMissionAnswer, Refusal> {
         Ok(SignedMissionAnswer { assertion: SignedApproval::check(record.assertion.clone())?, record })
     }
 
@@ -293,7 +292,7 @@ pub struct RedEntry {
     /// The signed bytes.
     pub signed: SignedBytes,
     /// The decoded outbox entry. `None` if this build cannot decode it, or if its root hash does not match its fields.
-    pub entry: Option<SentinelRedOutboxV1>,
+    pub entry: Option<RedRecord>,
 }
 
 impl Command {
@@ -352,7 +351,7 @@ impl Command {
 
     /// The client's envelope, if a client signed the command. If the command is refused, the audit line
     /// names this client.
-    pub(crate) fn client(&self) -> Option<&Signed<CausalEnvelopeV1>> {
+    pub(crate) fn client(&self) -> Option<&Signed<CommandHeader>> {
         match self {
             Command::FreezeIntent(c) => Some(&c.envelope),
             Command::Withdraw(c) => Some(&c.envelope),
@@ -490,7 +489,7 @@ fn open_human_authorization(raw: command::HumanAuthorization) -> Result<HumanAut
     })
 }
 
-fn open_reading(record: MissionReadingV1) -> Result<MissionReading, Refusal> {
+fn open_reading(record: ContractEvidence) -> Result<MissionReading, Refusal> {
     let statement = match &record.evidence {
         RunnerEvidence::Receipt(it) | RunnerEvidence::Failure(it) => RunnerStatement::Receipt(Box::new(open(it)?)),
         RunnerEvidence::Readback(it) => RunnerStatement::Readback(Box::new(open(it)?)),
@@ -498,14 +497,14 @@ fn open_reading(record: MissionReadingV1) -> Result<MissionReading, Refusal> {
     Ok(MissionReading { record, statement })
 }
 
-fn check_approvals(approvals: Vec<HumanApprovalV1>) -> Result<Vec<SignedApproval>, Refusal> {
+fn check_approvals(approvals: Vec<HumanApproval>) -> Result<Vec<SignedApproval>, Refusal> {
     if approvals.len() > CHALLENGES_PER_INTENT_MAX {
         return Err(Refusal::LimitExceeded);
     }
     approvals.into_iter().map(SignedApproval::check).collect()
 }
 
-fn open_receipts(envelopes: &[Envelope]) -> Result<Vec<Signed<GateReceiptV1>>, Refusal> {
+fn open_receipts(envelopes: &[Envelope]) -> Result<Vec<Signed<GateReceipt>>, Refusal> {
     if envelopes.len() > POLICY_RECEIPTS_MAX {
         return Err(Refusal::LimitExceeded);
     }
@@ -527,7 +526,7 @@ fn open_all<T: Record>(envelopes: &[Envelope]) -> Result<Vec<Signed<T>>, Refusal
 }
 
 fn open_client_command<T: Canonical>(envelope: &Envelope, payload: Bytes) -> Result<ClientCommand<T>, Refusal> {
-    let envelope: Signed<CausalEnvelopeV1> = open(envelope)?;
+    let envelope: Signed<CommandHeader> = open(envelope)?;
     if envelope.record().payload_digest != Digest::of(&payload.0) {
         return Err(Refusal::CandidateMismatch);
     }
@@ -545,9 +544,8 @@ fn open_red_segment(segment: &[Envelope]) -> Result<Vec<RedEntry>, Refusal> {
     segment
         .iter()
         .map(|envelope| {
-            let signed = envelope.open_leniently::<SentinelRedOutboxV1>().map_err(|_| Refusal::BadSignature)?;
-            let entry =
-                SentinelRedOutboxV1::from_canonical(&envelope.body.0).ok().filter(SentinelRedOutboxV1::has_valid_root);
+            let signed = envelope.open_leniently::<RedRecord>().map_err(|_| Refusal::BadSignature)?;
+            let entry = RedRecord::from_canonical(&envelope.body.0).ok().filter(RedRecord::has_valid_root);
             Ok(RedEntry { signed, entry })
         })
         .collect()

@@ -30,9 +30,9 @@ use minicbor::{Decode, Encode};
 use redlatch_types::event::{Accepted, Ground, GroundCause};
 use redlatch_types::limits::APPROVAL_LEVEL;
 use redlatch_types::records::{
-    AuthorityDecisionV1, AutonomyCapabilityV1, ChangedLinesV1, CommitMarkerV1, GateReportV1, GitRef, HumanApprovalV1,
-    OutcomeKind, OwnerChallengeV1, PositiveAuthorityTransactionV1, RedLatchReceiptV1, ResourceRef, RollbackOrderV1,
-    SafetyActionIntentV1, SovereignActionIntentV1, Text,
+    ApprovalChallenge, AuthorityDecision, AutonomyCapability, ChangedLines, CommitMarker, GateReport, GitRef,
+    HumanApproval, Intent, OutcomeKind, PositiveTransaction, RedLatchReceipt, ResourceRef, RollbackOrder,
+    SafetyActionIntent, Text,
 };
 use redlatch_types::{
     Bytes, Canonical, ChallengeId, Digest, EventId, GroundNumber, IntentDigest, LatchNumber, MarkerNumber, Name,
@@ -64,7 +64,7 @@ pub struct Authority {
     pub clock: Clock,
     /// Live intents: actions whose bytes are frozen, so that parties can decide about them.
     #[n(2)]
-    pub intents: BTreeMap<IntentDigest, Intent>,
+    pub intents: BTreeMap<IntentDigest, TrackedIntent>,
     /// Live positive transactions.
     #[n(3)]
     pub transactions: BTreeMap<TransactionId, Transaction>,
@@ -97,7 +97,7 @@ pub struct Authority {
     pub stepped: BTreeSet<IntentDigest>,
     /// Open challenges to persons. Their nonces are reserved.
     #[n(12)]
-    pub challenges: BTreeMap<ChallengeId, OwnerChallengeV1>,
+    pub challenges: BTreeMap<ChallengeId, ApprovalChallenge>,
     /// The state time of the last proof that the stop path works. 0 if there is none.
     #[n(13)]
     pub stop_path_proven_at: u64,
@@ -123,7 +123,7 @@ pub struct Authority {
     /// The last report of each repository's gate. Not encoded if empty.
     #[n(19)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
-    pub gates: BTreeMap<Name, GateReportV1>,
+    pub gates: BTreeMap<Name, GateReport>,
     /// The last receipt of each block, by repository and name. Not encoded if empty.
     #[n(20)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
@@ -195,7 +195,7 @@ pub struct Authority {
 pub struct RecordedAnswer {
     /// The assertion that signs the answer.
     #[n(0)]
-    pub assertion: HumanApprovalV1,
+    pub assertion: HumanApproval,
     /// Why the person declines. `None` if they approve.
     #[n(1)]
     pub decline_reason: Option<Text>,
@@ -216,10 +216,10 @@ pub struct Clock {
 /// An intent: an action whose bytes are frozen, and the step that it has reached.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Intent {
+pub struct TrackedIntent {
     /// The intent.
     #[n(0)]
-    pub intent: SovereignActionIntentV1,
+    pub intent: Intent,
     /// State time of the freeze.
     #[n(1)]
     pub frozen_at: u64,
@@ -233,7 +233,7 @@ pub struct Intent {
     pub deciders: Vec<SubjectId>,
     /// The lines that a landing changes, in case persons refuse it or a stop undoes it. `None` below feature level 11.
     #[n(4)]
-    pub lines: Option<ChangedLinesV1>,
+    pub lines: Option<ChangedLines>,
 }
 
 /// The steps of an intent. Each step needs an entry of its own in the Raft log.
@@ -256,10 +256,10 @@ pub enum IntentStage {
 pub struct Permit {
     /// The decision.
     #[n(0)]
-    pub decision: AuthorityDecisionV1,
+    pub decision: AuthorityDecision,
     /// The capability.
     #[n(1)]
-    pub capability: AutonomyCapabilityV1,
+    pub capability: AutonomyCapability,
     /// When the sentinel's verdict expires.
     #[n(2)]
     pub verdict_expires_at: u64,
@@ -271,7 +271,7 @@ pub struct Permit {
 pub struct Transaction {
     /// The transaction as PREPARE stored it.
     #[n(0)]
-    pub transaction: PositiveAuthorityTransactionV1,
+    pub transaction: PositiveTransaction,
     /// When the sentinel's verdict expires.
     #[n(1)]
     pub verdict_expires_at: u64,
@@ -288,7 +288,7 @@ pub enum TransactionStage {
     Prepared,
     /// Committed, with the commit marker and the state of the effect.
     #[n(2)]
-    Committed(#[n(0)] Box<CommitMarkerV1>, #[n(1)] EffectStage),
+    Committed(#[n(0)] Box<CommitMarker>, #[n(1)] EffectStage),
 }
 
 /// The state of a committed effect.
@@ -324,7 +324,7 @@ pub enum EffectStage {
 pub struct Rollback {
     /// The order.
     #[n(0)]
-    pub order: RollbackOrderV1,
+    pub order: RollbackOrder,
     /// The executor's last answer. `None` before the first one.
     #[n(1)]
     pub answer: Option<OutcomeKind>,
@@ -348,7 +348,7 @@ impl Rollback {
 pub struct Latch {
     /// The latch's receipt. It holds the mandate.
     #[n(0)]
-    pub receipt: RedLatchReceiptV1,
+    pub receipt: RedLatchReceipt,
     /// The latch's state.
     #[n(1)]
     pub state: LatchState,
@@ -377,7 +377,7 @@ pub enum LatchState {
 pub struct Attempt {
     /// The attempt as it was stored, before the actuator signed it.
     #[n(0)]
-    pub intent: SafetyActionIntentV1,
+    pub intent: SafetyActionIntent,
     /// State time at which it was stored.
     #[n(1)]
     pub stored_at: u64,
@@ -505,7 +505,7 @@ impl Authority {
     /// returns all intents.
     ///
     /// [`COMPENSATION_WINDOW_MS`]: redlatch_types::limits::COMPENSATION_WINDOW_MS
-    pub fn unfinished_intents(&self) -> impl Iterator<Item = (&IntentDigest, &Intent)> {
+    pub fn unfinished_intents(&self) -> impl Iterator<Item = (&IntentDigest, &TrackedIntent)> {
         let intents = &self.intents;
         let unfinished = self.intent_index.unfinished(intents);
         // Only one of the two chained iterators yields anything: the index if it is current, and otherwise all intents.
@@ -525,7 +525,7 @@ impl Authority {
     }
 
     /// The prepared transactions, each with its intent.
-    pub fn prepared_transactions(&self) -> impl Iterator<Item = (&TransactionId, &Transaction, &Intent)> {
+    pub fn prepared_transactions(&self) -> impl Iterator<Item = (&TransactionId, &Transaction, &TrackedIntent)> {
         let transactions = &self.transactions;
         self.unfinished_intents().filter_map(move |(_, intent)| {
             let IntentStage::InTransaction(id) = &intent.stage else {
@@ -564,7 +564,7 @@ impl Authority {
     }
 
     /// The recorded approvals of an intent, ascending by person.
-    pub fn approvals_of(&self, intent: IntentDigest) -> impl Iterator<Item = (&SubjectId, &HumanApprovalV1)> {
+    pub fn approvals_of(&self, intent: IntentDigest) -> impl Iterator<Item = (&SubjectId, &HumanApproval)> {
         let answers = self.answers_of(intent);
         let approvals = answers.filter(|(_, answer)| answer.decline_reason.is_none() || Bug::DeclineApproves.planted());
         approvals.map(|(person, answer)| (person, &answer.assertion))

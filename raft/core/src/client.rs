@@ -6,9 +6,7 @@
 
 use redlatch_types::event::{Accepted, Origination};
 use redlatch_types::limits::{COMMAND_EXPIRY_AHEAD_MS_MAX, IDEMPOTENCY_PER_SUBJECT_MAX};
-use redlatch_types::records::{
-    ActorKind, CausalEnvelopeV1, ChallengeRequestV1, ClientIdentityV1, ProposalV1, WithdrawalV1,
-};
+use redlatch_types::records::{ActionProposal, ActorKind, ChallengeRequest, ClientIdentity, CommandHeader, Withdrawal};
 use redlatch_types::{Digest, MissionId, Refusal, SubjectId};
 
 use crate::admit::ClientCommand;
@@ -19,7 +17,7 @@ use crate::planted::Bug;
 /// The result of [`check_client`]: a new command, or the first outcome of a repeat.
 pub(crate) enum ClientCheck<'a> {
     /// A new command of this subject.
-    New(&'a ClientIdentityV1),
+    New(&'a ClientIdentity),
     /// A repeat, with the first outcome.
     Repeat(Accepted),
 }
@@ -41,9 +39,9 @@ pub(crate) trait EnvelopeFields {
     }
 }
 
-impl EnvelopeFields for ProposalV1 {
+impl EnvelopeFields for ActionProposal {
     fn mission(&self) -> Option<&MissionId> {
-        self.mission_id_optional.as_ref()
+        self.mission_id.as_ref()
     }
     fn store_version(&self) -> Option<u64> {
         Some(self.expected_store_version)
@@ -52,20 +50,20 @@ impl EnvelopeFields for ProposalV1 {
         self.payload.candidate_digest()
     }
     fn delegation(&self) -> Option<Digest> {
-        self.delegation_grant_digest_optional
+        self.delegation_grant_digest
     }
     fn block(&self) -> Option<Digest> {
         self.block_id()
     }
 }
 
-impl EnvelopeFields for WithdrawalV1 {
+impl EnvelopeFields for Withdrawal {
     fn target(&self) -> Digest {
         self.intent_digest.0
     }
 }
 
-impl EnvelopeFields for ChallengeRequestV1 {
+impl EnvelopeFields for ChallengeRequest {
     fn target(&self) -> Digest {
         self.intent_digest.0
     }
@@ -75,25 +73,25 @@ impl EnvelopeFields for ChallengeRequestV1 {
 /// journal cannot compare, so that no signed field is ignored.
 fn check_envelope_fields(
     governance: &Governance,
-    envelope: &CausalEnvelopeV1,
+    envelope: &CommandHeader,
     payload: &impl EnvelopeFields,
 ) -> Result<(), Refusal> {
-    let incomparable = envelope.capability_id_optional.is_some()
-        || envelope.mission_head_id_optional.is_some()
-        || (envelope.block_id_optional.is_some() && governance.constitution.blocks.is_empty())
-        || envelope.receipt_id_optional.is_some()
-        || envelope.presence_id_optional.is_some();
+    let incomparable = envelope.capability_id.is_some()
+        || envelope.mission_head_id.is_some()
+        || (envelope.block_id.is_some() && governance.constitution.blocks.is_empty())
+        || envelope.receipt_id.is_some()
+        || envelope.presence_id.is_some();
     if incomparable {
         return Err(Refusal::NotSupported);
     }
     fn agrees<T: PartialEq>(named: Option<T>, payload: Option<T>) -> bool {
         named.is_none() || named == payload
     }
-    let agree = agrees(envelope.mission_id_optional.as_ref(), payload.mission())
-        && agrees(envelope.store_version_optional, payload.store_version())
-        && envelope.target_digest_optional.is_none_or(|named| named == payload.target())
-        && agrees(envelope.block_id_optional, payload.block())
-        && agrees(envelope.delegation_id_optional, payload.delegation());
+    let agree = agrees(envelope.mission_id.as_ref(), payload.mission())
+        && agrees(envelope.store_version, payload.store_version())
+        && envelope.target_digest.is_none_or(|named| named == payload.target())
+        && agrees(envelope.block_id, payload.block())
+        && agrees(envelope.delegation_id, payload.delegation());
     ensure(agree, Refusal::CandidateMismatch)
 }
 

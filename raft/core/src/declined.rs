@@ -19,8 +19,8 @@ use std::collections::BTreeSet;
 use redlatch_types::event::Origination;
 use redlatch_types::limits::{SCOPE_LEVEL, STOP_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{
-    AuthorityVariant, ChangedLinesV1, ContentsV1, DeclineRelation, DeclinerV1, EarlierDeclineV1, GitRef, LandPayload,
-    OutcomeKind, ProposalV1, RollbackOrderV1, SovereignActionIntentV1,
+    ActionProposal, AuthorityVariant, ChangedLines, DeclineRelation, EarlierDecline, GitRef, Intent, LandPayload,
+    LandingContents, LandingDecline, OutcomeKind, RollbackOrder,
 };
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, MissionId, Refusal, SubjectId};
 
@@ -38,13 +38,13 @@ const SENTINEL_NAME: &str = "sentinel";
 fn earlier_decline(
     state: &Authority,
     land: &LandPayload,
-    contents: Option<&ContentsV1>,
+    contents: Option<&LandingContents>,
     mission: Option<&MissionId>,
-) -> Option<EarlierDeclineV1> {
+) -> Option<EarlierDecline> {
     let of_step = || {
         let decliner = state.mission(mission?.number()?)?.decline_at_step()?;
         (!Bug::DeclinedStepLands.planted())
-            .then(|| EarlierDeclineV1 { relation: DeclineRelation::Step, decliner_optional: Some(decliner.clone()) })
+            .then(|| EarlierDecline { relation: DeclineRelation::Step, decliner: Some(decliner.clone()) })
     };
     let of_work = || {
         if state.feature_level() >= TEAM_LEVEL {
@@ -63,36 +63,42 @@ fn earlier_decline(
 
 /// Returns the warning about the failed rollback that this landing would close. That is the rollback whose work the
 /// landing reverts, or else the oldest failed rollback on its branch. `None` if the branch has no failed rollback.
-fn failed_rollback(state: &Authority, land: &LandPayload, contents: Option<&ContentsV1>) -> Option<EarlierDeclineV1> {
+fn failed_rollback(
+    state: &Authority,
+    land: &LandPayload,
+    contents: Option<&LandingContents>,
+) -> Option<EarlierDecline> {
     let mut open = state.not_undone.iter().filter(|(branch, _)| *branch == land.resource).map(|(_, intent)| intent);
     let first = open.clone().next()?;
-    let reverted =
-        contents.and_then(ContentsV1::lines).map(|it| state.declined.taken_back_by(it.clone())).unwrap_or_default();
+    let reverted = contents
+        .and_then(LandingContents::lines)
+        .map(|it| state.declined.taken_back_by(it.clone()))
+        .unwrap_or_default();
     let intent = open.find(|it| reverted.contains(it)).unwrap_or(first);
-    let decliner = DeclinerV1 { person: SENTINEL_NAME.parse().ok()?, intent_digest: *intent };
-    Some(EarlierDeclineV1 { relation: DeclineRelation::NotUndone, decliner_optional: Some(decliner) })
+    let decliner = LandingDecline { person: SENTINEL_NAME.parse().ok()?, intent_digest: *intent };
+    Some(EarlierDecline { relation: DeclineRelation::NotUndone, decliner: Some(decliner) })
 }
 
 /// Checks the form of a proposal's contents. Returns the warning because of which persons must decide the proposal, if
 /// there is one.
-pub(crate) fn check_proposal(state: &Authority, proposal: &ProposalV1) -> Result<Option<EarlierDeclineV1>, Refusal> {
-    let contents = proposal.contents_optional.as_deref();
+pub(crate) fn check_proposal(state: &Authority, proposal: &ActionProposal) -> Result<Option<EarlierDecline>, Refusal> {
+    let contents = proposal.contents.as_deref();
     let Some(land) = proposal.payload.land() else {
         return ensure(contents.is_none(), Refusal::NotSupported).map(|()| None);
     };
     if let Some(contents) = contents {
         check_contents(state, contents, &land.new)?;
     }
-    Ok(earlier_decline(state, land, contents, proposal.mission_id_optional.as_ref()))
+    Ok(earlier_decline(state, land, contents, proposal.mission_id.as_ref()))
 }
 
 /// Checks that the contents of `commit` list few enough ancestors, and that all ids have the length of `commit`.
-pub(crate) fn check_contents(state: &Authority, contents: &ContentsV1, commit: &Bytes) -> Result<(), Refusal> {
-    let listed = contents.listing_optional.iter();
+pub(crate) fn check_contents(state: &Authority, contents: &LandingContents, commit: &Bytes) -> Result<(), Refusal> {
+    let listed = contents.listing.iter();
     let ancestors = Vec::from_iter(listed.flat_map(|it| it.elements_checked_as_ids(state.feature_level())));
     // Each ancestor has two ids: its commit and its tree.
-    ensure(ancestors.len() <= 2 * ContentsV1::ANCESTORS_MAX, Refusal::LimitExceeded)?;
-    let mut ids = ancestors.iter().chain([&contents.tree]).chain(&contents.rebased_from_optional);
+    ensure(ancestors.len() <= 2 * LandingContents::ANCESTORS_MAX, Refusal::LimitExceeded)?;
+    let mut ids = ancestors.iter().chain([&contents.tree]).chain(&contents.rebased_from);
     ensure(ids.all(|it| it.0.len() == commit.0.len()), Refusal::UnlandableCandidate)
 }
 
@@ -100,24 +106,24 @@ pub(crate) fn check_contents(state: &Authority, contents: &ContentsV1, commit: &
 /// decline it, or if its repository already has refused work to compare them with. Otherwise this returns `None`.
 pub(crate) fn contents_of_intent(
     state: &Authority,
-    proposal: &ProposalV1,
+    proposal: &ActionProposal,
     variant: AuthorityVariant,
-) -> Option<Box<ContentsV1>> {
+) -> Option<Box<LandingContents>> {
     let repository = &proposal.payload.land()?.resource.repository;
     let matters = variant == AuthorityVariant::Human || state.declined.repositories.contains(repository);
-    proposal.contents_optional.clone().filter(|_| matters)
+    proposal.contents.clone().filter(|_| matters)
 }
 
 /// Refuses the next step of a landing that would get a new warning now, because work was refused after its freeze. This
 /// applies to a landing that persons do not decide, and to a landing that uses the approvals of an earlier review.
-pub(crate) fn check_intent(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
+pub(crate) fn check_intent(state: &Authority, intent: &Intent) -> Result<(), Refusal> {
     let is_without_persons = intent.required_authority_variant != AuthorityVariant::Human;
-    let contents = intent.contents_optional.as_deref();
-    let mission = intent.mission_id_optional.as_ref();
+    let contents = intent.contents.as_deref();
+    let mission = intent.mission_id.as_ref();
     let land = intent.payload.land().filter(|_| is_without_persons || intent.approved_review().is_some());
     let earlier = land.and_then(|it| earlier_decline(state, it, contents, mission));
     require(
-        earlier.is_none_or(|it| intent.declined_optional.as_deref() == Some(&it)),
+        earlier.is_none_or(|it| intent.declined.as_deref() == Some(&it)),
         Refusal::WrongVariant,
         Bug::DeclineComesTooLate,
     )
@@ -131,12 +137,12 @@ pub(crate) fn remember(state: &mut Authority, digest: IntentDigest, person: &Sub
     let live = state.intents.get(&digest)?;
     let intent = &live.intent;
     let land = intent.payload.land()?;
-    let decliner = DeclinerV1 { person: person.clone(), intent_digest: digest };
-    let contents = intent.contents_optional.iter();
-    let listed = contents.flat_map(|it| [&it.tree].into_iter().chain(&it.rebased_from_optional));
+    let decliner = LandingDecline { person: person.clone(), intent_digest: digest };
+    let contents = intent.contents.iter();
+    let listed = contents.flat_map(|it| [&it.tree].into_iter().chain(&it.rebased_from));
     // Remember the requested head too. The candidate of a pull request is a merge commit that changes with the base.
-    let requested = intent.pull_request_optional.iter().map(|it| &it.head);
-    let requested = requested.chain(intent.request_optional.iter().map(|it| &it.head));
+    let requested = intent.pull_request.iter().map(|it| &it.head);
+    let requested = requested.chain(intent.request.iter().map(|it| &it.head));
     let refused = DeclinedLanding {
         repository: land.resource.repository.clone(),
         objects: [&land.new].into_iter().chain(listed).chain(requested).cloned().collect(),
@@ -145,7 +151,7 @@ pub(crate) fn remember(state: &mut Authority, digest: IntentDigest, person: &Sub
         lines: live.lines.clone(),
         common_files: BTreeSet::new(),
     };
-    let mission = intent.mission_id_optional.as_ref().and_then(MissionId::number);
+    let mission = intent.mission_id.as_ref().and_then(MissionId::number);
     insert(state, &land.resource.clone(), refused);
     state.missions.as_mut()?.live.get_mut(&mission?)?.decline_step(decliner);
     Some(())
@@ -161,17 +167,13 @@ fn insert(state: &mut Authority, target: &GitRef, refused: DeclinedLanding) {
 }
 
 /// The lines that a new intent changes, as its gate or its proposer has listed them.
-pub(crate) fn lines_of_intent(
-    state: &Authority,
-    intent: &SovereignActionIntentV1,
-    origin: &Origination,
-) -> Option<ChangedLinesV1> {
+pub(crate) fn lines_of_intent(state: &Authority, intent: &Intent, origin: &Origination) -> Option<ChangedLines> {
     if state.feature_level() < TEAM_LEVEL || intent.payload.land().is_none() {
         return None;
     }
-    match &intent.request_optional {
+    match &intent.request {
         Some(it) => state.request(&it.request_id)?.contents()?.lines().cloned(),
-        None => ProposalV1::from_canonical(&origin.payload.0).ok()?.contents_optional?.lines().cloned(),
+        None => ActionProposal::from_canonical(&origin.payload.0).ok()?.contents?.lines().cloned(),
     }
 }
 
@@ -186,9 +188,9 @@ pub(crate) fn remember_removal(state: &mut Authority, id: Digest, person: &Subje
     let refused = DeclinedLanding {
         repository: entry.request.land.resource.repository.clone(),
         objects: [entry.request.land.new.clone()].into_iter().chain(built).collect(),
-        decliner: DeclinerV1 { person: person.clone(), intent_digest: IntentDigest(id) },
+        decliner: LandingDecline { person: person.clone(), intent_digest: IntentDigest(id) },
         cause: Some(DeclineRelation::Removed),
-        lines: listed_contents.and_then(ContentsV1::lines).cloned(),
+        lines: listed_contents.and_then(LandingContents::lines).cloned(),
         common_files: BTreeSet::new(),
     };
     insert(state, &entry.request.land.resource.clone(), refused);
@@ -202,11 +204,11 @@ pub(crate) fn remember_rollback(state: &mut Authority, digest: IntentDigest) -> 
     }
     let live = state.intents.get(&digest)?;
     let land = live.intent.payload.land()?;
-    let requested = live.intent.request_optional.iter().map(|it| &it.head).filter(|it| **it != land.new);
+    let requested = live.intent.request.iter().map(|it| &it.head).filter(|it| **it != land.new);
     let refused = DeclinedLanding {
         repository: land.resource.repository.clone(),
         objects: [&land.new].into_iter().chain(requested).cloned().collect(),
-        decliner: DeclinerV1 { person: SENTINEL_NAME.parse().ok()?, intent_digest: digest },
+        decliner: LandingDecline { person: SENTINEL_NAME.parse().ok()?, intent_digest: digest },
         cause: Some(DeclineRelation::Undone),
         lines: live.lines.clone(),
         common_files: BTreeSet::new(),
@@ -217,7 +219,7 @@ pub(crate) fn remember_rollback(state: &mut Authority, digest: IntentDigest) -> 
 
 /// Records whether the rollback of a landing has failed. Skips tags, because a tag gets no later landing that could
 /// close its failed rollback.
-pub(crate) fn rollback_answered(state: &mut Authority, order: &RollbackOrderV1, outcome: OutcomeKind) -> Option<()> {
+pub(crate) fn rollback_answered(state: &mut Authority, order: &RollbackOrder, outcome: OutcomeKind) -> Option<()> {
     let branch = order.resource.git_ref().filter(|it| !it.is_tag() && state.feature_level() >= TEAM_LEVEL)?;
     state.not_undone.retain(|(_, it)| *it != order.intent_digest);
     if outcome != OutcomeKind::Done && !Bug::FailedRollbackIsForgotten.planted() {
@@ -233,10 +235,10 @@ pub(crate) fn landed(state: &mut Authority, digest: &IntentDigest) -> Option<()>
     let is_lenient = state.feature_level() >= STOP_LEVEL;
     let live = state.intents.get(digest)?;
     let intent = &live.intent;
-    let warning = intent.declined_optional.as_ref()?;
+    let warning = intent.declined.as_ref()?;
     // Outside the queue the proposer lists the lines, and no party checks them if persons decide.
-    let read_by_gate = live.lines.as_ref().filter(|_| is_lenient && intent.request_optional.is_some());
-    if let Some((decliner, lines)) = warning.decliner_optional.as_ref().zip(read_by_gate) {
+    let read_by_gate = live.lines.as_ref().filter(|_| is_lenient && intent.request.is_some());
+    if let Some((decliner, lines)) = warning.decliner.as_ref().zip(read_by_gate) {
         state.declined.approved_despite(decliner, lines);
     }
     if warning.relation == DeclineRelation::Forgotten {

@@ -12,9 +12,9 @@ use std::collections::BTreeSet;
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::limits::{APPROVAL_LEVEL, APPROVALS_PER_INTENT_MAX, LATEST_LEVEL};
 use redlatch_types::records::{
-    ActionClass, ActorKind, AttestationClass, AutonomyGrantV1, CheckV1, ClientIdentityV1, GenesisV1, HumanKeyV1, Mode,
-    ORGANISM_REALM, OrganismKind, PinnedParty, PolicyClauseV1, ProtectionV1, RelyingPartyV1, ResourceScope, RiskClass,
-    RosterNode, RosterV1, RosterVerifier, Text, Tier,
+    ActionClass, ActorKind, AttestationClass, AutonomyGrant, CheckRule, ClientIdentity, EnrolledKey, Genesis, Mode,
+    ORGANISM_REALM, OrganismKind, PasskeySite, PinnedParty, PolicyClause, RefProtection, ResourceScope, RiskClass,
+    Roster, RosterNode, RosterVerifier, Text, Tier,
 };
 use redlatch_types::{AutonomyEpoch, ConstitutionEpoch, Digest, Name, PublicKey, RosterEpoch, SubjectId};
 
@@ -44,7 +44,7 @@ pub struct Parties {
     /// Repository that the grants cover, with all refs below `refs/heads/`.
     pub repository: Name,
     /// Passkeys of the persons among the subjects. If the list is empty, no person can decide.
-    pub human_keys: Vec<HumanKeyV1>,
+    pub human_keys: Vec<EnrolledKey>,
 }
 
 /// An enrolled subject of a development organism.
@@ -70,17 +70,17 @@ pub const GRANT_BUDGET: u64 = 1_000_000;
 pub const GRANT_TTL_MS: u64 = 365 * 24 * redlatch_types::limits::HOUR_MS;
 
 /// Builds the genesis. Every agent gets one grant: A3, `land`, the repository's branches.
-pub fn genesis(parties: Parties) -> GenesisV1 {
+pub fn genesis(parties: Parties) -> Genesis {
     genesis_at(parties, LATEST_LEVEL)
 }
 
 /// Like [`genesis`], for an organism whose landings must pass these checks, and in which these refs are protected.
-pub fn genesis_with(parties: Parties, checks: Vec<CheckV1>, protections: Vec<ProtectionV1>) -> GenesisV1 {
+pub fn genesis_with(parties: Parties, checks: Vec<CheckRule>, protections: Vec<RefProtection>) -> Genesis {
     founding::genesis(Terms { checks, protections, ..terms(parties, LATEST_LEVEL) })
 }
 
 /// Builds the genesis of an organism that starts at this feature level.
-pub fn genesis_at(parties: Parties, feature_level: u64) -> GenesisV1 {
+pub fn genesis_at(parties: Parties, feature_level: u64) -> Genesis {
     founding::genesis(terms(parties, feature_level))
 }
 
@@ -90,7 +90,7 @@ pub const BENCH_REFS: &str = "refs/bench/";
 /// Builds the genesis of an organism for benchmarks. In addition to [`genesis`], a policy decides every landing below
 /// [`BENCH_REFS`]. Such an intent starts no ballot. It waits for a runner's receipt for the command named `bench`, so a
 /// benchmark can measure the journal without the verifiers.
-pub fn genesis_for_benchmarks(parties: Parties) -> GenesisV1 {
+pub fn genesis_for_benchmarks(parties: Parties) -> Genesis {
     let bench_refs = ResourceScope { repository: parties.repository.clone(), ref_prefix: text(BENCH_REFS) };
     let mut terms = terms(parties, LATEST_LEVEL);
     for grant in &mut terms.grants {
@@ -98,7 +98,7 @@ pub fn genesis_for_benchmarks(parties: Parties) -> GenesisV1 {
     }
     let runners = terms.subjects.iter();
     let runners = runners.filter(|it| it.actor_kind == ActorKind::Runner);
-    terms.policy_clauses.push(PolicyClauseV1 {
+    terms.policy_clauses.push(PolicyClause {
         clause_id: name("bench"),
         action_classes: vec![ActionClass::Land],
         risk_domains: vec![RiskClass::Low],
@@ -121,7 +121,7 @@ fn terms(parties: Parties, feature_level: u64) -> Terms {
         created_at: parties.created_at,
         nonce: parties.nonce,
         root: parties.root,
-        roster: RosterV1 {
+        roster: Roster {
             roster_epoch: RosterEpoch(1),
             nodes: parties.nodes,
             verifiers: parties.verifiers,
@@ -152,7 +152,7 @@ fn terms(parties: Parties, feature_level: u64) -> Terms {
 
 /// The default number of persons who must approve a decision: two fewer than the persons who have a key, but at
 /// least one. The reason for two is that one person proposes and cannot approve, and another person may be away.
-pub fn approvals_required(human_keys: &[HumanKeyV1]) -> u64 {
+pub fn approvals_required(human_keys: &[EnrolledKey]) -> u64 {
     let persons: BTreeSet<&SubjectId> = human_keys.iter().map(|key| &key.subject_id).collect();
     let required = persons.len().saturating_sub(2);
     required.clamp(1, APPROVALS_PER_INTENT_MAX) as u64
@@ -168,16 +168,16 @@ fn text(text: &str) -> Text {
 
 /// Returns the constitution's list of further relying parties, with one entry for browsers. The list is empty below
 /// [`APPROVAL_LEVEL`], whose builds know only the relying party in `webauthn_rp_id`.
-fn relying_parties(feature_level: u64) -> Vec<RelyingPartyV1> {
-    let browser = RelyingPartyV1 { rp_id: text(WEBAUTHN_RP_ID), origins: vec![text(BROWSER_ORIGIN)] };
+fn relying_parties(feature_level: u64) -> Vec<PasskeySite> {
+    let browser = PasskeySite { rp_id: text(WEBAUTHN_RP_ID), origins: vec![text(BROWSER_ORIGIN)] };
     match feature_level {
         APPROVAL_LEVEL.. => vec![browser],
         _ => Vec::new(),
     }
 }
 
-fn identity(parties: &Parties, subject: &Subject) -> ClientIdentityV1 {
-    ClientIdentityV1 {
+fn identity(parties: &Parties, subject: &Subject) -> ClientIdentity {
+    ClientIdentity {
         subject_id: subject.subject_id.clone(),
         actor_kind: subject.actor_kind,
         public_key: subject.public_key,
@@ -186,9 +186,9 @@ fn identity(parties: &Parties, subject: &Subject) -> ClientIdentityV1 {
         scopes: scopes(parties, subject.actor_kind),
         issuer: SubjectId(name("root")),
         created_at: parties.created_at,
-        revoked_at_optional: None,
-        person_optional: None,
-        admission_optional: None,
+        revoked_at: None,
+        person: None,
+        admission: None,
     }
 }
 
@@ -201,8 +201,8 @@ fn scopes(parties: &Parties, kind: ActorKind) -> Vec<Name> {
     scopes
 }
 
-fn grant(parties: &Parties, subject: &Subject) -> AutonomyGrantV1 {
-    AutonomyGrantV1 {
+fn grant(parties: &Parties, subject: &Subject) -> AutonomyGrant {
+    AutonomyGrant {
         subject_id: subject.subject_id.clone(),
         role_id: name("developer"),
         mode: Mode::PolicyAutonomous,
@@ -220,8 +220,8 @@ fn grant(parties: &Parties, subject: &Subject) -> AutonomyGrantV1 {
         constitution_epoch: ConstitutionEpoch(1),
         autonomy_epoch: AutonomyEpoch(2),
         delegate_subject_ids: Vec::new(),
-        daily_budget_optional: None,
-        restorable_tier_optional: None,
+        daily_budget: None,
+        restorable_tier: None,
     }
 }
 
@@ -231,7 +231,7 @@ mod tests {
     use super::*;
 
     /// Two keys for each of `persons` persons.
-    fn keys(persons: u8) -> Vec<HumanKeyV1> {
+    fn keys(persons: u8) -> Vec<EnrolledKey> {
         let key = |n: u8| {
             let person = SubjectId(name(&format!("person{}", n / 2)));
             let authenticator = SoftAuthenticator::ed_dsa([n; 32], vec![n], 0);

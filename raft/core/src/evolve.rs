@@ -15,9 +15,9 @@ use redlatch_types::limits::{
     COMPENSATION_WINDOW_MS, DAY_MS, MISSION_LEVEL, REPLACEMENT_LEVEL, SCOPE_LEVEL, TEAM_LEVEL,
 };
 use redlatch_types::records::{
-    Allowance, AutonomyEpochV1, AutonomyGrantV1, BootClaimV1, ClientIdentityV1, CommitMarkerV1, ConstitutionV1,
-    GenesisV1, HumanApprovalV1, HumanDeclineV1, HumanKeyV1, Mode, OutcomeKind, OwnerChallengeV1, PartyRole, RecoveryV1,
-    RepositoryV1, RootActV1, RosterV1, SafetyState, SovereignActionIntentV1, Text,
+    AddedRepository, Allowance, ApprovalChallenge, AutonomyGrant, BootClaim, ClientIdentity, CommitMarker,
+    Constitution, EnrolledKey, EpochRecord, Genesis, HumanApproval, HumanDecline, Intent, JournalRecovery, Mode,
+    OutcomeKind, PartyRole, RootAct, Roster, SafetyState, Text,
 };
 use redlatch_types::{
     AutonomyEpoch, Bytes, ChallengeId, Digest, Envelope, GrantId, HumanKeyId, IntentDigest, KeyEpoch, LatchNumber,
@@ -26,8 +26,8 @@ use redlatch_types::{
 
 use crate::authority::canary::Canary;
 use crate::authority::{
-    Authority, Boot, Clock, EffectStage, Governance, Grant, HumanKey, Intent, IntentStage, Latch, LatchState,
-    OutboxWatermark, Permit, QuorumKey, RecordedAnswer, Resource, Transaction, TransactionStage, intent_index,
+    Authority, Boot, Clock, EffectStage, Governance, Grant, HumanKey, IntentStage, Latch, LatchState, OutboxWatermark,
+    Permit, QuorumKey, RecordedAnswer, Resource, TrackedIntent, Transaction, TransactionStage, intent_index,
 };
 use crate::planted::Bug;
 use crate::updates::{end_intent, raise_counter, release, release_challenges, store_first_outcome};
@@ -117,18 +117,13 @@ fn ticked(state: &mut Authority, tick: TickNumber, state_time: u64) {
     drop_expired_records(state);
 }
 
-fn frozen(
-    state: &mut Authority,
-    digest: &IntentDigest,
-    intent: &SovereignActionIntentV1,
-    origin: Option<&Origination>,
-) {
+fn frozen(state: &mut Authority, digest: &IntentDigest, intent: &Intent, origin: Option<&Origination>) {
     if let Some(origin) = origin {
         store_first_outcome(state, origin, Accepted::Frozen(*digest));
     }
     // The freeze is a step of its own. No decision may be in the same entry.
     state.stepped.insert(*digest);
-    let live = Intent {
+    let live = TrackedIntent {
         intent: intent.clone(),
         frozen_at: state.clock.state_time,
         stage: IntentStage::Frozen,
@@ -149,12 +144,12 @@ fn withdrawn(state: &mut Authority, digest: &IntentDigest, origin: &Origination)
     }
 }
 
-fn challenge_issued(state: &mut Authority, id: ChallengeId, challenge: &OwnerChallengeV1, origin: &Origination) {
+fn challenge_issued(state: &mut Authority, id: ChallengeId, challenge: &ApprovalChallenge, origin: &Origination) {
     store_first_outcome(state, origin, Accepted::ChallengeIssued(id));
     state.challenges.insert(id, challenge.clone());
 }
 
-fn decline_recorded(state: &mut Authority, intent: IntentDigest, person: &SubjectId, decline: &HumanDeclineV1) {
+fn decline_recorded(state: &mut Authority, intent: IntentDigest, person: &SubjectId, decline: &HumanDecline) {
     declined::remember(state, intent, person);
     let reason = Some(decline.reason.clone());
     answer_recorded(state, intent, person, &decline.assertion, reason);
@@ -196,7 +191,7 @@ fn deciders(state: &Authority, basis: &Basis) -> Vec<SubjectId> {
 }
 
 /// Stores the marker, and charges the action to its grant: to the budget, the canary and the daily budget.
-fn committed(state: &mut Authority, marker: &CommitMarkerV1) {
+fn committed(state: &mut Authority, marker: &CommitMarker) {
     state.issued.marker = marker.marker;
     state.stepped.insert(marker.intent_digest);
     let Some(transaction) = state.transactions.get_mut(&marker.transaction_id) else {
@@ -209,12 +204,12 @@ fn committed(state: &mut Authority, marker: &CommitMarkerV1) {
         && let Some(grant) = grant.and_then(|id| governance.grants.get_mut(&id))
     {
         grant.committed += 1;
-        if let Some(canary) = &mut grant.canary_optional {
+        if let Some(canary) = &mut grant.canary {
             canary.spend(marker.committed_at);
         }
-        if grant.grant.daily_budget_optional.is_some() {
+        if grant.grant.daily_budget.is_some() {
             let now = marker.committed_at;
-            grant.today_optional = Some((now / DAY_MS, grant.committed_today(now) + 1));
+            grant.today = Some((now / DAY_MS, grant.committed_today(now) + 1));
         }
     }
     intent_index::update(state, &marker.intent_digest);
@@ -256,7 +251,7 @@ fn govern(state: &mut Authority, change: impl FnOnce(&mut Governance)) {
     }
 }
 
-fn constitution_amended(state: &mut Authority, next: &ConstitutionV1) {
+fn constitution_amended(state: &mut Authority, next: &Constitution) {
     checks::amended(state, next);
     heads::forget_free(state);
 }
@@ -288,20 +283,20 @@ fn key_voided(state: &mut Authority) {
     govern(state, |it| it.quorum_key = None);
 }
 
-fn roster_changed(state: &mut Authority, roster: &RosterV1) {
+fn roster_changed(state: &mut Authority, roster: &Roster) {
     govern(state, |it| it.roster = roster.clone());
 }
 
-fn subject_changed(governance: &mut Governance, subject: &ClientIdentityV1) {
+fn subject_changed(governance: &mut Governance, subject: &ClientIdentity) {
     let id = subject.subject_id.clone();
     governance.subjects.insert(id, subject.clone());
 }
 
-fn repository_added(governance: &mut Governance, added: &RepositoryV1) {
+fn repository_added(governance: &mut Governance, added: &AddedRepository) {
     governance.repositories.insert(added.name.clone(), added.url.clone());
 }
 
-fn human_key_changed(governance: &mut Governance, key: &HumanKeyV1) {
+fn human_key_changed(governance: &mut Governance, key: &EnrolledKey) {
     // A key that is already enrolled keeps its signature counter.
     let previous = governance.human_keys.get(&key.id());
     let stored = HumanKey { key: key.clone(), counter: previous.map_or(key.counter, |stored| stored.counter) };
@@ -309,18 +304,18 @@ fn human_key_changed(governance: &mut Governance, key: &HumanKeyV1) {
 }
 
 /// Puts a grant into force. It takes over the spent budget of the grant that it replaces.
-fn grant_given(governance: &mut Governance, replaced: Option<GrantId>, grant: &AutonomyGrantV1) {
+fn grant_given(governance: &mut Governance, replaced: Option<GrantId>, grant: &AutonomyGrant) {
     let replaced = replaced.and_then(|old| governance.grants.remove(&old));
     let stored = Grant {
         grant: grant.clone(),
         committed: replaced.as_ref().map_or(0, |stored| stored.committed),
-        canary_optional: Canary::of(governance, replaced.as_ref(), grant),
-        today_optional: replaced.and_then(|stored| stored.today_optional),
+        canary: Canary::of(governance, replaced.as_ref(), grant),
+        today: replaced.and_then(|stored| stored.today),
     };
     governance.grants.insert(grant.id(), stored);
 }
 
-fn boot_counted(state: &mut Authority, claim: &BootClaimV1, key: PublicKey) {
+fn boot_counted(state: &mut Authority, claim: &BootClaim, key: PublicKey) {
     if let Some(governance) = &state.governance {
         // Forget the boots of verifiers that have left the roster. That is safe, because ballots end with their roster.
         // So a verifier that returns to its seat later cannot have forgotten a vote that still counts.
@@ -331,7 +326,7 @@ fn boot_counted(state: &mut Authority, claim: &BootClaimV1, key: PublicKey) {
     state.boots.insert(key, boot);
 }
 
-fn genesis_accepted(state: &mut Authority, genesis: &GenesisV1) {
+fn genesis_accepted(state: &mut Authority, genesis: &Genesis) {
     let last = genesis.activations.last();
     state.clock.state_time = genesis.created_at;
     state.governance = Some(Governance {
@@ -342,7 +337,7 @@ fn genesis_accepted(state: &mut Authority, genesis: &GenesisV1) {
         kernel: genesis.kernel.clone(),
         constitution: genesis.constitution.clone(),
         roster: genesis.roster.clone(),
-        epoch: AutonomyEpochV1 {
+        epoch: EpochRecord {
             autonomy_epoch: last.map(|r| r.activated_autonomy_epoch).unwrap_or_default(),
             active_mode: last.map_or(Mode::HumanGated, |r| r.activated_mode),
             activation_receipt_id: last.map_or(Digest::ZERO, |r| r.id()),
@@ -358,7 +353,7 @@ fn genesis_accepted(state: &mut Authority, genesis: &GenesisV1) {
             .grants
             .iter()
             .map(|g| {
-                let stored = Grant { grant: g.clone(), committed: 0, today_optional: None, canary_optional: None };
+                let stored = Grant { grant: g.clone(), committed: 0, today: None, canary: None };
                 (g.id(), stored)
             })
             .collect(),
@@ -373,14 +368,14 @@ fn genesis_accepted(state: &mut Authority, genesis: &GenesisV1) {
     });
 }
 
-fn enrolled(key: &HumanKeyV1) -> (HumanKeyId, HumanKey) {
+fn enrolled(key: &EnrolledKey) -> (HumanKeyId, HumanKey) {
     let stored = HumanKey { key: key.clone(), counter: key.counter };
     (key.id(), stored)
 }
 
 /// Puts new pins, new parties and a new organism epoch into force. Everything issued earlier is
 /// void, and everything is frozen until persons reset it.
-fn root_acted(state: &mut Authority, act: &RootActV1, ground: &Ground) {
+fn root_acted(state: &mut Authority, act: &RootAct, ground: &Ground) {
     state.issued.ground = ground.number;
     state.grounds.insert(ground.number, ground.clone());
     let Some(governance) = &mut state.governance else {
@@ -415,13 +410,13 @@ fn root_acted(state: &mut Authority, act: &RootActV1, ground: &Ground) {
     governance.epoch.constitution_digest = governance.constitution.digest();
     governance.epoch.effective_at = state.clock.state_time;
     governance.epoch.safety_state = SafetyState::Stopped;
-    if let Some(recovery) = &act.recovery_optional {
+    if let Some(recovery) = &act.recovery {
         history_begun(state, recovery);
     }
 }
 
 /// Begins a new history after a recovery. All counters continue after the recovery's `last_number`.
-fn history_begun(state: &mut Authority, recovery: &RecoveryV1) {
+fn history_begun(state: &mut Authority, recovery: &JournalRecovery) {
     let last = recovery.last_number;
     state.clock.tick = TickNumber(last);
     state.issued.marker = MarkerNumber(last);
@@ -460,7 +455,7 @@ fn history_begun(state: &mut Authority, recovery: &RecoveryV1) {
 }
 
 /// Puts the added builds and policies into force. Everything issued earlier stays valid.
-fn pins_added(state: &mut Authority, act: &RootActV1) {
+fn pins_added(state: &mut Authority, act: &RootAct) {
     if let Some(governance) = &mut state.governance {
         governance.roster = act.roster.clone();
         governance.root_acts = act.number;
@@ -473,7 +468,7 @@ fn answer_recorded(
     state: &mut Authority,
     intent: IntentDigest,
     person: &SubjectId,
-    assertion: &HumanApprovalV1,
+    assertion: &HumanApproval,
     decline_reason: Option<Text>,
 ) {
     queue::answered(state, intent);
@@ -486,7 +481,7 @@ fn answer_recorded(
 
 /// Uses up the approvals: removes the intent's challenges with their nonces, and moves the keys'
 /// counters.
-fn use_up_approvals(state: &mut Authority, intent: &IntentDigest, approvals: &[HumanApprovalV1]) {
+fn use_up_approvals(state: &mut Authority, intent: &IntentDigest, approvals: &[HumanApproval]) {
     release_challenges(state, intent);
     // The counters of recorded approvals moved when the approvals arrived.
     if state.records_approvals() {
@@ -519,7 +514,7 @@ fn change_activated(state: &mut Authority, id: &TransactionId) {
 fn transaction_prepared(
     state: &mut Authority,
     id: &TransactionId,
-    transaction: &redlatch_types::records::PositiveAuthorityTransactionV1,
+    transaction: &redlatch_types::records::PositiveTransaction,
 ) {
     let digest = transaction.binding.intent_digest;
     state.stepped.insert(digest);
@@ -632,7 +627,7 @@ fn drop_expired_records(state: &mut Authority) {
 
 /// Whether an intent can leave the state. A finished effect stays for `COMPENSATION_WINDOW_MS`, so that a stop can
 /// still roll it back. A claimed effect stays until its outcome is known.
-fn is_expired(state: &Authority, intent: &Intent, now: u64) -> bool {
+fn is_expired(state: &Authority, intent: &TrackedIntent, now: u64) -> bool {
     match &intent.stage {
         IntentStage::Frozen => now >= intent.intent.expires_at,
         IntentStage::Authorized(permit) => now >= permit.capability.expires_at,

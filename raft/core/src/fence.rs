@@ -17,7 +17,7 @@ use redlatch_types::records::{ActionPayload, RedScope, ResetPayload};
 use redlatch_types::{GroundNumber, Refusal};
 
 use crate::admit::Command;
-use crate::authority::{Authority, Intent};
+use crate::authority::{Authority, TrackedIntent};
 use crate::guard::{ensure, governance, require};
 use crate::planted::Bug;
 use crate::scope::{Act, acts_of};
@@ -37,7 +37,7 @@ impl Authority {
 pub(crate) fn fence(state: &Authority, act: Act<'_>) -> Result<(), Refusal> {
     let governance = governance(state)?;
     check_stops(state, act, governance.feature_level)?;
-    let Act::Intent(Intent { intent, .. }) = act else {
+    let Act::Intent(TrackedIntent { intent, .. }) = act else {
         return Ok(());
     };
     // An open rollback closes its resource for every subject, also for those that the stop does not name.

@@ -1,7 +1,7 @@
 //! The genesis of a new organism, from its parties and their terms.
 //!
 //! ```text
-//!   Terms ─▶ kernel ─▶ constitution ─▶ activations ─▶ GenesisV1
+//!   Terms ─▶ kernel ─▶ constitution ─▶ activations ─▶ Genesis
 //! ```
 //!
 //! An *activation* is a receipt that puts a mode into force. Development and production organisms differ only in their
@@ -13,10 +13,10 @@ use std::collections::BTreeSet;
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::limits::{QUEUE_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{
-    ActorKind, Allowance, AttestationClass, AutonomyActivationReceiptV1, AutonomyGrantV1, CANONICALIZATION_VERSION,
-    CheckV1, ClientIdentityV1, ConstitutionV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, IndependenceSpecV1, KernelName,
-    Mode, ONE_SERVER_DOMAIN, OrganismKind, PolicyClauseV1, PolicyEntry, ProtectionV1, RelyingPartyV1, RosterV1,
-    SafetyKernelV1, Text, grants_digest,
+    ActorKind, Allowance, AttestationClass, AutonomyActivationReceipt, AutonomyGrant, CANONICALIZATION_VERSION,
+    CheckRule, ClientIdentity, Constitution, EnrolledKey, EvidenceRequirements, Genesis, IndependenceRule, KernelName,
+    Mode, ONE_SERVER_DOMAIN, OrganismKind, PasskeySite, PolicyClause, PolicyEntry, RefProtection, Roster, SafetyKernel,
+    Text, grants_digest,
 };
 use redlatch_types::{AutonomyEpoch, Canonical, ConstitutionEpoch, Digest, Name, PublicKey};
 
@@ -36,11 +36,11 @@ pub struct Terms {
     /// The offline root.
     pub root: PublicKey,
     /// Nodes, verifiers, sentinel and actuator.
-    pub roster: RosterV1,
+    pub roster: Roster,
     /// Enrolled subjects.
-    pub subjects: Vec<ClientIdentityV1>,
+    pub subjects: Vec<ClientIdentity>,
     /// Keys of persons among the subjects.
-    pub human_keys: Vec<HumanKeyV1>,
+    pub human_keys: Vec<EnrolledKey>,
     /// Classes of keys that may decide.
     pub human_attestation_classes: Vec<AttestationClass>,
     /// How many persons must approve a human decision.
@@ -50,27 +50,27 @@ pub struct Terms {
     /// Origins of the first relying party.
     pub webauthn_origins: Vec<Text>,
     /// More relying parties.
-    pub relying_parties: Vec<RelyingPartyV1>,
+    pub relying_parties: Vec<PasskeySite>,
     /// Objectives and non-goals, for people.
     pub objectives: Vec<Text>,
     /// Grants. A production organism has none.
-    pub grants: Vec<AutonomyGrantV1>,
+    pub grants: Vec<AutonomyGrant>,
     /// Clauses by which a policy decides.
-    pub policy_clauses: Vec<PolicyClauseV1>,
+    pub policy_clauses: Vec<PolicyClause>,
     /// The feature level at which the organism starts.
     pub feature_level: u64,
     /// The checks that landings must pass.
-    pub checks: Vec<CheckV1>,
+    pub checks: Vec<CheckRule>,
     /// The protected refs of each listed repository. In a repository without an entry, all refs are protected.
-    pub protections: Vec<ProtectionV1>,
+    pub protections: Vec<RefProtection>,
     /// The evidence rule, which the kernel then requires.
-    pub evidence_rule: Option<EvidenceRuleV1>,
+    pub evidence_rule: Option<EvidenceRequirements>,
     /// What a party does if its build is not listed.
     pub boot_policy: BootPolicy,
 }
 
 /// Builds the genesis.
-pub fn genesis(terms: Terms) -> GenesisV1 {
+pub fn genesis(terms: Terms) -> Genesis {
     let mut kernel = kernel(&terms);
     if terms.feature_level >= TEAM_LEVEL && needs_served_passkeys(&terms.human_keys, terms.human_approvals_required) {
         kernel.set_allowance(Allowance::ServedPasskeys, true);
@@ -80,8 +80,8 @@ pub fn genesis(terms: Terms) -> GenesisV1 {
     let mut subjects = terms.subjects;
     subjects.sort_by(|a, b| a.subject_id.cmp(&b.subject_id));
     let mut human_keys = terms.human_keys;
-    human_keys.sort_by_key(HumanKeyV1::id);
-    GenesisV1 {
+    human_keys.sort_by_key(EnrolledKey::id);
+    Genesis {
         organism_name: terms.organism_name,
         kind: terms.kind,
         created_at: terms.created_at,
@@ -98,7 +98,7 @@ pub fn genesis(terms: Terms) -> GenesisV1 {
 }
 
 /// The same genesis in the class "one server", with exactly these allowances. The organism's id changes.
-pub fn on_one_server(mut genesis: GenesisV1, allowances: &[Allowance]) -> GenesisV1 {
+pub fn on_one_server(mut genesis: Genesis, allowances: &[Allowance]) -> Genesis {
     for verifier in &mut genesis.roster.verifiers {
         verifier.failure_domain = ONE_SERVER_DOMAIN.parse().expect("the constant must be a valid name");
     }
@@ -121,16 +121,16 @@ pub fn on_one_server(mut genesis: GenesisV1, allowances: &[Allowance]) -> Genesi
 /// Whether too few persons have a local passkey to reach `approvals`, while some passkey is *served*: made for a
 /// console on a server, and not for `localhost`. The genesis then allows served passkeys to decide changes of the
 /// organism.
-pub fn needs_served_passkeys(keys: &[HumanKeyV1], approvals: u64) -> bool {
-    let is_local = |key: &HumanKeyV1| key.relying_party_optional.as_ref().is_none_or(|it| it.as_str() == "localhost");
+pub fn needs_served_passkeys(keys: &[EnrolledKey], approvals: u64) -> bool {
+    let is_local = |key: &EnrolledKey| key.relying_party.as_ref().is_none_or(|it| it.as_str() == "localhost");
     let persons_with_local_key = BTreeSet::from_iter(keys.iter().filter(|it| is_local(it)).map(|it| &it.subject_id));
     (persons_with_local_key.len() as u64) < approvals && !keys.iter().all(is_local)
 }
 
-fn kernel(terms: &Terms) -> SafetyKernelV1 {
+fn kernel(terms: &Terms) -> SafetyKernel {
     let roster = &terms.roster;
     let builds: Vec<Digest> = roster.verifiers.iter().map(|v| v.builds_digest).collect();
-    SafetyKernelV1 {
+    SafetyKernel {
         kernel_id: KernelName::default(),
         verifier_binary_digest: Digest::of(&builds.to_canonical()),
         canonicalization_version: CANONICALIZATION_VERSION,
@@ -161,16 +161,16 @@ fn gated_repositories(terms: &Terms) -> Vec<Name> {
     Vec::from_iter(BTreeSet::from_iter(gates.flat_map(|it| it.scopes.clone())))
 }
 
-fn constitution(terms: &Terms, kernel: &SafetyKernelV1) -> ConstitutionV1 {
-    ConstitutionV1 {
+fn constitution(terms: &Terms, kernel: &SafetyKernel) -> Constitution {
+    Constitution {
         constitution_epoch: ConstitutionEpoch(1),
         previous_constitution_digest: Digest::ZERO,
         effective_at: terms.created_at,
-        expires_at_optional: None,
+        expires_at: None,
         allowed_autonomy_modes: vec![Mode::HumanGated, Mode::PolicyAutonomous],
         objectives_non_goals: terms.objectives.clone(),
         budgets_risk_actions_digest: registry_digest(),
-        independence_spec: IndependenceSpecV1 {
+        independence_spec: IndependenceRule {
             four_voting_verifier_principals: terms.roster.verifier_seats(),
             quorum_threshold: 3,
             minimum_failure_domains: 3,
@@ -191,7 +191,7 @@ fn constitution(terms: &Terms, kernel: &SafetyKernelV1) -> ConstitutionV1 {
         checks: terms.checks.clone(),
         protections: terms.protections.clone(),
         reserved_resources: Vec::new(),
-        evidence_optional: terms.evidence_rule.clone().map(Box::new),
+        evidence: terms.evidence_rule.clone().map(Box::new),
         blocks: Vec::new(),
         served_paths: Vec::new(),
         change_approvals: gated_repositories(terms),
@@ -201,12 +201,8 @@ fn constitution(terms: &Terms, kernel: &SafetyKernelV1) -> ConstitutionV1 {
 
 /// Returns the activations of a genesis. The first is HUMAN_GATED at epoch 1. A development organism continues with
 /// POLICY_AUTONOMOUS at epoch 2.
-fn activations(
-    terms: &Terms,
-    kernel: &SafetyKernelV1,
-    constitution: &ConstitutionV1,
-) -> Vec<AutonomyActivationReceiptV1> {
-    let receipt = |previous: Digest, epoch: u64, mode: Mode, grants_digest: Digest| AutonomyActivationReceiptV1 {
+fn activations(terms: &Terms, kernel: &SafetyKernel, constitution: &Constitution) -> Vec<AutonomyActivationReceipt> {
+    let receipt = |previous: Digest, epoch: u64, mode: Mode, grants_digest: Digest| AutonomyActivationReceipt {
         previous_mode_epoch_digest: previous,
         previous_constitution_epoch: ConstitutionEpoch(epoch - 1),
         previous_autonomy_epoch: AutonomyEpoch(epoch - 1),

@@ -6,7 +6,7 @@
 
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{FORGE_LEVEL, MOVED_REFS_MAX};
-use redlatch_types::records::{ActorKind, FENCES, GateReportV1, GitRef, LandPayload, ProposalV1, RollbackPlan};
+use redlatch_types::records::{ActionProposal, ActorKind, FENCES, GateReport, GitRef, LandPayload, RollbackPlan};
 use redlatch_types::{Bytes, Digest, Name, Refusal, Signed};
 
 use crate::authority::{Authority, EffectStage, Governance, TransactionStage};
@@ -31,7 +31,7 @@ impl Authority {
 }
 
 /// Records a gate's report. This permits nothing, so no RED stops it.
-pub(crate) fn report(state: &Authority, signed: &Signed<GateReportV1>) -> Decision {
+pub(crate) fn report(state: &Authority, signed: &Signed<GateReport>) -> Decision {
     let governance = governance(state)?;
     let report = signed.record();
     check_scope(governance, signed.scope())?;
@@ -49,7 +49,7 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReportV1>) -> Decisi
     if last == Some(report) {
         return Ok((Vec::new(), accepted));
     }
-    ensure(report.previous_digest == last.map_or(Digest::ZERO, GateReportV1::digest), Refusal::StaleHead)?;
+    ensure(report.previous_digest == last.map_or(Digest::ZERO, GateReport::digest), Refusal::StaleHead)?;
     Ok((vec![Event::GateReported(Box::new(report.clone()), signed.envelope().clone())], accepted))
 }
 
@@ -61,10 +61,14 @@ fn is_head(id: &Bytes) -> bool {
 /// Refuses a landing that moves an existing tag, or that targets a *fence*, which is a relay's helper branch on its
 /// forge.
 /// Also refuses a rollback plan or a pull request that the repository's gate cannot handle. FREEZE calls this.
-pub(crate) fn check_landing(state: &Authority, governance: &Governance, proposal: &ProposalV1) -> Result<(), Refusal> {
+pub(crate) fn check_landing(
+    state: &Authority,
+    governance: &Governance,
+    proposal: &ActionProposal,
+) -> Result<(), Refusal> {
     let Some(land) = proposal.payload.land() else {
         return ensure(
-            proposal.pull_request_optional.is_none() && proposal.rollback != RollbackPlan::Revert,
+            proposal.pull_request.is_none() && proposal.rollback != RollbackPlan::Revert,
             Refusal::NotSupported,
         );
     };
@@ -82,7 +86,7 @@ pub(crate) fn check_landing(state: &Authority, governance: &Governance, proposal
         RollbackPlan::FreezeRef => true,
     };
     let pull_request_fits =
-        proposal.pull_request_optional.as_ref().is_none_or(|it| is_relayed && it.head.0.len() == land.new.0.len());
+        proposal.pull_request.as_ref().is_none_or(|it| is_relayed && it.head.0.len() == land.new.0.len());
     ensure(is_rollback_possible && pull_request_fits, Refusal::NotSupported)
 }
 
@@ -94,7 +98,7 @@ pub(crate) fn check_adoption(state: &Authority, moved: &LandPayload) -> Result<(
 }
 
 /// Stores a report.
-pub(crate) fn reported(state: &mut Authority, report: &GateReportV1) {
+pub(crate) fn reported(state: &mut Authority, report: &GateReport) {
     state.gates.insert(report.repository.clone(), report.clone());
 }
 

@@ -1,6 +1,6 @@
 //! Which actions a grant covers. FREEZE and the landing queue use this test to find out who decides an action.
 
-use redlatch_types::records::{ActionPayload, AutonomyGrantV1};
+use redlatch_types::records::{ActionPayload, AutonomyGrant};
 
 use crate::authority::Governance;
 use crate::planted::Bug;
@@ -10,7 +10,7 @@ use crate::registry::Classification;
 /// the grant's expiry nor its budget.
 pub(crate) fn covers(
     governance: &Governance,
-    grant: &AutonomyGrantV1,
+    grant: &AutonomyGrant,
     payload: &ActionPayload,
     classified: &Classification,
 ) -> bool {

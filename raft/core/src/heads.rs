@@ -6,7 +6,7 @@
 //! Functions return `Option<()>` only to leave early with `?`. There, `None` is not an error.
 
 use redlatch_types::limits::SCOPE_LEVEL;
-use redlatch_types::records::{GitRef, ResourceRef, RollbackOrderV1};
+use redlatch_types::records::{GitRef, ResourceRef, RollbackOrder};
 use redlatch_types::{Bytes, ResourceId, TransactionId};
 
 use crate::authority::{Authority, Governance};
@@ -73,7 +73,7 @@ pub(crate) fn forget_free(state: &mut Authority) {
 }
 
 /// Voids the releases that may rest on a landing, when a stop orders its rollback.
-pub(crate) fn rollback_ordered(state: &mut Authority, order: &RollbackOrderV1) {
+pub(crate) fn rollback_ordered(state: &mut Authority, order: &RollbackOrder) {
     let ResourceRef::GitRef(branch) = &order.resource else {
         return;
     };

@@ -5,8 +5,7 @@
 
 use redlatch_types::event::{Authorized, Event, Origination};
 use redlatch_types::records::{
-    EvidenceActV1, GateReceiptV1, MissionBasis, MissionChange, MissionEventV1, QueueChange, QueueEventV1,
-    SovereignActionIntentV1,
+    EvidenceAct, GateReceipt, Intent, MissionBasis, MissionChange, MissionEventRecord, QueueChange, QueueEvent,
 };
 use redlatch_types::{
     CapabilityId, Digest, Envelope, EventId, IntentDigest, LatchNumber, MarkerNumber, MissionNumber, Name, SubjectId,
@@ -193,12 +192,12 @@ fn of_decline(intent: IntentDigest, person: &SubjectId) -> IndexKey {
     IndexKey::Decline(intent, Digest::of(person.as_str().as_bytes()))
 }
 
-fn of_result(receipt: &GateReceiptV1, envelope: &Envelope) -> IndexKey {
+fn of_result(receipt: &GateReceipt, envelope: &Envelope) -> IndexKey {
     IndexKey::CheckResult(receipt.release_candidate_digest, envelope.digest())
 }
 
 /// The keys under which an event of a mission can be found.
-fn of_mission(event: &MissionEventV1) -> Vec<IndexKey> {
+fn of_mission(event: &MissionEventRecord) -> Vec<IndexKey> {
     let mut keys = vec![IndexKey::Mission(event.mission, event.head)];
     if let MissionBasis::Command(o) = &event.basis {
         keys.push(origin(o));
@@ -214,7 +213,7 @@ fn origin(origination: &Origination) -> IndexKey {
     IndexKey::Origin(origination.subject_id.clone(), origination.event_id)
 }
 
-fn of_freeze(digest: IntentDigest, intent: &SovereignActionIntentV1, by: Option<&Origination>) -> Vec<IndexKey> {
+fn of_freeze(digest: IntentDigest, intent: &Intent, by: Option<&Origination>) -> Vec<IndexKey> {
     let land = intent.payload.land();
     let candidate = land.map(|it| IndexKey::Candidate(it.candidate_digest(), digest));
     [IndexKey::Frozen(digest)].into_iter().chain(by.map(origin)).chain(candidate).collect()
@@ -224,25 +223,25 @@ fn of_marker(id: TransactionId, marker: MarkerNumber) -> Vec<IndexKey> {
     vec![IndexKey::Committed(id), IndexKey::Marker(marker)]
 }
 
-fn of_evidence(act: &EvidenceActV1, by: &Origination) -> Vec<IndexKey> {
+fn of_evidence(act: &EvidenceAct, by: &Origination) -> Vec<IndexKey> {
     let key_of_kind = match act {
-        EvidenceActV1::Gate(mission, it) => IndexKey::ReleaseGate(*mission, it.gate_id.clone()),
-        EvidenceActV1::Review(mission, ..) => IndexKey::ReleaseReview(*mission, by.subject_id.clone()),
-        EvidenceActV1::MarkWrong(intent, ..) => IndexKey::MarkedWrong(*intent),
-        EvidenceActV1::OrderBuild(it) => IndexKey::BuildOrder(it.digest()),
-        EvidenceActV1::Build(it) => IndexKey::ReleaseBuild(it.digest(), by.subject_id.clone()),
-        EvidenceActV1::FailBuild(..)
-        | EvidenceActV1::Request(_)
-        | EvidenceActV1::Measure(_)
-        | EvidenceActV1::Seal(..)
-        | EvidenceActV1::Reveal(..) => {
+        EvidenceAct::Gate(mission, it) => IndexKey::ReleaseGate(*mission, it.gate_id.clone()),
+        EvidenceAct::Review(mission, ..) => IndexKey::ReleaseReview(*mission, by.subject_id.clone()),
+        EvidenceAct::MarkWrong(intent, ..) => IndexKey::MarkedWrong(*intent),
+        EvidenceAct::OrderBuild(it) => IndexKey::BuildOrder(it.digest()),
+        EvidenceAct::Build(it) => IndexKey::ReleaseBuild(it.digest(), by.subject_id.clone()),
+        EvidenceAct::FailBuild(..)
+        | EvidenceAct::Request(_)
+        | EvidenceAct::Measure(_)
+        | EvidenceAct::Seal(..)
+        | EvidenceAct::Reveal(..) => {
             return vec![origin(by)];
         }
     };
     vec![origin(by), key_of_kind]
 }
 
-fn of_request(event: &QueueEventV1, by: Option<&Origination>) -> Vec<IndexKey> {
+fn of_request(event: &QueueEvent, by: Option<&Origination>) -> Vec<IndexKey> {
     let key_of_kind = match event.change {
         QueueChange::Requested(_) => Some(IndexKey::Requested(event.request_id)),
         QueueChange::Ended(_) => Some(IndexKey::RequestEnded(event.request_id)),

@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::NodeId;
-use redlatch_types::records::{RosterPayload, RosterV1};
+use redlatch_types::records::{Roster, RosterPayload};
 
 /// The voters after a promotion or a removal. `None` for a change that keeps the voters.
-pub fn voters_after(roster: &RosterV1, change: &RosterPayload) -> Option<BTreeSet<NodeId>> {
+pub fn voters_after(roster: &Roster, change: &RosterPayload) -> Option<BTreeSet<NodeId>> {
     let mut voters = voters(roster);
     let has_changed = match change {
         RosterPayload::Promote(node) => voters.insert(*node),
@@ -20,7 +20,7 @@ pub fn voters_after(roster: &RosterV1, change: &RosterPayload) -> Option<BTreeSe
 }
 
 /// The nodes that vote.
-pub fn voters(roster: &RosterV1) -> BTreeSet<NodeId> {
+pub fn voters(roster: &Roster) -> BTreeSet<NodeId> {
     roster.voters().map(|it| it.node_id).collect()
 }
 

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 
 use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, AuthorityVariant, ClientIdentityV1, ConstitutionV1, KeyPayload, NoteV1, Owned, OwnerRule,
-    Owners, ProposalV1, ResourceRef, SovereignActionIntentV1, SubjectPayload,
+    ActionPayload, ActionProposal, ActorKind, AuthorityVariant, ClientIdentity, Constitution, Intent, IntentNote,
+    KeyPayload, Owned, OwnerRule, Owners, ResourceRef, SubjectPayload,
 };
 use redlatch_types::{IntentDigest, Name, Refusal, SubjectId, TransactionId};
 
@@ -51,17 +51,17 @@ impl Authority {
 }
 
 /// Returns the intent's notes about owners: one for each group that must approve the proposal.
-pub(crate) fn notes(state: &Authority, governance: &Governance, proposal: &ProposalV1) -> Vec<NoteV1> {
+pub(crate) fn notes(state: &Authority, governance: &Governance, proposal: &ActionProposal) -> Vec<IntentNote> {
     let payload = &proposal.payload;
     let mut rules = if payload.class().is_external() {
-        governance.constitution.rules_owning(payload, proposal.contents_optional.as_deref())
+        governance.constitution.rules_owning(payload, proposal.contents.as_deref())
     } else {
         RulesInForce { state, governance, rules: governance.constitution.owner_rules() }.concerned_by(payload)
     };
     // Several rules can name the same group in one realm. Keep only the first of them.
     let mut groups = BTreeSet::new();
     rules.retain(|it| groups.insert((it.realm.clone(), it.owners.clone())));
-    rules.into_iter().map(NoteV1::Owners).collect()
+    rules.into_iter().map(IntentNote::Owners).collect()
 }
 
 /// Whether persons must decide an action even if it needs no owner's approval. There are two such cases.
@@ -79,7 +79,7 @@ pub(crate) fn needs_persons(governance: &Governance, payload: &ActionPayload, va
 ///
 /// Also refuses an amendment that adds a rule which its owners could neither use nor change again. All owners in a new
 /// rule must be enrolled persons. Enough of them must have the realm's scope, and a key that can approve an amendment.
-pub(crate) fn check_intent(governance: &Governance, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
+pub(crate) fn check_intent(governance: &Governance, intent: &Intent) -> Result<(), Refusal> {
     let needed = intent.needed_owners();
     if !needed.is_empty() {
         let able = able_persons(governance, intent);
@@ -100,7 +100,7 @@ pub(crate) fn check_intent(governance: &Governance, intent: &SovereignActionInte
 }
 
 /// Whether the subject is a person, and not just a further client of a person.
-fn is_person(subject: &ClientIdentityV1) -> bool {
+fn is_person(subject: &ClientIdentity) -> bool {
     subject.actor_kind == ActorKind::Human && *subject.person() == subject.subject_id
 }
 
@@ -172,7 +172,7 @@ impl RulesInForce<'_> {
     }
 
     /// The rules of one realm that an amendment to the constitution `next` concerns.
-    fn of_amendment(&self, realm: &Name, next: &ConstitutionV1) -> Vec<OwnerRule> {
+    fn of_amendment(&self, realm: &Name, next: &Constitution) -> Vec<OwnerRule> {
         let current = &self.governance.constitution;
         // A push to an unprotected ref needs no approval. So changing which refs are protected concerns every rule.
         if next.protection_of(realm).ref_prefixes != current.protection_of(realm).ref_prefixes {

@@ -14,7 +14,7 @@
 use std::sync::LazyLock;
 
 use redlatch_types::records::{
-    ActionClass, ActionPayload, AuthorityVariant, Effect, Ingress, Mode, PolicyClauseV1, PolicyEntry, RiskClass, Tier,
+    ActionClass, ActionPayload, AuthorityVariant, Effect, Ingress, Mode, PolicyClause, PolicyEntry, RiskClass, Tier,
 };
 use redlatch_types::{Canonical, Digest, Refusal};
 
@@ -174,7 +174,7 @@ pub fn matching_clauses<'a>(
     policy: &'a [PolicyEntry],
     payload: &'a ActionPayload,
     risk: RiskClass,
-) -> impl Iterator<Item = &'a PolicyClauseV1> {
+) -> impl Iterator<Item = &'a PolicyClause> {
     let resource = payload.resource();
     policy.iter().filter_map(PolicyEntry::clause).filter(move |clause| {
         clause.action_classes.contains(&payload.class())
@@ -253,12 +253,12 @@ mod tests {
     }
 
     /// A clause that matches every operational payload above.
-    fn clause() -> PolicyClauseV1 {
+    fn clause() -> PolicyClause {
         let scope = |realm: &str, prefix: &str| ResourceScope {
             repository: realm.parse().unwrap(),
             ref_prefix: Text::lossy(prefix),
         };
-        PolicyClauseV1 {
+        PolicyClause {
             clause_id: "all".parse().unwrap(),
             action_classes: ActionClass::ALL.to_vec(),
             risk_domains: RiskClass::ALL.to_vec(),
@@ -332,7 +332,7 @@ mod tests {
         let variant = |clauses: &[PolicyEntry]| classify(Ingress::Cli, &land, mode, clauses).map(|c| c.variant);
         assert_eq!(variant(&[]), Ok(AuthorityVariant::AgentQuorum));
         assert_eq!(variant(&[PolicyEntry::Clause(clause())]), Ok(AuthorityVariant::Policy));
-        type Empty = fn(&mut PolicyClauseV1);
+        type Empty = fn(&mut PolicyClause);
         let clear_one_list: [Empty; 4] = [
             |c| c.action_classes.clear(),
             |c| c.risk_domains.clear(),

@@ -7,12 +7,12 @@
 //! Functions return `Option<()>` only to leave early with `?`. `None` is no error.
 
 use redlatch_types::limits::{CALL_MEMORY_SECONDS_MAX, CALLS_REMEMBERED_MAX, COMPENSATION_WINDOW_MS, TEAM_LEVEL};
-use redlatch_types::records::{CallPayload, LandingNote, NoteKind, NoteV1, ProposalV1, RepeatRule};
+use redlatch_types::records::{ActionProposal, CallPayload, IntentNote, LandingNote, NoteKind, RepeatRule};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{IntentDigest, Refusal};
 
 pub use crate::authority::calls::{CallMemory, DoneCall};
-use crate::authority::{Authority, EffectStage, Intent, IntentStage, TransactionStage};
+use crate::authority::{Authority, EffectStage, IntentStage, TrackedIntent, TransactionStage};
 use crate::guard::require;
 use crate::planted::Bug;
 
@@ -43,7 +43,7 @@ impl Authority {
     pub fn earlier_call(&self, payload: &CallPayload) -> Option<EarlierCall> {
         let rule = &payload.call.repeat_rule;
         let window = rule.window_ms().unwrap_or(COMPENSATION_WINDOW_MS);
-        let is_same = |live: &Intent| live.intent.payload.call().is_some_and(|it| rule.are_same(payload, it));
+        let is_same = |live: &TrackedIntent| live.intent.payload.call().is_some_and(|it| rule.are_same(payload, it));
         let live = self.intents.iter().filter(|(_, it)| is_same(it));
         let live = live.filter_map(|(intent, it)| Some(EarlierCall { stage: self.call_stage(it)?, intent: *intent }));
         let remembered = self.calls.done.get(&rule.identity(payload));
@@ -56,7 +56,7 @@ impl Authority {
     }
 
     /// The stage of the call in this intent. `None` if the call has left no effect, and never will.
-    fn call_stage(&self, live: &Intent) -> Option<CallStage> {
+    fn call_stage(&self, live: &TrackedIntent) -> Option<CallStage> {
         if let IntentStage::InTransaction(id) = &live.stage
             && let TransactionStage::Committed(_, effect) = &self.transactions.get(id)?.stage
         {
@@ -83,12 +83,12 @@ pub(crate) struct Warning {
     /// Whether persons decide the call for this reason alone.
     pub(crate) needs_persons: bool,
     /// The note for the intent, if persons decide.
-    pub(crate) note: NoteV1,
+    pub(crate) note: IntentNote,
 }
 
 /// Refuses a call that its rule forbids, or that the memory has no room for. Returns a warning if the call is allowed
 /// but may be a repeat, and `None` if there is nothing to warn of.
-pub(crate) fn check_proposal(state: &Authority, proposal: &ProposalV1) -> Result<Option<Warning>, Refusal> {
+pub(crate) fn check_proposal(state: &Authority, proposal: &ActionProposal) -> Result<Option<Warning>, Refusal> {
     let Some(payload) = proposal.payload.call().filter(|it| state.feature_level() >= TEAM_LEVEL && it.is_valid())
     else {
         return Ok(None);
@@ -120,7 +120,7 @@ pub(crate) fn check_proposal(state: &Authority, proposal: &ProposalV1) -> Result
     let note = LandingNote::new(NoteKind::Repeat, &text, None);
     let needs_persons =
         (asks_second_run && !Bug::GrantDecidesSecondRun.planted()) || (may_be_lost && !Bug::LostCallsRepeat.planted());
-    Ok(Some(Warning { needs_persons, note: NoteV1::Remark(payload.call.action.clone(), note) }))
+    Ok(Some(Warning { needs_persons, note: IntentNote::Remark(payload.call.action.clone(), note) }))
 }
 
 /// Whether the memory can take one more call, even if all unfinished ones are done first.

@@ -20,7 +20,7 @@
 use std::collections::VecDeque;
 
 use redlatch_types::command::{Authorization, HumanAuthorization, PolicyAuthorization, RawCommand};
-use redlatch_types::event::{Authorized, Basis, Event, Origination, StateRootV1};
+use redlatch_types::event::{Authorized, Basis, Event, Origination, StateRoot};
 use redlatch_types::limits::AUDITS_PER_SUBJECT_AND_TICK_MAX;
 use redlatch_types::merkle::leaf_hash;
 use redlatch_types::records::MissionBasis;
@@ -174,7 +174,7 @@ impl Replay {
         self.state.authority.stepped.clear();
         let state = &self.state.authority;
         if let Command::RootAct(act) = &command
-            && act.record().recovery_optional.is_some()
+            && act.record().recovery.is_some()
         {
             // A recovery is no ordinary command: it also depends on the tree of the leaves so far.
             let begun = recovery::begin(state, self.state.kept(), act);
@@ -262,9 +262,7 @@ fn cause_of(event: &Event) -> Cause<RawCommand> {
         Event::Ticked(number, _, readings) => RawCommand::Tick(*number, readings.clone()),
         Event::QuorumKeyActivated(_, _, _, confirmations) => RawCommand::ActivateQuorumKey(confirmations.clone()),
         Event::Frozen(.., None) => return Cause::State(Derived::Revocation),
-        Event::Frozen(_, _, it, Some(by)) if it.request_optional.is_none() => {
-            client_command(RawCommand::FreezeIntent, by)
-        }
+        Event::Frozen(_, _, it, Some(by)) if it.request.is_none() => client_command(RawCommand::FreezeIntent, by),
         Event::Withdrawn(_, by) => client_command(RawCommand::Withdraw, by),
         Event::ChallengeIssued(_, _, by) => client_command(RawCommand::OpenChallenge, by),
         Event::Authorized(body) => authorization_of(body),
@@ -288,7 +286,7 @@ fn cause_of(event: &Event) -> Cause<RawCommand> {
         Event::BootCounted(_, claim) => RawCommand::CountBoot(claim.clone()),
         Event::ApprovalRecorded(_, _, approval) => RawCommand::RecordApproval(approval.clone()),
         Event::DeclineRecorded(_, _, decline) => RawCommand::RecordDecline(decline.clone()),
-        Event::CheckRequested(it, by) if it.requested_optional.is_some() => client_command(RawCommand::Queue, by),
+        Event::CheckRequested(it, by) if it.requested.is_some() => client_command(RawCommand::Queue, by),
         Event::CheckRequested(_, by) => client_command(RawCommand::RequestCheck, by),
         Event::Frozen(.., Some(by)) | Event::Queue(_, Some(by)) => client_command(RawCommand::Queue, by),
         Event::Queue(_, None) => return Cause::State(Derived::RequestEnd),
@@ -334,7 +332,7 @@ fn client_command(kind: fn(Envelope, Bytes) -> RawCommand, by: &Origination) -> 
 }
 
 /// The entry that a state root names. The leaf does not contain the leader, so 0 is a placeholder.
-fn entry_of(root: &StateRootV1) -> EntryId {
+fn entry_of(root: &StateRoot) -> EntryId {
     EntryId { term: root.term, leader: 0, index: root.index }
 }
 

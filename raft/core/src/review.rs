@@ -4,7 +4,7 @@
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::event::Event;
 use redlatch_types::limits::STOP_LEVEL;
-use redlatch_types::records::{ActionPayload, ConstitutionV1, OrganismKind};
+use redlatch_types::records::{ActionPayload, Constitution, OrganismKind};
 
 use crate::authority::Authority;
 
@@ -29,7 +29,7 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) {
     }
 }
 
-fn is_safe(constitution: &ConstitutionV1) -> bool {
+fn is_safe(constitution: &Constitution) -> bool {
     constitution.checks.iter().all(|it| !it.has_old_defaults())
         && constitution.protections.iter().all(|it| it.has_tags())
 }

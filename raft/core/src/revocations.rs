@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 use redlatch_types::event::Event;
 use redlatch_types::limits::{DAY_MS, HOUR_MS, INTENTS_OPEN_PER_SUBJECT_MAX, STOP_LEVEL};
 use redlatch_types::records::{
-    ActionPayload, ActorKind, ClientIdentityV1, GrantPayload, KeyPayload, ORGANISM_REALM, ProposalV1, RollbackPlan,
-    SovereignActionIntentV1, SubjectPayload,
+    ActionPayload, ActionProposal, ActorKind, ClientIdentity, GrantPayload, Intent, KeyPayload, ORGANISM_REALM,
+    RollbackPlan, SubjectPayload,
 };
 use redlatch_types::{EventId, IntentDigest, Name, Refusal, SubjectId};
 
@@ -46,7 +46,7 @@ impl Authority {
 
     /// Whether `subject` may end the waiting revocation whose latest intent is `intent`. Its proposer may. Once that
     /// proposer is revoked, so may every person and operator with the scope `organism`.
-    pub(crate) fn may_end_revocation(&self, intent: IntentDigest, subject: &ClientIdentityV1) -> bool {
+    pub(crate) fn may_end_revocation(&self, intent: IntentDigest, subject: &ClientIdentity) -> bool {
         let governs =
             matches!(subject.actor_kind, ActorKind::Human | ActorKind::Operator) && subject.has_scope(ORGANISM_REALM);
         let is_enrolled = |id| self.governance.as_ref().is_some_and(|it| it.enrolled(id).is_some());
@@ -64,13 +64,13 @@ fn takes_power_away(governance: &Governance, payload: &ActionPayload) -> bool {
         && let KeyPayload::Revoke(id) | KeyPayload::Rotate(id, _) = &**change
     {
         let key = governance.human_keys.get(id).map(|it| &it.key);
-        key.is_some_and(|it| it.revoked_at_optional.is_none() && governance.enrolled(&it.subject_id).is_some())
+        key.is_some_and(|it| it.revoked_at.is_none() && governance.enrolled(&it.subject_id).is_some())
     } else if let ActionPayload::GrantChange(change) = payload {
         match &**change {
             GrantPayload::Revoke(id) => governance.grants.contains_key(id),
             GrantPayload::Demote(id, tier) => {
                 let grant = governance.grants.get(id).map(|it| &it.grant);
-                grant.is_some_and(|it| *tier < it.restorable_tier_optional.unwrap_or(it.max_tier))
+                grant.is_some_and(|it| *tier < it.restorable_tier.unwrap_or(it.max_tier))
             }
             GrantPayload::Promote(_) | GrantPayload::Renew(_) | GrantPayload::Restore(_) => false,
         }
@@ -80,7 +80,7 @@ fn takes_power_away(governance: &Governance, payload: &ActionPayload) -> bool {
 }
 
 fn takes_from_subject(governance: &Governance, change: &SubjectPayload) -> bool {
-    let loses_scope = |current: &ClientIdentityV1, next: &[Name]| current.scopes.iter().any(|it| !next.contains(it));
+    let loses_scope = |current: &ClientIdentity, next: &[Name]| current.scopes.iter().any(|it| !next.contains(it));
     match change {
         SubjectPayload::Revoke(subject) => governance.enrolled(subject).is_some(),
         SubjectPayload::Rescope(subject, scopes) => {
@@ -98,15 +98,11 @@ fn takes_from_subject(governance: &Governance, change: &SubjectPayload) -> bool 
 
 /// Whether these declines end a revocation. A thief with the lost passkey can decline, and can stop all other persons.
 /// So the decline of the revoked person alone ends nothing, and stopped persons count as able to approve.
-pub(crate) fn is_declined(
-    governance: &Governance,
-    intent: &SovereignActionIntentV1,
-    decliners: &BTreeSet<&SubjectId>,
-) -> bool {
+pub(crate) fn is_declined(governance: &Governance, intent: &Intent, decliners: &BTreeSet<&SubjectId>) -> bool {
     let revoked_person = if let ActionPayload::SubjectChange(change) = &intent.payload
         && let SubjectPayload::Revoke(subject) = &**change
     {
-        governance.subjects.get(subject).map(ClientIdentityV1::principal)
+        governance.subjects.get(subject).map(ClientIdentity::principal)
     } else if let ActionPayload::KeyChange(change) = &intent.payload
         && let KeyPayload::Revoke(key) = &**change
     {
@@ -119,7 +115,7 @@ pub(crate) fn is_declined(
 }
 
 /// Refuses a further revocation of a proposer who has too many waiting, so that the state stays bounded.
-pub(crate) fn check_room(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
+pub(crate) fn check_room(state: &Authority, intent: &Intent) -> Result<(), Refusal> {
     let of_proposer = state.revocations.iter().filter(|it| it.proposer == intent.proposer_subject_id);
     let others = of_proposer.filter(|it| it.payload != intent.payload).count();
     let has_room = others < INTENTS_OPEN_PER_SUBJECT_MAX || !takes_power_away(governance(state)?, &intent.payload);
@@ -141,7 +137,7 @@ pub(crate) fn follow_subject(state: &mut Authority, event: &Event) {
             **change = SubjectPayload::Rescope(it.subject_id.clone(), it.scopes.clone());
         }
         if let SubjectPayload::Rescope(subject_id, scopes)
-        | SubjectPayload::Rotate(ClientIdentityV1 { subject_id, scopes, .. }) = &mut **change
+        | SubjectPayload::Rotate(ClientIdentity { subject_id, scopes, .. }) = &mut **change
             && *subject_id == next.subject_id
         {
             scopes.retain(is_kept);
@@ -220,13 +216,16 @@ pub(crate) fn without_intent(state: &Authority) -> impl Iterator<Item = &Waiting
 }
 
 /// The proposal for the next intent of a revocation, and its event id. It names no grant, so persons decide.
-pub(crate) fn proposal(state: &Authority, revocation: &WaitingRevocation) -> Result<(ProposalV1, EventId), Refusal> {
+pub(crate) fn proposal(
+    state: &Authority,
+    revocation: &WaitingRevocation,
+) -> Result<(ActionProposal, EventId), Refusal> {
     let payload = revocation.payload.clone();
     let realm = Name::new(ORGANISM_REALM).map_err(|_| Refusal::NotCanonical)?;
     let expires_at = state.clock.state_time.saturating_add(LIFETIME_MS);
-    let proposal = ProposalV1 {
+    let proposal = ActionProposal {
         expected_store_version: state.resources.get(&payload.resource().id()).map_or(0, |it| it.store_version),
-        ..ProposalV1::new(realm, payload, RollbackPlan::FreezeRef, expires_at, ACTIVATION_MS)
+        ..ActionProposal::new(realm, payload, RollbackPlan::FreezeRef, expires_at, ACTIVATION_MS)
     };
     Ok((proposal, EventId(revocation.intent.0)))
 }

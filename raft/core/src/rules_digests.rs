@@ -6,7 +6,7 @@
 use std::cell::RefCell;
 
 use redlatch_types::Digest;
-use redlatch_types::records::{ConstitutionV1, SafetyKernelV1};
+use redlatch_types::records::{Constitution, SafetyKernel};
 
 use crate::authority::Governance;
 
@@ -25,8 +25,8 @@ pub(crate) struct RulesDigests {
 
 /// Rules with their digests.
 struct KnownRules {
-    constitution: ConstitutionV1,
-    kernel: SafetyKernelV1,
+    constitution: Constitution,
+    kernel: SafetyKernel,
     digests: RulesDigests,
 }
 
@@ -51,7 +51,7 @@ impl RulesDigests {
         })
     }
 
-    fn computed(constitution: &ConstitutionV1, kernel: &SafetyKernelV1) -> RulesDigests {
+    fn computed(constitution: &Constitution, kernel: &SafetyKernel) -> RulesDigests {
         RulesDigests {
             constitution: constitution.digest(),
             kernel: kernel.digest(),

@@ -14,14 +14,14 @@
 use redlatch_types::limits::{SCOPE_LEVEL, STOP_LEVEL};
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, EvidenceActV1, LandPayload, LandingRequestV1, MissionActV1, MissionAnswerV1,
-    MissionCommandV1, MissionDecision, QueueActV1, ReleaseTermsV1, ReviewVerdict, RunActV1, SovereignActionIntentV1,
+    ActionPayload, ActorKind, EvidenceAct, Intent, LandPayload, LandingRequest, MissionAct, MissionAnswer,
+    MissionCommand, MissionDecision, QueueAct, ReleaseTerms, ReviewVerdict, RunAct,
 };
 use redlatch_types::{IntentDigest, MissionNumber, Name, PublicKey, SubjectId, TransactionId};
 
 use crate::admit::Command;
 use crate::authority::missions::Mission;
-use crate::authority::{Authority, Intent};
+use crate::authority::{Authority, TrackedIntent};
 use crate::persons::needs_stopped_persons;
 use crate::planted::Bug;
 
@@ -29,7 +29,7 @@ use crate::planted::Bug;
 #[derive(Debug, Clone, Copy)]
 pub enum Act<'a> {
     /// A step of an intent. If the intent changes the organism, every stop covers it, even a narrow one.
-    Intent(&'a Intent),
+    Intent(&'a TrackedIntent),
     /// A change of the organism without an intent. Every stop covers it.
     Organism,
     /// A step of a mission, or a gate or review of its release, by this party.
@@ -41,14 +41,14 @@ pub enum Act<'a> {
     /// A named check in a repository, with its proposer or its runner.
     Check(&'a Name, &'a SubjectId),
     /// This agent's landing request, alone or with one of its intents.
-    Request(&'a SubjectId, &'a LandingRequestV1, Option<&'a SovereignActionIntentV1>),
+    Request(&'a SubjectId, &'a LandingRequest, Option<&'a Intent>),
     /// The build of a release: its terms, its agent, and the subject that orders or reports it.
-    Build(&'a ReleaseTermsV1, &'a SubjectId, &'a SubjectId),
+    Build(&'a ReleaseTerms, &'a SubjectId, &'a SubjectId),
     /// This party's measurement, its request for a measurement, or its receipt for a policy's decision.
     Statement(&'a SubjectId),
     /// This subject's proposal, or this person's yes to an intent or in a mission. Only a stop that names the subject
     /// covers it.
-    Consent(&'a SubjectId, Option<&'a SovereignActionIntentV1>),
+    Consent(&'a SubjectId, Option<&'a Intent>),
 }
 
 impl Authority {
@@ -76,7 +76,7 @@ impl Authority {
             Act::Request(agent, request, intent) => {
                 let mut reach = Reach::of_landing_work(std::slice::from_ref(&request.land.resource.repository), agent);
                 reach.add(only(&request.executor_subject_id));
-                if let Some(number) = request.mission_id_optional.as_ref().and_then(|it| it.number()) {
+                if let Some(number) = request.mission_id.as_ref().and_then(|it| it.number()) {
                     reach.add(self.reach_of_mission(number, level));
                 }
                 Reach { intent, ..reach }
@@ -101,7 +101,7 @@ impl Authority {
         reach
     }
 
-    fn reach_of_intent<'a>(&self, live: &'a Intent, level: u64) -> Reach<'a> {
+    fn reach_of_intent<'a>(&self, live: &'a TrackedIntent, level: u64) -> Reach<'a> {
         let intent = &live.intent;
         if Bug::SourceUnfenced.planted() && intent.promoted_manifest().is_some() {
             return Reach::of_intent_at(intent, SCOPE_LEVEL - 1);
@@ -116,7 +116,7 @@ impl Authority {
                 reach.listed.extend(governance.runners().map(|it| it.subject_id.clone()));
             }
         }
-        let number = intent.mission_id_optional.as_ref().and_then(|it| it.number());
+        let number = intent.mission_id.as_ref().and_then(|it| it.number());
         if let Some((number, mission)) = number.and_then(|it| Some((it, self.mission(it)?))) {
             let run = mission.open_run().into_iter();
             let reviewer_and_worker = run.flat_map(|it| it.approver.iter().chain([&it.worker]));
@@ -168,9 +168,9 @@ fn proposer<'a>(state: &'a Authority, command: &Command) -> Option<&'a SubjectId
     let proposes = if let Command::FreezeIntent(it) = command {
         !(is_person && matches!(it.payload.payload, ActionPayload::ResetFrozen(_)))
     } else if let Command::Mission(it) = command {
-        matches!(it.payload.act, MissionActV1::New(_) | MissionActV1::Ready(_) | MissionActV1::Branch(_))
+        matches!(it.payload.act, MissionAct::New(_) | MissionAct::Ready(_) | MissionAct::Branch(_))
     } else {
-        matches!(command, Command::Queue(it) if matches!(it.payload, QueueActV1::Front(_)))
+        matches!(command, Command::Queue(it) if matches!(it.payload, QueueAct::Front(_)))
     };
     proposes.then_some(&caller.subject_id)
 }
@@ -244,19 +244,19 @@ fn main_act<'a>(state: &'a Authority, command: &'a Command) -> Option<Act<'a>> {
     }
 }
 
-fn act_in_queue<'a>(state: &'a Authority, act: &'a QueueActV1, caller: &'a SubjectId) -> Option<Act<'a>> {
+fn act_in_queue<'a>(state: &'a Authority, act: &'a QueueAct, caller: &'a SubjectId) -> Option<Act<'a>> {
     match act {
-        QueueActV1::Request(request) => Some(Act::Request(request.agent(caller), request, None)),
-        QueueActV1::Build(id, _)
-        | QueueActV1::Advance(id)
-        | QueueActV1::Forge(id, _)
-        | QueueActV1::List(id, ..)
-        | QueueActV1::Front(id) => state.request(id).map(|it| Act::Request(&it.agent, &it.request, None)),
-        QueueActV1::Retry(..) | QueueActV1::TooLarge(..) | QueueActV1::End(..) => None,
+        QueueAct::Request(request) => Some(Act::Request(request.agent(caller), request, None)),
+        QueueAct::Build(id, _)
+        | QueueAct::Advance(id)
+        | QueueAct::Forge(id, _)
+        | QueueAct::List(id, ..)
+        | QueueAct::Front(id) => state.request(id).map(|it| Act::Request(&it.agent, &it.request, None)),
+        QueueAct::Retry(..) | QueueAct::TooLarge(..) | QueueAct::End(..) => None,
     }
 }
 
-fn act_of_answer<'a>(state: &'a Authority, answer: &MissionAnswerV1) -> Option<Act<'a>> {
+fn act_of_answer<'a>(state: &'a Authority, answer: &MissionAnswer) -> Option<Act<'a>> {
     match answer.decision {
         MissionDecision::Confirm
         | MissionDecision::Approve
@@ -271,60 +271,60 @@ fn act_of_answer<'a>(state: &'a Authority, answer: &MissionAnswerV1) -> Option<A
     }
 }
 
-fn act_in_mission<'a>(state: &'a Authority, command: &MissionCommandV1, caller: &'a SubjectId) -> Option<Act<'a>> {
+fn act_in_mission<'a>(state: &'a Authority, command: &MissionCommand, caller: &'a SubjectId) -> Option<Act<'a>> {
     if Bug::MissionIgnoresRed.planted() || Bug::RunIgnoresRed.planted() {
         return None;
     }
     let number = command.mission;
     let act_in_run = || Some(Act::Run(number, state.mission(number).and_then(Mission::repository_of_work)?, caller));
     match &command.act {
-        MissionActV1::Spend(..) | MissionActV1::Complete(_) => Some(Act::Mission(number, caller)),
+        MissionAct::Spend(..) | MissionAct::Complete(_) => Some(Act::Mission(number, caller)),
         // Founders and operators may take a stopped mission from its agent, so only a stop of the caller counts here.
-        MissionActV1::Assign(_) => Some(Act::Consent(caller, None)),
-        MissionActV1::Run(_, act) => match &**act {
-            RunActV1::Review(_, _, answer) if answer.verdict != ReviewVerdict::Approve => None,
-            RunActV1::Start(_)
-            | RunActV1::Deliver(..)
-            | RunActV1::Review(..)
-            | RunActV1::TakeOver(_)
-            | RunActV1::Seal(_)
-            | RunActV1::Reveal(..)
-            | RunActV1::Choose(_) => act_in_run(),
+        MissionAct::Assign(_) => Some(Act::Consent(caller, None)),
+        MissionAct::Run(_, act) => match &**act {
+            RunAct::Review(_, _, answer) if answer.verdict != ReviewVerdict::Approve => None,
+            RunAct::Start(_)
+            | RunAct::Deliver(..)
+            | RunAct::Review(..)
+            | RunAct::TakeOver(_)
+            | RunAct::Seal(_)
+            | RunAct::Reveal(..)
+            | RunAct::Choose(_) => act_in_run(),
             // A program can also reserve without a run or panel, for example in the review of a release.
-            RunActV1::Reserve(_) => act_in_run().or(Some(Act::Mission(number, caller))),
-            RunActV1::Ready => Some(Act::Mission(number, caller)),
-            RunActV1::Fail(..)
-            | RunActV1::Unready(_)
-            | RunActV1::Clean
-            | RunActV1::Settle(_)
-            | RunActV1::OverBudget(_)
-            | RunActV1::NoVerdict(_) => None,
+            RunAct::Reserve(_) => act_in_run().or(Some(Act::Mission(number, caller))),
+            RunAct::Ready => Some(Act::Mission(number, caller)),
+            RunAct::Fail(..)
+            | RunAct::Unready(_)
+            | RunAct::Clean
+            | RunAct::Settle(_)
+            | RunAct::OverBudget(_)
+            | RunAct::NoVerdict(_) => None,
         },
-        MissionActV1::New(_)
-        | MissionActV1::Ready(_)
-        | MissionActV1::Claim(_)
-        | MissionActV1::Branch(_)
-        | MissionActV1::Enter(_)
-        | MissionActV1::Park(_)
-        | MissionActV1::Cancel
-        | MissionActV1::Record(_)
-        | MissionActV1::GiveUp(_)
-        | MissionActV1::Note(_) => None,
+        MissionAct::New(_)
+        | MissionAct::Ready(_)
+        | MissionAct::Claim(_)
+        | MissionAct::Branch(_)
+        | MissionAct::Enter(_)
+        | MissionAct::Park(_)
+        | MissionAct::Cancel
+        | MissionAct::Record(_)
+        | MissionAct::GiveUp(_)
+        | MissionAct::Note(_) => None,
     }
 }
 
-fn act_about_evidence<'a>(state: &'a Authority, act: &'a EvidenceActV1, signer: &'a SubjectId) -> Option<Act<'a>> {
+fn act_about_evidence<'a>(state: &'a Authority, act: &'a EvidenceAct, signer: &'a SubjectId) -> Option<Act<'a>> {
     match act {
-        EvidenceActV1::Request(_) | EvidenceActV1::Measure(_) => Some(Act::Statement(signer)),
-        EvidenceActV1::Seal(intent, _) => {
+        EvidenceAct::Request(_) | EvidenceAct::Measure(_) => Some(Act::Statement(signer)),
+        EvidenceAct::Seal(intent, _) => {
             let land = state.intents.get(intent)?.intent.payload.land()?;
             Some(Act::Check(&land.resource.repository, signer))
         }
-        EvidenceActV1::Gate(mission, _) | EvidenceActV1::Review(mission, ..) => Some(Act::Mission(*mission, signer)),
-        EvidenceActV1::OrderBuild(it) => Some(Act::Build(&it.terms, signer, signer)),
-        EvidenceActV1::Build(it) => {
+        EvidenceAct::Gate(mission, _) | EvidenceAct::Review(mission, ..) => Some(Act::Mission(*mission, signer)),
+        EvidenceAct::OrderBuild(it) => Some(Act::Build(&it.terms, signer, signer)),
+        EvidenceAct::Build(it) => {
             Some(Act::Build(&it.terms, &state.evidence.builds.get(&it.order().digest())?.agent, signer))
         }
-        EvidenceActV1::FailBuild(..) | EvidenceActV1::MarkWrong(..) | EvidenceActV1::Reveal(..) => None,
+        EvidenceAct::FailBuild(..) | EvidenceAct::MarkWrong(..) | EvidenceAct::Reveal(..) => None,
     }
 }

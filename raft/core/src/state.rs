@@ -16,9 +16,9 @@
 //! or in which the number of leaves reaches a multiple of `STATE_ROOT_EVERY_LEAVES`.
 
 use minicbor::{Decode, Encode};
-use redlatch_types::event::{Accepted, Event, StateRootV1};
+use redlatch_types::event::{Accepted, Event, StateRoot};
 use redlatch_types::limits::STATE_ROOT_EVERY_LEAVES;
-use redlatch_types::records::{JournalHeadV1, RootActV1};
+use redlatch_types::records::{JournalHead, RootAct};
 use redlatch_types::tree::{Frontier, NodeIndex};
 use redlatch_types::{Canonical, Digest, NotCanonical, Refusal, RosterEpoch, Signed, merkle};
 
@@ -154,7 +154,7 @@ impl State {
     ///
     /// # Errors
     /// [`Refusal`] if the act does not follow these leaves. The state is then unchanged.
-    pub fn begin_history(&mut self, act: &Signed<RootActV1>) -> Result<Applied, Refusal> {
+    pub fn begin_history(&mut self, act: &Signed<RootAct>) -> Result<Applied, Refusal> {
         let mut applied = Applied { first_leaf: self.log.frontier.size(), ..Applied::default() };
         let (events, accepted) = recovery::begin(&self.authority, self.kept(), act)?;
         self.authority.stepped.clear();
@@ -167,8 +167,8 @@ impl State {
     }
 
     /// Size and root of the leaves so far, in the form in which a recovery names the leaves that it keeps.
-    pub fn kept(&self) -> JournalHeadV1 {
-        JournalHeadV1 { size: self.log.frontier.size(), root: self.log.frontier.root() }
+    pub fn kept(&self) -> JournalHead {
+        JournalHead { size: self.log.frontier.size(), root: self.log.frontier.root() }
     }
 
     /// The highest number of any kind that the leaves so far have issued. It is 0 before genesis. After a recovery, the
@@ -296,8 +296,8 @@ impl State {
 
     /// The `StateRoot` record for this position. `authority_digest` covers the authority with an
     /// empty `stepped`, because the next entry and a snapshot both start with an empty `stepped`.
-    pub(crate) fn state_root(&self, at: EntryId, authority_digest: Digest) -> StateRootV1 {
-        StateRootV1 {
+    pub(crate) fn state_root(&self, at: EntryId, authority_digest: Digest) -> StateRoot {
+        StateRoot {
             authority_digest,
             term: at.term,
             index: at.index,

@@ -1,7 +1,7 @@
 //! Changes of the state that `evolve` and several features share. They check nothing and cannot fail.
 
 use redlatch_types::event::{Accepted, Origination};
-use redlatch_types::records::HumanApprovalV1;
+use redlatch_types::records::HumanApproval;
 use redlatch_types::{IntentDigest, TransactionId};
 
 use crate::authority::{Authority, FirstOutcome, IntentStage, intent_index};
@@ -15,7 +15,7 @@ pub(crate) fn store_first_outcome(state: &mut Authority, origin: &Origination, a
 }
 
 /// Keeps the highest signature counter of a person's key.
-pub(crate) fn raise_counter(state: &mut Authority, assertion: &HumanApprovalV1) {
+pub(crate) fn raise_counter(state: &mut Authority, assertion: &HumanApproval) {
     if let Some(governance) = &mut state.governance
         && let Some(stored) = governance.human_keys.get_mut(&assertion.key_id)
     {

@@ -26,20 +26,20 @@ fn world_with_builds(first: &Bytes) -> World {
 }
 
 /// A text of the sentinel that follows another one.
-fn longer(earlier: &Bytes, later: &Bytes) -> Vec<AddedPinV1> {
-    vec![AddedPinV1 { party: id("sentinel"), earlier: earlier.clone(), later: later.clone() }]
+fn longer(earlier: &Bytes, later: &Bytes) -> Vec<AddedPin> {
+    vec![AddedPin { party: id("sentinel"), earlier: earlier.clone(), later: later.clone() }]
 }
 
 /// An act of the root that only replaces the list `earlier` of the sentinel's builds with `later`.
-fn adding(world: &World, earlier: &Bytes, later: &Bytes) -> RootActV1 {
+fn adding(world: &World, earlier: &Bytes, later: &Bytes) -> RootAct {
     adding_pins(world, longer(earlier, later), Vec::new())
 }
 
 /// An act of the root that only adds these builds and policies.
-fn adding_pins(world: &World, builds: Vec<AddedPinV1>, policies: Vec<AddedPinV1>) -> RootActV1 {
+fn adding_pins(world: &World, builds: Vec<AddedPin>, policies: Vec<AddedPin>) -> RootAct {
     let roster = world.governance().roster;
     let roster = roster.with_added_pins(&builds, &policies);
-    RootActV1 {
+    RootAct {
         roster: roster.expect("the text must continue the roster's"),
         reason: Text::lossy("a new build"),
         added_builds: builds,
@@ -97,7 +97,7 @@ pub(super) fn an_act_that_adds_builds_drops_none() {
 fn an_act_that_adds_builds_changes_nothing_else() {
     let (first, second) = (list_of(&["a"]), list_of(&["a", "b"]));
     let mut world = world_with_builds(&first);
-    type Change = fn(&mut RootActV1);
+    type Change = fn(&mut RootAct);
     let changes: [(&str, Change); 9] = [
         ("an earlier list that is not pinned", |a| {
             a.added_builds[0].earlier = Bytes::default();
@@ -118,7 +118,7 @@ fn an_act_that_adds_builds_changes_nothing_else() {
             a.kernel.pinned_external_root_key = key(71).public_key();
         }),
         ("a new outbox", |a| {
-            a.old_outbox_root_optional = Some(Digest::ZERO);
+            a.old_outbox_root = Some(Digest::ZERO);
         }),
     ];
     for (case, change) in changes {
@@ -128,7 +128,7 @@ fn an_act_that_adds_builds_changes_nothing_else() {
         assert_eq!(world.refused(command), Refusal::KernelFloor, "{case}");
     }
     let mut act = adding(&world, &first, &second);
-    act.persons_optional = Some(replaced_persons(&world, &[("alice", 61), ("bob", 62)]));
+    act.persons = Some(replaced_persons(&world, &[("alice", 61), ("bob", 62)]));
     let command = sealed_root_act(&world, &act, ROOT);
     assert_eq!(world.refused(command), Refusal::KernelFloor);
 }

@@ -23,25 +23,21 @@ fn grant_change(change: GrantPayload) -> ActionPayload {
     ActionPayload::GrantChange(Box::new(change))
 }
 
-fn grant_of(world: &World, subject: &str) -> AutonomyGrantV1 {
+fn grant_of(world: &World, subject: &str) -> AutonomyGrant {
     world.governance().grants[&world.grant(subject)].grant.clone()
 }
 
 /// The admission of the agent Sam with a first grant, after `change` has altered it.
 fn admit(world: &World, change: impl FnOnce(&mut AdmitPayload)) -> ActionPayload {
-    let grant = AutonomyGrantV1 {
-        subject_id: id("sam"),
-        max_tier: Tier::A1,
-        issued_at: world.now(),
-        ..grant_of(world, "agent")
-    };
+    let grant =
+        AutonomyGrant { subject_id: id("sam"), max_tier: Tier::A1, issued_at: world.now(), ..grant_of(world, "agent") };
     let admission = admission("agent", "sam", &[key(SAM).public_key()], world.now() + DAY_MS);
     let mut admit = AdmitPayload {
-        subject: ClientIdentityV1 { admission_optional: Some(admission), ..new_subject("sam", SAM) },
+        subject: ClientIdentity { admission: Some(admission), ..new_subject("sam", SAM) },
         human_keys: Vec::new(),
-        grant_optional: Some(PromotionPayload {
+        grant: Some(PromotionPayload {
             grant,
-            replaces_optional: None,
+            replaces: None,
             dataset_digest: digest("data"),
             rollback_digest: digest("plan"),
         }),
@@ -50,12 +46,12 @@ fn admit(world: &World, change: impl FnOnce(&mut AdmitPayload)) -> ActionPayload
     subject_change(SubjectPayload::Admit(Box::new(admit)))
 }
 
-fn renewal(world: &World, budget: u64, daily_budget_optional: Option<u64>) -> RenewalPayload {
+fn renewal(world: &World, budget: u64, daily_budget: Option<u64>) -> RenewalPayload {
     RenewalPayload {
         grant_id: world.grant("agent"),
         subject_id: id("agent"),
         budget,
-        daily_budget_optional,
+        daily_budget,
         expires_at: world.now() + 30 * DAY_MS,
         dataset_digest: digest("data"),
         rollback_digest: digest("plan"),
@@ -79,9 +75,9 @@ fn stop(world: &mut World, scope: &RedScope) {
 
 /// The agent's landing, for which it asks persons.
 fn ask(world: &mut World, reference: &str) -> RawCommand {
-    let proposal = ProposalV1 {
+    let proposal = ActionProposal {
         applicable_grant_id: None,
-        asks_persons_optional: Some(true),
+        asks_persons: Some(true),
         ..world.proposal("agent", reference, NO_COMMIT, 1)
     };
     world.freeze_command(AGENT, "agent", &proposal)
@@ -110,12 +106,12 @@ fn refused_landing(world: &mut World, reference: &str) -> Refusal {
 #[test]
 fn one_decision_admits_an_agent_with_a_first_grant_of_at_most_a1() {
     let mut world = World::new();
-    let higher = admit(&world, |it| it.grant_optional.iter_mut().for_each(|it| it.grant.max_tier = Tier::A2));
+    let higher = admit(&world, |it| it.grant.iter_mut().for_each(|it| it.grant.max_tier = Tier::A2));
     assert_eq!(world.refused_change(higher), Refusal::KernelFloor);
-    let for_another = admit(&world, |it| it.grant_optional.iter_mut().for_each(|it| it.grant.subject_id = id("other")));
+    let for_another = admit(&world, |it| it.grant.iter_mut().for_each(|it| it.grant.subject_id = id("other")));
     assert_eq!(world.refused_change(for_another), Refusal::KernelFloor);
     world.make_change(admit(&world, |_| ()));
-    assert!(world.governance().subjects[&id("sam")].admission_optional.is_some());
+    assert!(world.governance().subjects[&id("sam")].admission.is_some());
     assert_eq!(grant_of(&world, "sam").max_tier, Tier::A1);
     assert_eq!(world.refused_change(admit(&world, |_| ())), Refusal::KernelFloor, "the name is used");
 }
@@ -124,10 +120,10 @@ fn one_decision_admits_an_agent_with_a_first_grant_of_at_most_a1() {
 pub(super) fn an_admission_needs_the_keys_of_its_enrolment() {
     let mut world = World::new();
     let other_key = admit(&world, |it| it.subject.public_key = key(SAM + 1).public_key());
-    let other_kind = admit(&world, |it| (it.subject.actor_kind, it.grant_optional) = (ActorKind::Operator, None));
+    let other_kind = admit(&world, |it| (it.subject.actor_kind, it.grant) = (ActorKind::Operator, None));
     let other_tls_key =
-        admit(&world, |it| it.subject.admission_optional.iter_mut().for_each(|it| it.tls_key = Bytes(vec![1; 3])));
-    let ended = admit(&world, |it| it.subject.admission_optional.iter_mut().for_each(|it| it.expires_at = START));
+        admit(&world, |it| it.subject.admission.iter_mut().for_each(|it| it.tls_key = Bytes(vec![1; 3])));
+    let ended = admit(&world, |it| it.subject.admission.iter_mut().for_each(|it| it.expires_at = START));
     for change in [other_key, other_kind, other_tls_key, ended] {
         assert_eq!(world.refused_change(change), Refusal::KernelFloor);
     }
@@ -140,14 +136,14 @@ fn a_renewal_changes_only_the_admission_and_hides_in_no_rotation() {
     let (sam, end) = (world.governance().subjects[&id("sam")].clone(), world.now() + 2 * DAY_MS);
     let later = |key_number| admission("agent", "sam", &[key(key_number).public_key()], end);
     let readmit = |it| subject_change(SubjectPayload::Readmit(id("sam"), it));
-    let renewed = ClientIdentityV1 { admission_optional: Some(later(SAM)), ..sam };
+    let renewed = ClientIdentity { admission: Some(later(SAM)), ..sam };
     let rotation = subject_change(SubjectPayload::Rotate(renewed.clone()));
     assert_eq!(world.refused_change(rotation), Refusal::KernelFloor);
     assert_eq!(world.refused_change(readmit(later(SAM + 1))), Refusal::KernelFloor);
 
     world.make_change(readmit(later(SAM)));
     let stored = world.governance().subjects[&id("sam")].clone();
-    assert_eq!(stored, ClientIdentityV1 { created_at: stored.created_at, ..renewed });
+    assert_eq!(stored, ClientIdentity { created_at: stored.created_at, ..renewed });
 }
 
 #[test]
@@ -155,7 +151,7 @@ fn no_grant_replaces_the_key_of_an_admitted_subject() {
     let mut world = World::new();
     world.make_change(admit(&world, |_| ()));
     let rotation = subject_change(SubjectPayload::Rotate(new_subject("sam", SAM + 1)));
-    let proposal = ProposalV1 { applicable_grant_id: Some(world.grant("agent")), ..world.change(rotation) };
+    let proposal = ActionProposal { applicable_grant_id: Some(world.grant("agent")), ..world.change(rotation) };
     let command = world.freeze_command(GOVERNOR, "governor", &proposal);
     assert_eq!(world.refused(command), Refusal::WrongVariant);
 }
@@ -171,22 +167,21 @@ fn a_red_on_a_part_of_an_admission_covers_the_whole() {
 }
 
 fn web() -> RepositoryPayload {
-    let gate =
-        ClientIdentityV1 { actor_kind: ActorKind::Gate, scopes: vec![id("web")], ..new_subject("web-gate", SAM) };
-    let repository = RepositoryV1 { name: id("web"), url: Text::lossy("https://git.example/web.git") };
-    RepositoryPayload { repository, gate, subjects: vec![id("agent")], constitution_optional: None }
+    let gate = ClientIdentity { actor_kind: ActorKind::Gate, scopes: vec![id("web")], ..new_subject("web-gate", SAM) };
+    let repository = AddedRepository { name: id("web"), url: Text::lossy("https://git.example/web.git") };
+    RepositoryPayload { repository, gate, subjects: vec![id("agent")], constitution: None }
 }
 
 /// Adds `web` with all three kinds of rules, after `change` has altered the next constitution.
-fn web_with_rules(world: &World, change: fn(&mut ConstitutionV1)) -> ActionPayload {
+fn web_with_rules(world: &World, change: fn(&mut Constitution)) -> ActionPayload {
     let mut next =
-        ConstitutionV1 { old_runtime_approval_digest: Digest::ZERO, ..world.governance().constitution.successor() };
+        Constitution { old_runtime_approval_digest: Digest::ZERO, ..world.governance().constitution.successor() };
     let ref_prefixes = vec![Text::lossy(MAIN)];
-    next.protections.push(ProtectionV1 { repository: id("web"), ref_prefixes, allows_submodules: false });
-    next.checks.push(CheckV1 { repository: id("web"), ..unit_check() });
+    next.protections.push(RefProtection { repository: id("web"), ref_prefixes, allows_submodules: false });
+    next.checks.push(CheckRule { repository: id("web"), ..unit_check() });
     next.change_approvals.push(id("web"));
     change(&mut next);
-    let added = RepositoryPayload { constitution_optional: Some(Box::new(next)), ..web() };
+    let added = RepositoryPayload { constitution: Some(Box::new(next)), ..web() };
     subject_change(SubjectPayload::AddRepository(Box::new(added)))
 }
 
@@ -203,7 +198,7 @@ fn one_decision_adds_a_repository_with_the_rules_that_persons_read() {
     assert!(governance.repositories.contains_key(&id("web")));
     assert_eq!(governance.epoch.constitution_digest, governance.constitution.digest());
     assert_ne!(governance.constitution.old_runtime_approval_digest, Digest::ZERO);
-    let proposed = ConstitutionV1 { old_runtime_approval_digest: Digest::ZERO, ..governance.constitution };
+    let proposed = Constitution { old_runtime_approval_digest: Digest::ZERO, ..governance.constitution };
     assert_eq!(change.bundled_constitution(), Some(&proposed));
 }
 
@@ -211,7 +206,7 @@ fn one_decision_adds_a_repository_with_the_rules_that_persons_read() {
 fn the_rules_of_a_new_repository_keep_the_floors_and_hide_no_other_change() {
     let mut world = World::with_runner();
     world.make_change(world.amendment(|it| it.checks = vec![unit_check()]));
-    let changes: [fn(&mut ConstitutionV1); 5] = [
+    let changes: [fn(&mut Constitution); 5] = [
         |it| it.checks[0].command = Text::lossy("true"),
         |it| it.protections[0].repository = id("repo"),
         |it| it.objectives_non_goals.push(Text::lossy("hidden")),
@@ -279,8 +274,8 @@ fn scopes_change_without_a_new_key() {
 #[test]
 pub(super) fn a_node_replaces_another_only_in_the_decided_steps() {
     let mut world = World::new();
-    let joining = JoiningV1 { replaces_optional: Some(NodeId(2)) };
-    let node = RosterNode { joining_optional: Some(joining), ..fourth_node() };
+    let joining = NodeJoining { replaces: Some(NodeId(2)) };
+    let node = RosterNode { joining: Some(joining), ..fourth_node() };
     world.make_change(ActionPayload::RosterChange(Box::new(RosterPayload::Join(node))));
     let waiting = world.freeze_landing(MAIN, NO_COMMIT, 1);
     let step = |world: &World| roster_after_step(&world.governance(), NodeId(4));
@@ -299,7 +294,7 @@ pub(super) fn a_node_replaces_another_only_in_the_decided_steps() {
 #[test]
 fn a_stop_of_everything_halts_a_joining() {
     let mut world = World::new();
-    let node = RosterNode { joining_optional: Some(JoiningV1 { replaces_optional: None }), ..fourth_node() };
+    let node = RosterNode { joining: Some(NodeJoining { replaces: None }), ..fourth_node() };
     world.make_change(ActionPayload::RosterChange(Box::new(RosterPayload::Join(node))));
     stop(&mut world, &RedScope::Everything);
     let promoted = roster_after_step(&world.governance(), NodeId(4)).expect("the promotion");
@@ -345,7 +340,7 @@ fn a_renewal_needs_data_and_another_proposer_than_its_subject() {
 fn a_person_does_not_approve_the_renewal_of_their_own_client() {
     let mut world = World::new();
     let agent = world.governance_mut().subjects.get_mut(&id("agent"));
-    agent.expect("enrolled").person_optional = Some(id("alice"));
+    agent.expect("enrolled").person = Some(id("alice"));
     let intent = world.freeze_change(grant_change(GrantPayload::Renew(renewal(&world, 5, None))));
     let own = world.challenge_command(intent, &alice());
     assert_eq!(world.refused(own), Refusal::ApproverExcluded);
@@ -365,7 +360,7 @@ pub(super) fn restores_a_grant_to_at_most_what_a_reset_has_taken() {
     assert_eq!(world.refused_change(restoration(&world, Tier::A2)), Refusal::KernelFloor, "also after the reset");
     world.make_change(restoration(&world, Tier::A1));
     let grant = grant_of(&world, "agent");
-    assert_eq!((grant.max_tier, grant.restorable_tier_optional), (Tier::A1, None));
+    assert_eq!((grant.max_tier, grant.restorable_tier), (Tier::A1, None));
 }
 
 #[test]

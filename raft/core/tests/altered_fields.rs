@@ -29,7 +29,7 @@ fn kind(command: &RawCommand) -> String {
     let name: String = text.chars().take_while(|c| c.is_alphanumeric()).collect();
     match command {
         RawCommand::FreezeIntent(_, payload) => {
-            let proposal = ProposalV1::from_canonical(&payload.0).expect("an accepted proposal must decode");
+            let proposal = ActionProposal::from_canonical(&payload.0).expect("an accepted proposal must decode");
             format!("{name} {}", proposal.payload.class())
         }
         _ => name,

@@ -34,7 +34,7 @@ fn check_every_change_is_visible<T: Clone>(
     }
 }
 
-fn first_clause(constitution: &mut ConstitutionV1) -> &mut PolicyClauseV1 {
+fn first_clause(constitution: &mut Constitution) -> &mut PolicyClause {
     let PolicyEntry::Clause(clause) = &mut constitution.policy[0] else { panic!("an owner rule") };
     clause
 }
@@ -46,12 +46,12 @@ fn a_person_sees_every_rule_of_a_constitution() {
     let mut rules = world.governance().constitution;
     rules.set_policy_clauses(vec![landing_clause()]);
     rules.relying_parties =
-        vec![RelyingPartyV1 { rp_id: Text::lossy("browser"), origins: vec![Text::lossy("https://browser")] }];
-    let changes: [fn(&mut ConstitutionV1); 25] = [
+        vec![PasskeySite { rp_id: Text::lossy("browser"), origins: vec![Text::lossy("https://browser")] }];
+    let changes: [fn(&mut Constitution); 25] = [
         |c| c.constitution_epoch = c.constitution_epoch.next(),
         |c| c.previous_constitution_digest = digest("other"),
         |c| c.effective_at += 1_000,
-        |c| c.expires_at_optional = Some(START),
+        |c| c.expires_at = Some(START),
         |c| c.allowed_autonomy_modes.clear(),
         |c| c.objectives_non_goals.push(Text::lossy("grow")),
         |c| c.budgets_risk_actions_digest = digest("other"),
@@ -75,7 +75,7 @@ fn a_person_sees_every_rule_of_a_constitution() {
         |c| c.mission_refs = landing_clause().resource_environment_scope,
     ];
     check_every_change_is_visible("constitution", &rules, amend, &changes);
-    let changes: [fn(&mut ConstitutionV1); 4] = [
+    let changes: [fn(&mut Constitution); 4] = [
         |c| first_clause(c).clause_id = id("other"),
         |c| first_clause(c).action_classes.clear(),
         |c| first_clause(c).risk_domains.push(RiskClass::High),
@@ -89,7 +89,7 @@ fn a_setup_without_hosts_reaches_no_host_from_level_12_on_and_keeps_its_earlier_
     let mut world = World::new();
     let intent_digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let mut check = unit_check();
-    check.terms.setup_optional = Some(Text::lossy("npm ci"));
+    check.terms.setup = Some(Text::lossy("npm ci"));
     let mut constitution = world.governance().constitution;
     constitution.checks = vec![check];
     let mut intent = world.intent(intent_digest);
@@ -98,7 +98,7 @@ fn a_setup_without_hosts_reaches_no_host_from_level_12_on_and_keeps_its_earlier_
         (None, "  setup, with the network: npm ci"),
         (Some(12), "  setup: npm ci\n  setup may reach: no host (any host on a runner with network = true)"),
     ] {
-        intent.feature_level_optional = level;
+        intent.feature_level = level;
         let text = summary(&intent, &intent_digest);
         assert_eq!(Vec::from_iter(text.lines().filter(|it| it.starts_with("  setup"))).join("\n"), expected);
     }
@@ -109,7 +109,7 @@ fn a_person_sees_every_term_and_the_evidence_of_a_grant() {
     let world = World::new();
     let promotion = PromotionPayload {
         grant: world.governance().grants[&world.grant("agent")].grant.clone(),
-        replaces_optional: None,
+        replaces: None,
         dataset_digest: digest("data"),
         rollback_digest: digest("back"),
     };
@@ -128,7 +128,7 @@ fn a_person_sees_every_term_and_the_evidence_of_a_grant() {
         |p| p.grant.constitution_epoch = p.grant.constitution_epoch.next(),
         |p| p.grant.autonomy_epoch = p.grant.autonomy_epoch.next(),
         |p| p.grant.delegate_subject_ids.push(id("other")),
-        |p| p.replaces_optional = Some(p.grant.id()),
+        |p| p.replaces = Some(p.grant.id()),
         |p| p.dataset_digest = digest("other"),
         |p| p.rollback_digest = digest("other"),
     ];
@@ -151,7 +151,7 @@ fn a_person_sees_every_term_and_the_evidence_of_a_grant() {
 
 #[test]
 fn a_person_sees_whose_key_it_is_and_what_it_may_do() {
-    let changes: [fn(&mut ClientIdentityV1); 10] = [
+    let changes: [fn(&mut ClientIdentity); 10] = [
         |s| s.subject_id = id("other"),
         |s| s.actor_kind = ActorKind::Human,
         |s| s.public_key = key(99).public_key(),
@@ -160,15 +160,15 @@ fn a_person_sees_whose_key_it_is_and_what_it_may_do() {
         |s| s.scopes.push(id("organism")),
         |s| s.issuer = id("other"),
         |s| s.created_at += 1_000,
-        |s| s.revoked_at_optional = Some(START),
-        |s| s.person_optional = Some(id("alice")),
+        |s| s.revoked_at = Some(START),
+        |s| s.person = Some(id("alice")),
     ];
     for wrap in [SubjectPayload::Enrol, SubjectPayload::Rotate] {
         let change = |it| ActionPayload::SubjectChange(Box::new(wrap(it)));
         check_every_change_is_visible("subject", &new_subject("new", 60), change, &changes);
     }
     let human_key_record = human_key("alice", OWNER);
-    let changes: [fn(&mut HumanKeyV1); 14] = [
+    let changes: [fn(&mut EnrolledKey); 14] = [
         |k| k.subject_id = id("bob"),
         |k| k.credential_id.0.push(0),
         |k| k.public_key.0.push(0),
@@ -178,15 +178,15 @@ fn a_person_sees_whose_key_it_is_and_what_it_may_do() {
         |k| k.enrollment_evidence = digest("other"),
         |k| k.scopes.clear(),
         |k| k.created_at += 1_000,
-        |k| k.rotated_at_optional = Some(START),
-        |k| k.revoked_at_optional = Some(START),
+        |k| k.rotated_at = Some(START),
+        |k| k.revoked_at = Some(START),
         |k| k.counter += 1,
         |k| k.backup_eligible ^= true,
-        |k| k.relying_party_optional = Some(Text::lossy("elsewhere")),
+        |k| k.relying_party = Some(Text::lossy("elsewhere")),
     ];
     let enrol = |it| ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(it)));
     check_every_change_is_visible("key", &human_key_record, enrol, &changes);
-    let rotate = |it: HumanKeyV1| ActionPayload::KeyChange(Box::new(KeyPayload::Rotate(human_key_record.id(), it)));
+    let rotate = |it: EnrolledKey| ActionPayload::KeyChange(Box::new(KeyPayload::Rotate(human_key_record.id(), it)));
     check_every_change_is_visible("key", &human_key_record, rotate, &changes);
 }
 
@@ -220,11 +220,11 @@ fn a_person_sees_every_key_of_a_node_and_of_a_verifier() {
 fn the_root_sees_every_term_of_its_act() {
     let world = World::new();
     let act = root_act(&world, |_| {});
-    let changes: [fn(&mut RootActV1); 33] = [
+    let changes: [fn(&mut RootAct); 33] = [
         |a| a.number += 1,
         |a| a.previous_kernel_digest = digest("other"),
         |a| a.reason = Text::lossy("another"),
-        |a| a.old_outbox_root_optional = None,
+        |a| a.old_outbox_root = None,
         |a| a.kernel.kernel_id = id::<redlatch_types::Name>("other").into(),
         |a| a.kernel.verifier_binary_digest = digest("other"),
         |a| a.kernel.canonicalization_version += 1,
@@ -262,7 +262,7 @@ fn the_root_sees_every_term_of_its_act() {
         assert_ne!(before, root_act_text(&other), "change {n}");
     }
     let mut replaced = act.clone();
-    replaced.persons_optional = Some(replaced_persons(&world, &[("alice", 61)]));
+    replaced.persons = Some(replaced_persons(&world, &[("alice", 61)]));
     let text = root_act_text(&replaced);
     for part in [
         "earlier approval keys: all are revoked".to_owned(),
@@ -283,7 +283,7 @@ fn the_root_sees_each_build_that_its_act_adds() {
     let act = root_act(&World::new(), |act| {
         act.roster.sentinel.added_builds = vec![digest("a list")];
         act.added_builds =
-            vec![AddedPinV1 { party: id("sentinel"), earlier: list(&[known]), later: list(&[known, new]) }];
+            vec![AddedPin { party: id("sentinel"), earlier: list(&[known]), later: list(&[known, new]) }];
     });
     let text = root_act_text(&act);
     assert!(text.contains("more builds for: sentinel"), "{text}");
@@ -297,7 +297,7 @@ fn the_root_sees_each_repository_that_its_act_adds() {
     let policy = |text: &str| Bytes(format!("[rules]\n{text}\n").into_bytes());
     let act = root_act(&World::new(), |act| {
         act.roster.sentinel.added_policies = vec![digest("a policy")];
-        act.added_policies = vec![AddedPinV1 {
+        act.added_policies = vec![AddedPin {
             party: id("sentinel"),
             earlier: policy("allowed = [\"demo:r/\"]"),
             later: policy("allowed = [\n    \"demo:r/\",\n    \"shop:r/\",\n]"),
@@ -310,6 +310,6 @@ fn the_root_sees_each_repository_that_its_act_adds() {
     assert!(text.contains(&format!("or policy: {}", digest("a policy"))));
 }
 
-fn root_act_text(act: &RootActV1) -> String {
+fn root_act_text(act: &RootAct) -> String {
     redlatch_journal::summary::root_act(act)
 }

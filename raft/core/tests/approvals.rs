@@ -11,7 +11,7 @@ use super::world::*;
 
 /// An approval of `challenge`, signed with the authenticator of `signer`, that names the key
 /// `key_id`.
-fn approval_signed_by(world: &World, challenge: ChallengeId, signer: u8, key_id: HumanKeyId) -> HumanApprovalV1 {
+fn approval_signed_by(world: &World, challenge: ChallengeId, signer: u8, key_id: HumanKeyId) -> HumanApproval {
     let record = &world.state.authority.challenges[&challenge];
     let value = redlatch_journal::webauthn::challenge(
         &world.scope(),
@@ -22,7 +22,7 @@ fn approval_signed_by(world: &World, challenge: ChallengeId, signer: u8, key_id:
     );
     let mut authenticator = authenticator(signer);
     let asserted = authenticator.assert(WEBAUTHN_RP_ID, WEBAUTHN_ORIGIN, &value);
-    HumanApprovalV1 {
+    HumanApproval {
         challenge_id: challenge,
         key_id,
         user_presence_flags: asserted.authenticator_data[32],
@@ -67,13 +67,13 @@ fn m1_i12_refuses_an_approver_who_was_excluded_after_the_challenge() {
     let before = world.state.clone();
     let governance = world.governance_mut();
     let identity = governance.subjects.get_mut(&id("alice")).expect("must be enrolled");
-    identity.revoked_at_optional = Some(START);
+    identity.revoked_at = Some(START);
     assert_eq!(world.refused(command.clone()), Refusal::ApproverExcluded);
     // The governor is now a client of Alice.
     world.state = before.clone();
     let governance = world.governance_mut();
     let identity = governance.subjects.get_mut(&id("governor")).expect("must be enrolled");
-    identity.person_optional = Some(id("alice"));
+    identity.person = Some(id("alice"));
     assert_eq!(world.refused(command.clone()), Refusal::ApproverExcluded);
     world.state = before;
     world.ok(command);
@@ -134,7 +134,7 @@ fn refuses_flags_or_a_counter_that_differ_from_the_signed_ones() {
     let mut alice = alice();
     let challenge = world.challenge(digest, &alice);
     let approval = world.approve(challenge, &mut alice);
-    type Change = fn(&mut HumanApprovalV1);
+    type Change = fn(&mut HumanApproval);
     let changes: [Change; 3] = [|a| a.user_presence_flags |= 0x08, |a| a.user_presence_flags = 0, |a| a.counter += 1];
     for change in changes {
         let mut other = approval.clone();
@@ -169,7 +169,7 @@ fn a_decision_lists_its_approvers_by_name() {
         let digest = world.freeze_change(change);
         let [one, two] = [&alice, &bob].map(|person| world.challenge(digest, person));
         let approvals = [world.approve(one, &mut alice), world.approve(two, &mut bob)];
-        let digests: Vec<_> = approvals.iter().map(HumanApprovalV1::digest).collect();
+        let digests: Vec<_> = approvals.iter().map(HumanApproval::digest).collect();
         let command = world.decision_by(digest, approvals.to_vec());
         world.ok(command);
         let Some(redlatch_types::event::Event::Authorized(body)) = world.events.last() else {
@@ -193,7 +193,7 @@ fn a_repeated_challenge_request_returns_the_first_challenge() {
     assert_eq!((again.reply, again.events), (Ok(first), vec![]));
     assert_eq!(world.state.authority.challenges.len(), 1);
     // A withdrawal removes the challenges of its intent.
-    let payload = WithdrawalV1 { intent_digest: digest, reason: Text::default() };
+    let payload = Withdrawal { intent_digest: digest, reason: Text::default() };
     let payload = payload.to_canonical();
     let record = world.envelope_record("governor", &payload);
     let envelope = Envelope::seal(world.scope(), &key(GOVERNOR), &record);
@@ -211,15 +211,15 @@ fn m1_i12_m1_l7_refuses_approvers_with_another_role_in_the_intent() {
     let digest = world.freeze(command);
     let governance = world.governance_mut();
     let identity = governance.subjects.get_mut(&id("alice")).expect("must be enrolled");
-    identity.person_optional = Some(id("carol"));
+    identity.person = Some(id("carol"));
     let command = world.challenge_command(digest, &alice());
     assert_eq!(world.refused(command), Refusal::ApproverExcluded);
     // The governor acts for Alice, who is promoted.
     let governance = world.governance_mut();
     let identity = governance.subjects.get_mut(&id("governor")).expect("must be enrolled");
-    identity.person_optional = Some(id("alice"));
+    identity.person = Some(id("alice"));
     let payload = world.promotion(|p| {
-        p.replaces_optional = None;
+        p.replaces = None;
         p.grant.subject_id = id("alice");
         p.grant.max_tier = Tier::A1;
     });

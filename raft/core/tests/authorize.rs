@@ -28,7 +28,7 @@ fn refuses_a_vote_signed_by_another_key() {
     let (other_verifier, stranger) = (VERIFIERS[1].1, 77);
     for signer in [other_verifier, stranger] {
         let mut authorization = world.authorization(digest, &approvals());
-        let vote = VoteV1::from_canonical(&authorization.votes[0].body.0).unwrap();
+        let vote = VerifierVote::from_canonical(&authorization.votes[0].body.0).unwrap();
         authorization.votes[0] = Envelope::seal(world.scope(), &key(signer), &vote);
         assert_eq!(world.refused(authorize(authorization)), Refusal::Unauthorized);
     }
@@ -106,7 +106,7 @@ fn m1_l1_enforces_the_kernels_floors_even_if_the_constitution_is_below_them() {
 /// The same decision, but one verifier has not opened its vote. The decision record names its seal.
 fn with_unopened_vote(world: &World, mut authorization: Authorization, vote: usize) -> Authorization {
     authorization.votes.remove(vote);
-    let mut decision = AgentQuorumDecisionV1::from_canonical(&authorization.decision.body.0).unwrap();
+    let mut decision = QuorumDecision::from_canonical(&authorization.decision.body.0).unwrap();
     decision.signed_votes_dissents.remove(vote);
     decision.unopened_seals = vec![authorization.sheet.seals[vote].clone()];
     authorization.decision = Envelope::seal(world.scope(), &key(GROUP), &decision);
@@ -125,7 +125,7 @@ fn three_opened_approvals_suffice_and_the_record_names_the_unopened_seal() {
     assert_eq!(world.refused(authorize(hidden)), Refusal::CandidateMismatch);
     let authorization = world.authorization(digest, &votes);
     let mut unnamed = with_unopened_vote(&world, authorization, 3);
-    let mut decision = AgentQuorumDecisionV1::from_canonical(&unnamed.decision.body.0).unwrap();
+    let mut decision = QuorumDecision::from_canonical(&unnamed.decision.body.0).unwrap();
     decision.unopened_seals.clear();
     unnamed.decision = Envelope::seal(world.scope(), &key(GROUP), &decision);
     assert_eq!(world.refused(authorize(unnamed)), Refusal::CandidateMismatch);
@@ -140,7 +140,7 @@ fn three_opened_approvals_suffice_and_the_record_names_the_unopened_seal() {
     world.ok(authorize(authorization));
     let Some(Event::Authorized(body)) = world.events.last() else { panic!("unexpected kind of event or reply") };
     let signed = &body.quorum().unwrap().decision;
-    let decision = AgentQuorumDecisionV1::from_canonical(&signed.body.0).unwrap();
+    let decision = QuorumDecision::from_canonical(&signed.body.0).unwrap();
     assert_eq!(decision.unopened_seals, [seal]);
 }
 
@@ -148,7 +148,7 @@ fn three_opened_approvals_suffice_and_the_record_names_the_unopened_seal() {
 fn refuses_a_sheet_with_a_seal_that_no_verifier_can_open() {
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
-    let lines: [fn(&SealSheetV1) -> SealLine; 2] = [
+    let lines: [fn(&SealList) -> SealLine; 2] = [
         // A line of an unknown verifier, and a repeated seal.
         |_| SealLine { verifier_id: id("vz"), seal: other_digest() },
         |sheet| SealLine { verifier_id: id("vd"), seal: sheet.seals[0].seal },
@@ -156,7 +156,7 @@ fn refuses_a_sheet_with_a_seal_that_no_verifier_can_open() {
     for line in lines {
         let mut authorization = world.authorization(digest, &approvals());
         authorization.sheet.seals.push(line(&authorization.sheet));
-        let mut decision = AgentQuorumDecisionV1::from_canonical(&authorization.decision.body.0).unwrap();
+        let mut decision = QuorumDecision::from_canonical(&authorization.decision.body.0).unwrap();
         decision.unopened_seals = authorization.sheet.seals[3..].to_vec();
         decision.seal_sheet_digest = authorization.sheet.digest();
         authorization.decision = Envelope::seal(world.scope(), &key(GROUP), &decision);
@@ -188,7 +188,7 @@ fn votes_for_another_intent_or_epoch_do_not_count() {
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let other = world.freeze_landing("refs/heads/side", NO_COMMIT, 8);
-    type Case = (Refusal, fn(&mut VoteV1, IntentDigest));
+    type Case = (Refusal, fn(&mut VerifierVote, IntentDigest));
     let cases: &[Case] = &[
         (Refusal::InsufficientQuorum, |v, other| v.intent_digest = other),
         (Refusal::StaleRoster, |v, _| v.roster_epoch = RosterEpoch(2)),
@@ -207,12 +207,12 @@ fn votes_for_another_intent_or_epoch_do_not_count() {
 pub(super) fn the_decision_must_be_the_one_that_follows_from_the_votes() {
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
-    type Change = fn(&mut AgentQuorumDecisionV1);
+    type Change = fn(&mut QuorumDecision);
     let changes: &[Change] = &[
         |d| d.expires_at += 1,
         |d| d.quorum_threshold = 2,
         |d| d.signed_votes_dissents[0].verdict = VoteVerdict::Reject,
-        |d| d.binding.executor_subject_id_optional = None,
+        |d| d.binding.executor_subject_id = None,
         |d| d.binding.autonomy_epoch = AutonomyEpoch(9),
         |d| d.seal_sheet_digest = other_digest(),
         |d| d.sentinel_verdict_digest = other_digest(),
@@ -220,14 +220,14 @@ pub(super) fn the_decision_must_be_the_one_that_follows_from_the_votes() {
     ];
     for change in changes {
         let mut authorization = world.authorization(digest, &approvals());
-        let mut decision = AgentQuorumDecisionV1::from_canonical(&authorization.decision.body.0).unwrap();
+        let mut decision = QuorumDecision::from_canonical(&authorization.decision.body.0).unwrap();
         change(&mut decision);
         authorization.decision = Envelope::seal(world.scope(), &key(GROUP), &decision);
         assert_eq!(world.refused(authorize(authorization)), Refusal::CandidateMismatch);
     }
     // The correct decision, signed with a single verifier's key and not with the group key.
     let mut authorization = world.authorization(digest, &approvals());
-    let decision = AgentQuorumDecisionV1::from_canonical(&authorization.decision.body.0).unwrap();
+    let decision = QuorumDecision::from_canonical(&authorization.decision.body.0).unwrap();
     authorization.decision = Envelope::seal(world.scope(), &key(VERIFIERS[0].1), &decision);
     assert_eq!(world.refused(authorize(authorization)), Refusal::InsufficientQuorum);
 }
@@ -252,7 +252,7 @@ fn refuses_a_decision_unless_its_three_signers_approved() {
         vec![a.clone(), b.clone(), c.clone(), dissenter],
     ] {
         let mut authorization = world.authorization(digest, &votes);
-        let mut decision = AgentQuorumDecisionV1::from_canonical(&authorization.decision.body.0).unwrap();
+        let mut decision = QuorumDecision::from_canonical(&authorization.decision.body.0).unwrap();
         decision.signers = signers;
         authorization.decision = Envelope::seal(world.scope(), &key(GROUP), &decision);
         assert_eq!(world.refused(authorize(authorization)), Refusal::InsufficientQuorum);
@@ -265,7 +265,7 @@ fn refuses_a_decision_unless_its_three_signers_approved() {
 pub(super) fn m1_i22_without_a_valid_current_green_nothing_is_decided() {
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
-    type Case = (Refusal, fn(&mut SentinelVerdictV1));
+    type Case = (Refusal, fn(&mut SentinelVerdict));
     let cases: &[Case] = &[
         (Refusal::SentinelRequired, |v| v.verdict = Verdict::Withheld),
         (Refusal::SentinelRequired, |v| v.intent_digest = IntentDigest(other_digest())),
@@ -276,7 +276,7 @@ pub(super) fn m1_i22_without_a_valid_current_green_nothing_is_decided() {
         }),
         (Refusal::SentinelRequired, |v| v.metric_evidence_rollback_digest = other_digest()),
         (Refusal::SentinelRequired, |v| v.risk_scope_digest = other_digest()),
-        (Refusal::SentinelRequired, |v| v.candidate_digest_optional = None),
+        (Refusal::SentinelRequired, |v| v.candidate_digest = None),
         (Refusal::SentinelRequired, |v| v.constitution_epoch = ConstitutionEpoch(2)),
         (Refusal::SentinelRequired, |v| v.autonomy_epoch = AutonomyEpoch(1)),
         (Refusal::SentinelRequired, |v| v.issued_at = START - 1),
@@ -292,7 +292,7 @@ pub(super) fn m1_i22_without_a_valid_current_green_nothing_is_decided() {
         assert_eq!(world.refused(authorize(authorization)), *expected, "case {i}");
     }
     let mut authorization = world.authorization(digest, &approvals());
-    let verdict = SentinelVerdictV1::from_canonical(&authorization.green.body.0).unwrap();
+    let verdict = SentinelVerdict::from_canonical(&authorization.green.body.0).unwrap();
     authorization.green = Envelope::seal(world.scope(), &key(ACTUATOR), &verdict);
     assert_eq!(world.refused(authorize(authorization)), Refusal::SentinelRequired);
 }
@@ -344,7 +344,7 @@ fn m1_i12_refuses_votes_from_parties_to_the_intent() {
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let live = world.state.authority.intents.get_mut(&digest).unwrap();
-    live.intent.promotion_target_subject_id_optional = Some(id("va"));
+    live.intent.promotion_target_subject_id = Some(id("va"));
     let authorization = world.authorization(digest, &approvals());
     assert_eq!(world.refused(authorize(authorization)), Refusal::SelfAuthorization);
 }
@@ -370,11 +370,11 @@ fn refuses_a_sheet_or_vote_for_another_intent_or_epoch() {
     let mut scope = world.scope();
     scope.organism_epoch = 2;
     let mut authorization = world.authorization(digest, &approvals());
-    let vote = VoteV1::from_canonical(&authorization.votes[0].body.0).unwrap();
+    let vote = VerifierVote::from_canonical(&authorization.votes[0].body.0).unwrap();
     authorization.votes[0] = Envelope::seal(scope, &key(VERIFIERS[0].1), &vote);
     assert_eq!(world.refused(authorize(authorization)), Refusal::WrongOrganism);
     let mut authorization = world.authorization(digest, &approvals());
-    let decision = AgentQuorumDecisionV1::from_canonical(&authorization.decision.body.0).unwrap();
+    let decision = QuorumDecision::from_canonical(&authorization.decision.body.0).unwrap();
     authorization.decision = Envelope::seal(scope, &key(GROUP), &decision);
     assert_eq!(world.refused(authorize(authorization)), Refusal::WrongOrganism);
 }

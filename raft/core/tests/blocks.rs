@@ -10,23 +10,23 @@ use super::world::*;
 const INSIDE: &str = "pay/card.rs";
 const OUTSIDE: &str = "payroll.rs";
 
-fn audit() -> CheckV1 {
-    CheckV1 { name: id("audit"), defining_paths: vec![Text::lossy("audit.sh")], ..unit_check() }
+fn audit() -> CheckRule {
+    CheckRule { name: id("audit"), defining_paths: vec![Text::lossy("audit.sh")], ..unit_check() }
 }
 
-fn block() -> BlockV1 {
-    BlockV1 {
+fn block() -> RepositoryBlock {
+    RepositoryBlock {
         name: id("pay"),
         branch: GitRef { repository: id("repo"), reference: Text::lossy(MAIN) },
         paths: vec![Text::lossy("pay")],
         checks: vec![audit()],
         boundary_version: 1,
         contract_version: 1,
-        risk_optional: None,
+        risk: None,
     }
 }
 
-pub(super) fn ratify(change: impl FnOnce(&mut BlockV1)) -> ActionPayload {
+pub(super) fn ratify(change: impl FnOnce(&mut RepositoryBlock)) -> ActionPayload {
     let mut block = block();
     change(&mut block);
     ActionPayload::BlockChange(Box::new(BlockPayload::Ratify(block)))
@@ -51,38 +51,35 @@ fn world() -> World {
 }
 
 /// Requests a check. Returns the passed receipt for a commit that changes `path`, after `change` has altered it.
-fn receipt(world: &mut World, land: &LandPayload, check: &CheckV1, path: &str, change: fn(&mut CheckedV1)) -> Envelope {
-    let request = CheckRequestV1 {
-        land: land.clone(),
-        base_optional: None,
-        definition_digest: check.digest(),
-        pull_request_optional: None,
-    };
+fn receipt(
+    world: &mut World,
+    land: &LandPayload,
+    check: &CheckRule,
+    path: &str,
+    change: fn(&mut CheckReport),
+) -> Envelope {
+    let request =
+        CheckRequest { land: land.clone(), base: None, definition_digest: check.digest(), pull_request: None };
     let payload = request.to_canonical();
     let record = world.envelope_record("agent", &payload);
     world.ok(RawCommand::RequestCheck(Envelope::seal(world.scope(), &key(AGENT), &record), Bytes(payload)));
     let constitution = world.governance().constitution;
-    let mut checked = CheckedV1 {
+    let mut checked = CheckReport {
         definition_digest: check.digest(),
-        notes_optional: None,
+        notes: None,
         base_commit: land.old.clone(),
         is_redefined: false,
-        traffic_optional: None,
-        old_tests_optional: None,
+        traffic: None,
+        old_tests: None,
         request_id: world.state.authority.checks[&request.job_id()].request_id,
         blocks: constitution.ratified_blocks(&check.repository).map(|it| it.resolve(&[path.to_owned()], "")).collect(),
     };
     change(&mut checked);
-    gate_receipt(
-        world,
-        land.new.0[0],
-        |it| (it.gate_id, it.check_optional) = (check.name.clone(), Some(checked)),
-        RUNNER,
-    )
+    gate_receipt(world, land.new.0[0], |it| (it.gate_id, it.check) = (check.name.clone(), Some(checked)), RUNNER)
 }
 
 /// A landing that changes `path`, with the receipts of these checks.
-fn landing(world: &mut World, (old, new): (u8, u8), path: &str, checks: &[CheckV1]) -> ProposalV1 {
+fn landing(world: &mut World, (old, new): (u8, u8), path: &str, checks: &[CheckRule]) -> ActionProposal {
     let mut it = world.proposal("agent", MAIN, old, new);
     (it.expected_boundary_version, it.expected_contract_version) =
         world.governance().constitution.versions_for(&it.payload);
@@ -95,7 +92,7 @@ fn landing(world: &mut World, (old, new): (u8, u8), path: &str, checks: &[CheckV
     it
 }
 
-fn freeze(world: &mut World, proposal: &ProposalV1) -> Result<IntentDigest, Refusal> {
+fn freeze(world: &mut World, proposal: &ActionProposal) -> Result<IntentDigest, Refusal> {
     let command = world.freeze_command(AGENT, "agent", proposal);
     match world.apply(command).reply? {
         event::Accepted::Frozen(digest) => Ok(digest),
@@ -126,7 +123,7 @@ pub(crate) fn a_landing_that_touches_a_block_needs_its_checks() {
     let intent = freeze(&mut world, &proposal).unwrap();
     world.commit(intent);
     let Some(event::Event::Committed(marker)) = world.events.last() else { panic!("no marker") };
-    let BlockReceiptV1 { scope, checks } = &marker.blocks[0];
+    let BlockReceipt { scope, checks } = &marker.blocks[0];
     assert_eq!(*scope, block().resolve(&[INSIDE.to_owned()], ""));
     assert!(checks[0].0 == audit().name && proposal.evidence.contains(&checks[0].1));
 }
@@ -153,7 +150,8 @@ pub(crate) fn a_changed_block_makes_open_candidates_stale() {
         world.make_change(change);
         assert_eq!(world.refused(RawCommand::Commit(transaction)), Refusal::StaleScope);
         assert_eq!(freeze(&mut world, &proposal), Err(Refusal::StaleScope));
-        let with_old_receipt = ProposalV1 { evidence: proposal.evidence, ..landing(&mut world, (7, 1), OUTSIDE, &[]) };
+        let with_old_receipt =
+            ActionProposal { evidence: proposal.evidence, ..landing(&mut world, (7, 1), OUTSIDE, &[]) };
         assert_eq!(freeze(&mut world, &with_old_receipt), Err(Refusal::CheckMissing));
     }
 }
@@ -162,7 +160,7 @@ pub(crate) fn a_changed_block_makes_open_candidates_stale() {
 fn receipts_and_envelopes_name_the_blocks_in_force() {
     let mut world = world();
     let moved = world.moved(MAIN, 7, 1);
-    let changes: [fn(&mut CheckedV1); 2] = [|it| it.blocks.clear(), |it| it.blocks[0].contract_version += 1];
+    let changes: [fn(&mut CheckReport); 2] = [|it| it.blocks.clear(), |it| it.blocks[0].contract_version += 1];
     for change in changes {
         let receipt = receipt(&mut world, &moved, &unit_check(), OUTSIDE, change);
         assert_eq!(world.refused(RawCommand::ReportCheck(receipt)), Refusal::StaleScope);
@@ -172,7 +170,7 @@ fn receipts_and_envelopes_name_the_blocks_in_force() {
     {
         let payload = proposal.to_canonical();
         let mut record = world.envelope_record("agent", &payload);
-        record.block_id_optional = Some(named);
+        record.block_id = Some(named);
         let command = RawCommand::FreezeIntent(Envelope::seal(world.scope(), &key(AGENT), &record), Bytes(payload));
         assert_eq!(world.apply(command).reply.err(), refusal);
     }
@@ -201,7 +199,7 @@ pub(crate) fn a_receipt_is_fresh_until_its_files_or_versions_change() {
 #[test]
 pub(crate) fn only_persons_change_blocks_and_each_must_be_valid() {
     let mut world = world();
-    let with_grant = ProposalV1 { applicable_grant_id: Some(world.grant("agent")), ..world.change(archive()) };
+    let with_grant = ActionProposal { applicable_grant_id: Some(world.grant("agent")), ..world.change(archive()) };
     assert_eq!(freeze(&mut world, &with_grant), Err(Refusal::WrongVariant));
     for (change, refusal) in [
         (world.amendment(|it| it.blocks.clear()), Refusal::KernelFloor),

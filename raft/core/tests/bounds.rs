@@ -1,7 +1,7 @@
 //! Every list in the state and in a command has a limit. Most tests reach a limit and then exceed it
 //! by one. The last tests check what counts against a limit, and what frees a place.
 
-use redlatch_journal::authority::{FirstOutcome, Intent, IntentStage, Resource, TransactionStage};
+use redlatch_journal::authority::{FirstOutcome, IntentStage, Resource, TrackedIntent, TransactionStage};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, ChainPlace, Event};
 use redlatch_types::records::*;
@@ -14,7 +14,7 @@ fn numbered_digest(n: usize) -> Digest {
 }
 
 /// Adds changed copies of a frozen intent to the state.
-fn add_intent_copies(world: &mut World, copies: usize, change: impl Fn(&mut Intent)) {
+fn add_intent_copies(world: &mut World, copies: usize, change: impl Fn(&mut TrackedIntent)) {
     let digest = world.freeze_landing("refs/heads/first", NO_COMMIT, 7);
     let intents = &mut world.state.authority.intents;
     let mut copy = intents[&digest].clone();
@@ -111,7 +111,7 @@ fn broken_and_early_reds_are_kept_apart_up_to_a_bound() {
     let unreadable = |world: &World, n: u8| {
         let body = vec![0xa1, 0x01, 0x18, n];
         let scope = world.scope();
-        let signed_bytes = sign::preimage(SentinelRedOutboxV1::TYPE, &scope, &Digest::of(&body));
+        let signed_bytes = sign::preimage(RedRecord::TYPE, &scope, &Digest::of(&body));
         RawCommand::LatchRed(vec![Envelope {
             scope,
             key: key(SENTINEL).public_key(),

@@ -10,16 +10,16 @@ use super::world::*;
 /// Number of the brain's key.
 const BRAIN: u8 = 90;
 
-fn served(repository: &str, paths: &[&str]) -> ServedPathsV1 {
-    ServedPathsV1 { repository: id(repository), paths: paths.iter().map(|it| Text::lossy(it)).collect() }
+fn served(repository: &str, paths: &[&str]) -> ServedFiles {
+    ServedFiles { repository: id(repository), paths: paths.iter().map(|it| Text::lossy(it)).collect() }
 }
 
-fn serving(world: &World, all: Vec<ServedPathsV1>) -> ActionPayload {
+fn serving(world: &World, all: Vec<ServedFiles>) -> ActionPayload {
     world.amendment(|it| it.served_paths = all)
 }
 
 fn enrolment(actor_kind: ActorKind) -> ActionPayload {
-    enrol(ClientIdentityV1 { actor_kind, scopes: vec![id("organism"), id("repo")], ..new_subject("brain", BRAIN) })
+    enrol(ClientIdentity { actor_kind, scopes: vec![id("organism"), id("repo")], ..new_subject("brain", BRAIN) })
 }
 
 #[test]
@@ -37,7 +37,7 @@ fn only_a_decision_of_persons_widens_the_served_paths() {
     autonomous.governance_mut().epoch.active_mode = Mode::FullAutonomy;
     let mut with_grant = |payload| {
         let proposal =
-            ProposalV1 { applicable_grant_id: Some(autonomous.grant("agent")), ..autonomous.change(payload) };
+            ActionProposal { applicable_grant_id: Some(autonomous.grant("agent")), ..autonomous.change(payload) };
         let command = autonomous.freeze_command(GOVERNOR, "governor", &proposal);
         autonomous.apply(command).reply
     };

@@ -8,13 +8,13 @@ use redlatch_types::*;
 use super::world::*;
 
 pub(super) fn call(path: &str) -> CallPayload {
-    let argument = |name| CallArgumentV1 { name: Text::lossy(name), value: Text::lossy("1") };
-    let call = CallV1::new(id("deploy"), digest("definition"), vec![argument("a"), argument("b")], Vec::new());
+    let argument = |name| CallArgument { name: Text::lossy(name), value: Text::lossy("1") };
+    let call = GuardedCall::new(id("deploy"), digest("definition"), vec![argument("a"), argument("b")], Vec::new());
     CallPayload::new(ExternalResource { realm: id("repo"), path: Text::lossy(path) }, Bytes::default(), call)
 }
 
-pub(super) fn proposal(world: &World, payload: CallPayload, grant: Option<GrantId>) -> ProposalV1 {
-    ProposalV1 {
+pub(super) fn proposal(world: &World, payload: CallPayload, grant: Option<GrantId>) -> ActionProposal {
+    ActionProposal {
         payload: ActionPayload::Call(Box::new(payload)),
         applicable_grant_id: grant,
         rollback: RollbackPlan::FreezeRef,
@@ -60,7 +60,7 @@ fn persons_decide_a_call_unless_a_grant_names_its_resource_and_it_is_not_reserve
 #[test]
 fn refuses_a_call_with_another_head_or_a_name_that_could_mislead() {
     let mut world = World::new();
-    let changes: [fn(&mut CallV1); 3] = [
+    let changes: [fn(&mut GuardedCall); 3] = [
         |it| it.arguments[1].name = Text::lossy("a"),
         |it| it.arguments[1].name = Text::lossy("b = 2, c"),
         |it| it.arguments.reverse(),

@@ -121,12 +121,12 @@ fn treats_an_archived_number_below_the_watermark_as_a_repeat() {
     let verdict = Outbox::verdict(&RedScope::Subject(id("agent")), &[], None);
     let verdict = Bytes(verdict.to_canonical());
     let number = OutboxEpoch(0);
-    let root = SentinelRedOutboxV1::root_after(&Digest::ZERO, number, &Digest::of(&verdict.0), None);
-    let number_zero = SentinelRedOutboxV1 {
+    let root = RedRecord::root_after(&Digest::ZERO, number, &Digest::of(&verdict.0), None);
+    let number_zero = RedRecord {
         outbox_epoch: number,
         previous_outbox_root_digest: Digest::ZERO,
         red_verdict: verdict,
-        source_intent_digest_optional: None,
+        source_intent_digest: None,
         signed_outbox_root_digest: root,
         protected_latest_outbox_epoch: number,
     };
@@ -142,7 +142,7 @@ fn m1_i30_a_stop_aborts_what_is_prepared_in_its_scope_and_nothing_else() {
     let committed = world.freeze_landing("refs/heads/committed", NO_COMMIT, 7);
     let (landed, _) = world.commit(committed);
     let mut outside = world.proposal("other", "refs/heads/outside", NO_COMMIT, 8);
-    outside.executor_subject_id_optional = Some(id("gate"));
+    outside.executor_subject_id = Some(id("gate"));
     let command = world.freeze_command(OTHER_AGENT, "other", &outside);
     let outside = world.freeze(command);
     let elsewhere = world.prepare(outside);
@@ -249,7 +249,7 @@ fn refuses_an_attempt_for_a_latch_that_does_not_exist() {
 fn a_red_about_one_intent_stops_its_proposer_and_not_another() {
     let mut world = World::new();
     let mut proposal = world.proposal("other", "refs/heads/other", NO_COMMIT, 8);
-    proposal.executor_subject_id_optional = Some(id("gate"));
+    proposal.executor_subject_id = Some(id("gate"));
     let command = world.freeze_command(OTHER_AGENT, "other", &proposal);
     let others = world.freeze(command);
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);

@@ -95,7 +95,7 @@ fn refuses_a_swap_with_a_malformed_head_or_resource() {
             new: Bytes(vec![1; 64]),
         };
         change(&mut swap);
-        ProposalV1 { executor_subject_id_optional: Some(id("gate")), ..world.change(wrap(swap)) }
+        ActionProposal { executor_subject_id: Some(id("gate")), ..world.change(wrap(swap)) }
     };
     for wrap in kinds {
         for (case, change) in changes {
@@ -158,7 +158,7 @@ fn m1_l7_checks_every_field_of_a_promotion() {
         ("for an unknown subject", |p| p.grant.subject_id = id("nobody"), Refusal::Unauthorized),
         ("for another subject", |p| p.grant.subject_id = id("other"), Refusal::KernelFloor),
         ("with delegates", |p| p.grant.delegate_subject_ids = vec![id("other")], Refusal::KernelFloor),
-        ("replaces an unknown grant", |p| p.replaces_optional = Some(GrantId(digest("unknown"))), Refusal::WrongState),
+        ("replaces an unknown grant", |p| p.replaces = Some(GrantId(digest("unknown"))), Refusal::WrongState),
         ("with its own receipt", |p| p.grant.promotion_receipt_id = digest("x"), Refusal::KernelFloor),
         ("expired", |p| p.grant.expires_at = START + 1_000, Refusal::KernelFloor),
         ("issued in the future", |p| p.grant.issued_at = START + 1_001, Refusal::KernelFloor),
@@ -175,7 +175,7 @@ fn m1_l7_checks_every_field_of_a_promotion() {
         let payload = world.promotion(change);
         assert_eq!(world.refused_change(payload), refusal, "{case}");
     }
-    let lists: [fn(&mut AutonomyGrantV1, usize); 3] = [
+    let lists: [fn(&mut AutonomyGrant, usize); 3] = [
         |g, n| g.action_classes = vec![ActionClass::Land; n],
         |g, n| g.risk_domains = vec![RiskClass::Low; n],
         |g, n| {
@@ -186,7 +186,7 @@ fn m1_l7_checks_every_field_of_a_promotion() {
     for set_length in lists {
         for (n, fits) in [(limits::SCOPES_MAX, true), (limits::SCOPES_MAX + 1, false)] {
             let payload = world.promotion(|p| {
-                p.replaces_optional = None;
+                p.replaces = None;
                 p.grant.max_tier = Tier::A1;
                 set_length(&mut p.grant, n);
             });
@@ -198,8 +198,8 @@ fn m1_l7_checks_every_field_of_a_promotion() {
 }
 
 /// A first grant at the lowest tier, after `change` has altered it.
-fn first_grant(promotion: &mut PromotionPayload, change: fn(&mut AutonomyGrantV1)) {
-    promotion.replaces_optional = None;
+fn first_grant(promotion: &mut PromotionPayload, change: fn(&mut AutonomyGrant)) {
+    promotion.replaces = None;
     promotion.grant.max_tier = Tier::A1;
     change(&mut promotion.grant);
 }
@@ -210,7 +210,7 @@ fn bounds_grants_subjects_and_keys() {
     let new_grant = world.promotion(|p| first_grant(p, |_| {}));
     let promoted = world.promotion(|_| {});
     let enrolled = enrol(new_subject("new", 60));
-    let key_of_bob = |n| HumanKeyV1 { subject_id: id("bob"), ..human_key("bob", n) };
+    let key_of_bob = |n| EnrolledKey { subject_id: id("bob"), ..human_key("bob", n) };
     let key = key_change(KeyPayload::Enrol(key_of_bob(70)));
     let old = human_key("bob", DEPUTY).id();
     let rotated = key_change(KeyPayload::Rotate(old, key_of_bob(70)));
@@ -249,14 +249,14 @@ fn fill_to_limits(governance: &mut Governance) {
 fn enforces_each_rule_for_subjects() {
     let mut identity = [0; 32];
     identity[0] = 1;
-    let new = |change: fn(&mut ClientIdentityV1)| {
+    let new = |change: fn(&mut ClientIdentity)| {
         let mut subject = new_subject("new", 60);
         change(&mut subject);
         subject
     };
     let mut weak = new_subject("new", 60);
     weak.public_key = PublicKey(identity);
-    let rotated = |change: fn(&mut ClientIdentityV1)| {
+    let rotated = |change: fn(&mut ClientIdentity)| {
         let mut subject = new_subject("agent", 61);
         change(&mut subject);
         subject
@@ -264,12 +264,12 @@ fn enforces_each_rule_for_subjects() {
     use SubjectPayload::{Enrol, Revoke, Rotate};
     let cases = [
         ("weak key", Enrol(weak), Refusal::KernelFloor),
-        ("already revoked", Enrol(new(|s| s.revoked_at_optional = Some(START))), Refusal::KernelFloor),
+        ("already revoked", Enrol(new(|s| s.revoked_at = Some(START))), Refusal::KernelFloor),
         ("too many scopes", Enrol(new(|s| s.scopes = vec![id("repo"); limits::SCOPES_MAX + 1])), Refusal::KernelFloor),
         ("a node's name", Enrol(new(|s| s.subject_id = id("n1"))), Refusal::KernelFloor),
         ("unknown", Rotate(new(|_| {})), Refusal::WrongState),
         ("another kind", Rotate(rotated(|s| s.actor_kind = ActorKind::Human)), Refusal::KernelFloor),
-        ("another person", Rotate(rotated(|s| s.person_optional = Some(id("bob")))), Refusal::KernelFloor),
+        ("another person", Rotate(rotated(|s| s.person = Some(id("bob")))), Refusal::KernelFloor),
         (
             "too many scopes",
             Rotate(rotated(|s| s.scopes = vec![id("repo"); limits::SCOPES_MAX + 1])),
@@ -297,16 +297,16 @@ fn enforces_each_rule_for_subjects() {
 #[test]
 fn enforces_each_rule_for_approval_keys() {
     let bobs_key = human_key("bob", DEPUTY);
-    let fresh = |change: fn(&mut HumanKeyV1)| {
-        let mut key = HumanKeyV1 { subject_id: id("bob"), ..human_key("bob", 70) };
+    let fresh = |change: fn(&mut EnrolledKey)| {
+        let mut key = EnrolledKey { subject_id: id("bob"), ..human_key("bob", 70) };
         change(&mut key);
         key
     };
     use KeyPayload::{Enrol, Revoke, Rotate};
     let unknown = human_key("bob", 71).id();
     let cases = [
-        ("revoked", Enrol(fresh(|k| k.revoked_at_optional = Some(START))), Refusal::KernelFloor),
-        ("rotated", Enrol(fresh(|k| k.rotated_at_optional = Some(START))), Refusal::KernelFloor),
+        ("revoked", Enrol(fresh(|k| k.revoked_at = Some(START))), Refusal::KernelFloor),
+        ("rotated", Enrol(fresh(|k| k.rotated_at = Some(START))), Refusal::KernelFloor),
         ("of an unknown person", Enrol(fresh(|k| k.subject_id = id("nobody"))), Refusal::KernelFloor),
         ("unknown", Rotate(unknown, fresh(|_| {})), Refusal::WrongState),
         ("to another person", Rotate(bobs_key.id(), fresh(|k| k.subject_id = id("alice"))), Refusal::KernelFloor),
@@ -327,7 +327,7 @@ fn enforces_each_rule_for_approval_keys() {
         assert_eq!(world.refused_change(key_change(change)), refusal, "{case}");
     }
     // No person can enrol an approval key for themselves, with any of their clients.
-    let own_key = key_change(Enrol(HumanKeyV1 { subject_id: id("alice"), ..human_key("alice", 72) }));
+    let own_key = key_change(Enrol(EnrolledKey { subject_id: id("alice"), ..human_key("alice", 72) }));
     let proposal = world.change(own_key);
     let command = world.freeze_command(OWNER, "alice", &proposal);
     assert_eq!(world.refused(command), Refusal::SelfAuthorization);
@@ -347,7 +347,7 @@ fn enforces_each_rule_for_approval_keys() {
 #[test]
 fn two_keys_of_one_person_count_as_one_approver() {
     let mut world = World::new();
-    let second = HumanKeyV1 { subject_id: id("alice"), ..human_key("alice", 72) };
+    let second = EnrolledKey { subject_id: id("alice"), ..human_key("alice", 72) };
     world.make_change(key_change(KeyPayload::Enrol(second)));
     let change = world.amendment(|c| c.human_approvals_required = 2);
     world.make_change(change);
@@ -456,7 +456,7 @@ fn keeps_a_roster_within_its_limits() {
 #[test]
 fn refuses_another_quorum_key_and_invalid_group_keys() {
     let mut world = World::new();
-    let changes: [fn(&mut KeyConfirmationV1); 3] = [
+    let changes: [fn(&mut KeyConfirmation); 3] = [
         |c| c.group_key = key(5).public_key(),
         |c| c.public_key_package_digest = digest("other"),
         |c| c.quorum_key_epoch = KeyEpoch(2),
@@ -468,7 +468,7 @@ fn refuses_another_quorum_key_and_invalid_group_keys() {
     }
     let mut world = World::before_genesis();
     world.ok(seal_genesis(&development_genesis()));
-    type Change = fn(&mut KeyConfirmationV1);
+    type Change = fn(&mut KeyConfirmation);
     let wrong: [(Change, Refusal); 3] = [
         (
             |c| {

@@ -8,12 +8,12 @@ use redlatch_types::*;
 
 use super::world::*;
 
-fn landing(world: &World, commit: u8) -> ProposalV1 {
+fn landing(world: &World, commit: u8) -> ActionProposal {
     world.proposal("agent", MAIN, NO_COMMIT, commit)
 }
 
 /// Who decides a proposal, or why it is not frozen.
-fn frozen(world: &mut World, proposal: &ProposalV1) -> Result<AuthorityVariant, Refusal> {
+fn frozen(world: &mut World, proposal: &ActionProposal) -> Result<AuthorityVariant, Refusal> {
     let command = world.freeze_command(AGENT, "agent", proposal);
     match world.apply(command).reply? {
         event::Accepted::Frozen(digest) => Ok(world.intent(digest).required_authority_variant),
@@ -21,7 +21,7 @@ fn frozen(world: &mut World, proposal: &ProposalV1) -> Result<AuthorityVariant, 
     }
 }
 
-fn fail(receipt: &mut GateReceiptV1) {
+fn fail(receipt: &mut GateReceipt) {
     receipt.verdict_and_findings.verdict = GateVerdict::Failed;
 }
 
@@ -41,9 +41,9 @@ pub(crate) fn a_landing_needs_the_passed_receipt_of_its_check_among_its_evidence
 
     let passed = world.checked(proposal.clone(), |_| {});
     assert_eq!(frozen(&mut world, &proposal), Err(Refusal::CheckMissing));
-    let other_commit = ProposalV1 { evidence: passed.evidence.clone(), ..landing(&world, 2) };
+    let other_commit = ActionProposal { evidence: passed.evidence.clone(), ..landing(&world, 2) };
     assert_eq!(frozen(&mut world, &other_commit), Err(Refusal::CheckMissing));
-    let other_base = ProposalV1 { evidence: passed.evidence.clone(), ..world.proposal("agent", MAIN, 9, 1) };
+    let other_base = ActionProposal { evidence: passed.evidence.clone(), ..world.proposal("agent", MAIN, 9, 1) };
     assert_eq!(frozen(&mut world, &other_base), Err(Refusal::CheckMissing));
     assert_eq!(frozen(&mut world, &passed), Ok(AuthorityVariant::AgentQuorum));
 
@@ -59,21 +59,21 @@ fn persons_and_policies_need_the_receipt_too() {
     let by_policy = landing(&world, 1);
     assert_eq!(frozen(&mut world, &by_policy), Err(Refusal::CheckMissing));
     world.governance_mut().grants.clear();
-    let by_persons = ProposalV1 { applicable_grant_id: None, asks_persons_optional: Some(true), ..by_policy };
+    let by_persons = ActionProposal { applicable_grant_id: None, asks_persons: Some(true), ..by_policy };
     assert_eq!(frozen(&mut world, &by_persons), Err(Refusal::CheckMissing));
 }
 
 #[test]
 pub(crate) fn persons_decide_if_a_check_is_redefined_or_waived() {
     let mut world = World::with_check();
-    let redefine = |it: &mut GateReceiptV1| it.check_optional.iter_mut().for_each(|it| it.is_redefined = true);
+    let redefine = |it: &mut GateReceipt| it.check.iter_mut().for_each(|it| it.is_redefined = true);
     let redefined = world.checked(landing(&world, 1), redefine);
     let digest = world.freeze_as("agent", &redefined).expect("frozen");
     let intent = world.intent(digest);
     assert_eq!(intent.required_authority_variant, AuthorityVariant::Human);
     assert_eq!(intent.redefined_checks, [id::<Name>("unit")]);
 
-    let mut waived = ProposalV1 { waived_checks: vec![id("unit")], ..landing(&world, 2) };
+    let mut waived = ActionProposal { waived_checks: vec![id("unit")], ..landing(&world, 2) };
     let command = world.freeze_command(AGENT, "agent", &waived);
     let digest = world.freeze(command);
     let intent = world.intent(digest);
@@ -94,8 +94,8 @@ pub(crate) fn a_new_branch_begins_at_a_known_head_that_has_passed_the_same_check
     world.ok(world.claim(transaction, marker));
     world.ok(world.outcome(transaction, marker, OutcomeKind::Done, 1));
 
-    let from = |world: &World, reference: &str, head: u8| ProposalV1 {
-        base_optional: Some(BaseV1 { reference: Text::lossy(reference), head: Bytes(vec![head; 20]) }),
+    let from = |world: &World, reference: &str, head: u8| ActionProposal {
+        base: Some(BaseBranch { reference: Text::lossy(reference), head: Bytes(vec![head; 20]) }),
         ..world.proposal("agent", "refs/heads/main-2", NO_COMMIT, 6)
     };
     for (reference, head) in [("refs/heads/scratch", 5), (MAIN, 5)] {
@@ -111,7 +111,7 @@ fn only_the_first_result_of_a_named_runner_for_this_try_is_recorded() {
     let mut world = World::with_check();
     let proposal = landing(&world, 1);
     requested(&mut world, 1).expect("accepted");
-    let report = |world: &World, n, change: fn(&mut GateReceiptV1)| {
+    let report = |world: &World, n, change: fn(&mut GateReceipt)| {
         RawCommand::ReportCheck(world.check_receipt(&proposal, n, change))
     };
     assert_eq!(world.refused(report(&world, OTHER_AGENT, |_| {})), Refusal::Unauthorized);
@@ -184,9 +184,9 @@ fn a_red_on_a_runner_stops_a_prepared_landing() {
 #[test]
 fn no_grant_replaces_the_key_of_a_listed_runner() {
     let mut world = World::with_check();
-    let runner = ClientIdentityV1 { actor_kind: ActorKind::Runner, ..new_subject("runner", 99) };
+    let runner = ClientIdentity { actor_kind: ActorKind::Runner, ..new_subject("runner", 99) };
     let rotation = ActionPayload::SubjectChange(Box::new(SubjectPayload::Rotate(runner)));
-    let proposal = ProposalV1 { applicable_grant_id: Some(world.grant("agent")), ..world.change(rotation) };
+    let proposal = ActionProposal { applicable_grant_id: Some(world.grant("agent")), ..world.change(rotation) };
     assert_eq!(frozen(&mut world, &proposal), Err(Refusal::WrongVariant));
 }
 
@@ -195,7 +195,7 @@ fn only_persons_change_the_checks_and_each_must_be_valid() {
     let mut world = World::with_check();
     let twice = world.amendment(|it| it.checks.push(unit_check()));
     assert_eq!(world.refused_change(twice), Refusal::KernelFloor);
-    let removal = ProposalV1 {
+    let removal = ActionProposal {
         applicable_grant_id: Some(world.grant("agent")),
         ..world.change(world.amendment(|it| it.checks.clear()))
     };

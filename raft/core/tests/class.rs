@@ -12,11 +12,11 @@ use redlatch_types::*;
 
 use super::world::*;
 
-fn trial() -> GenesisV1 {
+fn trial() -> Genesis {
     development_genesis()
 }
 
-fn founded(genesis: GenesisV1, allowance: Allowance) -> World {
+fn founded(genesis: Genesis, allowance: Allowance) -> World {
     World::founded_by(&on_one_server(genesis, &[allowance]))
 }
 
@@ -130,7 +130,7 @@ fn a_backup_from_before_the_growth_does_not_lead_back() {
         it.root_acts = grown.record().number;
         it.earlier_acts = vec![grown.envelope().clone()];
     });
-    let act = RootActV1 { previous_kernel_digest: grown.record().kernel.digest(), ..recovery.record().clone() };
+    let act = RootAct { previous_kernel_digest: grown.record().kernel.digest(), ..recovery.record().clone() };
     let act = Envelope::seal(*recovery.scope(), &key(ROOT), &act).open().expect("signed");
     assert_eq!(world.state.begin_history(&act).err(), Some(Refusal::KernelFloor));
     recover(&mut world, |_| {}).expect("a restore keeps the class");

@@ -18,7 +18,7 @@ fn revocation(subject: &str) -> ActionPayload {
 #[test]
 pub(super) fn refuses_a_change_that_leaves_too_few_approvers() {
     let mut world = World::new();
-    type Change = fn(&mut ConstitutionV1);
+    type Change = fn(&mut Constitution);
     let amendments: [(&str, Change); 3] = [
         ("more approvals than persons", |c| c.human_approvals_required = 3),
         ("another WebAuthn relying party", |c| {
@@ -127,9 +127,9 @@ fn ignores_keys_that_cannot_approve_every_recovery_action() {
 
 /// Enrols a client of Alice that is a subject of its own, with an approval key of its own.
 fn enrol_client_with_key(world: &mut World) -> Person {
-    world.make_change(enrol(ClientIdentityV1 {
+    world.make_change(enrol(ClientIdentity {
         actor_kind: ActorKind::Human,
-        person_optional: Some(id("alice")),
+        person: Some(id("alice")),
         ..new_subject("laptop", 61)
     }));
     let key = KeyPayload::Enrol(human_key("laptop", 71));
@@ -160,7 +160,7 @@ fn add_persons(world: &mut World, numbers: std::ops::RangeInclusive<u8>) {
     for n in numbers {
         let name = format!("person{n}");
         let scopes = vec![id(ORGANISM_REALM)];
-        let subject = ClientIdentityV1 { actor_kind: ActorKind::Human, scopes, ..new_subject(&name, n) };
+        let subject = ClientIdentity { actor_kind: ActorKind::Human, scopes, ..new_subject(&name, n) };
         let stored = HumanKey { key: human_key(&name, n), counter: 0 };
         governance.subjects.insert(subject.subject_id.clone(), subject);
         governance.human_keys.insert(stored.key.id(), stored);
@@ -190,20 +190,20 @@ pub(super) fn refuses_an_amendment_that_expires_before_it_takes_effect() {
     let mut world = World::new();
     let now = world.now();
     for end in [0, now - 1, now] {
-        let already_expired = world.amendment(|c| c.expires_at_optional = Some(end));
+        let already_expired = world.amendment(|c| c.expires_at = Some(end));
         assert_eq!(world.refused_change(already_expired), Refusal::KernelFloor, "{end}");
     }
     let later = world.amendment(|c| {
         c.effective_at += MINUTE;
-        c.expires_at_optional = Some(c.effective_at);
+        c.expires_at = Some(c.effective_at);
     });
     assert_eq!(world.refused_change(later), Refusal::KernelFloor);
     let long_ago = world.amendment(|c| {
         c.effective_at = now - 2;
-        c.expires_at_optional = Some(now - 1);
+        c.expires_at = Some(now - 1);
     });
     assert_eq!(world.refused_change(long_ago), Refusal::KernelFloor);
-    let still_valid = world.amendment(|c| c.expires_at_optional = Some(now + MINUTE));
+    let still_valid = world.amendment(|c| c.expires_at = Some(now + MINUTE));
     world.freeze_change(still_valid);
 }
 
@@ -212,7 +212,7 @@ pub(super) fn refuses_an_amendment_that_expires_before_it_takes_effect() {
 fn m1_l13_persons_can_replace_an_expired_constitution() {
     let mut world = World::new();
     let end = world.now() + 10 * MINUTE;
-    let ends = world.amendment(|c| c.expires_at_optional = Some(end));
+    let ends = world.amendment(|c| c.expires_at = Some(end));
     world.make_change(ends);
     world.tick(end);
     let digest = world.freeze_revocation("other");
@@ -221,9 +221,9 @@ fn m1_l13_persons_can_replace_an_expired_constitution() {
     let approval = world.approve(challenge, &mut bob);
     let decided = world.decision_by(digest, vec![approval]);
     assert_eq!(world.refused(decided), Refusal::Expired);
-    let next = world.amendment(|c| c.expires_at_optional = None);
+    let next = world.amendment(|c| c.expires_at = None);
     world.make_change(next);
-    assert_eq!(world.governance().constitution.expires_at_optional, None);
+    assert_eq!(world.governance().constitution.expires_at, None);
     let change = revoke(&world, "other");
     world.make_change(change);
 }
@@ -232,7 +232,7 @@ fn m1_l13_persons_can_replace_an_expired_constitution() {
 fn m1_l13_persons_can_reset_under_an_expired_constitution() {
     let mut world = World::new();
     let end = world.now() + 10 * MINUTE;
-    let ends = world.amendment(|c| c.expires_at_optional = Some(end));
+    let ends = world.amendment(|c| c.expires_at = Some(end));
     world.make_change(ends);
     let red = Outbox::new().red(&world, &RedScope::Subject(id("other")));
     let latch = world.latch(red);
@@ -247,9 +247,9 @@ fn m1_l13_persons_can_reset_under_an_expired_constitution() {
 fn m1_l13_a_quorum_cannot_replace_an_expired_constitution() {
     let mut world = World::new();
     let end = world.now() + 10 * MINUTE;
-    let ends = world.amendment(|c| c.expires_at_optional = Some(end));
+    let ends = world.amendment(|c| c.expires_at = Some(end));
     world.make_change(ends);
-    let next = world.amendment(|c| c.expires_at_optional = None);
+    let next = world.amendment(|c| c.expires_at = None);
     let digest = world.freeze_change(next);
     // An intent for the quorum, in a mode in which a quorum may amend.
     let grant = world.grant("agent");
@@ -259,7 +259,7 @@ fn m1_l13_a_quorum_cannot_replace_an_expired_constitution() {
     let intent = &mut authority.intents.get_mut(&digest).expect("the intent must be live").intent;
     intent.active_mode = Mode::FullAutonomy;
     intent.required_authority_variant = AuthorityVariant::AgentQuorum;
-    intent.executor_subject_id_optional = Some(id("gate"));
+    intent.executor_subject_id = Some(id("gate"));
     intent.applicable_grant_id = Some(grant);
     intent.applicable_grant_digest = Some(grant.0);
     for (time, expected) in [(end - 1, Ok(())), (end, Err(Refusal::Expired))] {

@@ -10,14 +10,14 @@ use super::world::*;
 
 const OTHER_BRANCH: &str = "refs/heads/other";
 
-fn contents(tree: u8, ancestors: &[u8]) -> Box<ContentsV1> {
+fn contents(tree: u8, ancestors: &[u8]) -> Box<LandingContents> {
     let id = |n: &u8| Bytes(vec![*n; 20]);
-    Box::new(ContentsV1::new(id(&tree), Some(ancestors.iter().map(id).collect())))
+    Box::new(LandingContents::new(id(&tree), Some(ancestors.iter().map(id).collect())))
 }
 
 /// A landing that needs no check, and that the agent's grant reaches.
-fn landing(world: &World, commit: u8, contents: Option<Box<ContentsV1>>) -> ProposalV1 {
-    ProposalV1 { contents_optional: contents, ..world.proposal("agent", OTHER_BRANCH, NO_COMMIT, commit) }
+fn landing(world: &World, commit: u8, contents: Option<Box<LandingContents>>) -> ActionProposal {
+    ActionProposal { contents, ..world.proposal("agent", OTHER_BRANCH, NO_COMMIT, commit) }
 }
 
 /// One of the two persons declines, so the intent stays open.
@@ -32,11 +32,11 @@ fn decline_on_main(
     world: &mut World,
     person: &mut Person,
     commit: u8,
-    contents: Option<Box<ContentsV1>>,
+    contents: Option<Box<LandingContents>>,
 ) -> IntentDigest {
-    let proposal = ProposalV1 {
+    let proposal = ActionProposal {
         waived_checks: vec![id("unit")],
-        contents_optional: contents,
+        contents,
         ..world.proposal("agent", MAIN, NO_COMMIT, commit)
     };
     let intent = world.freeze_as("agent", &proposal).unwrap();
@@ -45,12 +45,12 @@ fn decline_on_main(
 }
 
 /// Freezes a proposal. Returns why persons decide it, or `None` if it lands alone.
-fn relation(world: &mut World, proposal: &ProposalV1) -> Option<DeclineRelation> {
+fn relation(world: &mut World, proposal: &ActionProposal) -> Option<DeclineRelation> {
     let digest = world.freeze_as("agent", proposal).unwrap();
     let intent = world.intent(digest);
     let is_for_persons = intent.required_authority_variant == AuthorityVariant::Human;
-    assert_eq!(is_for_persons, intent.declined_optional.is_some());
-    intent.declined_optional.map(|it| it.relation)
+    assert_eq!(is_for_persons, intent.declined.is_some());
+    intent.declined.map(|it| it.relation)
 }
 
 #[test]
@@ -60,7 +60,7 @@ pub(super) fn persons_decide_a_declined_commit_or_tree_on_every_branch() {
     // The intent ends before the second person answers.
     world.tick(world.intent(declined).expires_at);
     assert!(!world.state.authority.intents.contains_key(&declined));
-    let cut = ContentsV1 { listing_optional: None, ..*contents(102, &[]) };
+    let cut = LandingContents { listing: None, ..*contents(102, &[]) };
     for (commit, contents, expected) in [
         (1, Some(contents(102, &[])), Some(DeclineRelation::Commit)),
         (2, Some(contents(101, &[])), Some(DeclineRelation::Tree)),
@@ -107,22 +107,21 @@ pub(super) fn persons_decide_all_later_attempts_at_a_declined_step() {
         world.run_until(RunPhase::Gate);
         let commit = world.run_commit();
         world.checked(world.run_proposal(commit), |it| {
-            it.check_optional.iter_mut().for_each(|it| it.is_redefined = is_redefined);
+            it.check.iter_mut().for_each(|it| it.is_redefined = is_redefined);
         });
         world.run_until(RunPhase::MergeWait);
-        let proposal =
-            ProposalV1 { contents_optional: Some(contents(commit + 100, &[])), ..world.run_proposal(commit) };
+        let proposal = ActionProposal { contents: Some(contents(commit + 100, &[])), ..world.run_proposal(commit) };
         world.freeze_as("worker", &proposal).unwrap()
     };
     let first = attempt(&mut world, true);
     decline(&mut world, first, &mut bob());
     for _ in 0..2 {
-        let gives_up = RunActV1::Fail(RunEnd::Refused, DebriefV1::default());
+        let gives_up = RunAct::Fail(RunEnd::Refused, Debrief::default());
         world.report_as("worker", gives_up).unwrap();
         let next = attempt(&mut world, false);
         let next = world.intent(next);
         assert_eq!(next.required_authority_variant, AuthorityVariant::Human);
-        assert_eq!(next.declined_optional.unwrap().relation, DeclineRelation::Step);
+        assert_eq!(next.declined.unwrap().relation, DeclineRelation::Step);
     }
     let outside = landing(&world, 90, Some(contents(91, &[])));
     assert_eq!(relation(&mut world, &outside), None);
@@ -131,8 +130,8 @@ pub(super) fn persons_decide_all_later_attempts_at_a_declined_step() {
 #[test]
 fn refuses_contents_that_are_too_long_or_no_object_ids() {
     let mut world = World::with_check();
-    let long = contents(101, &[3; 2 * ContentsV1::ANCESTORS_MAX + 1]);
-    let short = ContentsV1::new(Bytes(vec![1]), None);
+    let long = contents(101, &[3; 2 * LandingContents::ANCESTORS_MAX + 1]);
+    let short = LandingContents::new(Bytes(vec![1]), None);
     for (contents, refusal) in [(long, Refusal::LimitExceeded), (Box::new(short), Refusal::UnlandableCandidate)] {
         let proposal = landing(&world, 1, Some(contents));
         assert_eq!(world.freeze_as("agent", &proposal), Err(refusal));
@@ -142,14 +141,14 @@ fn refuses_contents_that_are_too_long_or_no_object_ids() {
 #[test]
 fn a_decline_also_binds_the_commit_from_which_its_candidate_was_made() {
     let mut world = World::with_check();
-    let of_relay = GateReportV1 { is_relay: true, ..GateReportV1::first(id("repo")) };
+    let of_relay = GateReport { is_relay: true, ..GateReport::first(id("repo")) };
     world.ok(world.gate_report(&of_relay, GATE));
-    let rebased = ContentsV1 { rebased_from_optional: Some(Bytes(vec![7; 20])), ..*contents(101, &[]) };
-    let proposal = ProposalV1 {
+    let rebased = LandingContents { rebased_from: Some(Bytes(vec![7; 20])), ..*contents(101, &[]) };
+    let proposal = ActionProposal {
         waived_checks: vec![id("unit")],
-        contents_optional: Some(Box::new(rebased)),
+        contents: Some(Box::new(rebased)),
         rollback: RollbackPlan::Revert,
-        pull_request_optional: Some(PullRequestV1 { number: 1, head: Bytes(vec![8; 20]) }),
+        pull_request: Some(PullRequestLink { number: 1, head: Bytes(vec![8; 20]) }),
         ..world.proposal("agent", MAIN, NO_COMMIT, 1)
     };
     let intent = world.freeze_as("agent", &proposal).unwrap();
@@ -157,8 +156,10 @@ fn a_decline_also_binds_the_commit_from_which_its_candidate_was_made() {
     for (commit, ancestor, expected) in
         [(2, 7, Some(DeclineRelation::Ancestor)), (3, 8, Some(DeclineRelation::Ancestor)), (4, 9, None)]
     {
-        let later =
-            ProposalV1 { rollback: RollbackPlan::Revert, ..landing(&world, commit, Some(contents(102, &[ancestor]))) };
+        let later = ActionProposal {
+            rollback: RollbackPlan::Revert,
+            ..landing(&world, commit, Some(contents(102, &[ancestor])))
+        };
         assert_eq!(relation(&mut world, &later), expected);
     }
 }

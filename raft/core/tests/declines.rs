@@ -8,7 +8,7 @@ use redlatch_types::*;
 
 use super::world::*;
 
-fn record_decline(decline: &HumanDeclineV1) -> RawCommand {
+fn record_decline(decline: &HumanDecline) -> RawCommand {
     RawCommand::RecordDecline(Box::new(decline.clone()))
 }
 
@@ -105,11 +105,11 @@ pub(super) fn an_approval_is_no_decline_and_a_decline_no_approval() {
     let intent = world.freeze_revocation("other");
     let challenge = world.challenge(intent, &alice);
     let approval = world.approve(challenge, &mut alice);
-    let forged = HumanDeclineV1 { assertion: approval, reason: Text::default() };
+    let forged = HumanDecline { assertion: approval, reason: Text::default() };
     assert_eq!(world.refused(record_decline(&forged)), Refusal::BadAssertion);
     let honest = world.decline(challenge, &mut alice, "too late");
     assert_eq!(world.refused(record(&honest.assertion)), Refusal::BadAssertion);
-    let other_reason = HumanDeclineV1 { reason: Text::lossy("too early"), ..honest.clone() };
+    let other_reason = HumanDecline { reason: Text::lossy("too early"), ..honest.clone() };
     let refusal = world.refused(record_decline(&other_reason));
     assert_eq!(refusal, Refusal::BadAssertion);
     world.ok(record_decline(&honest));

@@ -51,70 +51,66 @@ fn sealed_empty<T: Record + Draw>(world: &World, signer: u8) -> Envelope {
 fn with_signed_empty_records(world: &World, command: RawCommand) -> RawCommand {
     match command {
         RawCommand::Bootstrap(_) => {
-            let genesis = GenesisV1::draw(&mut Gen::empty());
+            let genesis = Genesis::draw(&mut Gen::empty());
             RawCommand::Bootstrap(Envelope::seal(genesis.scope(), &key(ROOT), &genesis))
         }
         RawCommand::Tick(number, _) => {
-            let readings = (1..=3).map(|n| sealed_empty::<ClockReadingV1>(world, node_key(n)));
+            let readings = (1..=3).map(|n| sealed_empty::<ClockReading>(world, node_key(n)));
             RawCommand::Tick(number, readings.collect())
         }
         RawCommand::ActivateQuorumKey(_) => {
-            let confirmations = VERIFIERS.map(|(_, n, _)| sealed_empty::<KeyConfirmationV1>(world, n));
+            let confirmations = VERIFIERS.map(|(_, n, _)| sealed_empty::<KeyConfirmation>(world, n));
             RawCommand::ActivateQuorumKey(confirmations.to_vec())
         }
         RawCommand::FreezeIntent(_, payload) => {
-            RawCommand::FreezeIntent(sealed_empty::<CausalEnvelopeV1>(world, AGENT), payload)
+            RawCommand::FreezeIntent(sealed_empty::<CommandHeader>(world, AGENT), payload)
         }
         RawCommand::Authorize(_) => RawCommand::Authorize(Box::new(Authorization {
             intent_digest: IntentDigest(Digest::ZERO),
-            green: sealed_empty::<SentinelVerdictV1>(world, SENTINEL),
-            votes: VERIFIERS.map(|(_, n, _)| sealed_empty::<VoteV1>(world, n)).to_vec(),
-            sheet: SealSheetV1::draw(&mut Gen::empty()),
-            decision: sealed_empty::<AgentQuorumDecisionV1>(world, GROUP),
+            green: sealed_empty::<SentinelVerdict>(world, SENTINEL),
+            votes: VERIFIERS.map(|(_, n, _)| sealed_empty::<VerifierVote>(world, n)).to_vec(),
+            sheet: SealList::draw(&mut Gen::empty()),
+            decision: sealed_empty::<QuorumDecision>(world, GROUP),
         })),
-        RawCommand::Withdraw(_, payload) => {
-            RawCommand::Withdraw(sealed_empty::<CausalEnvelopeV1>(world, AGENT), payload)
-        }
-        RawCommand::ClaimEffect(_) => RawCommand::ClaimEffect(sealed_empty::<EffectClaimV1>(world, GATE)),
-        RawCommand::ReportOutcome(_) => RawCommand::ReportOutcome(sealed_empty::<EffectOutcomeV1>(world, GATE)),
-        RawCommand::PrepareSafety(_) => RawCommand::PrepareSafety(sealed_empty::<SafetyCapabilityV1>(world, ACTUATOR)),
-        RawCommand::AcknowledgeOutbox(_) => RawCommand::AcknowledgeOutbox(sealed_empty::<OutboxAckV1>(world, SENTINEL)),
+        RawCommand::Withdraw(_, payload) => RawCommand::Withdraw(sealed_empty::<CommandHeader>(world, AGENT), payload),
+        RawCommand::ClaimEffect(_) => RawCommand::ClaimEffect(sealed_empty::<EffectClaim>(world, GATE)),
+        RawCommand::ReportOutcome(_) => RawCommand::ReportOutcome(sealed_empty::<EffectOutcome>(world, GATE)),
+        RawCommand::PrepareSafety(_) => RawCommand::PrepareSafety(sealed_empty::<SafetyCapability>(world, ACTUATOR)),
+        RawCommand::AcknowledgeOutbox(_) => RawCommand::AcknowledgeOutbox(sealed_empty::<OutboxAck>(world, SENTINEL)),
         // An empty RED with a valid signature is latched. A test below covers it.
         RawCommand::LatchRed(_) => RawCommand::LatchRed(Vec::new()),
         RawCommand::OpenChallenge(_, payload) => {
-            RawCommand::OpenChallenge(sealed_empty::<CausalEnvelopeV1>(world, AGENT), payload)
+            RawCommand::OpenChallenge(sealed_empty::<CommandHeader>(world, AGENT), payload)
         }
         RawCommand::AuthorizeHuman(mut authorization) => {
-            authorization.green = sealed_empty::<SentinelVerdictV1>(world, SENTINEL);
+            authorization.green = sealed_empty::<SentinelVerdict>(world, SENTINEL);
             RawCommand::AuthorizeHuman(authorization)
         }
         RawCommand::AuthorizePolicy(mut authorization) => {
-            authorization.green = sealed_empty::<SentinelVerdictV1>(world, SENTINEL);
+            authorization.green = sealed_empty::<SentinelVerdict>(world, SENTINEL);
             RawCommand::AuthorizePolicy(authorization)
         }
-        RawCommand::RootAct(_) => RawCommand::RootAct(sealed_empty::<RootActV1>(world, ROOT)),
+        RawCommand::RootAct(_) => RawCommand::RootAct(sealed_empty::<RootAct>(world, ROOT)),
         RawCommand::RaiseFeatureLevel(_) => {
-            let supports = (1..=3).map(|n| sealed_empty::<FeatureSupportV1>(world, node_key(n)));
+            let supports = (1..=3).map(|n| sealed_empty::<FeatureSupport>(world, node_key(n)));
             RawCommand::RaiseFeatureLevel(supports.collect())
         }
-        RawCommand::Rejoin(_) => RawCommand::Rejoin(sealed_empty::<RejoinV1>(world, node_key(1))),
+        RawCommand::Rejoin(_) => RawCommand::Rejoin(sealed_empty::<Rejoin>(world, node_key(1))),
         RawCommand::ProveStopPath(..) => RawCommand::ProveStopPath(
-            sealed_empty::<TestPulseV1>(world, SENTINEL),
-            sealed_empty::<PulseHeardV1>(world, ACTUATOR),
+            sealed_empty::<TestPulse>(world, SENTINEL),
+            sealed_empty::<PulseHeard>(world, ACTUATOR),
         ),
-        RawCommand::CountBoot(_) => RawCommand::CountBoot(sealed_empty::<BootClaimV1>(world, VERIFIERS[0].1)),
-        RawCommand::Mission(_, payload) => RawCommand::Mission(sealed_empty::<CausalEnvelopeV1>(world, AGENT), payload),
+        RawCommand::CountBoot(_) => RawCommand::CountBoot(sealed_empty::<BootClaim>(world, VERIFIERS[0].1)),
+        RawCommand::Mission(_, payload) => RawCommand::Mission(sealed_empty::<CommandHeader>(world, AGENT), payload),
         RawCommand::RequestCheck(_, payload) => {
-            RawCommand::RequestCheck(sealed_empty::<CausalEnvelopeV1>(world, AGENT), payload)
+            RawCommand::RequestCheck(sealed_empty::<CommandHeader>(world, AGENT), payload)
         }
-        RawCommand::Evidence(_, payload) => {
-            RawCommand::Evidence(sealed_empty::<CausalEnvelopeV1>(world, AGENT), payload)
-        }
-        RawCommand::Queue(_, payload) => RawCommand::Queue(sealed_empty::<CausalEnvelopeV1>(world, AGENT), payload),
-        RawCommand::ReportCheck(_) => RawCommand::ReportCheck(sealed_empty::<GateReceiptV1>(world, GATE)),
-        RawCommand::ReportGate(_) => RawCommand::ReportGate(sealed_empty::<GateReportV1>(world, GATE)),
+        RawCommand::Evidence(_, payload) => RawCommand::Evidence(sealed_empty::<CommandHeader>(world, AGENT), payload),
+        RawCommand::Queue(_, payload) => RawCommand::Queue(sealed_empty::<CommandHeader>(world, AGENT), payload),
+        RawCommand::ReportCheck(_) => RawCommand::ReportCheck(sealed_empty::<GateReceipt>(world, GATE)),
+        RawCommand::ReportGate(_) => RawCommand::ReportGate(sealed_empty::<GateReport>(world, GATE)),
         RawCommand::VerifyMission(mut reading) => {
-            let receipt = sealed_empty::<GateReceiptV1>(world, GATE);
+            let receipt = sealed_empty::<GateReceipt>(world, GATE);
             reading.evidence = RunnerEvidence::Receipt(receipt);
             RawCommand::VerifyMission(reading)
         }
@@ -139,28 +135,28 @@ pub(super) fn empty_of(name: &str) -> Vec<u8> {
         (T::TYPE, T::draw(&mut Gen::empty()).to_canonical())
     }
     let records = [
-        empty_record::<GenesisV1>(),
-        empty_record::<ClockReadingV1>(),
-        empty_record::<KeyConfirmationV1>(),
-        empty_record::<CausalEnvelopeV1>(),
-        empty_record::<SentinelVerdictV1>(),
-        empty_record::<VoteV1>(),
-        empty_record::<AgentQuorumDecisionV1>(),
-        empty_record::<EffectClaimV1>(),
-        empty_record::<EffectOutcomeV1>(),
-        empty_record::<SentinelRedOutboxV1>(),
-        empty_record::<SafetyCapabilityV1>(),
-        empty_record::<OutboxAckV1>(),
-        empty_record::<GateReceiptV1>(),
-        empty_record::<GateReportV1>(),
-        empty_record::<RootActV1>(),
-        empty_record::<FeatureSupportV1>(),
-        empty_record::<RejoinV1>(),
-        empty_record::<TestPulseV1>(),
-        empty_record::<PulseHeardV1>(),
-        empty_record::<BootClaimV1>(),
-        empty_record::<ReadbackV1>(),
-        empty_record::<ChangeConfirmationV1>(),
+        empty_record::<Genesis>(),
+        empty_record::<ClockReading>(),
+        empty_record::<KeyConfirmation>(),
+        empty_record::<CommandHeader>(),
+        empty_record::<SentinelVerdict>(),
+        empty_record::<VerifierVote>(),
+        empty_record::<QuorumDecision>(),
+        empty_record::<EffectClaim>(),
+        empty_record::<EffectOutcome>(),
+        empty_record::<RedRecord>(),
+        empty_record::<SafetyCapability>(),
+        empty_record::<OutboxAck>(),
+        empty_record::<GateReceipt>(),
+        empty_record::<GateReport>(),
+        empty_record::<RootAct>(),
+        empty_record::<FeatureSupport>(),
+        empty_record::<Rejoin>(),
+        empty_record::<TestPulse>(),
+        empty_record::<PulseHeard>(),
+        empty_record::<BootClaim>(),
+        empty_record::<Readback>(),
+        empty_record::<ChangeConfirmation>(),
     ];
     let found = records.into_iter().find(|(record, _)| *record == name);
     found.expect("the list above must have every record of a command").1
@@ -184,8 +180,8 @@ fn an_empty_record_under_a_good_signature_is_refused() {
 #[test]
 fn an_empty_payload_under_a_good_envelope_is_refused() {
     let mut world = World::new();
-    let proposal = ProposalV1::draw(&mut Gen::empty()).to_canonical();
-    let withdrawal = WithdrawalV1::draw(&mut Gen::empty()).to_canonical();
+    let proposal = ActionProposal::draw(&mut Gen::empty()).to_canonical();
+    let withdrawal = Withdrawal::draw(&mut Gen::empty()).to_canonical();
     let freeze_intent = |envelope, payload| RawCommand::FreezeIntent(envelope, payload);
     let withdraw = |envelope, payload| RawCommand::Withdraw(envelope, payload);
     type Wrap = fn(Envelope, Bytes) -> RawCommand;
@@ -203,7 +199,7 @@ fn an_empty_payload_under_a_good_envelope_is_refused() {
 #[test]
 fn an_empty_red_under_a_good_signature_stops_everything() {
     let mut world = World::new();
-    let empty = sealed_empty::<SentinelRedOutboxV1>(&world, SENTINEL);
+    let empty = sealed_empty::<RedRecord>(&world, SENTINEL);
     let latch = world.latch(RawCommand::LatchRed(vec![empty]));
     let receipt = &world.state.authority.latches[&latch].receipt;
     assert_eq!(receipt.mandate.scopes, [RedScope::Everything]);

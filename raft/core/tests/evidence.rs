@@ -119,9 +119,9 @@ fn mode_at(mode: Mode, activates_at: u64) -> ActionPayload {
 }
 
 /// Replaces the agent's grant by a first one, after `change` has altered its terms.
-fn regrant(world: &mut World, change: impl FnOnce(&mut AutonomyGrantV1)) {
+fn regrant(world: &mut World, change: impl FnOnce(&mut AutonomyGrant)) {
     let first = world.promotion(|it| {
-        (it.replaces_optional, it.grant.max_tier) = (None, Tier::A1);
+        (it.replaces, it.grant.max_tier) = (None, Tier::A1);
         change(&mut it.grant);
     });
     world.make_change(revoke(world, "agent"));
@@ -147,13 +147,13 @@ fn reset_all(world: &mut World) {
 }
 
 fn withdraw(world: &mut World, intent_digest: IntentDigest) {
-    let payload = WithdrawalV1 { intent_digest, reason: Text::default() }.to_canonical();
+    let payload = Withdrawal { intent_digest, reason: Text::default() }.to_canonical();
     let record = world.envelope_record("agent", &payload);
     world.ok(RawCommand::Withdraw(Envelope::seal(world.scope(), &key(AGENT), &record), Bytes(payload)));
 }
 
 /// A subject's record, to change it without a decision.
-fn identity<'a>(world: &'a mut World, subject: &str) -> &'a mut ClientIdentityV1 {
+fn identity<'a>(world: &'a mut World, subject: &str) -> &'a mut ClientIdentity {
     world.governance_mut().subjects.get_mut(&id(subject)).unwrap()
 }
 
@@ -167,7 +167,7 @@ fn assert_says(world: &World, intent: IntentDigest, part: &str) {
 #[track_caller]
 #[test]
 fn an_agent_earns_a3_with_60_cases_and_not_with_59_and_loses_it_after_reverts() {
-    let mut world = World::with_rule(|it| *it = EvidenceRuleV1::new(it.runners.clone()));
+    let mut world = World::with_rule(|it| *it = EvidenceRequirements::new(it.runners.clone()));
     let cases = world.land_cases(1..=59);
     world.pass_seconds(DAY_SECONDS);
     world.measure("agent");

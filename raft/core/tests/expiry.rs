@@ -29,7 +29,7 @@ fn a_repeated_step_gets_its_first_answer_and_writes_no_event() {
     };
     let capability = permit.capability.id();
     check_repeat(&mut world, RawCommand::Prepare(digest, capability));
-    let id = PositiveAuthorityTransactionV1::id_of(&capability);
+    let id = PositiveTransaction::id_of(&capability);
     check_repeat(&mut world, RawCommand::Commit(id));
     let claim = world.claim(id, MarkerNumber(1));
     check_repeat(&mut world, claim);
@@ -63,7 +63,7 @@ fn a_repeated_step_gets_its_first_answer_and_writes_no_event() {
 #[test]
 fn a_repeated_rejoin_has_no_effect() {
     let mut world = World::new();
-    let record = RejoinV1 {
+    let record = Rejoin {
         node_id: NodeId(3),
         roster_epoch: RosterEpoch(1),
         incarnation: 7,
@@ -134,7 +134,7 @@ fn envelopes_proposals_and_activations_end_to_the_millisecond() {
     let command = world.freeze_command(GOVERNOR, "governor", &proposal);
     let digest = world.freeze(command);
     let capability = world.decide(digest);
-    let id = PositiveAuthorityTransactionV1::id_of(&capability);
+    let id = PositiveTransaction::id_of(&capability);
     world.ok(RawCommand::Prepare(digest, capability));
     world.ok(RawCommand::Commit(id));
     let before = world.state.clone();
@@ -186,7 +186,7 @@ fn m1_i14_nothing_issued_for_an_intent_outlives_it() {
             panic!("the intent must be decided");
         };
         world.ok(RawCommand::Prepare(digest, capability));
-        let id = PositiveAuthorityTransactionV1::id_of(&capability);
+        let id = PositiveTransaction::id_of(&capability);
         let prepared = &world.state.authority.transactions[&id].transaction;
         assert_eq!(prepared.expires_at, now + 1);
     }
@@ -216,7 +216,7 @@ fn expired_records_leave_the_state() {
     check_removed_at(&mut world, digest, start + limits::CAPABILITY_TTL_MS);
     world.ok(RawCommand::Prepare(digest, capability));
     check_removed_at(&mut world, digest, start + 60 * MINUTE);
-    let id = PositiveAuthorityTransactionV1::id_of(&capability);
+    let id = PositiveTransaction::id_of(&capability);
     world.ok(RawCommand::Commit(id));
     check_removed_at(&mut world, digest, start + 10 * MINUTE + window);
     let claim = world.claim(id, MarkerNumber(1));
@@ -257,7 +257,7 @@ fn each_stop_condition_suffices_alone() {
         (
             |s, d| {
                 let live = s.intents.get_mut(d).expect("the intent must be live");
-                live.intent.candidate_digest_optional = None;
+                live.intent.candidate_digest = None;
                 let intent = live.intent.clone();
                 let IntentStage::Authorized(permit) = &mut live.stage else {
                     panic!("the intent must be decided");
@@ -313,7 +313,7 @@ fn m1_i8_refuses_a_policy_decision_without_a_complete_clause() {
     live.expect("the intent must be live").intent.required_authority_variant = AuthorityVariant::Policy;
     let command = policy_authorization(&mut world, digest, Vec::new());
     assert_eq!(world.refused(command), Refusal::WrongVariant);
-    let clear_one_list: [fn(&mut PolicyClauseV1); 2] = [|c| c.required_gates.clear(), |c| c.runners.clear()];
+    let clear_one_list: [fn(&mut PolicyClause); 2] = [|c| c.required_gates.clear(), |c| c.runners.clear()];
     for empty in clear_one_list {
         let mut world = World::new();
         let governance = world.governance_mut();

@@ -99,7 +99,7 @@ fn an_approval_is_void_after_a_change_of_epoch_policy_or_mode() {
         (
             |g| {
                 let key = g.human_keys.values_mut().find(|k| k.key.subject_id == id("alice"));
-                key.expect("must be enrolled").key.revoked_at_optional = Some(START);
+                key.expect("must be enrolled").key.revoked_at = Some(START);
             },
             Refusal::InsufficientQuorum,
         ),
@@ -129,13 +129,13 @@ fn the_approver_is_the_owner_of_the_signing_key() {
     // Bob's authenticator answers Alice's challenge, in his own name and in hers.
     let as_himself = world.approve(challenge, &mut bob);
     let (hers, his) = (human_key("alice", OWNER), human_key("bob", DEPUTY));
-    let as_her = HumanApprovalV1 { key_id: hers.id(), ..as_himself.clone() };
-    let with_her_key = HumanApprovalV1 { public_key: hers.public_key, ..as_her.clone() };
+    let as_her = HumanApproval { key_id: hers.id(), ..as_himself.clone() };
+    let with_her_key = HumanApproval { public_key: hers.public_key, ..as_her.clone() };
     for approval in [as_himself, as_her, with_her_key] {
         assert_eq!(world.refused(record(&approval)), Refusal::BadAssertion);
     }
     let honest = world.approve(challenge, &mut alice);
-    let renamed = HumanApprovalV1 { key_id: his.id(), ..honest.clone() };
+    let renamed = HumanApproval { key_id: his.id(), ..honest.clone() };
     assert_eq!(world.refused(record(&renamed)), Refusal::BadAssertion);
     let command = world.decision_by(digest, vec![honest]);
     world.ok(command);

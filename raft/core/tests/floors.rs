@@ -22,9 +22,9 @@ enum Stage {
 }
 use Stage::{Constitution, Parties as PartyStage, Pins, Receipts};
 
-type Change = fn(&mut GenesisV1);
+type Change = fn(&mut Genesis);
 
-fn seats(roster: &RosterV1) -> Vec<VerifierSeat> {
+fn seats(roster: &Roster) -> Vec<VerifierSeat> {
     let seat = |v: &RosterVerifier| VerifierSeat {
         verifier_id: v.verifier_id.clone(),
         failure_domain: v.failure_domain.clone(),
@@ -35,7 +35,7 @@ fn seats(roster: &RosterV1) -> Vec<VerifierSeat> {
 }
 
 /// Makes the kernel name the roster's verifier builds, sentinel and actuator.
-fn pin_parties(kernel: &mut SafetyKernelV1, roster: &RosterV1) {
+fn pin_parties(kernel: &mut SafetyKernel, roster: &Roster) {
     let builds: Vec<Digest> = roster.verifiers.iter().map(|v| v.builds_digest).collect();
     kernel.verifier_binary_digest = Digest::of(&builds.to_canonical());
     kernel.sentinel_identity_binary_policy_digest = roster.sentinel.pin_digest();
@@ -43,8 +43,8 @@ fn pin_parties(kernel: &mut SafetyKernelV1, roster: &RosterV1) {
 }
 
 /// `record` with the change at its stage, and all later stages derived again.
-fn changed_genesis(mut record: GenesisV1, stage: Stage, change: Change) -> GenesisV1 {
-    let change_at = |current: Stage, record: &mut GenesisV1| {
+fn changed_genesis(mut record: Genesis, stage: Stage, change: Change) -> Genesis {
+    let change_at = |current: Stage, record: &mut Genesis| {
         if current == stage {
             change(record);
         }
@@ -80,7 +80,7 @@ fn changed_genesis(mut record: GenesisV1, stage: Stage, change: Change) -> Genes
     record
 }
 
-fn genesis_refusal(record: &GenesisV1) -> Refusal {
+fn genesis_refusal(record: &Genesis) -> Refusal {
     World::before_genesis().refused(seal_genesis(record))
 }
 
@@ -196,7 +196,7 @@ fn m1_i21_enforces_each_term_of_the_constitution() {
 /// A clause names at least one item of each kind, and at most as many as the limit allows.
 #[test]
 fn m1_i8_refuses_a_clause_with_an_empty_or_too_long_list() {
-    type Clause = fn(&mut PolicyClauseV1, usize);
+    type Clause = fn(&mut PolicyClause, usize);
     let lists: [Clause; 5] = [
         |c, n| c.action_classes = vec![ActionClass::Land; n],
         |c, n| c.risk_domains = vec![RiskClass::Low; n],
@@ -269,12 +269,12 @@ fn a_roster_has_three_or_five_voters_and_four_verifiers_each_once() {
 }
 
 /// Adds subjects with different keys until there are `n`, in order.
-fn add_subjects(g: &mut GenesisV1, n: usize) {
+fn add_subjects(g: &mut Genesis, n: usize) {
     let first = g.subjects[0].clone();
     for i in g.subjects.len()..n {
         let mut seed = [200; 32];
         seed[..8].copy_from_slice(&(i as u64).to_be_bytes());
-        g.subjects.push(ClientIdentityV1 {
+        g.subjects.push(ClientIdentity {
             subject_id: id(&format!("s{i}")),
             public_key: SigningKey::from_seed(seed).public_key(),
             ..first.clone()
@@ -284,14 +284,14 @@ fn add_subjects(g: &mut GenesisV1, n: usize) {
 }
 
 /// Replaces the grants by `n` different ones.
-fn set_grants(g: &mut GenesisV1, n: usize) {
+fn set_grants(g: &mut Genesis, n: usize) {
     let first = g.grants[0].clone();
-    g.grants = (1..=n as u64).map(|budget| AutonomyGrantV1 { budget, ..first.clone() }).collect();
+    g.grants = (1..=n as u64).map(|budget| AutonomyGrant { budget, ..first.clone() }).collect();
 }
 
 #[test]
 fn refuses_a_genesis_with_invalid_subjects_or_grants() {
-    let rename_gate = |g: &mut GenesisV1, name: &str| {
+    let rename_gate = |g: &mut Genesis, name: &str| {
         // A subject without a grant and without an approval key.
         let gate = g.subjects.iter_mut().find(|s| s.subject_id == id("gate"));
         gate.expect("must be enrolled").subject_id = id(name);
@@ -354,8 +354,8 @@ fn m1_i12_refuses_a_genesis_with_invalid_approval_keys() {
         ("the same twice", PartyStage, |g| g.human_keys[1] = g.human_keys[0].clone()),
         ("of nobody", PartyStage, |g| change_first_key(g, |k| k.subject_id = id("nobody"))),
         ("of an agent", PartyStage, |g| change_first_key(g, |k| k.subject_id = id("agent"))),
-        ("revoked", PartyStage, |g| change_first_key(g, |k| k.revoked_at_optional = Some(START))),
-        ("rotated", PartyStage, |g| change_first_key(g, |k| k.rotated_at_optional = Some(START))),
+        ("revoked", PartyStage, |g| change_first_key(g, |k| k.revoked_at = Some(START))),
+        ("rotated", PartyStage, |g| change_first_key(g, |k| k.rotated_at = Some(START))),
         ("not a point of the curve", PartyStage, |g| change_first_key(g, |k| k.public_key = Bytes(vec![4; 77]))),
         ("no credential", PartyStage, |g| change_first_key(g, |k| k.credential_id = Bytes(Vec::new()))),
         ("a long credential", PartyStage, |g| {
@@ -364,12 +364,12 @@ fn m1_i12_refuses_a_genesis_with_invalid_approval_keys() {
         ("a credential of two persons", PartyStage, |g| {
             let other = g.human_keys[0].credential_id.clone();
             g.human_keys[1].credential_id = other;
-            g.human_keys.sort_by_key(HumanKeyV1::id);
+            g.human_keys.sort_by_key(EnrolledKey::id);
         }),
         ("a key of two persons", PartyStage, |g| {
             let other = g.human_keys[0].public_key.clone();
             g.human_keys[1].public_key = other;
-            g.human_keys.sort_by_key(HumanKeyV1::id);
+            g.human_keys.sort_by_key(EnrolledKey::id);
         }),
         ("a key in a file, not allowed", PartyStage, |g| {
             g.kernel.human_attestation_classes = vec![AttestationClass::Hardware];
@@ -386,9 +386,9 @@ fn m1_i12_refuses_a_genesis_with_invalid_approval_keys() {
 }
 
 /// Changes the key of one person and keeps the order.
-fn change_first_key(genesis: &mut GenesisV1, change: fn(&mut HumanKeyV1)) {
+fn change_first_key(genesis: &mut Genesis, change: fn(&mut EnrolledKey)) {
     change(&mut genesis.human_keys[0]);
-    genesis.human_keys.sort_by_key(HumanKeyV1::id);
+    genesis.human_keys.sort_by_key(EnrolledKey::id);
 }
 
 #[test]
@@ -467,7 +467,7 @@ fn refuses_a_genesis_that_is_signed_for_another_scope() {
 }
 
 /// An act of the root, after `change` has altered it, with matching pins.
-fn root_act_with_pins(world: &World, change: fn(&mut RootActV1)) -> RootActV1 {
+fn root_act_with_pins(world: &World, change: fn(&mut RootAct)) -> RootAct {
     let mut act = root_act(world, change);
     pin_parties(&mut act.kernel, &act.roster);
     act
@@ -475,7 +475,7 @@ fn root_act_with_pins(world: &World, change: fn(&mut RootActV1)) -> RootActV1 {
 
 #[test]
 fn m1_i21_enforces_each_rule_for_an_act_of_the_root() {
-    type Act = fn(&mut RootActV1);
+    type Act = fn(&mut RootAct);
     let breaks: &[(&str, Act)] = &[
         ("seats", |a| a.kernel.minimum_verifier_seats = 3),
         ("five seats of four", |a| a.kernel.minimum_verifier_seats = 5),
@@ -526,7 +526,7 @@ fn m1_i21_enforces_each_rule_for_an_act_of_the_root() {
 #[test]
 fn m1_i32_an_act_may_name_an_old_outbox_root_that_is_out_of_date() {
     let mut world = World::new();
-    let without_root = root_act(&world, |act| act.old_outbox_root_optional = None);
+    let without_root = root_act(&world, |act| act.old_outbox_root = None);
     let without_root = sealed_root_act(&world, &without_root, ROOT);
     assert_eq!(world.refused(without_root), Refusal::KernelFloor);
     let drafted = root_act(&world, |_| {});
@@ -547,7 +547,7 @@ fn an_act_of_the_root_replaces_what_it_names_and_nothing_else() {
     world.latch(red);
     let act = root_act_with_pins(&world, |a| {
         a.roster.sentinel.key = key(SENTINEL).public_key();
-        a.old_outbox_root_optional = None;
+        a.old_outbox_root = None;
         a.roster.actuator.key = key(71).public_key();
     });
     let act = sealed_root_act(&world, &act, ROOT);
@@ -563,7 +563,7 @@ fn an_act_of_the_root_replaces_what_it_names_and_nothing_else() {
         a.number = 2;
         a.roster.sentinel.key = key(SENTINEL).public_key();
         a.roster.sentinel.name = id("watcher");
-        a.old_outbox_root_optional = None;
+        a.old_outbox_root = None;
         a.roster.verifiers[0].failure_domain = id("elsewhere");
     });
     let act = sealed_root_act(&world, &act, ROOT);

@@ -1,7 +1,7 @@
 //! When a production journal may begin: the words of every seat and every person.
 
 use redlatch_types::founding::{FoundingWords, NotAWord, Objection, WORD_AGE_MS_MAX, parties};
-use redlatch_types::records::{FoundingWordV1, Text};
+use redlatch_types::records::{FoundingConsent, Text};
 use redlatch_types::{Digest, Envelope, PublicKey};
 
 use super::world::*;
@@ -9,8 +9,8 @@ use super::world::*;
 const BUNDLE: Digest = Digest([7; 32]);
 
 /// The party's word, signed with the key of this number.
-fn word(party: &str, signer: u8, change: impl FnOnce(&mut FoundingWordV1)) -> Envelope {
-    let mut word = FoundingWordV1 {
+fn word(party: &str, signer: u8, change: impl FnOnce(&mut FoundingConsent)) -> Envelope {
+    let mut word = FoundingConsent {
         bundle_digest: BUNDLE,
         party: Text::lossy(party),
         is_empty: !party.starts_with("person/"),
@@ -48,7 +48,7 @@ fn the_beginning_needs_every_seat_and_every_person() {
 #[test]
 fn a_word_counts_only_for_this_bundle_an_empty_disk_and_this_day() {
     let (name, signer) = signers().remove(0);
-    let objection = |change: fn(&mut FoundingWordV1)| {
+    let objection = |change: fn(&mut FoundingConsent)| {
         let mut words = FoundingWords::new(&production_genesis(), BUNDLE);
         let received = words.receive(&word(&name, signer, change), START);
         let missing = words.missing(START);

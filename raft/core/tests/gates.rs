@@ -6,21 +6,21 @@ use redlatch_types::*;
 use super::rollback::stop_and_undo;
 use super::world::*;
 
-fn of_relay() -> GateReportV1 {
-    GateReportV1 { is_relay: true, ..GateReportV1::first(id("repo")) }
+fn of_relay() -> GateReport {
+    GateReport { is_relay: true, ..GateReport::first(id("repo")) }
 }
 
-fn frozen(world: &mut World, proposal: &ProposalV1) -> Result<(), Refusal> {
+fn frozen(world: &mut World, proposal: &ActionProposal) -> Result<(), Refusal> {
     let command = world.freeze_command(AGENT, "agent", proposal);
     world.apply(command).reply.map(drop)
 }
 
 /// A landing with this plan. No grant covers a tag, so persons decide that.
-fn landing(world: &World, reference: &str, old: u8, rollback: RollbackPlan) -> ProposalV1 {
+fn landing(world: &World, reference: &str, old: u8, rollback: RollbackPlan) -> ActionProposal {
     let (proposal, is_tag) = (world.proposal("agent", reference, old, 9), reference.starts_with(TAGS));
-    ProposalV1 {
+    ActionProposal {
         applicable_grant_id: proposal.applicable_grant_id.filter(|_| !is_tag),
-        asks_persons_optional: is_tag.then_some(true),
+        asks_persons: is_tag.then_some(true),
         rollback,
         ..proposal
     }
@@ -30,10 +30,10 @@ fn landing(world: &World, reference: &str, old: u8, rollback: RollbackPlan) -> P
 fn only_the_gate_of_a_repository_reports_and_no_report_is_replayed() {
     let (mut world, first) = (World::new(), of_relay());
     assert_eq!(world.refused(world.gate_report(&first, AGENT)), Refusal::Unauthorized);
-    assert_eq!(world.refused(world.gate_report(&GateReportV1::first(id("other")), GATE)), Refusal::Unauthorized);
+    assert_eq!(world.refused(world.gate_report(&GateReport::first(id("other")), GATE)), Refusal::Unauthorized);
     world.ok(world.gate_report(&first, GATE));
     assert_eq!(world.apply(world.gate_report(&first, GATE)).events, []);
-    let weakened = GateReportV1 { previous_digest: first.digest(), weakness: Text::lossy("open"), ..of_relay() };
+    let weakened = GateReport { previous_digest: first.digest(), weakness: Text::lossy("open"), ..of_relay() };
     world.ok(world.gate_report(&weakened, GATE));
     assert_eq!(world.refused(world.gate_report(&first, GATE)), Refusal::StaleHead);
     assert_replays(&world);
@@ -70,7 +70,7 @@ fn reverts_leave_the_journal_at_the_new_commit() {
     world.land(MAIN, NO_COMMIT, 6);
     world.ok(world.gate_report(&of_relay(), GATE));
     let intents = [7, 8].map(|new| {
-        let proposal = ProposalV1 { rollback: RollbackPlan::Revert, ..world.proposal("other", MAIN, new - 1, new) };
+        let proposal = ActionProposal { rollback: RollbackPlan::Revert, ..world.proposal("other", MAIN, new - 1, new) };
         let command = world.freeze_command(OTHER_AGENT, "other", &proposal);
         let intent = world.freeze(command);
         let (id, marker) = world.commit(intent);
@@ -123,7 +123,7 @@ fn an_adoption_waits_for_the_reset_of_a_red() {
 fn persons_decide_which_refs_are_protected() {
     let mut world = World::new();
     let protection =
-        ProtectionV1 { repository: id("repo"), ref_prefixes: vec![Text::lossy(MAIN)], allows_submodules: false };
+        RefProtection { repository: id("repo"), ref_prefixes: vec![Text::lossy(MAIN)], allows_submodules: false };
     let twice = world.amendment(|it| it.protections = vec![protection.clone(); 2]);
     assert_eq!(world.refused_change(twice), Refusal::KernelFloor);
     let intent = world.freeze_change(world.amendment(|it| it.protections = vec![protection]));

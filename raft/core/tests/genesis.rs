@@ -49,7 +49,7 @@ fn a_genesis_of_another_root_is_refused() {
 /// Each line breaks one rule of a valid genesis.
 #[test]
 fn m1_i21_a_genesis_below_the_floors_or_against_itself_is_refused() {
-    type Break = (&'static str, fn(&mut GenesisV1));
+    type Break = (&'static str, fn(&mut Genesis));
     let breaks: &[Break] = &[
         ("seats", |g| g.kernel.minimum_verifier_seats = 3),
         ("threshold", |g| g.kernel.minimum_quorum_threshold = 2),
@@ -144,7 +144,7 @@ fn m1_i21_a_genesis_below_the_floors_or_against_itself_is_refused() {
 }
 
 /// Changes the constitution and every digest of it, so that nothing else is wrong.
-fn amend(genesis: &mut GenesisV1, change: fn(&mut ConstitutionV1)) {
+fn amend(genesis: &mut Genesis, change: fn(&mut Constitution)) {
     change(&mut genesis.constitution);
     let digest = genesis.constitution.digest();
     for activation in &mut genesis.activations {
@@ -156,14 +156,14 @@ fn amend(genesis: &mut GenesisV1, change: fn(&mut ConstitutionV1)) {
 }
 
 /// Makes the last activation name the current grants, so that nothing else is wrong.
-fn update_grants_digest(genesis: &mut GenesisV1) {
+fn update_grants_digest(genesis: &mut Genesis) {
     genesis.activations[1].grants_digest = grants_digest(genesis.grants.iter());
 }
 
 #[test]
 fn a_key_in_two_places_is_refused() {
     let used_key = key(VERIFIERS[0].1).public_key();
-    let key_slots: &[fn(&mut GenesisV1, PublicKey)] = &[
+    let key_slots: &[fn(&mut Genesis, PublicKey)] = &[
         |g, k| g.roster.verifiers[1].vote_key = k,
         |g, k| g.roster.verifiers[1].witness_key = k,
         |g, k| g.roster.nodes[0].log_key = k,
@@ -213,7 +213,7 @@ fn the_quorum_key_needs_four_equal_confirmations() {
     let mut twice = confirmations[..3].to_vec();
     twice.push(confirmations[0].clone());
     assert_eq!(world.refused(RawCommand::ActivateQuorumKey(twice)), Refusal::InsufficientQuorum);
-    let changes: &[fn(&mut KeyConfirmationV1)] = &[
+    let changes: &[fn(&mut KeyConfirmation)] = &[
         |c| c.transcript_digest = digest("other"),
         |c| c.group_key = key(5).public_key(),
         |c| c.public_key_package_digest = digest("other"),
@@ -230,7 +230,7 @@ fn the_quorum_key_needs_four_equal_confirmations() {
         assert_eq!(world.refused(RawCommand::ActivateQuorumKey(differing)), Refusal::InsufficientQuorum);
     }
     let mut elsewhere = confirmations.clone();
-    let last = KeyConfirmationV1::from_canonical(&confirmations[3].body.0).expect("the confirmation must decode");
+    let last = KeyConfirmation::from_canonical(&confirmations[3].body.0).expect("the confirmation must decode");
     let scope = Scope { organism_id: OrganismId(digest("elsewhere")), ..world.scope() };
     elsewhere[3] = Envelope::seal(scope, &key(VERIFIERS[3].1), &last);
     assert_eq!(world.refused(RawCommand::ActivateQuorumKey(elsewhere)), Refusal::WrongOrganism);
@@ -272,7 +272,7 @@ pub(super) fn ticks_need_a_majority_of_distinct_voters_and_the_tick_before() {
     // The readings name the previous tick, so they count only once.
     assert_eq!(world.refused(RawCommand::Tick(next.next(), good)), Refusal::TimeStale);
     let forged_reading =
-        ClockReadingV1 { node_id: NodeId(1), roster_epoch: RosterEpoch(1), previous_tick: next, clock_ms: later };
+        ClockReading { node_id: NodeId(1), roster_epoch: RosterEpoch(1), previous_tick: next, clock_ms: later };
     let forged =
         vec![Envelope::seal(world.scope(), &key(AGENT), &forged_reading), world.readings(&[(2, later)]).remove(0)];
     assert_eq!(world.refused(RawCommand::Tick(next.next(), forged)), Refusal::Unauthorized);
@@ -287,9 +287,9 @@ fn refuses_clock_readings_of_other_nodes_rosters_or_ticks() {
     let previous = world.state.authority.clock.tick;
     let time = START + 5_000;
     let second_node =
-        ClockReadingV1 { node_id: NodeId(2), roster_epoch: RosterEpoch(1), previous_tick: previous, clock_ms: time };
-    let third_node = ClockReadingV1 { node_id: NodeId(3), ..second_node.clone() };
-    let other_roster = ClockReadingV1 { roster_epoch: RosterEpoch(2), ..second_node.clone() };
+        ClockReading { node_id: NodeId(2), roster_epoch: RosterEpoch(1), previous_tick: previous, clock_ms: time };
+    let third_node = ClockReading { node_id: NodeId(3), ..second_node.clone() };
+    let other_roster = ClockReading { roster_epoch: RosterEpoch(2), ..second_node.clone() };
     let tick = |world: &World, second: Envelope| {
         let first = world.readings(&[(1, time)]).remove(0);
         RawCommand::Tick(previous.next(), vec![first, second])

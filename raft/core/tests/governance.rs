@@ -43,7 +43,7 @@ fn m1_l12_an_amendment_is_decided_before_and_active_after_at_a_later_epoch() {
 #[test]
 pub(super) fn m1_i21_no_amendment_lowers_a_floor() {
     let mut world = World::new();
-    type Change = fn(&mut ConstitutionV1);
+    type Change = fn(&mut Constitution);
     let changes: [(&str, Change); 16] = [
         ("threshold", |c| c.independence_spec.quorum_threshold = 2),
         ("threshold above the seats", |c| c.independence_spec.quorum_threshold = 5),
@@ -63,7 +63,7 @@ pub(super) fn m1_i21_no_amendment_lowers_a_floor() {
         ("another predecessor", |c| c.previous_constitution_digest = digest("other")),
         ("approves itself", |c| c.old_runtime_approval_digest = digest("me")),
         ("clause without evidence", |c| {
-            c.set_policy_clauses(vec![PolicyClauseV1 {
+            c.set_policy_clauses(vec![PolicyClause {
                 clause_id: id("any"),
                 action_classes: vec![ActionClass::Land],
                 risk_domains: vec![RiskClass::Low],
@@ -229,7 +229,7 @@ pub(super) fn m1_i11_m1_i17_a_promotion_raises_one_grant_by_one_tier_and_needs_d
         ("more budget", |p| p.grant.budget += 1),
         ("no budget", |p| p.grant.budget = 0),
         ("a first grant above A1", |p| {
-            p.replaces_optional = None;
+            p.replaces = None;
             p.grant.max_tier = Tier::A2;
         }),
     ];
@@ -253,7 +253,7 @@ fn m1_l7_nobody_promotes_themselves() {
     let mut proposal = world.change(payload.clone());
     let command = world.freeze_command(AGENT, "agent", &proposal);
     assert_eq!(world.refused(command), Refusal::SelfAuthorization);
-    proposal.promotion_target_subject_id_optional = None;
+    proposal.promotion_target_subject_id = None;
     let command = world.freeze_command(GOVERNOR, "governor", &proposal);
     assert_eq!(world.refused(command), Refusal::SelfAuthorization, "the proposal must name the target");
 }
@@ -309,8 +309,8 @@ pub(super) fn refuses_unsuitable_approval_keys_and_the_loss_of_the_last_one() {
     let mut world = World::new();
     let change = |payload| ActionPayload::KeyChange(Box::new(payload));
     let (alice, bob) = (human_key("alice", OWNER), human_key("bob", DEPUTY));
-    let new_key = HumanKeyV1 { subject_id: id("bob"), ..human_key("bob", 70) };
-    type Change = fn(&mut HumanKeyV1);
+    let new_key = EnrolledKey { subject_id: id("bob"), ..human_key("bob", 70) };
+    type Change = fn(&mut EnrolledKey);
     let changes: [(&str, Change); 5] = [
         ("no person", |k| k.subject_id = id("agent")),
         ("a known key", |k| k.public_key = human_key("bob", DEPUTY).public_key),
@@ -326,8 +326,8 @@ pub(super) fn refuses_unsuitable_approval_keys_and_the_loss_of_the_last_one() {
     }
     world.make_change(change(KeyPayload::Rotate(bob.id(), new_key.clone())));
     let keys = world.governance().human_keys;
-    assert!(keys[&bob.id()].key.revoked_at_optional.is_some());
-    assert!(keys[&new_key.id()].key.revoked_at_optional.is_none());
+    assert!(keys[&bob.id()].key.revoked_at.is_some());
+    assert!(keys[&new_key.id()].key.revoked_at.is_none());
     world.make_change(change(KeyPayload::Revoke(new_key.id())));
     let last = change(KeyPayload::Revoke(alice.id()));
     assert_eq!(world.refused_change(last), Refusal::KernelFloor, "at least one approver must remain");
@@ -482,7 +482,7 @@ pub(super) fn a_caller_acts_in_its_own_realms_only() {
     let change = world.promotion(|_| {});
     let mut proposal = world.change(change);
     proposal.payload = grant_change(GrantPayload::Revoke(world.grant("other")));
-    proposal.promotion_target_subject_id_optional = None;
+    proposal.promotion_target_subject_id = None;
     let command = world.freeze_command(AGENT, "agent", &proposal);
     assert_eq!(world.refused(command), Refusal::Unauthorized);
 }
@@ -490,9 +490,9 @@ pub(super) fn a_caller_acts_in_its_own_realms_only() {
 #[test]
 pub(super) fn m1_l7_refuses_to_promote_the_proposers_own_client() {
     let mut world = World::new();
-    world.make_change(enrol(ClientIdentityV1 { person_optional: Some(id("alice")), ..new_subject("helper", 60) }));
+    world.make_change(enrol(ClientIdentity { person: Some(id("alice")), ..new_subject("helper", 60) }));
     let payload = world.promotion(|p| {
-        p.replaces_optional = None;
+        p.replaces = None;
         p.grant.subject_id = id("helper");
         p.grant.max_tier = Tier::A1;
     });

@@ -102,7 +102,7 @@ fn a_withdrawn_action_leaves_nothing_in_the_state() {
     let before = world.state.authority.clone();
     for commit in 1..=5 {
         let withdrawal =
-            WithdrawalV1 { intent_digest: world.freeze_landing(MAIN, NO_COMMIT, commit), reason: Text::default() };
+            Withdrawal { intent_digest: world.freeze_landing(MAIN, NO_COMMIT, commit), reason: Text::default() };
         let payload = withdrawal.to_canonical();
         let record = world.envelope_record("agent", &payload);
         let envelope = Envelope::seal(world.scope(), &key(AGENT), &record);

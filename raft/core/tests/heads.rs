@@ -16,7 +16,7 @@ fn branch(reference: &str) -> GitRef {
 }
 
 fn protect(world: &mut World, prefixes: &[&str]) {
-    let protection = ProtectionV1 {
+    let protection = RefProtection {
         repository: id("repo"),
         ref_prefixes: prefixes.iter().map(|it| Text::lossy(it)).collect(),
         allows_submodules: false,
@@ -33,7 +33,7 @@ fn land_checked(world: &mut World, reference: &str, old: u8, new: u8) {
 /// Whether the journal accepts commit 1 of [`SCRATCH`] as the base of a new branch.
 fn is_base(world: &mut World) -> bool {
     let mut proposal = world.proposal("agent", NEW, NO_COMMIT, 2);
-    proposal.base_optional = Some(BaseV1 { reference: Text::lossy(SCRATCH), head: Bytes(vec![1; 20]) });
+    proposal.base = Some(BaseBranch { reference: Text::lossy(SCRATCH), head: Bytes(vec![1; 20]) });
     let request = world.request_check(&proposal);
     world.apply(request).reply.is_ok()
 }
@@ -65,21 +65,21 @@ fn the_raise_to_level_10_forgets_the_head_of_a_free_branch() {
     assert!(!is_base(&mut world));
 }
 
-fn manifest_of(commit: u8) -> ManifestV1 {
-    ManifestV1 { commit: Bytes(vec![commit; 20]), ..release_manifest() }
+fn manifest_of(commit: u8) -> CandidateManifest {
+    CandidateManifest { commit: Bytes(vec![commit; 20]), ..release_manifest() }
 }
 
 fn draft(world: &mut World, commit: u8) -> Result<(), Refusal> {
     let number = world.state.authority.missions.as_ref().map_or(0, |it| it.last.0) + 1;
-    let brief = MissionActV1::New(Box::new(manifest_of(commit).brief(id("agent"), None)));
+    let brief = MissionAct::New(Box::new(manifest_of(commit).brief(id("agent"), None)));
     let command = world.act_command(AGENT, "agent", MissionNumber(number), brief);
     world.apply(command).reply.map(drop)
 }
 
 fn land(world: &mut World, old: u8, new: u8) -> IntentDigest {
-    let proposal = ProposalV1 {
+    let proposal = ActionProposal {
         applicable_grant_id: None,
-        asks_persons_optional: Some(true),
+        asks_persons: Some(true),
         ..world.proposal("other", MAIN, old, new)
     };
     let intent = world.freeze_as("agent", &proposal).unwrap();

@@ -49,17 +49,17 @@ pub(super) fn refuses_an_assertion_for_another_challenge_origin_or_relying_party
     let wrong_approvals = [
         world.approve_at(challenge, &mut alice, "example.org", "https://localhost"),
         world.approve_at(challenge, &mut alice, "localhost", "https://example.org"),
-        HumanApprovalV1 { challenge_id: other, ..good.clone() },
-        HumanApprovalV1 { counter: 9, ..good.clone() },
-        HumanApprovalV1 { user_presence_flags: 1, ..good.clone() },
-        HumanApprovalV1 { public_key: human_key("bob", DEPUTY).public_key, ..good.clone() },
-        HumanApprovalV1 { key_id: human_key("bob", DEPUTY).id(), ..good.clone() },
-        HumanApprovalV1 { signature: Bytes(Vec::new()), ..good.clone() },
+        HumanApproval { challenge_id: other, ..good.clone() },
+        HumanApproval { counter: 9, ..good.clone() },
+        HumanApproval { user_presence_flags: 1, ..good.clone() },
+        HumanApproval { public_key: human_key("bob", DEPUTY).public_key, ..good.clone() },
+        HumanApproval { key_id: human_key("bob", DEPUTY).id(), ..good.clone() },
+        HumanApproval { signature: Bytes(Vec::new()), ..good.clone() },
     ];
     for wrong in wrong_approvals {
         assert_eq!(world.refused(record(&wrong)), Refusal::BadAssertion, "{wrong:?}");
     }
-    let unknown = HumanApprovalV1 { challenge_id: ChallengeId(digest.0), ..good.clone() };
+    let unknown = HumanApproval { challenge_id: ChallengeId(digest.0), ..good.clone() };
     assert_eq!(world.refused(record(&unknown)), Refusal::UnknownChallenge);
     let command = world.decision_by(digest, vec![good]);
     assert!(matches!(world.ok(command), Accepted::Authorized(_)));
@@ -124,7 +124,7 @@ fn refuses_a_challenge_to_a_subject_without_an_approval_key() {
     for name in ["agent", "governor", "nobody"] {
         let person = alice();
         let request =
-            ChallengeRequestV1 { intent_digest: digest, approver_subject_id: id(name), nonce: world.unused_digest() };
+            ChallengeRequest { intent_digest: digest, approver_subject_id: id(name), nonce: world.unused_digest() };
         let payload = request.to_canonical();
         let record = world.envelope_record(person.name, &payload);
         let envelope = Envelope::seal(world.scope(), &key(person.client_key), &record);
@@ -140,7 +140,7 @@ pub(super) fn only_a_persons_own_clients_request_their_challenges() {
     let (mut world, digest) = world_awaiting_approval();
     for (name, client_key) in [("agent", AGENT), ("governor", GOVERNOR), ("alice", OWNER)] {
         let request =
-            ChallengeRequestV1 { intent_digest: digest, approver_subject_id: id("bob"), nonce: world.unused_digest() };
+            ChallengeRequest { intent_digest: digest, approver_subject_id: id("bob"), nonce: world.unused_digest() };
         let payload = request.to_canonical();
         let record = world.envelope_record(name, &payload);
         let envelope = Envelope::seal(world.scope(), &key(client_key), &record);
@@ -283,7 +283,7 @@ fn the_summary_names_what_is_decided() {
 fn refuses_a_challenge_if_no_live_key_may_approve_the_action() {
     let mut world = World::new();
     let key = |payload| ActionPayload::KeyChange(Box::new(payload));
-    let narrow = HumanKeyV1 { subject_id: id("bob"), scopes: vec![ActionClass::Land], ..human_key("bob", 70) };
+    let narrow = EnrolledKey { subject_id: id("bob"), scopes: vec![ActionClass::Land], ..human_key("bob", 70) };
     world.make_change(key(KeyPayload::Enrol(narrow)));
     world.make_change(key(KeyPayload::Revoke(human_key("bob", DEPUTY).id())));
     let digest = world.freeze_revocation("other");
@@ -295,7 +295,7 @@ fn refuses_a_challenge_if_no_live_key_may_approve_the_action() {
 fn refuses_a_challenge_if_the_kernel_no_longer_allows_the_key() {
     let mut world = World::new();
     // Enrol a hardware key first. Otherwise the act would leave no approver and be refused.
-    let hardware = HumanKeyV1 { attestation_class: AttestationClass::Hardware, ..human_key("bob", 70) };
+    let hardware = EnrolledKey { attestation_class: AttestationClass::Hardware, ..human_key("bob", 70) };
     let enrol = KeyPayload::Enrol(hardware);
     world.make_change(ActionPayload::KeyChange(Box::new(enrol)));
     let act = root_act(&world, |act| {

@@ -23,7 +23,7 @@ pub(super) fn m1_i2_refuses_a_positive_step_before_its_predecessor() {
     let unknown = IntentDigest(Digest::ZERO);
     assert_eq!(world.refused(RawCommand::Prepare(unknown, zero_id)), Refusal::UnknownIntent);
     let capability = world.authorize(digest);
-    let id = PositiveAuthorityTransactionV1::id_of(&capability);
+    let id = PositiveTransaction::id_of(&capability);
     assert_eq!(world.refused(RawCommand::Commit(id)), Refusal::UnknownTransaction);
     assert_eq!(world.refused(RawCommand::Prepare(digest, zero_id)), Refusal::Unauthorized);
 }
@@ -72,7 +72,7 @@ fn m1_i15_four_of_four_votes_do_not_override_a_red() {
 }
 
 /// Makes the activations name the current constitution.
-fn update_constitution_digests(genesis: &mut GenesisV1) {
+fn update_constitution_digests(genesis: &mut Genesis) {
     let digest = genesis.constitution.digest();
     for receipt in &mut genesis.activations {
         receipt.target_constitution_digest = digest;
@@ -114,7 +114,7 @@ fn m1_i23_no_digest_depends_on_itself() {
     for excluded in later_digests {
         assert!(!bytes.windows(32).any(|w| w == excluded.as_bytes()));
     }
-    assert_eq!(body.decision.sentinel_verdict_digest_optional, Some(body.green.digest()));
+    assert_eq!(body.decision.sentinel_verdict_digest, Some(body.green.digest()));
     assert_eq!(body.decision.binding.intent_core_ref, digest);
 }
 
@@ -148,15 +148,15 @@ fn m1_l8_every_field_of_the_binding_set_is_compared() {
         |b| b.decision_subject_id = id("x"),
         |b| b.caller_subject_id = id("x"),
         |b| b.proposer_subject_id = id("x"),
-        |b| b.executor_subject_id_optional = Some(id("x")),
-        |b| b.delegation_grant_digest_optional = Some(Digest::of(b"x")),
+        |b| b.executor_subject_id = Some(id("x")),
+        |b| b.delegation_grant_digest = Some(Digest::of(b"x")),
         |b| b.required_authority_variant = AuthorityVariant::Policy,
         |b| b.action_policy_registry_digest = Digest::of(b"x"),
         |b| b.classifier_decision_digest = Digest::of(b"x"),
         |b| b.active_mode = Mode::FullAutonomy,
         |b| b.autonomy_activation_receipt_id = Digest::of(b"x"),
         |b| b.risk_scope_digest = Digest::of(b"x"),
-        |b| b.candidate_digest_optional = Some(Digest::of(b"x")),
+        |b| b.candidate_digest = Some(Digest::of(b"x")),
         |b| b.constitution_digest = Digest::of(b"x"),
         |b| b.constitution_epoch = ConstitutionEpoch(9),
         |b| b.autonomy_epoch = AutonomyEpoch(9),
@@ -173,7 +173,7 @@ fn m1_l8_every_field_of_the_binding_set_is_compared() {
     assert_eq!(changes.len(), field_count(fields));
     for (i, change) in changes.iter().enumerate() {
         let mut authorization = world.authorization(digest, &approvals());
-        let mut decision = AgentQuorumDecisionV1::from_canonical(&authorization.decision.body.0).unwrap();
+        let mut decision = QuorumDecision::from_canonical(&authorization.decision.body.0).unwrap();
         change(&mut decision.binding);
         authorization.decision = Envelope::seal(world.scope(), &key(GROUP), &decision);
         assert_eq!(
@@ -263,9 +263,9 @@ pub(super) fn m1_l3_safety_and_positive_capabilities_are_signed_under_different_
     let RawCommand::PrepareSafety(envelope) = world.capability_command(&attempt, ACTUATOR) else {
         panic!("unexpected kind of event or reply")
     };
-    assert!(envelope.open::<SafetyCapabilityV1>().is_ok());
-    assert!(envelope.open::<EffectClaimV1>().is_err());
-    assert!(envelope.open::<AgentQuorumDecisionV1>().is_err());
+    assert!(envelope.open::<SafetyCapability>().is_ok());
+    assert!(envelope.open::<EffectClaim>().is_err());
+    assert!(envelope.open::<QuorumDecision>().is_err());
     // A repeated attempt gives the same transaction.
     let first = world.ok(RawCommand::PrepareSafety(envelope.clone()));
     let again = world.apply(RawCommand::PrepareSafety(envelope));
@@ -330,13 +330,13 @@ pub(super) fn m1_l13_an_expired_constitution_and_a_revoked_party_stop_everything
     type Change = fn(&mut redlatch_journal::authority::Governance);
     let changes: &[(Refusal, Change)] = &[
         (Refusal::Expired, |g| {
-            g.constitution.expires_at_optional = Some(START + 1_000);
+            g.constitution.expires_at = Some(START + 1_000);
         }),
         (Refusal::Unauthorized, |g| {
-            g.subjects.get_mut(&id("agent")).unwrap().revoked_at_optional = Some(START);
+            g.subjects.get_mut(&id("agent")).unwrap().revoked_at = Some(START);
         }),
         (Refusal::Unauthorized, |g| {
-            g.subjects.get_mut(&id("gate")).unwrap().revoked_at_optional = Some(START);
+            g.subjects.get_mut(&id("gate")).unwrap().revoked_at = Some(START);
         }),
         (Refusal::Unauthorized, |g| g.grants.clear()),
     ];
@@ -345,7 +345,7 @@ pub(super) fn m1_l13_an_expired_constitution_and_a_revoked_party_stop_everything
         if *expected == Refusal::Expired {
             // The grant is valid from the start, so only its end can stop the step.
             let mut record = development_genesis();
-            record.constitution.expires_at_optional = Some(START + 3 * MINUTE);
+            record.constitution.expires_at = Some(START + 3 * MINUTE);
             update_constitution_digests(&mut record);
             world = World::before_genesis();
             world.ok(seal_genesis(&record));

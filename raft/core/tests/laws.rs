@@ -27,17 +27,17 @@ pub(super) fn m1_i1_an_effect_is_done_only_under_the_marker_of_its_transaction()
     let RawCommand::ClaimEffect(claim) = claim else {
         unreachable!();
     };
-    let honest = EffectOutcomeV1 {
+    let honest = EffectOutcome {
         transaction_id: transaction,
         marker,
         claim_digest: claim.digest(),
         outcome: OutcomeKind::Done,
         observed_head: Bytes(vec![7; 20]),
         detail: Text::default(),
-        result_optional: None,
+        result: None,
     };
-    let with_other_marker = EffectOutcomeV1 { marker: other_marker, ..honest.clone() };
-    let report = |record: &EffectOutcomeV1, world: &World| {
+    let with_other_marker = EffectOutcome { marker: other_marker, ..honest.clone() };
+    let report = |record: &EffectOutcome, world: &World| {
         RawCommand::ReportOutcome(Envelope::seal(world.scope(), &key(GATE), record))
     };
     let wrong = report(&with_other_marker, &world);
@@ -211,7 +211,7 @@ pub(super) fn m1_l5_refuses_steps_for_a_digest_without_its_intent() {
 /// they count no more.
 #[test]
 pub(super) fn m1_l6_votes_do_not_count_after_a_change_of_variant_or_registry() {
-    type Change = fn(&mut SovereignActionIntentV1);
+    type Change = fn(&mut Intent);
     let changes: [(Change, Refusal); 4] = [
         (|i| i.action_policy_registry_digest = digest("another registry"), Refusal::EpochFenced),
         (|i| i.classifier_decision_digest = digest("another class"), Refusal::CandidateMismatch),
@@ -294,7 +294,7 @@ pub(super) fn m1_l11_only_the_root_key_changes_the_kernel_and_dissents_stay_reco
         panic!("the last event must be the decision");
     };
     let verdicts = body.votes().iter().map(|vote| {
-        let record = VoteV1::from_canonical(&vote.body.0).expect("the vote must decode");
+        let record = VerifierVote::from_canonical(&vote.body.0).expect("the vote must decode");
         (record.verifier_id.to_string(), record.verdict)
     });
     let dissents = verdicts.filter(|(_, verdict)| *verdict == Reject);

@@ -81,9 +81,9 @@ pub(super) fn prove_all(world: &mut World, mission: MissionNumber) {
 }
 
 /// A readback, and Alice's acceptance.
-pub(super) fn short_brief() -> BriefV1 {
+pub(super) fn short_brief() -> MissionBrief {
     let (work, acceptance) = (StepPhase::Work, StepPhase::Acceptance);
-    BriefV1 {
+    MissionBrief {
         steps: vec![
             contract(work, ProofMethod::Readback, "notes", "solved"),
             contract(acceptance, ProofMethod::Judgement, "README.md", "yes"),
@@ -93,24 +93,24 @@ pub(super) fn short_brief() -> BriefV1 {
 }
 
 /// The steps of [`brief`] without the reset. So an end without success waits for no cleanup.
-fn brief_without_reset() -> BriefV1 {
+fn brief_without_reset() -> MissionBrief {
     let mut brief = brief();
     brief.steps.truncate(3);
     brief
 }
 
-pub(super) fn complete() -> MissionActV1 {
-    MissionActV1::Complete(vec![LongText::lossy("the notes are in the wiki")])
+pub(super) fn complete() -> MissionAct {
+    MissionAct::Complete(vec![LongText::lossy("the notes are in the wiki")])
 }
 
 /// Why an act of the mission's first agent is refused.
-fn refused_act(world: &mut World, mission: MissionNumber, act: MissionActV1) -> Refusal {
+fn refused_act(world: &mut World, mission: MissionNumber, act: MissionAct) -> Refusal {
     let command = world.act_command(AGENT, "agent", mission, act);
     world.refused(command)
 }
 
-fn open(world: &mut World, mission: MissionNumber, branch: &BranchV1) {
-    world.act(mission, MissionActV1::Branch(Box::new(branch.clone())));
+fn open(world: &mut World, mission: MissionNumber, branch: &MissionBranch) {
+    world.act(mission, MissionAct::Branch(Box::new(branch.clone())));
 }
 
 /// Proves all steps of [`short_brief`].
@@ -130,7 +130,7 @@ fn solve(world: &mut World, mission: MissionNumber) {
 /// A proposal of the agent to land for the mission.
 fn landing_for(world: &mut World, mission: MissionNumber, reference: &str, old: u8, new: u8) -> RawCommand {
     let mut proposal = world.proposal("agent", reference, old, new);
-    proposal.mission_id_optional = Some(mission.id());
+    proposal.mission_id = Some(mission.id());
     world.freeze_command(AGENT, "agent", &proposal)
 }
 

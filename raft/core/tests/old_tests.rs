@@ -8,14 +8,14 @@ use redlatch_types::*;
 
 use super::world::*;
 
-fn signing(failure: Option<&str>, change: Option<&str>) -> impl FnOnce(&mut GateReceiptV1) + use<> {
-    let tests = OldTestsV1 {
+fn signing(failure: Option<&str>, change: Option<&str>) -> impl FnOnce(&mut GateReceipt) + use<> {
+    let tests = OldTests {
         paths_digest: Digest::of(b"paths"),
-        log_digest_optional: Some(Digest::of(b"log")),
-        failure_optional: failure.map(TestFinding::lossy),
-        change_optional: change.map(TestFinding::lossy),
+        log_digest: Some(Digest::of(b"log")),
+        failure: failure.map(TestFinding::lossy),
+        change: change.map(TestFinding::lossy),
     };
-    |it| it.check_optional.as_mut().expect("a named check").old_tests_optional = Some(Box::new(tests))
+    |it| it.check.as_mut().expect("a named check").old_tests = Some(Box::new(tests))
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn refuses_a_statement_about_tests_without_test_paths() {
 }
 
 /// A world at this level in which the check of a landing is requested.
-fn awaiting_check(level: u64) -> (World, ProposalV1) {
+fn awaiting_check(level: u64) -> (World, ActionProposal) {
     let mut world = World::with_check_at(level);
     let proposal = world.proposal("agent", MAIN, NO_COMMIT, 1);
     let request = world.request_check(&proposal);
@@ -58,10 +58,10 @@ fn awaiting_check(level: u64) -> (World, ProposalV1) {
 
 #[test]
 fn a_sentence_among_the_findings_is_a_note_only_at_level_11() {
-    let as_sentence: fn(&mut GateReceiptV1) = |it| it.verdict_and_findings.findings.push(Text::lossy("weakened: a"));
-    let as_note: fn(&mut GateReceiptV1) = |it| {
-        let notes = CheckNotesV1 { weakenings: vec![TestFinding::lossy("a")], ..CheckNotesV1::default() };
-        it.check_optional.as_mut().expect("a named check").notes_optional = Some(notes);
+    let as_sentence: fn(&mut GateReceipt) = |it| it.verdict_and_findings.findings.push(Text::lossy("weakened: a"));
+    let as_note: fn(&mut GateReceipt) = |it| {
+        let notes = CheckNotes { weakenings: vec![TestFinding::lossy("a")], ..CheckNotes::default() };
+        it.check.as_mut().expect("a named check").notes = Some(notes);
     };
     for (level, sign, is_weakened) in [
         (TEAM_LEVEL, as_sentence, true),
@@ -92,7 +92,7 @@ fn refuses_a_receipt_of_level_11_after_the_raise_and_accepts_the_next_run() {
 #[test]
 fn refuses_typed_notes_at_level_11_without_a_leaf() {
     let (later, proposal) = awaiting_check(NOTE_LEVEL);
-    let typed = later.check_receipt(&proposal, RUNNER, |_| {}).open::<GateReceiptV1>().unwrap();
+    let typed = later.check_receipt(&proposal, RUNNER, |_| {}).open::<GateReceipt>().unwrap();
     let (mut world, _) = awaiting_check(NOTE_LEVEL - 1);
     let leaves = world.leaves.len();
     let receipt = Envelope::seal(world.scope(), &key(RUNNER), typed.record());

@@ -28,12 +28,12 @@ const IGNORED: [fn(&mut Vec<u8>); 4] = [
 ];
 
 /// The approval with other authenticator data, signed again.
-fn signed_again(approval: &HumanApprovalV1, person: &Person, edit: fn(&mut Vec<u8>)) -> HumanApprovalV1 {
+fn signed_again(approval: &HumanApproval, person: &Person, edit: fn(&mut Vec<u8>)) -> HumanApproval {
     let mut data = approval.authenticator_data.0.clone();
     edit(&mut data);
     let client_data = approval.client_data_json.0.clone();
     let answer = person.authenticator.sign(data, client_data);
-    HumanApprovalV1 {
+    HumanApproval {
         user_presence_flags: answer.authenticator_data[FLAGS],
         authenticator_data: Bytes(answer.authenticator_data),
         signature: Bytes(answer.signature),
@@ -42,19 +42,19 @@ fn signed_again(approval: &HumanApprovalV1, person: &Person, edit: fn(&mut Vec<u
 }
 
 /// The person's approval of a new intent.
-fn new_approval(world: &mut World, person: &mut Person) -> (IntentDigest, HumanApprovalV1) {
+fn new_approval(world: &mut World, person: &mut Person) -> (IntentDigest, HumanApproval) {
     let intent = world.freeze_revocation("other");
     let challenge = world.challenge(intent, person);
     (intent, world.approve(challenge, person))
 }
 
 /// Another key of Bob, of the longest kind: RS256 with 4096 bits.
-fn rs256_key() -> HumanKeyV1 {
+fn rs256_key() -> EnrolledKey {
     let key = CredentialKey::rs256(&[0xff; 512]).expect("the modulus must be valid");
-    HumanKeyV1 { public_key: Bytes(key.to_cose()), ..human_key("bob", 70) }
+    EnrolledKey { public_key: Bytes(key.to_cose()), ..human_key("bob", 70) }
 }
 
-fn enrol(key: HumanKeyV1) -> ActionPayload {
+fn enrol(key: EnrolledKey) -> ActionPayload {
     ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(key)))
 }
 
@@ -92,7 +92,7 @@ pub(super) fn judges_the_class_of_a_new_key_by_its_backup_flag() {
         (Platform, true, true),
         (Software, false, true),
     ] {
-        let key = HumanKeyV1 { attestation_class: class, backup_eligible, ..human_key("bob", 70) };
+        let key = EnrolledKey { attestation_class: class, backup_eligible, ..human_key("bob", 70) };
         let proposal = world.change(enrol(key));
         let command = world.freeze_command(GOVERNOR, "governor", &proposal);
         let refusal = world.apply(command).reply.err();
@@ -111,7 +111,7 @@ fn tells_people_where_a_key_can_be_by_its_backup_flag() {
         (Platform, true, "synced"),
         (Software, false, "file"),
     ] {
-        let key = HumanKeyV1 { attestation_class: class, backup_eligible, ..human_key("bob", 70) };
+        let key = EnrolledKey { attestation_class: class, backup_eligible, ..human_key("bob", 70) };
         assert_eq!(key.location(), expected);
     }
 }
@@ -125,7 +125,7 @@ fn explains_exactly_why_an_assertion_does_not_count() {
     let elsewhere = "https://example.org";
     let at_elsewhere = world.approve_at(later.challenge_id, &mut alice, WEBAUTHN_RP_ID, elsewhere);
     let copied = signed_again(&later, &alice, |data| data[FLAGS] |= 0x08);
-    let unsigned = HumanApprovalV1 { signature: Bytes(Vec::new()), ..later.clone() };
+    let unsigned = HumanApproval { signature: Bytes(Vec::new()), ..later.clone() };
     for (approval, expected) in [
         (&later, None),
         (&at_elsewhere, Some(AssertionRefused::WrongOrigin)),

@@ -44,7 +44,7 @@ fn a_policy_counts_only_frozen_receipts_of_the_clauses_gates_and_runners() {
     let stranger = gate_receipt(&world, 1, |_| {}, AGENT);
     let other_gate = gate_receipt(&world, 1, |r| r.gate_id = id("lint"), RUNNER);
     let other_commit = gate_receipt(&world, 2, |_| {}, RUNNER);
-    let failed = gate_receipt(&world, 1, |r| r.verdict_and_findings.exit_code_optional = Some(1), RUNNER);
+    let failed = gate_receipt(&world, 1, |r| r.verdict_and_findings.exit_code = Some(1), RUNNER);
     let all_receipts = [&passed, &stranger, &other_gate, &other_commit, &failed];
     let digest = freeze_with_evidence(&mut world, &all_receipts);
     let mut refused = |receipts: Vec<Envelope>| {
@@ -93,7 +93,7 @@ fn a_receipt_of_another_organism_or_organism_epoch_decides_nothing() {
     let mut world = world_with_clause();
     let scope = world.scope();
     let passed = gate_passed(&world);
-    let record = GateReceiptV1::from_canonical(&passed.body.0).expect("the receipt must decode");
+    let record = GateReceipt::from_canonical(&passed.body.0).expect("the receipt must decode");
     let elsewhere = Scope { organism_id: OrganismId(digest("elsewhere")), ..scope };
     let earlier_epoch = Scope { organism_epoch: scope.organism_epoch - 1, ..scope };
     for scope in [elsewhere, earlier_epoch] {

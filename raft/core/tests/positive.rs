@@ -40,7 +40,7 @@ pub(super) fn m1_i26_the_caller_follows_from_the_key() {
     let mut world = World::new();
     let proposal = world.proposal("agent", MAIN, NO_COMMIT, 7);
     let payload = proposal.to_canonical();
-    let changes: &[fn(&mut CausalEnvelopeV1)] =
+    let changes: &[fn(&mut CommandHeader)] =
         &[|e| e.actor_id = id("other"), |e| e.issuer = id("other"), |e| e.actor_kind = ActorKind::Human];
     for change in changes {
         let mut record = world.envelope_record("agent", &payload);
@@ -57,22 +57,22 @@ pub(super) fn m1_i26_the_caller_follows_from_the_key() {
 
 #[test]
 fn freeze_refuses_each_wrong_proposal_with_its_code() {
-    type Case = (Refusal, fn(&mut ProposalV1));
-    fn land(p: &mut ProposalV1) -> &mut LandPayload {
+    type Case = (Refusal, fn(&mut ActionProposal));
+    fn land(p: &mut ActionProposal) -> &mut LandPayload {
         let ActionPayload::Land(land) = &mut p.payload else { unreachable!() };
         land
     }
     let cases: &[Case] = &[
         (Refusal::Unauthorized, |p| p.applicable_grant_id = Some(GrantId(digest("x")))),
-        (Refusal::Unauthorized, |p| p.executor_subject_id_optional = None),
-        (Refusal::Unauthorized, |p| p.executor_subject_id_optional = Some(id("nobody"))),
-        (Refusal::Unauthorized, |p| p.executor_subject_id_optional = Some(id("other"))),
-        (Refusal::SelfAuthorization, |p| p.executor_subject_id_optional = Some(id("agent"))),
+        (Refusal::Unauthorized, |p| p.executor_subject_id = None),
+        (Refusal::Unauthorized, |p| p.executor_subject_id = Some(id("nobody"))),
+        (Refusal::Unauthorized, |p| p.executor_subject_id = Some(id("other"))),
+        (Refusal::SelfAuthorization, |p| p.executor_subject_id = Some(id("agent"))),
         (Refusal::SelfAuthorization, |p| {
-            p.promotion_target_subject_id_optional = Some(id("agent"));
+            p.promotion_target_subject_id = Some(id("agent"));
         }),
         (Refusal::Unauthorized, |p| {
-            p.delegation_grant_digest_optional = Some(digest("x"));
+            p.delegation_grant_digest = Some(digest("x"));
         }),
         (Refusal::Unauthorized, |p| land(p).resource.repository = id("elsewhere")),
         (Refusal::Unauthorized, |p| {
@@ -103,7 +103,7 @@ fn freeze_refuses_each_wrong_proposal_with_its_code() {
 
 #[test]
 pub(super) fn m1_i8_empty_lists_in_a_grant_cover_nothing() {
-    let narrow_grant: &[fn(&mut AutonomyGrantV1)] = &[
+    let narrow_grant: &[fn(&mut AutonomyGrant)] = &[
         |g| g.action_classes.clear(),
         |g| g.risk_domains.clear(),
         |g| g.resource_environment_scope.clear(),
@@ -136,7 +136,7 @@ pub(super) fn a_repeat_gets_the_first_outcome_and_another_payload_is_a_conflict(
     assert_eq!(outcome.reply, Ok(first));
     assert!(outcome.events.is_empty());
     let RawCommand::FreezeIntent(envelope, _) = &command else { panic!("unexpected kind of event or reply") };
-    let mut record = CausalEnvelopeV1::from_canonical(&envelope.body.0).unwrap();
+    let mut record = CommandHeader::from_canonical(&envelope.body.0).unwrap();
     let other = world.proposal("agent", MAIN, NO_COMMIT, 9).to_canonical();
     record.payload_digest = Digest::of(&other);
     let conflict = Envelope::seal(world.scope(), &key(AGENT), &record);
@@ -150,7 +150,7 @@ pub(super) fn a_repeat_gets_the_first_outcome_and_another_payload_is_a_conflict(
 fn a_command_must_not_expire_too_late_or_be_issued_ahead_of_time() {
     let mut world = World::new();
     let payload = world.proposal("agent", MAIN, NO_COMMIT, 7).to_canonical();
-    let changes: &[fn(&mut CausalEnvelopeV1)] = &[|e| e.expires_at += 24 * 60 * MINUTE, |e| e.issued_at += 1];
+    let changes: &[fn(&mut CommandHeader)] = &[|e| e.expires_at += 24 * 60 * MINUTE, |e| e.issued_at += 1];
     for change in changes {
         let mut record = world.envelope_record("agent", &payload);
         change(&mut record);
@@ -209,13 +209,13 @@ pub(super) fn two_steps_of_one_intent_never_share_an_entry() {
     let Ok(Accepted::Authorized(capability)) = outcomes[0].reply.clone() else {
         panic!("unexpected kind of event or reply")
     };
-    let id = PositiveAuthorityTransactionV1::id_of(&capability);
+    let id = PositiveTransaction::id_of(&capability);
     let outcomes = world.apply_together(vec![RawCommand::Prepare(digest, capability), RawCommand::Commit(id)]);
     assert!(outcomes[0].reply.is_ok());
     assert_eq!(outcomes[1].reply, Err(Refusal::TooEarly));
     // A claim in the entry of its marker is refused, even if its marker number is correct.
     let effect_key = super::world::digest("effect");
-    let claim = EffectClaimV1 {
+    let claim = EffectClaim {
         transaction_id: id,
         marker: MarkerNumber(1),
         resource_id: world.intent(digest).payload.resource().id(),
@@ -240,7 +240,7 @@ fn a_capability_is_spent_once() {
     assert_eq!(repeat.reply, Ok(first));
     assert!(repeat.events.is_empty());
     assert_eq!(world.refused(RawCommand::Prepare(digest, CapabilityId(other_digest()))), Refusal::AlreadySpent);
-    let id = PositiveAuthorityTransactionV1::id_of(&capability);
+    let id = PositiveTransaction::id_of(&capability);
     let marker = world.ok(RawCommand::Commit(id));
     let again = world.apply(RawCommand::Commit(id));
     assert_eq!(again.reply, Ok(marker));
@@ -319,7 +319,7 @@ pub(super) fn an_abort_needs_a_reason_that_is_true() {
 fn the_proposer_can_withdraw_an_uncommitted_intent() {
     let mut world = World::new();
     let withdraw = |world: &mut World, n: u8, subject: &str, digest| {
-        let payload = WithdrawalV1 { intent_digest: digest, reason: Text::default() }.to_canonical();
+        let payload = Withdrawal { intent_digest: digest, reason: Text::default() }.to_canonical();
         let record = world.envelope_record(subject, &payload);
         RawCommand::Withdraw(Envelope::seal(world.scope(), &key(n), &record), Bytes(payload))
     };
@@ -376,7 +376,7 @@ pub(super) fn a_claim_needs_the_executor_the_marker_and_its_time() {
         panic!("unexpected kind of event or reply")
     };
     let record = world.claim_record(id, marker);
-    let signed_by = |signer: u8, record: &EffectClaimV1, world: &World| {
+    let signed_by = |signer: u8, record: &EffectClaim, world: &World| {
         RawCommand::ClaimEffect(Envelope::seal(world.scope(), &key(signer), record))
     };
     assert_eq!(world.refused(signed_by(AGENT, &record, &world)), Refusal::Unauthorized);
@@ -455,7 +455,7 @@ fn an_outcome_of_another_claim_or_organism_epoch_is_refused() {
     let RawCommand::ReportOutcome(done) = world.outcome(id, marker, OutcomeKind::Done, 7) else {
         panic!("unexpected kind of event or reply")
     };
-    let mut record = EffectOutcomeV1::from_canonical(&done.body.0).unwrap();
+    let mut record = EffectOutcome::from_canonical(&done.body.0).unwrap();
     record.claim_digest = other_digest();
     let other = RawCommand::ReportOutcome(Envelope::seal(world.scope(), &key(GATE), &record));
     assert_eq!(world.refused(other), Refusal::WrongState);

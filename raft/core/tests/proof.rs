@@ -76,13 +76,13 @@ fn a_proof_needs_sentinel_and_actuator_and_no_future_time() {
     let RawCommand::ProveStopPath(pulse, heard) = world.pulse(now) else {
         panic!("must be a test pulse");
     };
-    let record = TestPulseV1 { state_time: now };
-    let pulse_by = |signer, record: &TestPulseV1| Envelope::seal(pulse.scope, &key(signer), record);
+    let record = TestPulse { state_time: now };
+    let pulse_by = |signer, record: &TestPulse| Envelope::seal(pulse.scope, &key(signer), record);
     let heard_by = |signer, pulse: &Envelope| {
         let pulse_digest = pulse.digest();
-        Envelope::seal(pulse.scope, &key(signer), &PulseHeardV1 { pulse_digest })
+        Envelope::seal(pulse.scope, &key(signer), &PulseHeard { pulse_digest })
     };
-    let another = pulse_by(SENTINEL, &TestPulseV1 { state_time: now - 1 });
+    let another = pulse_by(SENTINEL, &TestPulse { state_time: now - 1 });
     for (pulse, heard, refusal) in [
         (pulse_by(ACTUATOR, &record), heard.clone(), Refusal::Unauthorized),
         (pulse.clone(), heard_by(SENTINEL, &pulse), Refusal::Unauthorized),

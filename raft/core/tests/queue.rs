@@ -31,7 +31,7 @@ pub(super) fn queue_history(feature_level: u64) -> World {
     let [reviewed, first, _] = [(UNGRANTED, 2), ("agent", 4), ("agent", 4)].map(|(agent, it)| world.ask(agent, it));
     world.carry_to(reviewed, "persons");
     world.carry_to(first, "authorize");
-    world.send("gate", &QueueActV1::Retry(first, world.intent_of(first))).unwrap();
+    world.send("gate", &QueueAct::Retry(first, world.intent_of(first))).unwrap();
     world.carry_to(first, "landed");
     world.carry_to(reviewed, "landed");
     world

@@ -11,7 +11,7 @@ use redlatch_types::*;
 use super::world::*;
 
 /// The person's approval of the intent, not sent yet.
-fn approval(world: &mut World, intent: IntentDigest, person: &mut Person) -> HumanApprovalV1 {
+fn approval(world: &mut World, intent: IntentDigest, person: &mut Person) -> HumanApproval {
     let challenge = world.challenge(intent, person);
     world.approve(challenge, person)
 }
@@ -137,7 +137,7 @@ fn an_approval_ends_with_a_withdrawal() {
     let intent = world.freeze_revocation("other");
     let approval = approval(&mut world, intent, &mut alice());
     world.ok(record(&approval));
-    let payload = WithdrawalV1 { intent_digest: intent, reason: Text::default() };
+    let payload = Withdrawal { intent_digest: intent, reason: Text::default() };
     let payload = payload.to_canonical();
     let envelope = world.envelope_record("governor", &payload);
     let envelope = Envelope::seal(world.scope(), &key(GOVERNOR), &envelope);

@@ -13,7 +13,7 @@ use redlatch_types::*;
 
 use super::world::*;
 
-fn governance_after(change: impl FnOnce(&mut RecoveryV1)) -> Result<Governance, Refusal> {
+fn governance_after(change: impl FnOnce(&mut JournalRecovery)) -> Result<Governance, Refusal> {
     let mut world = World::new();
     recover(&mut world, change)?;
     Ok(world.governance())
@@ -77,7 +77,7 @@ fn only_lost_leaves_make_the_head_of_a_resource_uncertain() {
     for lost in [0, 5] {
         let mut world = World::new();
         world.land(MAIN, NO_COMMIT, 1);
-        let change = |it: &mut RecoveryV1| it.last_seen.size += lost;
+        let change = |it: &mut JournalRecovery| it.last_seen.size += lost;
         recover(&mut world, change).expect("the act must follow");
         let mut resources = world.state.authority.resources.values();
         assert_eq!(resources.any(|it| it.head.is_some()), lost == 0);
@@ -98,7 +98,7 @@ pub(super) fn a_running_journal_refuses_a_recovery() {
     let mut world = World::new();
     let recovery = recovery_act(&world, |_| {});
     let act = root_act(&world, |act| {
-        act.recovery_optional = recovery.record().recovery_optional.clone();
+        act.recovery = recovery.record().recovery.clone();
     });
     let command = sealed_root_act(&world, &act, ROOT);
     assert_eq!(world.refused(command), Refusal::WrongState);
@@ -109,7 +109,7 @@ pub(super) fn a_running_journal_refuses_a_recovery() {
 
 #[test]
 pub(super) fn a_recovery_keeps_exactly_the_leaves_of_the_backup() {
-    let other_root = |it: &mut RecoveryV1| it.kept.root = digest("other leaves");
+    let other_root = |it: &mut JournalRecovery| it.kept.root = digest("other leaves");
     assert_eq!(governance_after(other_root).err(), Some(Refusal::StaleHead));
 }
 
@@ -148,8 +148,8 @@ pub(super) fn a_recovery_never_repeats_a_number() {
 pub(super) fn a_key_that_was_revoked_in_lost_leaves_stays_revoked() {
     let subjects = World::new().governance().subjects;
     let subject = |name: &str| subjects[&id::<SubjectId>(name)].clone();
-    let revoked = ClientIdentityV1 { revoked_at_optional: Some(START), ..subject("agent") };
-    let rotated = ClientIdentityV1 { public_key: key(61).public_key(), ..subject("other") };
+    let revoked = ClientIdentity { revoked_at: Some(START), ..subject("agent") };
+    let rotated = ClientIdentity { public_key: key(61).public_key(), ..subject("other") };
     // Nothing is left to revoke here: the kept leaves do not have this subject.
     let lost = new_subject("new", 60);
     let bobs_key = human_key("bob", DEPUTY).id();
@@ -163,7 +163,7 @@ pub(super) fn a_key_that_was_revoked_in_lost_leaves_stays_revoked() {
     assert_eq!(holder(OTHER_AGENT), None);
     assert!(holder(61).is_some_and(|it| it.subject_id == id("other")));
     let stored = &after.human_keys[&bobs_key].key;
-    assert!(stored.revoked_at_optional.is_some());
+    assert!(stored.revoked_at.is_some());
 }
 
 #[test]
@@ -188,8 +188,8 @@ fn the_margin_of_a_recovery_stops_growing_from_level_12_on() {
 #[test]
 fn the_root_sees_every_term_of_a_recovery() {
     let world = World::new();
-    let text = |change: fn(&mut RecoveryV1)| root_act_text(recovery_act(&world, change).record());
-    let changes: [fn(&mut RecoveryV1); 12] = [
+    let text = |change: fn(&mut JournalRecovery)| root_act_text(recovery_act(&world, change).record());
+    let changes: [fn(&mut JournalRecovery); 12] = [
         |it| it.history = 2,
         |it| it.kept.size += 1,
         |it| it.kept.root = digest("other"),

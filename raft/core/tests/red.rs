@@ -295,7 +295,7 @@ fn red_by_a_wrong_key_or_for_another_organism_is_refused() {
     let mut world = World::new();
     let verdict = Outbox::verdict(&RedScope::Everything, &[], None).to_canonical();
     let envelope = Outbox::new().push(world.scope(), None, verdict.clone());
-    let record = SentinelRedOutboxV1::from_canonical(&envelope.body.0).unwrap();
+    let record = RedRecord::from_canonical(&envelope.body.0).unwrap();
     for n in [AGENT, ACTUATOR, GROUP] {
         let forged = Envelope::seal(world.scope(), &key(n), &record);
         assert_eq!(world.refused(RawCommand::LatchRed(vec![forged])), Refusal::Unauthorized);
@@ -327,7 +327,7 @@ pub(super) fn an_unreadable_but_authentic_red_stops_everything_once() {
     let mut world = World::new();
     let scope = world.scope();
     let body = vec![0xa1, 0x01, 0x02];
-    let signature = key(SENTINEL).sign(&sign::preimage(SentinelRedOutboxV1::TYPE, &scope, &Digest::of(&body)));
+    let signature = key(SENTINEL).sign(&sign::preimage(RedRecord::TYPE, &scope, &Digest::of(&body)));
     let envelope = Envelope { scope, key: key(SENTINEL).public_key(), body: Bytes(body), signature };
     let latch = world.latch(RawCommand::LatchRed(vec![envelope.clone()]));
     assert_eq!(mandate_of(&world, latch), Mandate::everything());
@@ -340,7 +340,7 @@ fn a_red_whose_root_does_not_follow_from_it_stops_everything() {
     let mut world = World::new();
     let verdict = Outbox::verdict(&RedScope::Subject(subject_id("agent")), &[], None).to_canonical();
     let honest = Outbox::new().push(world.scope(), None, verdict);
-    let mut record = SentinelRedOutboxV1::from_canonical(&honest.body.0).unwrap();
+    let mut record = RedRecord::from_canonical(&honest.body.0).unwrap();
     record.signed_outbox_root_digest = digest("not the root");
     let wrong = Envelope::seal(world.scope(), &key(SENTINEL), &record);
     let latch = world.latch(RawCommand::LatchRed(vec![wrong]));
@@ -415,12 +415,12 @@ fn two_reds_that_cannot_be_in_one_chain_freeze_everything() {
 
 #[test]
 pub(super) fn m1_i31_only_the_four_rebased_fields_may_differ() {
-    type Change = fn(&mut SafetyActionIntentV1);
+    type Change = fn(&mut SafetyActionIntent);
     let changes: &[Change] = &[
         |a| a.safety_intent_canonicalization_version = 2,
         |a| a.attempt_sequence = 2,
-        |a| a.rebased_from_attempt_digest_optional = Some(digest("x")),
-        |a| a.source_intent_core_ref_optional = None,
+        |a| a.rebased_from_attempt_digest = Some(digest("x")),
+        |a| a.source_intent_core_ref = None,
         |a| a.sentinel_red_verdict_digest = digest("x"),
         |a| a.red_latch_receipt_digest = digest("x"),
         |a| a.actuator_identity_key_binary_policy_digest = digest("x"),
@@ -428,7 +428,7 @@ pub(super) fn m1_i31_only_the_four_rebased_fields_may_differ() {
         |a| a.expected_autonomy_epoch = AutonomyEpoch(9),
         |a| a.affected_grants_scope_digest = digest("x"),
         |a| a.allowed_negative_actions_digest = digest("x"),
-        |a| a.rollback_candidate_plan_digest_optional = Some(digest("x")),
+        |a| a.rollback_candidate_plan_digest = Some(digest("x")),
         |a| a.immutable_negative_mandate_digest = digest("x"),
         |a| a.valid_while_latch_pending = false,
     ];
@@ -555,14 +555,14 @@ pub(super) fn an_outbox_entry_is_closed_only_by_the_sentinel_and_only_when_termi
     let early = world.ack(latch, 1);
     assert_eq!(world.refused(early), Refusal::WrongState);
     world.stop(latch);
-    let record = OutboxAckV1 { latch, outbox_epoch: OutboxEpoch(1), sentinel_key: key(SENTINEL).public_key() };
+    let record = OutboxAck { latch, outbox_epoch: OutboxEpoch(1), sentinel_key: key(SENTINEL).public_key() };
     let forged = Envelope::seal(world.scope(), &key(ACTUATOR), &record);
     assert_eq!(world.refused(RawCommand::AcknowledgeOutbox(forged)), Refusal::Unauthorized);
     let wrong = world.ack(latch, 2);
     assert_eq!(world.refused(wrong), Refusal::WrongState);
     let unknown = world.ack(LatchNumber(9), 1);
     assert_eq!(world.refused(unknown), Refusal::WrongState);
-    let record = OutboxAckV1 { latch, outbox_epoch: OutboxEpoch(1), sentinel_key: key(ACTUATOR).public_key() };
+    let record = OutboxAck { latch, outbox_epoch: OutboxEpoch(1), sentinel_key: key(ACTUATOR).public_key() };
     let names_other_key = Envelope::seal(world.scope(), &key(SENTINEL), &record);
     let names_other_key = RawCommand::AcknowledgeOutbox(names_other_key);
     assert_eq!(world.refused(names_other_key), Refusal::WrongState);

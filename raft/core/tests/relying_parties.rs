@@ -13,16 +13,16 @@ use super::world::*;
 const BROWSER: u8 = 70;
 
 /// Bob's key for the relying party of browsers.
-fn browser_key() -> HumanKeyV1 {
-    HumanKeyV1 { relying_party_optional: Some(Text::lossy(WEBAUTHN_RP_ID)), ..human_key("bob", BROWSER) }
+fn browser_key() -> EnrolledKey {
+    EnrolledKey { relying_party: Some(Text::lossy(WEBAUTHN_RP_ID)), ..human_key("bob", BROWSER) }
 }
 
 fn key_change(payload: KeyPayload) -> ActionPayload {
     ActionPayload::KeyChange(Box::new(payload))
 }
 
-fn relying_party(rp_id: &str, origins: &[&str]) -> RelyingPartyV1 {
-    RelyingPartyV1 { rp_id: Text::lossy(rp_id), origins: origins.iter().map(|it| Text::lossy(it)).collect() }
+fn relying_party(rp_id: &str, origins: &[&str]) -> PasskeySite {
+    PasskeySite { rp_id: Text::lossy(rp_id), origins: origins.iter().map(|it| Text::lossy(it)).collect() }
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn an_amendment_adds_sound_relying_parties_only() {
     let change = world.amendment(|c| c.relying_parties.push(sound.clone()));
     world.make_change(change);
     assert!(world.governance().constitution.relying_parties.contains(&sound));
-    let unlisted = HumanKeyV1 { relying_party_optional: Some(Text::lossy("elsewhere.test")), ..browser_key() };
+    let unlisted = EnrolledKey { relying_party: Some(Text::lossy("elsewhere.test")), ..browser_key() };
     let change = key_change(KeyPayload::Enrol(unlisted));
     assert_eq!(world.refused_change(change), Refusal::KernelFloor);
 }
@@ -132,7 +132,7 @@ fn world_with_phone() -> World {
     let mut world = World::new();
     let change = world.amendment(|c| c.relying_parties.push(relying_party(SERVED_SITE, &[SERVED_ORIGIN])));
     world.make_change(change);
-    let key = HumanKeyV1 { relying_party_optional: Some(Text::lossy(SERVED_SITE)), ..browser_key() };
+    let key = EnrolledKey { relying_party: Some(Text::lossy(SERVED_SITE)), ..browser_key() };
     world.make_change(key_change(KeyPayload::Enrol(key)));
     world
 }
@@ -147,9 +147,9 @@ fn approve_on_phone(world: &mut World, digest: IntentDigest) -> Result<(), Refus
 #[test]
 fn a_served_passkey_decides_a_landing_and_no_change_of_the_organism() {
     let mut world = world_with_phone();
-    let proposal = ProposalV1 {
+    let proposal = ActionProposal {
         applicable_grant_id: None,
-        asks_persons_optional: Some(true),
+        asks_persons: Some(true),
         ..world.proposal("agent", MAIN, NO_COMMIT, 1)
     };
     world.make_change(revoke(&world, "agent"));
@@ -162,9 +162,9 @@ fn a_served_passkey_decides_a_landing_and_no_change_of_the_organism() {
 
 #[test]
 fn a_served_passkey_decides_only_landings_and_calls_by_default() {
-    let GenesisV1 { constitution, kernel, .. } = development_genesis();
+    let Genesis { constitution, kernel, .. } = development_genesis();
     let site = Some(Text::lossy(SERVED_SITE));
-    let key = HumanKeyV1 { relying_party_optional: site, scopes: ActionClass::ALL.to_vec(), ..browser_key() };
+    let key = EnrolledKey { relying_party: site, scopes: ActionClass::ALL.to_vec(), ..browser_key() };
     let mut classes = key.scopes.clone();
     classes.retain(|it| constitution.lets_decide(&key, *it, &kernel, LATEST_LEVEL));
     assert_eq!(classes, [ActionClass::Land, ActionClass::ExternalEffect]);
@@ -191,7 +191,7 @@ fn refuses_to_leave_only_served_passkeys_that_cannot_govern() {
 
 #[test]
 fn a_founding_allows_served_passkeys_only_if_too_few_persons_have_others() {
-    let phone = HumanKeyV1 { relying_party_optional: Some(Text::lossy(SERVED_SITE)), ..human_key("alice", 71) };
+    let phone = EnrolledKey { relying_party: Some(Text::lossy(SERVED_SITE)), ..human_key("alice", 71) };
     let keys = [browser_key(), phone];
     assert_eq!([1, 2].map(|it| redlatch_journal::founding::needs_served_passkeys(&keys, it)), [false, true]);
 }

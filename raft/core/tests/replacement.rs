@@ -6,7 +6,7 @@ use redlatch_journal::replay::decide_again;
 use redlatch_journal::summary::root_act as root_act_text;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
-use redlatch_types::in_force::{InForceV1, NotApplied, VouchedLeaves};
+use redlatch_types::in_force::{GovernanceInForce, NotApplied, VouchedLeaves};
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -17,7 +17,7 @@ use super::world::*;
 const NEW_KEYS: [u8; 2] = [160, 162];
 
 /// Replaces the first node and two verifiers. All keep their names.
-fn replace_server(roster: &mut RosterV1) {
+fn replace_server(roster: &mut Roster) {
     let name = roster.nodes.remove(0).name;
     roster.nodes.push(RosterNode { name, ..roster_node(4, Seat::Voter) });
     for (seat, n) in roster.verifiers.iter_mut().zip(NEW_KEYS) {
@@ -26,7 +26,7 @@ fn replace_server(roster: &mut RosterV1) {
     }
 }
 
-fn restated(mut act: RootActV1, change: impl FnOnce(&mut ReplacementV1)) -> RootActV1 {
+fn restated(mut act: RootAct, change: impl FnOnce(&mut Replacement)) -> RootAct {
     let mut statement = act.replacement().expect("a statement");
     change(&mut statement);
     act.roster.set_replacement(&statement);
@@ -49,7 +49,7 @@ pub(super) fn only_a_reset_is_decided_before_all_four_verifiers_have_made_a_new_
     });
     let mut by_new_keys = by_old_keys.clone();
     for (envelope, n) in by_new_keys.iter_mut().zip(NEW_KEYS) {
-        let signed = envelope.open::<KeyConfirmationV1>().expect("signed");
+        let signed = envelope.open::<KeyConfirmation>().expect("signed");
         *envelope = Envelope::seal(world.scope(), &key(n), signed.record());
     }
     assert_eq!(world.refused(RawCommand::ActivateQuorumKey(by_new_keys.clone())), Refusal::Frozen);
@@ -71,12 +71,12 @@ pub(super) fn refuses_a_missing_or_false_statement() {
     replace_server(&mut unstated.roster);
     let stated = replacing_act(&world, replace_server);
     let other_key = key(170).public_key();
-    let other_host = |it: &mut RosterV1| {
+    let other_host = |it: &mut Roster| {
         replace_server(it);
-        it.verifiers[0].admission_optional = Some(admission("verifier", VERIFIERS[0].0, &[other_key], DAY_MS));
+        it.verifiers[0].admission = Some(admission("verifier", VERIFIERS[0].0, &[other_key], DAY_MS));
     };
-    let old_number = |it: &mut RosterV1| it.nodes[0] = RosterNode { node_id: NodeId(1), ..roster_node(4, Seat::Voter) };
-    let two_domains = |it: &mut RosterV1| {
+    let old_number = |it: &mut Roster| it.nodes[0] = RosterNode { node_id: NodeId(1), ..roster_node(4, Seat::Voter) };
+    let two_domains = |it: &mut Roster| {
         replace_server(it);
         it.verifiers[..3].iter_mut().for_each(|seat| seat.failure_domain = id("shared"));
     };
@@ -98,11 +98,11 @@ pub(super) fn refuses_a_missing_or_false_statement() {
 fn a_recovery_replaces_verifiers_at_its_own_kept_head() {
     let mut world = World::new();
     let signed = recovery_act(&world, |_| {});
-    let sealed = |act: &RootActV1| Envelope::seal(*signed.scope(), &key(ROOT), act).open().expect("signed");
+    let sealed = |act: &RootAct| Envelope::seal(*signed.scope(), &key(ROOT), act).open().expect("signed");
     let mut act = signed.record().clone();
     replace_server(&mut act.roster);
     act.name_replacement(&world.governance().roster, world.state.kept(), None, None);
-    let other_head: Signed<RootActV1> = sealed(&restated(act.clone(), |it| it.kept.size -= 1));
+    let other_head: Signed<RootAct> = sealed(&restated(act.clone(), |it| it.kept.size -= 1));
     assert_eq!(world.state.begin_history(&other_head).err(), Some(Refusal::KernelFloor));
     world.state.begin_history(&sealed(&act)).expect("the act must follow");
     assert!(world.governance().awaits_key);
@@ -126,7 +126,7 @@ fn the_root_reads_the_new_sentinel_and_later_acts_keep_its_pin() {
     let mut cleared = next_root_act(&world);
     cleared.roster.actuator.replacement = ReplacementStatement::default();
     let later = replacing_act(&world, replace_server);
-    for act in [cleared, restated(later.clone(), |it| it.sentinel_optional = None)] {
+    for act in [cleared, restated(later.clone(), |it| it.sentinel = None)] {
         assert_eq!(world.refused(sealed_root_act(&world, &act, ROOT)), Refusal::KernelFloor);
     }
     world.ok(sealed_root_act(&world, &later, ROOT));
@@ -142,7 +142,7 @@ fn the_kept_head_proves_earlier_changes_without_witnesses() {
     let act = replacing_act(&world, replace_server);
     let read = |signer: u8, leaves: &[Vec<u8>]| {
         let event = Event::RootActed(Box::new(act.clone()), None, Envelope::seal(world.scope(), &key(signer), &act));
-        let known = InForceV1::of_genesis(&development_genesis());
+        let known = GovernanceInForce::of_genesis(&development_genesis());
         let mut vouched = VouchedLeaves::new(&event, &known).expect("a replacement");
         let result = leaves.iter().find_map(|it| vouched.take(it).transpose());
         result.map(|it| it.map(|in_force| in_force.last_key_epoch))

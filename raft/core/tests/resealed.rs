@@ -217,54 +217,54 @@ pub fn envelopes(command: &mut RawCommand) -> Vec<(&'static str, &mut Envelope)>
         envelopes.iter_mut().map(|envelope| (name, envelope)).collect()
     }
     match command {
-        RawCommand::Bootstrap(e) => vec![(GenesisV1::TYPE, e)],
-        RawCommand::Tick(_, readings) => all(ClockReadingV1::TYPE, readings),
-        RawCommand::ActivateQuorumKey(parts) => all(KeyConfirmationV1::TYPE, parts),
+        RawCommand::Bootstrap(e) => vec![(Genesis::TYPE, e)],
+        RawCommand::Tick(_, readings) => all(ClockReading::TYPE, readings),
+        RawCommand::ActivateQuorumKey(parts) => all(KeyConfirmation::TYPE, parts),
         RawCommand::FreezeIntent(e, _)
         | RawCommand::Withdraw(e, _)
         | RawCommand::OpenChallenge(e, _)
         | RawCommand::RequestCheck(e, _)
         | RawCommand::Evidence(e, _)
         | RawCommand::Queue(e, _)
-        | RawCommand::Mission(e, _) => vec![(CausalEnvelopeV1::TYPE, e)],
-        RawCommand::ReportGate(e) => vec![(GateReportV1::TYPE, e)],
-        RawCommand::ReportCheck(e) => vec![(GateReceiptV1::TYPE, e)],
+        | RawCommand::Mission(e, _) => vec![(CommandHeader::TYPE, e)],
+        RawCommand::ReportGate(e) => vec![(GateReport::TYPE, e)],
+        RawCommand::ReportCheck(e) => vec![(GateReceipt::TYPE, e)],
         RawCommand::VerifyMission(reading) => match &mut reading.evidence {
             RunnerEvidence::Receipt(e) | RunnerEvidence::Failure(e) => {
-                vec![(GateReceiptV1::TYPE, e)]
+                vec![(GateReceipt::TYPE, e)]
             }
-            RunnerEvidence::Readback(e) => vec![(ReadbackV1::TYPE, e)],
+            RunnerEvidence::Readback(e) => vec![(Readback::TYPE, e)],
         },
         RawCommand::Authorize(authorization) => {
             let authorization = &mut **authorization;
-            let mut found = vec![(SentinelVerdictV1::TYPE, &mut authorization.green)];
-            found.extend(all(VoteV1::TYPE, &mut authorization.votes));
-            found.push((AgentQuorumDecisionV1::TYPE, &mut authorization.decision));
+            let mut found = vec![(SentinelVerdict::TYPE, &mut authorization.green)];
+            found.extend(all(VerifierVote::TYPE, &mut authorization.votes));
+            found.push((QuorumDecision::TYPE, &mut authorization.decision));
             found
         }
-        RawCommand::ClaimEffect(e) => vec![(EffectClaimV1::TYPE, e)],
-        RawCommand::ReportOutcome(e) => vec![(EffectOutcomeV1::TYPE, e)],
-        RawCommand::LatchRed(segment) => all(SentinelRedOutboxV1::TYPE, segment),
-        RawCommand::PrepareSafety(e) => vec![(SafetyCapabilityV1::TYPE, e)],
-        RawCommand::AcknowledgeOutbox(e) => vec![(OutboxAckV1::TYPE, e)],
+        RawCommand::ClaimEffect(e) => vec![(EffectClaim::TYPE, e)],
+        RawCommand::ReportOutcome(e) => vec![(EffectOutcome::TYPE, e)],
+        RawCommand::LatchRed(segment) => all(RedRecord::TYPE, segment),
+        RawCommand::PrepareSafety(e) => vec![(SafetyCapability::TYPE, e)],
+        RawCommand::AcknowledgeOutbox(e) => vec![(OutboxAck::TYPE, e)],
         RawCommand::AuthorizeHuman(authorization) => {
-            let mut found = vec![(SentinelVerdictV1::TYPE, &mut authorization.green)];
-            found.extend(all(ChangeConfirmationV1::TYPE, &mut authorization.confirmations));
+            let mut found = vec![(SentinelVerdict::TYPE, &mut authorization.green)];
+            found.extend(all(ChangeConfirmation::TYPE, &mut authorization.confirmations));
             found
         }
         RawCommand::AuthorizePolicy(authorization) => {
             let authorization = &mut **authorization;
-            let mut found = vec![(SentinelVerdictV1::TYPE, &mut authorization.green)];
-            found.extend(all(GateReceiptV1::TYPE, &mut authorization.receipts));
+            let mut found = vec![(SentinelVerdict::TYPE, &mut authorization.green)];
+            found.extend(all(GateReceipt::TYPE, &mut authorization.receipts));
             found
         }
-        RawCommand::RootAct(e) => vec![(RootActV1::TYPE, e)],
-        RawCommand::RaiseFeatureLevel(supports) => all(FeatureSupportV1::TYPE, supports),
-        RawCommand::Rejoin(e) => vec![(RejoinV1::TYPE, e)],
+        RawCommand::RootAct(e) => vec![(RootAct::TYPE, e)],
+        RawCommand::RaiseFeatureLevel(supports) => all(FeatureSupport::TYPE, supports),
+        RawCommand::Rejoin(e) => vec![(Rejoin::TYPE, e)],
         RawCommand::ProveStopPath(pulse, heard) => {
-            vec![(TestPulseV1::TYPE, pulse), (PulseHeardV1::TYPE, heard)]
+            vec![(TestPulse::TYPE, pulse), (PulseHeard::TYPE, heard)]
         }
-        RawCommand::CountBoot(e) => vec![(BootClaimV1::TYPE, e)],
+        RawCommand::CountBoot(e) => vec![(BootClaim::TYPE, e)],
         RawCommand::Prepare(..)
         | RawCommand::Commit(..)
         | RawCommand::Abort(..)
@@ -355,16 +355,16 @@ impl Keyring {
         else {
             return;
         };
-        let mut record = CausalEnvelopeV1::from_canonical(&envelope.body.0).unwrap();
+        let mut record = CommandHeader::from_canonical(&envelope.body.0).unwrap();
         record.payload_digest = Digest::of(&bytes);
-        self.reseal(CausalEnvelopeV1::TYPE, envelope, record.to_canonical());
+        self.reseal(CommandHeader::TYPE, envelope, record.to_canonical());
         *payload = Bytes(bytes);
     }
 }
 
 /// Changes the statements of an assertion and signs them with the same authenticator. The approval
 /// repeats the new statements.
-fn sign_assertion_again(approval: &mut HumanApprovalV1, part: Part, bytes: Vec<u8>) {
+fn sign_assertion_again(approval: &mut HumanApproval, part: Part, bytes: Vec<u8>) {
     let holder = [OWNER, DEPUTY].into_iter().map(authenticator).find(|a| {
         let cose = a.public_key().unwrap().to_cose();
         cose == approval.public_key.0
@@ -428,7 +428,7 @@ pub fn parts(command: &RawCommand) -> Vec<(Part, &'static str, Vec<u8>)> {
 }
 
 /// The signed parts of the n-th approval of a command.
-fn assertion_parts(n: usize, approval: &HumanApprovalV1) -> [(Part, &'static str, Vec<u8>); 2] {
+fn assertion_parts(n: usize, approval: &HumanApproval) -> [(Part, &'static str, Vec<u8>); 2] {
     let client = approval.client_data_json.0.clone();
     let data = approval.authenticator_data.0.clone();
     [(Part::ClientData(n), "client-data", client), (Part::AuthenticatorData(n), "authenticator-data", data)]

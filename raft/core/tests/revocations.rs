@@ -31,15 +31,15 @@ fn revocation_of_bobs_key() -> ActionPayload {
 fn enrol_bobs_clients(world: &mut World) {
     let scopes = world.governance().subjects[&id("bob")].scopes.clone();
     for (name, number, actor_kind) in [("bob-laptop", 60, ActorKind::Human), ("bobs-agent", 61, ActorKind::Agent)] {
-        let person_optional = Some(id("bob"));
+        let person = Some(id("bob"));
         let scopes = scopes.clone();
-        world.make_change(enrol(ClientIdentityV1 { actor_kind, person_optional, scopes, ..new_subject(name, number) }));
+        world.make_change(enrol(ClientIdentity { actor_kind, person, scopes, ..new_subject(name, number) }));
     }
 }
 
 fn revoked(world: &World) -> Vec<String> {
     let subjects = world.governance().subjects.into_values();
-    subjects.filter(|it| it.revoked_at_optional.is_some()).map(|it| it.subject_id.to_string()).collect()
+    subjects.filter(|it| it.revoked_at.is_some()).map(|it| it.subject_id.to_string()).collect()
 }
 
 /// The one revocation's intent that persons can approve now.
@@ -70,7 +70,7 @@ fn decline(world: &mut World, intent: IntentDigest, mut person: Person) {
 }
 
 fn withdraw(world: &mut World, subject: &str, intent_digest: IntentDigest) -> Result<(), Refusal> {
-    let payload = WithdrawalV1 { intent_digest, reason: Text::lossy("a mistake") }.to_canonical();
+    let payload = Withdrawal { intent_digest, reason: Text::lossy("a mistake") }.to_canonical();
     let key = private_key(&world.governance().subjects[&id(subject)].public_key);
     let envelope = Envelope::seal(world.scope(), &key, &world.envelope_record(subject, &payload));
     world.apply(RawCommand::Withdraw(envelope, Bytes(payload))).reply.map(drop)
@@ -82,11 +82,8 @@ pub(super) fn the_revocation_of_a_person_covers_their_clients_but_not_their_agen
     enrol_bobs_clients(&mut world);
     world.make_change(dismissal("bob"));
     assert_eq!(revoked(&world), ["bob", "bob-laptop"]);
-    let phone = ClientIdentityV1 {
-        actor_kind: ActorKind::Human,
-        person_optional: Some(id("bob")),
-        ..new_subject("bob-phone", 62)
-    };
+    let phone =
+        ClientIdentity { actor_kind: ActorKind::Human, person: Some(id("bob")), ..new_subject("bob-phone", 62) };
     assert_eq!(world.refused_change(enrol(phone)), Refusal::KernelFloor);
     assert_replays(&world);
 }
@@ -150,7 +147,7 @@ fn a_landing_names_the_receipts_that_a_stop_has_voided() {
     };
     assert_eq!(void_receipts(&mut world), []);
     stop(&mut world, "subject:runner");
-    assert_eq!(void_receipts(&mut world), [VoidReceiptsV1 { signer, reset_at_optional: None }]);
+    assert_eq!(void_receipts(&mut world), [VoidReceipts { signer, reset_at: None }]);
     world.make_change(reset(&[1]));
     let [void] = &void_receipts(&mut world)[..] else { panic!("one runner was stopped") };
     assert!(void.covers(&signer, world.now()) && !void.covers(&signer, world.now() + 1));
@@ -211,7 +208,7 @@ fn a_lower_tier_fewer_scopes_and_a_new_key_return_until_they_are_in_force() {
         |world| {
             let public_key = new_subject("agent", 61).public_key;
             let agent = world.governance().subjects[&id("agent")].clone();
-            change_of_subject(SubjectPayload::Rotate(ClientIdentityV1 { public_key, ..agent }))
+            change_of_subject(SubjectPayload::Rotate(ClientIdentity { public_key, ..agent }))
         },
     ];
     for loss in losses {
@@ -242,7 +239,7 @@ fn a_returning_change_gives_back_no_lost_scope_and_no_superseded_key() {
     let agent = world.governance().subjects[&id("agent")].clone();
     let rotation = |key| {
         let public_key = new_subject("agent", key).public_key;
-        change_of_subject(SubjectPayload::Rotate(ClientIdentityV1 { public_key, ..agent.clone() }))
+        change_of_subject(SubjectPayload::Rotate(ClientIdentity { public_key, ..agent.clone() }))
     };
     world.freeze_change(rotation(61));
     world.make_change(rotation(62));
@@ -306,7 +303,7 @@ fn old_defaults_are_due_from_the_raise_until_persons_accept_or_refuse_the_safe_o
     let protecting = |world: &World, prefixes: &[&str]| {
         let ref_prefixes = Vec::from_iter(prefixes.iter().map(|it| Text::lossy(it)));
         world.amendment(|it| {
-            it.protections = vec![ProtectionV1 { repository: id("repo"), ref_prefixes, allows_submodules: false }]
+            it.protections = vec![RefProtection { repository: id("repo"), ref_prefixes, allows_submodules: false }]
         })
     };
     for accepts in [true, false] {

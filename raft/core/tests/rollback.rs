@@ -19,7 +19,7 @@ pub(super) fn stop_and_undo(
     outbox: &mut Outbox,
     scope: &RedScope,
     source: IntentDigest,
-) -> Vec<RollbackOrderV1> {
+) -> Vec<RollbackOrder> {
     let red = outbox.red_with_rollback(world, scope, source);
     let latch = world.latch(red);
     let before = world.events.len();
@@ -33,7 +33,7 @@ pub(super) fn stop_and_undo(
 }
 
 /// The executor's answer to a rollback order.
-fn answer(world: &World, order: &RollbackOrderV1, outcome: OutcomeKind, head: &Bytes) -> RawCommand {
+fn answer(world: &World, order: &RollbackOrder, outcome: OutcomeKind, head: &Bytes) -> RawCommand {
     world.rollback_report(order, outcome, head, GATE)
 }
 
@@ -43,10 +43,10 @@ fn intent_of(world: &World, id: TransactionId) -> IntentDigest {
 
 /// The other agent proposes to land unrelated work on this ref. Returns who has decided it.
 fn other_agent_proposes(world: &mut World, reference: &str, old: u8, new: u8) -> Result<AuthorityVariant, Refusal> {
-    let lines = ChangedLinesV1 { files: vec![FileLinesV1 { path: 1, added: vec![1], removed: Vec::new() }] };
-    let contents = ContentsV1::new(Bytes(vec![100; 20]), Some(Vec::new())).with_lines(Some(&lines));
+    let lines = ChangedLines { files: vec![FileLines { path: 1, added: vec![1], removed: Vec::new() }] };
+    let contents = LandingContents::new(Bytes(vec![100; 20]), Some(Vec::new())).with_lines(Some(&lines));
     let proposal =
-        ProposalV1 { contents_optional: Some(Box::new(contents)), ..world.proposal("other", reference, old, new) };
+        ActionProposal { contents: Some(Box::new(contents)), ..world.proposal("other", reference, old, new) };
     let digest = world.freeze_as("other", &proposal)?;
     let variant = world.intent(digest).required_authority_variant;
     let decision = if variant == AuthorityVariant::Human {
@@ -69,7 +69,7 @@ fn effect_of(world: &World, id: TransactionId) -> EffectStage {
 }
 
 /// A person reports how a rollback ended.
-fn resolve(order: &RollbackOrderV1, outcome: OutcomeKind, head: &Bytes) -> ActionPayload {
+fn resolve(order: &RollbackOrder, outcome: OutcomeKind, head: &Bytes) -> ActionPayload {
     ActionPayload::ResolveEffect(ResolvePayload {
         transaction_id: order.transaction_id,
         outcome,
@@ -78,7 +78,7 @@ fn resolve(order: &RollbackOrderV1, outcome: OutcomeKind, head: &Bytes) -> Actio
 }
 
 /// A landing of the agent on the main branch, and a stop that orders its rollback.
-fn world_with_open_rollback() -> (World, RollbackOrderV1) {
+fn world_with_open_rollback() -> (World, RollbackOrder) {
     let mut world = World::new();
     let (id, _) = world.land(MAIN, NO_COMMIT, 7);
     let source = intent_of(&world, id);
@@ -172,7 +172,7 @@ pub(super) fn m1_i34_a_rollback_is_done_only_at_the_old_head() {
         let report = world.rollback_report(&order, OutcomeKind::Done, &order.old, stranger);
         assert_eq!(world.refused(report), Refusal::Unauthorized);
     }
-    type Change = fn(&mut RollbackOrderV1);
+    type Change = fn(&mut RollbackOrder);
     let changes: [(Change, Refusal); 3] = [
         (|it| it.marker.0 += 1, Refusal::CandidateMismatch),
         (|it| it.new = Bytes(vec![9; 20]), Refusal::CandidateMismatch),

@@ -52,7 +52,7 @@ fn a_replaced_sentinels_latch_ends_without_its_acknowledgement() {
     world.stop(terminal);
     let old_outbox_hash = old.root;
     let act = root_act(&world, |act| {
-        act.old_outbox_root_optional = Some(old_outbox_hash);
+        act.old_outbox_root = Some(old_outbox_hash);
     });
     world.ok(sealed_root_act(&world, &act, ROOT));
     let latches = |world: &World| -> Vec<LatchNumber> {
@@ -77,7 +77,7 @@ fn a_replaced_sentinels_latch_ends_without_its_acknowledgement() {
 #[test]
 fn m1_i21_refuses_a_root_act_below_the_floors_or_with_wrong_pins() {
     let mut world = World::new();
-    type Change = fn(&mut RootActV1);
+    type Change = fn(&mut RootAct);
     let changes: [(&str, Change, Refusal); 14] = [
         ("an identifier twice", |a| a.roster.verifiers[0].identifier = 2, Refusal::KernelFloor),
         ("identifier 0", |a| a.roster.verifiers[0].identifier = 0, Refusal::KernelFloor),
@@ -94,7 +94,7 @@ fn m1_i21_refuses_a_root_act_below_the_floors_or_with_wrong_pins() {
             |a| a.roster.sentinel.key = key(71).public_key(),
             Refusal::KernelFloor,
         ),
-        ("no end of the old sentinel's outbox", |a| a.old_outbox_root_optional = None, Refusal::KernelFloor),
+        ("no end of the old sentinel's outbox", |a| a.old_outbox_root = None, Refusal::KernelFloor),
         (
             "three verifiers",
             |a| {
@@ -141,10 +141,10 @@ fn refuses_feature_support_of_other_nodes_levels_or_rosters() {
         let mut world = World::at_level(level - 1);
         let scope = world.scope();
         let earlier_epoch = Scope { organism_epoch: scope.organism_epoch - 1, ..scope };
-        let third_node = FeatureSupportV1 { node_id: NodeId(3), roster_epoch: RosterEpoch(1), feature_level: level };
-        let other_level = FeatureSupportV1 { feature_level: level - 1, ..third_node.clone() };
-        let other_roster = FeatureSupportV1 { roster_epoch: RosterEpoch(2), ..third_node.clone() };
-        let unknown_node = FeatureSupportV1 { node_id: NodeId(4), ..third_node.clone() };
+        let third_node = FeatureSupport { node_id: NodeId(3), roster_epoch: RosterEpoch(1), feature_level: level };
+        let other_level = FeatureSupport { feature_level: level - 1, ..third_node.clone() };
+        let other_roster = FeatureSupport { roster_epoch: RosterEpoch(2), ..third_node.clone() };
+        let unknown_node = FeatureSupport { node_id: NodeId(4), ..third_node.clone() };
         // Each statement replaces that of the third node.
         let statements = [
             (scope, 2, &third_node, Refusal::Unauthorized),
@@ -182,7 +182,7 @@ fn a_red_and_its_freeze_stop_a_new_feature_level() {
 
 /// The rejoin of `node`, which lost its disk, signed with the key of node `signer`.
 fn rejoin(world: &World, node: u8, signer: u8) -> RawCommand {
-    let record = RejoinV1 {
+    let record = Rejoin {
         node_id: NodeId(u64::from(node)),
         roster_epoch: world.governance().roster.roster_epoch,
         incarnation: 7,
@@ -211,14 +211,14 @@ fn refuses_a_rejoin_for_another_scope_roster_or_key() {
     let mut world = World::new();
     let scope = world.scope();
     let elsewhere = Scope { organism_id: OrganismId(digest("elsewhere")), ..scope };
-    let record = RejoinV1 {
+    let record = Rejoin {
         node_id: NodeId(3),
         roster_epoch: RosterEpoch(1),
         incarnation: 7,
         record_key: key(node_key(3)).public_key(),
     };
-    let other_key = RejoinV1 { record_key: key(node_key(2)).public_key(), ..record.clone() };
-    let other_roster = RejoinV1 { roster_epoch: RosterEpoch(2), ..record.clone() };
+    let other_key = Rejoin { record_key: key(node_key(2)).public_key(), ..record.clone() };
+    let other_roster = Rejoin { roster_epoch: RosterEpoch(2), ..record.clone() };
     for (scope, record, expected) in [
         (elsewhere, &record, Refusal::WrongOrganism),
         (scope, &other_key, Refusal::Unauthorized),
@@ -248,7 +248,7 @@ fn an_act_that_replaces_persons_must_leave_enough_who_can_decide() {
     let persons = replaced_persons(&world, &[("alice", 61), ("bob", 62)]);
     let governance = world.governance_mut();
     governance.human_keys.clear();
-    let without_keys = ReplacedPersonsV1 { human_keys: Vec::new(), ..persons.clone() };
+    let without_keys = ReplacedPersons { human_keys: Vec::new(), ..persons.clone() };
     let act = act_for(&world, without_keys);
     assert_eq!(world.refused(act), Refusal::KernelFloor);
     let act = act_for(&world, persons);
@@ -261,8 +261,8 @@ fn with_new_keys(name: &'static str, n: u8) -> Person {
 }
 
 /// An act of the root that replaces these persons.
-fn act_for(world: &World, persons: ReplacedPersonsV1) -> RawCommand {
-    let act = root_act(world, |act| act.persons_optional = Some(persons));
+fn act_for(world: &World, persons: ReplacedPersons) -> RawCommand {
+    let act = root_act(world, |act| act.persons = Some(persons));
     sealed_root_act(world, &act, ROOT)
 }
 
@@ -279,8 +279,8 @@ fn the_root_replaces_persons_who_lost_their_keys() {
     world.ok(act);
     let keys = world.governance().human_keys;
     let live = keys.values().map(|stored| &stored.key);
-    let live = live.filter(|key| key.revoked_at_optional.is_none());
-    let live: Vec<HumanKeyId> = live.map(HumanKeyV1::id).collect();
+    let live = live.filter(|key| key.revoked_at.is_none());
+    let live: Vec<HumanKeyId> = live.map(EnrolledKey::id).collect();
     assert_eq!(live.len(), 2);
     assert!(live.contains(&human_key("alice", 61).id()));
 
@@ -312,7 +312,7 @@ fn the_root_replaces_persons_who_lost_their_keys() {
 
 #[test]
 pub(super) fn an_act_of_the_root_gives_persons_only_sound_keys() {
-    type Change = fn(&mut ReplacedPersonsV1);
+    type Change = fn(&mut ReplacedPersons);
     let changes: &[(&str, Change)] = &[
         ("a key of an agent", |it| {
             it.human_keys.push(human_key("agent", 63));
@@ -330,7 +330,7 @@ pub(super) fn an_act_of_the_root_gives_persons_only_sound_keys() {
             it.human_keys[0] = human_key("alice", OWNER);
         }),
         ("a key for an unknown relying party", |it| {
-            it.human_keys[0].relying_party_optional = Some(Text::lossy("elsewhere.test"));
+            it.human_keys[0].relying_party = Some(Text::lossy("elsewhere.test"));
         }),
         ("a subject twice", |it| {
             it.subjects.push(it.subjects[0].clone());
@@ -357,7 +357,7 @@ pub(super) fn an_act_of_the_root_gives_persons_only_sound_keys() {
     with_carol.human_keys.push(human_key("carol", 65));
     let act = act_for(&world, with_carol.clone());
     assert_eq!(world.refused(act), Refusal::KernelFloor);
-    with_carol.subjects.push(ClientIdentityV1 { actor_kind: ActorKind::Human, ..new_subject("carol", 65) });
+    with_carol.subjects.push(ClientIdentity { actor_kind: ActorKind::Human, ..new_subject("carol", 65) });
     let act = act_for(&world, with_carol);
     world.ok(act);
 }

@@ -158,10 +158,10 @@ fn label(event: &Event) -> &'static str {
     match event {
         Event::Mission(it) => it.change.word(),
         Event::Evidence(act, _) => match **act {
-            EvidenceActV1::Gate(..) => "gate",
-            EvidenceActV1::Review(..) => "review",
-            EvidenceActV1::Request(_) => "request",
-            EvidenceActV1::Measure(_) => "measurement",
+            EvidenceAct::Gate(..) => "gate",
+            EvidenceAct::Review(..) => "review",
+            EvidenceAct::Request(_) => "request",
+            EvidenceAct::Measure(_) => "measurement",
             _ => "seal",
         },
         other => other.word(),
@@ -197,7 +197,7 @@ pub(super) fn every_scope_stops_exactly_the_commands_that_it_reaches() {
         }),
         rows("a mission", runner(), |it| {
             let mission = it.start_mission(brief());
-            it.act(mission, MissionActV1::Spend(1, Text::lossy("a model")));
+            it.act(mission, MissionAct::Spend(1, Text::lossy("a model")));
             prove_all(it, mission);
             it.act(mission, complete());
         }),
@@ -263,7 +263,7 @@ fn a_stop_of_a_person_covers_their_clients_but_not_their_agents() {
     for (kind, expected) in [(ActorKind::Human, Err(Refusal::Frozen)), (ActorKind::Agent, Ok(()))] {
         let mut world = World::with_check();
         let agent = world.governance_mut().subjects.get_mut(&id("agent")).unwrap();
-        (agent.actor_kind, agent.person_optional) = (kind, Some(id("bob")));
+        (agent.actor_kind, agent.person) = (kind, Some(id("bob")));
         stop(&mut world, &mut Outbox::new(), "subject:bob");
         let request = world.request_check(&world.proposal("agent", MAIN, NO_COMMIT, 1));
         assert_eq!(world.apply(request).reply.map(drop), expected);
@@ -320,7 +320,7 @@ fn a_policy_counts_only_receipts_from_after_the_reset_of_their_runner() {
 #[test]
 fn a_stop_of_its_proposer_stops_a_mission() {
     let (mut world, mission) = (World::with_runner(), MissionNumber(1));
-    let draft = world.act_command(OTHER_AGENT, "other", mission, MissionActV1::New(Box::new(brief())));
+    let draft = world.act_command(OTHER_AGENT, "other", mission, MissionAct::New(Box::new(brief())));
     world.ok(draft);
     stop(&mut world, &mut Outbox::new(), "subject:other");
     assert_eq!(world.state.authority.mission_stopped_by(mission), Some(Refusal::Frozen));

@@ -11,7 +11,7 @@ use redlatch_types::*;
 use super::world::*;
 
 /// The reply to a freeze by this subject.
-fn try_freeze(world: &mut World, n: u8, subject: &str, proposal: &ProposalV1) -> Result<(), Refusal> {
+fn try_freeze(world: &mut World, n: u8, subject: &str, proposal: &ActionProposal) -> Result<(), Refusal> {
     let command = world.freeze_command(n, subject, proposal);
     world.apply(command).reply.map(|_| ())
 }
@@ -25,7 +25,7 @@ fn m1_i13_only_a_person_decides_without_a_grant() {
     assert_eq!(outcome, Err(Refusal::Unauthorized));
     // A delegation without a grant.
     let mut change = world.change(reset(&[1]));
-    change.delegation_grant_digest_optional = Some(digest("grant"));
+    change.delegation_grant_digest = Some(digest("grant"));
     let outcome = try_freeze(&mut world, GOVERNOR, "governor", &change);
     assert_eq!(outcome, Err(Refusal::Unauthorized));
     // A frozen intent without its grant.
@@ -51,21 +51,21 @@ fn m1_i26_a_delegate_is_named_in_the_grant_and_names_it() {
     world.tick(START + 1_000);
     let grant = world.grant("agent");
     let mut proposal = world.proposal("agent", MAIN, NO_COMMIT, 7);
-    proposal.delegation_grant_digest_optional = Some(grant.0);
+    proposal.delegation_grant_digest = Some(grant.0);
     assert_eq!(try_freeze(&mut world, OTHER_AGENT, "other", &proposal), Ok(()));
     let outcome = try_freeze(&mut world, OWNER, "alice", &proposal);
     assert_eq!(outcome, Err(Refusal::Unauthorized), "nobody's delegate");
-    proposal.delegation_grant_digest_optional = Some(world.grant("other").0);
+    proposal.delegation_grant_digest = Some(world.grant("other").0);
     let outcome = try_freeze(&mut world, OTHER_AGENT, "other", &proposal);
     assert_eq!(outcome, Err(Refusal::Unauthorized), "another grant's digest");
-    proposal.delegation_grant_digest_optional = None;
+    proposal.delegation_grant_digest = None;
     let outcome = try_freeze(&mut world, OTHER_AGENT, "other", &proposal);
     assert_eq!(outcome, Err(Refusal::Unauthorized), "without a delegation");
 }
 
 #[test]
 fn a_grant_of_a_later_epoch_covers_nothing_yet() {
-    let changes: [fn(&mut AutonomyGrantV1); 2] =
+    let changes: [fn(&mut AutonomyGrant); 2] =
         [|g| g.autonomy_epoch = AutonomyEpoch(3), |g| g.constitution_epoch = ConstitutionEpoch(2)];
     for change in changes {
         let mut world = World::new();
@@ -82,15 +82,12 @@ fn a_grant_of_a_later_epoch_covers_nothing_yet() {
 fn m1_i12_refuses_executors_that_are_not_gates_of_the_realm() {
     let mut world = World::new();
     let mut change = world.change(reset(&[1]));
-    change.executor_subject_id_optional = Some(id("gate"));
+    change.executor_subject_id = Some(id("gate"));
     let outcome = try_freeze(&mut world, GOVERNOR, "governor", &change);
     assert_eq!(outcome, Err(Refusal::Unauthorized));
     let proposal = world.proposal("agent", MAIN, NO_COMMIT, 7);
-    let changes: [fn(&mut ClientIdentityV1); 3] = [
-        |s| s.actor_kind = ActorKind::Agent,
-        |s| s.scopes = vec![id("elsewhere")],
-        |s| s.revoked_at_optional = Some(START),
-    ];
+    let changes: [fn(&mut ClientIdentity); 3] =
+        [|s| s.actor_kind = ActorKind::Agent, |s| s.scopes = vec![id("elsewhere")], |s| s.revoked_at = Some(START)];
     let before = world.state.clone();
     for change in changes {
         world.state = before.clone();
@@ -102,13 +99,13 @@ fn m1_i12_refuses_executors_that_are_not_gates_of_the_realm() {
 }
 
 /// A release. It starts processes and opens network ports.
-fn release(world: &World) -> ProposalV1 {
+fn release(world: &World) -> ActionProposal {
     let swap = SwapPayload {
         resource: ExternalResource { realm: id("repo"), path: Text::lossy("channels/stable") },
         old: Bytes(Vec::new()),
         new: Bytes(vec![1]),
     };
-    ProposalV1 { executor_subject_id_optional: Some(id("gate")), ..world.change(ActionPayload::ReleasePromote(swap)) }
+    ActionProposal { executor_subject_id: Some(id("gate")), ..world.change(ActionPayload::ReleasePromote(swap)) }
 }
 
 #[test]
@@ -206,11 +203,11 @@ fn m1_l6_each_frozen_term_of_an_intent_is_compared_at_the_next_step() {
     world.ok(command);
 }
 
-fn intent<'a>(state: &'a mut Authority, digest: &IntentDigest) -> &'a mut SovereignActionIntentV1 {
+fn intent<'a>(state: &'a mut Authority, digest: &IntentDigest) -> &'a mut Intent {
     &mut state.intents.get_mut(digest).expect("the intent must be live").intent
 }
 
-fn epoch(state: &mut Authority) -> &mut AutonomyEpochV1 {
+fn epoch(state: &mut Authority) -> &mut EpochRecord {
     &mut state.governance.as_mut().expect("the genesis must be applied").epoch
 }
 
@@ -417,13 +414,13 @@ fn refuses_every_kind_of_command_before_genesis() {
 fn refuses_commands_of_a_revoked_subject() {
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
-    let payload = WithdrawalV1 { intent_digest: digest, reason: Text::default() };
+    let payload = Withdrawal { intent_digest: digest, reason: Text::default() };
     let payload = payload.to_canonical();
     let record = world.envelope_record("agent", &payload);
     let envelope = Envelope::seal(world.scope(), &key(AGENT), &record);
     let command = RawCommand::Withdraw(envelope, Bytes(payload));
     let agent = world.governance_mut().subjects.get_mut(&id("agent"));
-    agent.expect("must be enrolled").revoked_at_optional = Some(START);
+    agent.expect("must be enrolled").revoked_at = Some(START);
     let outcome = world.apply(command);
     assert_eq!(outcome.reply, Err(Refusal::Unauthorized));
     assert_eq!(outcome.events, [], "a revoked subject must get no audit line");

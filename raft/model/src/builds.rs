@@ -9,7 +9,7 @@ use redlatch_journal::Authority;
 use redlatch_proto::v1;
 use redlatch_types::builds::{BootPolicy, Listing};
 use redlatch_types::limits::EVIDENCE_LEVEL;
-use redlatch_types::records::{EffectState, StatusV1};
+use redlatch_types::records::{EffectState, NodeStatement};
 use redlatch_types::{Digest, NodeId, VerifierId};
 
 /// Returns those of this node and the verifiers whose builds are not in the roster's lists. `verifiers` has the build
@@ -45,9 +45,9 @@ pub fn refuses_node(authority: &Authority, build: &str) -> bool {
 ///
 /// A refused build must not confirm a claim, because an executor would take that as a permission. So `Claimed` becomes
 /// `NotAsked`. The node must still answer, because a gate needs statuses to end a claim before a rollback.
-pub fn signable(authority: &Authority, build: &str, status: StatusV1) -> StatusV1 {
+pub fn signable(authority: &Authority, build: &str, status: NodeStatement) -> NodeStatement {
     if status.effect == EffectState::Claimed && refuses_node(authority, build) {
-        StatusV1 { effect: EffectState::NotAsked, ..status }
+        NodeStatement { effect: EffectState::NotAsked, ..status }
     } else {
         status
     }

@@ -86,9 +86,9 @@ fn of_stop_path(authority: &Authority) -> impl Iterator<Item = u64> {
 
 /// The times at which admissions, grants, canaries and the constitution end.
 fn of_rules(governance: &Governance) -> impl Iterator<Item = u64> {
-    let admissions = governance.subjects.values().filter_map(|it| Some(it.admission_optional.as_ref()?.expires_at));
+    let admissions = governance.subjects.values().filter_map(|it| Some(it.admission.as_ref()?.expires_at));
     admissions
         .chain(governance.grants.values().map(|it| it.grant.expires_at))
-        .chain(governance.grants.values().filter_map(|it| it.canary_optional?.ends_at))
-        .chain(governance.constitution.expires_at_optional)
+        .chain(governance.grants.values().filter_map(|it| it.canary?.ends_at))
+        .chain(governance.constitution.expires_at)
 }

@@ -12,7 +12,7 @@ use redlatch_journal::Authority;
 use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
 use redlatch_proto::v1;
 use redlatch_types::limits::{FORGE_LEVEL, MOVED_REFS_MAX};
-use redlatch_types::records::{ActionPayload, BuildResult, CommitMarkerV1, GateReportV1, SovereignActionIntentV1};
+use redlatch_types::records::{ActionPayload, BuildResult, CommitMarker, GateReport, Intent};
 use redlatch_types::{Bytes, Canonical, Digest, Name, ResourceId};
 
 /// Most landings, moved refs or unsettled pushes in one answer.
@@ -24,7 +24,7 @@ pub const REFS_MAX: usize = 4_096;
 /// are no longer needed. The answer also has a page of the journal's heads, if the request asks for them.
 pub fn work(authority: &Authority, repository: &Name, request: &v1::GateWorkRequest) -> v1::GateWorkResponse {
     let epoch = authority.governance.as_ref().map(|it| it.epoch.autonomy_epoch);
-    let list_open = |is_wanted: fn(&SovereignActionIntentV1) -> bool| {
+    let list_open = |is_wanted: fn(&Intent) -> bool| {
         let of_realm = open_effects(authority)
             .filter(|(it, ..)| is_wanted(it) && it.payload.resource().realm() == repository.as_str());
         let mut effects: Vec<_> = of_realm.collect();
@@ -71,7 +71,7 @@ pub fn queue(authority: &Authority, repository: &str) -> Vec<Vec<u8>> {
     let encoded = planned.into_iter().map(|(entry, step)| {
         let mut entry = entry.clone();
         if let Some(BuildResult::Commit(_, contents, _)) = entry.built.as_mut().map(|it| &mut it.build.result) {
-            contents.listing_optional = None;
+            contents.listing = None;
         }
         (entry, step).to_canonical()
     });
@@ -115,7 +115,7 @@ fn heads(authority: &Authority, repository: &Name, after: &[u8]) -> (Vec<v1::Ref
 
 /// The committed effects that a gate can claim or has claimed. Yields the intent, its marker, and whether the effect is
 /// claimed.
-fn open_effects(authority: &Authority) -> impl Iterator<Item = (&SovereignActionIntentV1, &CommitMarkerV1, bool)> {
+fn open_effects(authority: &Authority) -> impl Iterator<Item = (&Intent, &CommitMarker, bool)> {
     authority.unfinished_intents().filter_map(|(_, live)| {
         let IntentStage::InTransaction(id) = &live.stage else {
             return None;
@@ -134,7 +134,7 @@ fn open_effects(authority: &Authority) -> impl Iterator<Item = (&SovereignAction
 /// needs.
 fn needed(authority: &Authority, repository: &Name) -> BTreeSet<Digest> {
     let intents = authority.unfinished_intents().map(|(_, it)| &it.intent);
-    let of_intents = intents.flat_map(|it| it.evidence.iter().copied().chain(it.candidate_digest_optional));
+    let of_intents = intents.flat_map(|it| it.evidence.iter().copied().chain(it.candidate_digest));
     let checks = authority.checks.values().filter(|it| authority.open_check(it).is_some());
     let missions = authority.missions.iter().flat_map(|it| it.live.values());
     let delivered = missions.clone().filter_map(|it| Some(it.work.run.as_ref()?.landing()?.candidate_digest()));
@@ -224,7 +224,7 @@ pub fn unresolved(authority: &Authority) -> Vec<v1::Unresolved> {
 pub fn drifts(authority: &Authority) -> Vec<v1::Drift> {
     let with_moves = authority.gates.values().filter(|it| !it.moved.is_empty());
     let moves_per_repository = (LISTED_MAX / with_moves.count().max(1)).max(2);
-    let of_gate = |report: &GateReportV1| {
+    let of_gate = |report: &GateReport| {
         let drift = |kind: &str, text: String| v1::Drift {
             repository: report.repository.to_string(),
             kind: kind.to_owned(),

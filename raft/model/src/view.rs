@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_journal::authority::{
-    EffectStage, Governance, Intent, IntentStage, LatchState, Rollback, TransactionStage,
+    EffectStage, Governance, IntentStage, LatchState, Rollback, TrackedIntent, TransactionStage,
 };
 use redlatch_journal::scope::Act;
 use redlatch_journal::{Authority, summary};
@@ -19,8 +19,8 @@ use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::mandate::covers;
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, AutonomyEpochV1, Effect, EffectState, Mode, ORGANISM_REALM, RedScope,
-    RepositoryV1, ScopeState, SovereignActionIntentV1, StatusV1,
+    ActionPayload, AddedRepository, AuthorityVariant, Effect, EffectState, EpochRecord, Intent, Mode, NodeStatement,
+    ORGANISM_REALM, RedScope, ScopeState,
 };
 use redlatch_types::{
     Canonical, Digest, IntentDigest, KeyEpoch, MarkerNumber, MissionId, NodeId, NotCanonical, Refusal, SubjectId,
@@ -60,13 +60,13 @@ pub fn status(
     node_id: NodeId,
     query: StatusQuery,
     pending_reds: &[RedScope],
-) -> Option<StatusV1> {
+) -> Option<NodeStatement> {
     let governance = authority.governance.as_ref()?;
     let (effect, marker) = effect(authority, query.intent);
-    Some(StatusV1 {
+    Some(NodeStatement {
         node_id,
         nonce: query.nonce,
-        intent_digest_optional: query.intent,
+        intent_digest: query.intent,
         scope: scope(authority, governance, query.intent, pending_reds),
         effect,
         marker,
@@ -253,8 +253,8 @@ pub fn live_stage(authority: &Authority, intent: &IntentDigest) -> Option<&'stat
 /// covers the intent, that its epoch has ended, or that its resource has a later version. Even a stop is final for the
 /// intent, because the reset begins a new epoch.
 pub fn void_reason<'a>(
-    intent: &SovereignActionIntentV1,
-    epoch: &AutonomyEpochV1,
+    intent: &Intent,
+    epoch: &EpochRecord,
     mut grounds: impl Iterator<Item = &'a Ground>,
     store_version: u64,
 ) -> Option<Refusal> {
@@ -276,7 +276,7 @@ pub fn void_reason<'a>(
 }
 
 /// Whether a live intent is not prepared yet, and has a [`void_reason`] or a stopped party.
-pub fn is_void(authority: &Authority, live: &Intent) -> bool {
+pub fn is_void(authority: &Authority, live: &TrackedIntent) -> bool {
     let resource = authority.resources.get(&live.intent.payload.resource().id());
     let version = resource.map_or(0, |it| it.store_version);
     // A review that was carried into the current epoch is not void just because its own epoch has ended.
@@ -291,7 +291,7 @@ pub fn is_void(authority: &Authority, live: &Intent) -> bool {
 }
 
 /// Whether the intent's effect has its final outcome. The state keeps such an intent for rollbacks.
-fn is_finished(authority: &Authority, live: &Intent) -> bool {
+fn is_finished(authority: &Authority, live: &TrackedIntent) -> bool {
     let IntentStage::InTransaction(id) = &live.stage else {
         return false;
     };
@@ -319,7 +319,7 @@ pub fn intents_page(
     after: &[u8],
     kept_approvers: impl Fn(&IntentDigest) -> BTreeSet<SubjectId>,
 ) -> v1::IntentsResponse {
-    let mut latest: Vec<(&IntentDigest, &Intent)> = authority.intents.iter().collect();
+    let mut latest: Vec<(&IntentDigest, &TrackedIntent)> = authority.intents.iter().collect();
     latest.retain(|&(digest, live)| !is_finished(authority, live) && freeze_order(&(digest, live))[..] > *after);
     // There may be many thousands, so sort only those that are shown.
     if latest.len() > INTENTS_MAX {
@@ -345,7 +345,7 @@ fn persons<'a>(persons: impl IntoIterator<Item = &'a SubjectId>) -> Vec<String> 
 }
 
 /// A sort key that puts the most recently frozen intent first. It also serves as the cursor between pages.
-fn freeze_order((digest, live): &(&IntentDigest, &Intent)) -> [u8; 40] {
+fn freeze_order((digest, live): &(&IntentDigest, &TrackedIntent)) -> [u8; 40] {
     let mut key = [0; 40];
     // Inverted bits reverse the order.
     key[..8].copy_from_slice(&(!live.frozen_at).to_be_bytes());
@@ -356,7 +356,7 @@ fn freeze_order((digest, live): &(&IntentDigest, &Intent)) -> [u8; 40] {
 fn live_intent(
     authority: &Authority,
     digest: &IntentDigest,
-    live: &Intent,
+    live: &TrackedIntent,
     approvers: Vec<String>,
 ) -> Option<v1::LiveIntent> {
     let intent = &live.intent;
@@ -412,7 +412,7 @@ pub fn in_force(authority: &Authority) -> Option<v1::GovernanceResponse> {
     let grants = governance.grants.values();
     let keys = governance.human_keys.values();
     let repositories = governance.repositories.clone().into_iter();
-    let repositories = repositories.map(|(name, url)| RepositoryV1 { name, url });
+    let repositories = repositories.map(|(name, url)| AddedRepository { name, url });
     Some(v1::GovernanceResponse {
         persons_review_is_due: authority.persons_review_is_due,
         root_review_is_due: authority.root_review_is_due,
@@ -432,7 +432,7 @@ pub fn in_force(authority: &Authority) -> Option<v1::GovernanceResponse> {
                 grant: it.grant.to_canonical(),
                 committed: it.committed,
                 canary: it
-                    .canary_optional
+                    .canary
                     .filter(|canary| !canary.has_ended(authority.clock.state_time))
                     .map(|canary| canary.to_canonical()),
                 committed_today: it.committed_today(authority.clock.state_time),

@@ -12,7 +12,7 @@ use world::{AGENT, MAIN, OWNER, World, id, key};
 #[path = "../../../tests/kit/src/journal/mod.rs"]
 mod world;
 
-fn send(world: &mut World, subject: &str, signer: u8, act: &QueueActV1) -> Accepted {
+fn send(world: &mut World, subject: &str, signer: u8, act: &QueueAct) -> Accepted {
     let payload = act.to_canonical();
     let record = world.envelope_record(subject, &payload);
     world.ok(RawCommand::Queue(Envelope::seal(world.scope(), &key(signer), &record), Bytes(payload)))
@@ -28,12 +28,11 @@ fn the_gate_keeps_the_commit_of_a_removed_request_and_not_of_a_withdrawn_one() {
         let resource = GitRef { repository: id("repo"), reference: Text::lossy(MAIN) };
         let land = LandPayload { resource, old: Bytes(vec![1; 20]), new: Bytes(vec![commit; 20]) };
         stored.push(land.candidate_digest().0.to_vec());
-        let request = LandingRequestV1::new(land, LandingMethod::Rebase, id("gate"), world.now() + DAY_MS);
-        let Accepted::Queued(request) = send(&mut world, "agent", AGENT, &QueueActV1::Request(Box::new(request)))
-        else {
+        let request = LandingRequest::new(land, LandingMethod::Rebase, id("gate"), world.now() + DAY_MS);
+        let Accepted::Queued(request) = send(&mut world, "agent", AGENT, &QueueAct::Request(Box::new(request))) else {
             panic!("the journal must queue the request")
         };
-        send(&mut world, subject, signer, &QueueActV1::End(request, cause, None, vec![Text::lossy("a reason")]));
+        send(&mut world, subject, signer, &QueueAct::End(request, cause, None, vec![Text::lossy("a reason")]));
     }
     assert!(world.state.authority.queue.is_empty());
     let withdrawn = stored[0].clone();

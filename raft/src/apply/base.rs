@@ -18,7 +18,7 @@ use redlatch_store::{Engine, Family, StorageFault, WriteBatch, framed, unframed}
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::event::Event;
 use redlatch_types::policy::PolicyError;
-use redlatch_types::records::GenesisV1;
+use redlatch_types::records::Genesis;
 use redlatch_types::{Canonical, Digest, Envelope};
 
 use crate::archive::Archive;
@@ -65,7 +65,7 @@ impl Beginning {
     /// # Errors
     /// [`StartError::HalfRestored`] if the store is incomplete. Any fault of the store. `Corrupt`
     /// if the base record does not belong to the stored leaves or to this organism.
-    pub(crate) fn open<E: Engine>(engine: &E, genesis: &GenesisV1) -> Result<Beginning, StartError> {
+    pub(crate) fn open<E: Engine>(engine: &E, genesis: &Genesis) -> Result<Beginning, StartError> {
         let is_incomplete = engine.get(Family::Meta, SEEDING_KEY)?.is_some();
         if is_incomplete && !Bug::HalfRestoredOpens.planted() {
             return Err(StartError::HalfRestored);
@@ -138,7 +138,7 @@ pub(crate) fn stored<E: Engine>(engine: &E) -> Result<Option<(State, Digest)>, S
 ///
 /// # Errors
 /// [`PolicyError`] if the roster cannot be turned into a policy.
-pub(crate) fn trust_in(genesis: &GenesisV1, governance: &Governance) -> Result<TrustedRoster, PolicyError> {
+pub(crate) fn trust_in(genesis: &Genesis, governance: &Governance) -> Result<TrustedRoster, PolicyError> {
     let origin = genesis.origin().under(&governance.kernel, governance.history);
     TrustedRoster::of_roster(origin, governance.roster.clone(), governance.root_in_force())
 }

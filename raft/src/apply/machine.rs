@@ -28,7 +28,7 @@ use redlatch_store::{Durability, Engine, Family, StorageFault, WriteBatch};
 use redlatch_types::NodeId;
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::event::Event;
-use redlatch_types::records::RosterV1;
+use redlatch_types::records::Roster;
 use tokio::sync::watch;
 
 use crate::apply::base::Beginning;
@@ -114,7 +114,7 @@ struct Inner<E> {
     /// the history. It is used until the genesis is applied.
     first: TrustedRoster,
     /// The roster in force: the applied one, or that of the genesis file before genesis is applied.
-    roster: watch::Sender<Arc<RosterV1>>,
+    roster: watch::Sender<Arc<Roster>>,
     cosigner: Arc<Cosigner<E>>,
     rejoined: Arc<RejoinRecord<E>>,
     /// Number of leaves that the stored snapshot covers. 0 if there is no snapshot.
@@ -228,12 +228,12 @@ impl<E: Engine> StateMachine<E> {
     }
 
     /// The roster in force: the applied one, or that of the genesis file before genesis is applied.
-    pub fn roster(&self) -> Arc<RosterV1> {
+    pub fn roster(&self) -> Arc<Roster> {
         Arc::clone(&self.inner.roster.borrow())
     }
 
     /// Follows the roster in force.
-    pub(crate) fn watch_roster(&self) -> watch::Receiver<Arc<RosterV1>> {
+    pub(crate) fn watch_roster(&self) -> watch::Receiver<Arc<Roster>> {
         self.inner.roster.subscribe()
     }
 
@@ -396,7 +396,7 @@ impl<E: Engine> StateMachine<E> {
     }
 
     /// The roster in force, if it is newer than `roster_before`.
-    fn newer_roster(&self, roster_before: &RosterV1) -> Option<RosterV1> {
+    fn newer_roster(&self, roster_before: &Roster) -> Option<Roster> {
         self.read(|state| {
             let governance = state.authority.governance.as_ref()?;
             let roster = &governance.roster;
@@ -410,7 +410,7 @@ impl<E: Engine> StateMachine<E> {
         entry: EntryId,
         log_id: LogId,
         applied: Applied,
-        roster_before: &RosterV1,
+        roster_before: &Roster,
     ) -> Result<EntryOutcome, StorageFault> {
         let newer_roster = self.newer_roster(roster_before);
         let roster_after = newer_roster.as_ref().unwrap_or(roster_before);
@@ -461,7 +461,7 @@ impl<E: Engine> StateMachine<E> {
 
     /// The state after this entry, if it can become a snapshot. For that, the entry must end with a StateRoot leaf.
     /// Raft's membership must also match the roster, because no node would accept the snapshot otherwise.
-    fn pending_snapshot(&self, log_id: LogId, applied: &Applied, roster: &RosterV1) -> Option<PendingSnapshot> {
+    fn pending_snapshot(&self, log_id: LogId, applied: &Applied, roster: &Roster) -> Option<PendingSnapshot> {
         let leaf = applied.leaves.last().filter(|_| applied.state_root.is_some())?.clone();
         let membership = self.bookkeeping().membership.clone();
         if !Seats::of(roster).equals(membership.membership()) {
@@ -540,12 +540,12 @@ impl<E: Engine> StateMachine<E> {
     }
 }
 
-fn applied_roster(state: &State) -> Option<RosterV1> {
+fn applied_roster(state: &State) -> Option<Roster> {
     let governance = state.authority.governance.as_ref();
     governance.map(|governance| governance.roster.clone())
 }
 
-fn is_voter(roster: &RosterV1, own_id: NodeId) -> bool {
+fn is_voter(roster: &Roster, own_id: NodeId) -> bool {
     roster.voters().any(|node| node.node_id == own_id)
 }
 
@@ -554,8 +554,8 @@ fn is_voter(roster: &RosterV1, own_id: NodeId) -> bool {
 fn set_signers<E: Engine>(
     engine: &E,
     cosigner: &Cosigner<E>,
-    roster: &RosterV1,
-    steps: impl IntoIterator<Item = (RosterStep, RosterV1)>,
+    roster: &Roster,
+    steps: impl IntoIterator<Item = (RosterStep, Roster)>,
 ) -> Result<(), StorageFault> {
     let keys =
         HeadKeys::new(cosigner.origin(), roster).map_err(|error| corrupt(engine, "roster", &error.to_string()))?;

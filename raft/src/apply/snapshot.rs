@@ -15,7 +15,7 @@ use redlatch_proto::v1;
 use redlatch_store::{Engine, Family, StorageFault, WriteBatch, framed, unframed};
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::checkpoint::Checkpoint;
-use redlatch_types::event::{Event, StateRootV1};
+use redlatch_types::event::{Event, StateRoot};
 use redlatch_types::note::Note;
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::Receipt;
@@ -185,7 +185,7 @@ fn follow_links(
 
 /// Decodes the snapshot's leaf. Returns `None` unless it is a StateRoot, and the inclusion proof shows that it is the
 /// last leaf of the checkpoint's tree.
-fn state_root(content: &Content, checkpoint: &Checkpoint) -> Option<StateRootV1> {
+fn state_root(content: &Content, checkpoint: &Checkpoint) -> Option<StateRoot> {
     let Ok(Event::StateRoot(root)) = Event::from_canonical(&content.leaf) else {
         return None;
     };

@@ -21,7 +21,7 @@ use redlatch_types::event::Event;
 use redlatch_types::note::KeyError;
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::{Receipt, verify_for};
-use redlatch_types::records::RosterV1;
+use redlatch_types::records::Roster;
 use redlatch_types::{Canonical, RosterEpoch};
 
 use crate::heads::{HeadKeys, RosterStep};
@@ -36,7 +36,7 @@ const LINK_END: &[u8] = b"chain/link0";
 const LINKS_MAX: usize = 65_536;
 
 /// The roster that an event puts into force.
-pub(crate) fn roster_of(event: &Event) -> Option<&RosterV1> {
+pub(crate) fn roster_of(event: &Event) -> Option<&Roster> {
     match event {
         Event::RosterChanged(roster) | Event::NodeRejoined(roster, _) => Some(roster),
         Event::RootActed(act, _, _) => Some(&act.roster),
@@ -49,11 +49,7 @@ pub(crate) fn roster_of(event: &Event) -> Option<&RosterV1> {
 ///
 /// # Errors
 /// [`KeyError`] if that roster holds a key that cannot verify.
-pub(crate) fn steps(
-    applied: &Applied,
-    before: &RosterV1,
-    origin: Origin,
-) -> Result<Vec<(RosterStep, RosterV1)>, KeyError> {
+pub(crate) fn steps(applied: &Applied, before: &Roster, origin: Origin) -> Result<Vec<(RosterStep, Roster)>, KeyError> {
     let mut steps = Vec::new();
     let mut before = before;
     let size = applied.first_leaf + applied.leaves.len() as u64;
@@ -120,7 +116,7 @@ fn key(prefix: &[u8], epoch: RosterEpoch) -> Vec<u8> {
 }
 
 /// Stores a step that waits for its proof.
-pub(crate) fn put_pending(batch: &mut WriteBatch, step: &RosterStep, before: &RosterV1) {
+pub(crate) fn put_pending(batch: &mut WriteBatch, step: &RosterStep, before: &Roster) {
     let mut value = step.position.to_be_bytes().to_vec();
     value.extend_from_slice(&step.size.to_be_bytes());
     value.extend_from_slice(&before.to_canonical());
@@ -147,7 +143,7 @@ pub(crate) fn pending<E: Engine>(engine: &E, origin: Origin) -> Result<Vec<Roste
             let epoch = key.strip_prefix(PENDING_PREFIX)?.try_into().ok()?;
             let (position, rest) = bytes.split_first_chunk::<8>()?;
             let (size, rest) = rest.split_first_chunk::<8>()?;
-            let before = RosterV1::from_canonical(rest).ok()?;
+            let before = Roster::from_canonical(rest).ok()?;
             Some(RosterStep {
                 epoch: RosterEpoch(u64::from_be_bytes(epoch)),
                 position: u64::from_be_bytes(*position),

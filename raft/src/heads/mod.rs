@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use redlatch_types::checkpoint::{Checkpoint, Origin};
 use redlatch_types::note::{Algorithm, KeyError, Note, SignatureLine, Statement, VerifierKey};
 use redlatch_types::policy::WITNESS_THRESHOLD_MIN;
-use redlatch_types::records::{RosterNode, RosterV1};
+use redlatch_types::records::{Roster, RosterNode};
 use redlatch_types::{Digest, RosterEpoch};
 
 use crate::planted::Bug;
@@ -106,7 +106,7 @@ impl HeadKeys {
     ///
     /// # Errors
     /// [`KeyError`] if the roster holds a key that cannot sign.
-    pub fn new(origin: Origin, roster: &RosterV1) -> Result<Self, KeyError> {
+    pub fn new(origin: Origin, roster: &Roster) -> Result<Self, KeyError> {
         let keys = |node: &RosterNode| {
             let name = origin.cosigner_name(node.name.as_str())?;
             let log = VerifierKey::new(origin.log_name(), Algorithm::Ed25519, node.log_key)?;

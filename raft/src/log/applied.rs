@@ -61,7 +61,7 @@ fn is_by_journal(event: &Event) -> bool {
 #[cfg(test)]
 mod tests {
     use redlatch_types::event::Accepted;
-    use redlatch_types::records::{MissionChange, MissionEventV1};
+    use redlatch_types::records::{MissionChange, MissionEventRecord};
     use redlatch_types::{Digest, MissionNumber, Refusal, SubjectId};
 
     use super::*;
@@ -72,7 +72,7 @@ mod tests {
     }
 
     fn opened() -> Event {
-        Event::Mission(Box::new(MissionEventV1 {
+        Event::Mission(Box::new(MissionEventRecord {
             mission: MissionNumber(1),
             head: 4,
             change: MissionChange::Opened,

@@ -41,7 +41,7 @@ pub struct Seats {
 impl Seats {
     /// The seats of a roster.
     #[must_use]
-    pub fn of(roster: &redlatch_types::records::RosterV1) -> Seats {
+    pub fn of(roster: &redlatch_types::records::Roster) -> Seats {
         let voters: BTreeSet<u64> = roster.voters().map(|node| node.node_id.0).collect();
         let all = roster.nodes.iter().map(|node| node.node_id.0);
         Seats { learners: all.filter(|node| !voters.contains(node)).collect(), voters }

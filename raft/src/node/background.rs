@@ -12,7 +12,7 @@ use redlatch_base::routine::Routines;
 use redlatch_base::world;
 use redlatch_model::settings::NodeSigningKeys;
 use redlatch_store::Engine;
-use redlatch_types::records::RosterV1;
+use redlatch_types::records::Roster;
 use redlatch_types::{Envelope, Name, NodeId};
 
 use crate::alarm::FatalCause;
@@ -137,7 +137,7 @@ async fn watch_consensus<E: Engine>(shared: Arc<Shared<E>>, raft: Raft<E>) {
 }
 
 /// Whether the roster has this node's name and keys under `id`. Also `true` if the roster has no such node.
-pub(super) fn is_this_node(roster: &RosterV1, id: NodeId, name: &Name, keys: &NodeSigningKeys) -> bool {
+pub(super) fn is_this_node(roster: &Roster, id: NodeId, name: &Name, keys: &NodeSigningKeys) -> bool {
     let node = roster.node(id);
     node.is_none_or(|node| node.name == *name && keys.are_of(node))
 }

@@ -12,7 +12,7 @@ use redlatch_base::identity::{PeerIdentity, Role};
 use redlatch_base::transport::{self, Dialer, Directory, Link, Service, TransportError};
 use redlatch_base::world;
 use redlatch_proto::v1;
-use redlatch_types::records::{RosterNode, RosterV1};
+use redlatch_types::records::{Roster, RosterNode};
 use redlatch_types::{Name, NodeId, OrganismId, RosterEpoch};
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status};
@@ -52,7 +52,7 @@ pub enum PeerAddressError {
 /// `is_first_start` is set.
 pub fn check_peers(
     own_id: NodeId,
-    roster: &RosterV1,
+    roster: &Roster,
     addresses: &BTreeMap<String, String>,
     is_first_start: bool,
 ) -> Result<(), PeerAddressError> {
@@ -111,7 +111,7 @@ impl Links {
     pub(crate) fn new(
         own_id: u64,
         organism: OrganismId,
-        roster: &RosterV1,
+        roster: &Roster,
         addresses: BTreeMap<String, String>,
         dialer: Dialer,
         history: HistoryGuard,
@@ -144,11 +144,7 @@ impl Links {
 
     /// Adds links to the nodes of a new roster, and drops the links to nodes that are neither in the roster nor in
     /// `still_used`. Returns the new sessions, and why some nodes cannot be called.
-    pub(crate) fn follow(
-        &self,
-        roster: &RosterV1,
-        still_used: &BTreeSet<u64>,
-    ) -> (Vec<Session>, Vec<PeerAddressError>) {
+    pub(crate) fn follow(&self, roster: &Roster, still_used: &BTreeSet<u64>) -> (Vec<Session>, Vec<PeerAddressError>) {
         self.dialer.directory().learn_roster(roster);
         let addresses = self.addresses();
         let mut new_sessions = Vec::new();
@@ -223,7 +219,7 @@ impl Links {
     }
 
     /// Nodes of the roster without a link.
-    pub(crate) fn missing(&self, roster: &RosterV1) -> Vec<NodeId> {
+    pub(crate) fn missing(&self, roster: &Roster) -> Vec<NodeId> {
         let peers = self.read();
         let others = roster.nodes.iter().map(|node| node.node_id);
         others.filter(|node| node.0 != self.own_id && !peers.contains_key(&node.0)).collect()
@@ -353,9 +349,9 @@ mod tests {
 
     use super::*;
 
-    fn roster(nodes: &[u8]) -> RosterV1 {
+    fn roster(nodes: &[u8]) -> Roster {
         let nodes = nodes.iter().map(|n| redlatch_kit::roster_node(*n, Seat::Voter)).collect();
-        RosterV1 { nodes, ..redlatch_kit::development_genesis().roster }
+        Roster { nodes, ..redlatch_kit::development_genesis().roster }
     }
 
     fn links() -> Links {

@@ -27,7 +27,7 @@ use redlatch_types::event::Event;
 use redlatch_types::note::KeyError;
 use redlatch_types::policy::PolicyError;
 use redlatch_types::receipt::Receipt;
-use redlatch_types::records::{GenesisV1, RecoveryV1, RootActV1};
+use redlatch_types::records::{Genesis, JournalRecovery, RootAct};
 use redlatch_types::{Digest, Envelope, Refusal, RosterEpoch, Signed};
 
 use crate::apply::base;
@@ -140,9 +140,9 @@ fn seed_in_batches<E: Engine>(
     progress: &mut dyn FnMut(u64),
     batch_bytes: usize,
 ) -> Result<Seeded, SeedError> {
-    let act = act.open::<RootActV1>();
+    let act = act.open::<RootAct>();
     let act = act.map_err(|_| SeedError::NotARecovery)?;
-    let recovery = act.record().recovery_optional.as_ref();
+    let recovery = act.record().recovery.as_ref();
     let recovery = recovery.ok_or(SeedError::NotARecovery)?;
     if !is_new(engine)? {
         return Err(SeedError::NotEmpty);
@@ -193,7 +193,7 @@ fn is_new<E: Engine>(engine: &E) -> Result<bool, StorageFault> {
 #[derive(Default)]
 struct BackupLeaves {
     replay: Replay,
-    genesis: Option<Box<GenesisV1>>,
+    genesis: Option<Box<Genesis>>,
 }
 
 impl BackupLeaves {
@@ -217,7 +217,7 @@ impl BackupLeaves {
     }
 
     /// The genesis, and the state after the last leaf.
-    fn finish(self, recovery: &RecoveryV1) -> Result<(Box<GenesisV1>, State), SeedError> {
+    fn finish(self, recovery: &JournalRecovery) -> Result<(Box<Genesis>, State), SeedError> {
         let found = self.size();
         let kept = recovery.kept.size;
         let missing = SeedError::LeavesMissing { found, kept };
@@ -235,9 +235,9 @@ impl BackupLeaves {
 /// leaves of the new history, the chain of rosters, and the base record.
 fn final_batch(
     mut state: State,
-    genesis: &GenesisV1,
+    genesis: &Genesis,
     links: &[Receipt],
-    act: &Signed<RootActV1>,
+    act: &Signed<RootAct>,
 ) -> Result<(WriteBatch, Digest), SeedError> {
     let governance = state.authority.governance.as_ref();
     let last_roster = governance.map_or(RosterEpoch(1), |it| it.roster.roster_epoch);

@@ -28,7 +28,7 @@ use redlatch_proto::v1::peer_server::{Peer, PeerServer};
 use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::COMMAND_BYTES_MAX;
-use redlatch_types::records::{ClockReadingV1, RejoinV1};
+use redlatch_types::records::{ClockReading, Rejoin};
 use redlatch_types::{Canonical, Envelope, NodeId, RosterEpoch, Scope, TickNumber};
 use tonic::{Request, Response, Status, Streaming};
 
@@ -534,7 +534,7 @@ impl<E: Engine> Shared<E> {
     async fn journal_rejoin(&self, sender: u64, command: Vec<u8>) -> Result<u64, Status> {
         let raft = self.raft()?;
         let rejoin = match RawCommand::from_canonical(&command) {
-            Ok(RawCommand::Rejoin(envelope)) => envelope.open::<RejoinV1>().ok(),
+            Ok(RawCommand::Rejoin(envelope)) => envelope.open::<Rejoin>().ok(),
             _ => None,
         };
         if rejoin.map(|signed| signed.record().node_id) != Some(NodeId(sender)) {
@@ -579,7 +579,7 @@ impl<E: Engine> Shared<E> {
         if epoch != roster_epoch || previous_tick < tick {
             return None;
         }
-        let reading = ClockReadingV1 {
+        let reading = ClockReading {
             node_id: NodeId(self.own_id),
             roster_epoch,
             previous_tick,

@@ -19,7 +19,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::State;
 use redlatch_proto::v1;
 use redlatch_store::Engine;
-use redlatch_types::records::{GrievanceCause, GrievanceV1};
+use redlatch_types::records::{Grievance, GrievanceCause};
 use redlatch_types::{Canonical, Digest, Envelope, NodeId, Scope};
 use tonic::Status;
 
@@ -238,7 +238,7 @@ impl<E: Engine> Shared<E> {
             Some(Scope { organism_id: governance.organism_id, organism_epoch: governance.organism_epoch })
         })?;
         let (log_term, log_index) = self.log_end();
-        let grievance = GrievanceV1 {
+        let grievance = Grievance {
             node_id: NodeId(self.own_id),
             leader: NodeId(leader_term.leader),
             term: leader_term.term,
@@ -253,7 +253,7 @@ impl<E: Engine> Shared<E> {
     pub(crate) fn receive_grievance(&self, sender: u64, bytes: &[u8]) -> Result<(), Status> {
         let invalid = || Status::invalid_argument("the grievance is not a valid one of the sender");
         let envelope = Envelope::from_canonical(bytes).map_err(|_| invalid())?;
-        let signed = envelope.open::<GrievanceV1>().map_err(|_| invalid())?;
+        let signed = envelope.open::<Grievance>().map_err(|_| invalid())?;
         let roster = self.machine.roster();
         let signer = roster.voter_by_record_key(signed.key());
         let record = signed.record();

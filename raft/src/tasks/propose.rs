@@ -21,7 +21,7 @@ use redlatch_proto::v1;
 use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::{CLOCK_SKEW_MS_MAX, TICK_AGE_MS_MAX};
-use redlatch_types::records::ClockReadingV1;
+use redlatch_types::records::ClockReading;
 use redlatch_types::{Canonical, Envelope, NodeId, RosterEpoch, Signed, TickNumber};
 use tonic::Status;
 
@@ -386,8 +386,8 @@ pub(crate) async fn try_collect_tick<E: Engine>(shared: &Shared<E>) -> Option<Ve
     let seats = shared.seats();
     let (epoch, previous) = shared.machine.read(epoch_and_tick)?;
     let own_reading = world::timeout(READING_DEADLINE, shared.clock_reading(epoch, previous)).await.ok().flatten();
-    let own_reading = own_reading.and_then(|it| it.open::<ClockReadingV1>().ok());
-    let mut readings: Vec<Signed<ClockReadingV1>> = own_reading.into_iter().collect();
+    let own_reading = own_reading.and_then(|it| it.open::<ClockReading>().ok());
+    let mut readings: Vec<Signed<ClockReading>> = own_reading.into_iter().collect();
     let mut calls: FuturesUnordered<_> = shared
         .links
         .peers()
@@ -410,7 +410,7 @@ pub(crate) async fn try_collect_tick<E: Engine>(shared: &Shared<E>) -> Option<Ve
 }
 
 /// Whether the readings differ by at most as much as a correct clock may differ from state time.
-fn clocks_agree(readings: &[Signed<ClockReadingV1>]) -> bool {
+fn clocks_agree(readings: &[Signed<ClockReading>]) -> bool {
     let clocks = || readings.iter().map(|it| it.record().clock_ms);
     let (Some(latest), Some(earliest)) = (clocks().max(), clocks().min()) else { return true };
     latest - earliest <= CLOCK_SKEW_MS_MAX
@@ -426,7 +426,7 @@ async fn fetch_reading<E: Engine>(
     peer: u64,
     epoch: RosterEpoch,
     previous: TickNumber,
-) -> Result<Signed<ClockReadingV1>, Status> {
+) -> Result<Signed<ClockReading>, Status> {
     let links = &shared.links;
     let mut client = links.control(peer)?;
     let message = v1::ReadingRequest { sender: shared.own_id, roster_epoch: epoch.0, previous_tick: previous.0 };
@@ -444,9 +444,9 @@ fn check_reading<E: Engine>(
     peer: u64,
     previous: TickNumber,
     envelope: &Envelope,
-) -> Result<Signed<ClockReadingV1>, Status> {
+) -> Result<Signed<ClockReading>, Status> {
     let invalid = || Status::invalid_argument("the clock reading is not a valid one of this peer");
-    let signed = envelope.open::<ClockReadingV1>().map_err(|_| invalid())?;
+    let signed = envelope.open::<ClockReading>().map_err(|_| invalid())?;
     let roster = shared.machine.roster();
     let is_valid = roster.voter_by_record_key(signed.key()).is_some_and(|node| node.node_id.0 == peer)
         && signed.record().node_id.0 == peer

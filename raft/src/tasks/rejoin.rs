@@ -21,7 +21,7 @@ use redlatch_base::world;
 use redlatch_proto::v1;
 use redlatch_store::Engine;
 use redlatch_types::command::RawCommand;
-use redlatch_types::records::RejoinV1;
+use redlatch_types::records::Rejoin;
 use redlatch_types::{Canonical, Envelope, NodeId, RosterEpoch, Scope};
 use tonic::Status;
 
@@ -69,7 +69,7 @@ async fn send_rejoin<E: Engine>(shared: &Shared<E>, peer: u64) -> Result<u64, St
     let answer = links.call(peer, ANSWER_TIMEOUT, hello, |request| async move { client.hello(request).await });
     let answer = answer.await?;
     let scope = Scope { organism_id: shared.organism, organism_epoch: answer.organism_epoch };
-    let record = RejoinV1 {
+    let record = Rejoin {
         node_id: NodeId(shared.own_id),
         roster_epoch: RosterEpoch(answer.roster_epoch),
         incarnation: shared.memory.incarnation(),

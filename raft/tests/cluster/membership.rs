@@ -13,7 +13,7 @@ use redlatch_types::NodeId;
 use redlatch_types::chain::TrustedRoster;
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::{Receipt, verify_for};
-use redlatch_types::records::{RosterPayload, RosterV1, Seat};
+use redlatch_types::records::{Roster, RosterPayload, Seat};
 
 use super::world::{Cluster, Persons, roster_node, run};
 
@@ -466,7 +466,7 @@ fn a_rejoined_node_can_be_promoted_before_openraft_drops_it() {
         cluster.power_loss(lost).await;
         cluster.wipe(lost);
         cluster.boot_returning(lost);
-        let seat = |roster: &RosterV1| roster.node(NodeId(lost)).map(|node| node.seat);
+        let seat = |roster: &Roster| roster.node(NodeId(lost)).map(|node| node.seat);
         while seat(&cluster.roster().await) != Some(Seat::Learner) {
             cluster.checkpoint().await;
         }

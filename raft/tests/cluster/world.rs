@@ -30,7 +30,7 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::{
-    ActionPayload, GenesisV1, GrievanceCause, GrievanceV1, RejoinV1, RosterNode, RosterPayload, RosterV1, Seat,
+    ActionPayload, Genesis, Grievance, GrievanceCause, Rejoin, Roster, RosterNode, RosterPayload, Seat,
 };
 use redlatch_types::{Canonical, Digest, Envelope, NodeId};
 
@@ -96,7 +96,7 @@ fn address(id: u64) -> SocketAddr {
 struct Boot {
     disk: SimDisk,
     may_rejoin: bool,
-    genesis: fn() -> GenesisV1,
+    genesis: fn() -> Genesis,
     /// The clocks' time at the start. It equals the state time of the genesis.
     began_ms: u64,
     archive: Option<ArchiveSettings>,
@@ -165,7 +165,7 @@ pub(crate) struct Cluster {
     handles: BTreeMap<u64, NodeHandle>,
     boots: Arc<Mutex<BTreeMap<u64, Boot>>>,
     started: Started,
-    genesis: fn() -> GenesisV1,
+    genesis: fn() -> Genesis,
     began_ms: u64,
     /// Where the nodes have their archive folders.
     archives: Option<PathBuf>,
@@ -198,7 +198,7 @@ impl Cluster {
     }
 
     /// A cluster without nodes.
-    pub(crate) fn empty(genesis: fn() -> GenesisV1) -> Cluster {
+    pub(crate) fn empty(genesis: fn() -> Genesis) -> Cluster {
         Cluster {
             handles: BTreeMap::new(),
             boots: Arc::default(),
@@ -209,7 +209,7 @@ impl Cluster {
         }
     }
 
-    fn of(genesis: fn() -> GenesisV1, archives: Option<PathBuf>) -> Cluster {
+    fn of(genesis: fn() -> Genesis, archives: Option<PathBuf>) -> Cluster {
         let mut cluster = Cluster { archives, ..Cluster::empty(genesis) };
         for id in 1..=3 {
             cluster.add(id);
@@ -479,7 +479,7 @@ impl Cluster {
     }
 
     /// The roster that the leader has applied.
-    pub(crate) async fn roster(&self) -> RosterV1 {
+    pub(crate) async fn roster(&self) -> Roster {
         let state = self.state().await;
         state.authority.governance.expect("after genesis").roster
     }
@@ -545,7 +545,7 @@ impl Cluster {
     pub(crate) async fn rejoin_as(&self, caller: u64, target: u64, about: u64) -> Option<tonic::Code> {
         let state = self.state().await;
         let governance = state.authority.governance.expect("after genesis");
-        let record = RejoinV1 {
+        let record = Rejoin {
             node_id: NodeId(about),
             roster_epoch: governance.roster.roster_epoch,
             incarnation: 9,
@@ -592,7 +592,7 @@ impl Cluster {
     /// Node `caller` sends `target` a complaint about node 1 that `signer` has signed. Returns the
     /// refusal, if there is one.
     pub(crate) async fn complain_as(&self, caller: u64, target: u64, signer: u64) -> Option<tonic::Code> {
-        let word = GrievanceV1 {
+        let word = Grievance {
             node_id: NodeId(signer),
             leader: NodeId(1),
             term: 1,

@@ -53,7 +53,7 @@ pub const CHANGED_HINT: &str =
 /// The file `recovery/leaves`: consecutive leaves that the surviving nodes had after a majority was lost.
 #[derive(Debug, Default, Encode, Decode)]
 #[cbor(map)]
-struct SurvivorsV1 {
+struct SurvivingLeaves {
     /// Position of the first leaf in the journal.
     #[n(0)]
     first: u64,
@@ -263,7 +263,7 @@ impl TileFolder {
     /// # Errors
     /// [`TileFolderError`] if the file is damaged.
     pub fn survivors(&self, from: u64) -> Result<Vec<Vec<u8>>, TileFolderError> {
-        let found: SurvivorsV1 = self.read_record(SURVIVORS)?;
+        let found: SurvivingLeaves = self.read_record(SURVIVORS)?;
         let positions = found.first..;
         let later = positions.zip(found.leaves);
         let later = later.filter(|(at, _)| found.first <= from && *at >= from);
@@ -273,7 +273,7 @@ impl TileFolder {
     /// Replaces the stored leaves of the survivors. `first` is the position of the first of `leaves`.
     pub fn store_survivors(&self, first: u64, leaves: &[Vec<u8>]) -> Result<(), TileFolderError> {
         let leaves = leaves.iter().cloned().map(Bytes).collect();
-        self.store(SURVIVORS, &SurvivorsV1 { first, leaves }.to_canonical())
+        self.store(SURVIVORS, &SurvivingLeaves { first, leaves }.to_canonical())
     }
 
     /// Reads the hashes of a tile. If a partial tile is requested and only the full tile exists, returns the
@@ -420,7 +420,7 @@ pub fn original_text(bytes: &[u8]) -> Vec<u8> {
 /// The act of the root in this receipt, if it begins a history.
 fn recovery_act(link: &Receipt) -> Option<Envelope> {
     match Event::from_canonical(&link.leaf) {
-        Ok(Event::RootActed(act, _, signed)) if act.recovery_optional.is_some() => Some(signed),
+        Ok(Event::RootActed(act, _, signed)) if act.recovery.is_some() => Some(signed),
         _ => None,
     }
 }

@@ -10,7 +10,7 @@
 //!                             └─ new attempt ◀─┴── expired, or fenced ─┘
 //! ```
 //!
-//! - An attempt is computed from its latch ([`SafetyActionIntentV1::derive`]). Only the *fresh fields*, those of
+//! - An attempt is computed from its latch ([`SafetyActionIntent::derive`]). Only the *fresh fields*, those of
 //!   `Rebase`, change between attempts. The actuator does not sign a stored attempt that differs in anything else.
 //! - The actuator signs an attempt's capability only after a receipt proves that the journal has stored the attempt.
 //!   The signature is deterministic, so a repeat has the same bytes and the same transaction.
@@ -31,9 +31,7 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, ChainPlace, Event};
 use redlatch_types::mandate::Mandate;
 use redlatch_types::proven::ProvenEvent;
-use redlatch_types::records::{
-    Rebase, RedLatchReceiptV1, SafetyActionIntentV1, SafetyCapabilityV1, SovereignActionIntentV1,
-};
+use redlatch_types::records::{Intent, Rebase, RedLatchReceipt, SafetyActionIntent, SafetyCapability};
 use redlatch_types::{
     AutonomyEpoch, Canonical, Digest, Envelope, IntentDigest, LatchNumber, NotCanonical, Refusal, Scope, SigningKey,
     TransactionId,
@@ -51,7 +49,7 @@ pub const RETRY_MAX_MS: u64 = 5_000;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SafetyCommand {
     /// Store the attempt's bytes before the actuator signs them.
-    Store(Box<SafetyActionIntentV1>),
+    Store(Box<SafetyActionIntent>),
     /// Prepare the attempt of this capability.
     Prepare(Envelope),
     /// Claim the latch.
@@ -91,16 +89,16 @@ pub enum Stage {
 /// A latch whose stop is in progress. It is stored under the latch's number.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct AttemptV1 {
+pub struct StopInProgress {
     /// The latch.
     #[n(0)]
-    pub latch: RedLatchReceiptV1,
+    pub latch: RedLatchReceipt,
     /// The current attempt.
     #[n(1)]
-    pub attempt: SafetyActionIntentV1,
+    pub attempt: SafetyActionIntent,
     /// The last attempt that the journal is proven to have stored.
     #[n(2)]
-    pub stored: Option<SafetyActionIntentV1>,
+    pub stored: Option<SafetyActionIntent>,
     /// The progress of the current attempt.
     #[n(3)]
     pub stage: Stage,
@@ -110,7 +108,7 @@ pub struct AttemptV1 {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Write and sync this under the latch's number.
-    Persist(Box<AttemptV1>),
+    Persist(Box<StopInProgress>),
     /// Delete the record of this latch, because its stop is complete.
     Forget(LatchNumber),
     /// Send a command to the journal. If an answer arrives, the caller passes it to `handle_reply`.
@@ -192,7 +190,7 @@ pub struct Attempts {
 
 #[derive(Debug)]
 struct ActiveStop {
-    record: AttemptV1,
+    record: StopInProgress,
     /// Milliseconds until the command is repeated.
     pause: u64,
     /// When the next command is due.
@@ -221,7 +219,7 @@ impl Attempts {
         };
         let mut unreadable = Vec::new();
         for bytes in stored {
-            match AttemptV1::from_canonical(bytes) {
+            match StopInProgress::from_canonical(bytes) {
                 Ok(record) => attempts.insert(record, now),
                 Err(error) => unreadable.push(error.into()),
             }
@@ -232,7 +230,7 @@ impl Attempts {
     }
 
     /// The latches whose stop is in progress.
-    pub fn active_stops(&self) -> impl Iterator<Item = &AttemptV1> {
+    pub fn active_stops(&self) -> impl Iterator<Item = &StopInProgress> {
         self.active_stops.values().map(|stop| &stop.record)
     }
 
@@ -250,7 +248,7 @@ impl Attempts {
         &mut self,
         event: &ProvenEvent,
         verifier: &RedVerifier,
-        source: Option<&SovereignActionIntentV1>,
+        source: Option<&Intent>,
         now: u64,
         draw: &mut dyn FnMut() -> Digest,
         out: &mut Vec<Effect>,
@@ -263,7 +261,7 @@ impl Attempts {
         }
         check_mandate(receipt, *place, envelope, verifier, source)?;
         let attempt = self.derive(receipt, None, draw);
-        let record = AttemptV1 { latch: (**receipt).clone(), attempt, stored: None, stage: Stage::Derived };
+        let record = StopInProgress { latch: (**receipt).clone(), attempt, stored: None, stage: Stage::Derived };
         out.push(Effect::Persist(Box::new(record.clone())));
         self.insert(record, now);
         self.send_due_command(now, out);
@@ -385,7 +383,7 @@ impl Attempts {
     /// actuator then derives a new attempt, which names the stored one as its predecessor.
     fn handle_stored(
         &mut self,
-        stored: &SafetyActionIntentV1,
+        stored: &SafetyActionIntent,
         now: u64,
         draw: &mut dyn FnMut() -> Digest,
         out: &mut Vec<Effect>,
@@ -434,7 +432,7 @@ impl Attempts {
             return;
         };
         let record = &mut stop.record;
-        let is_own_transaction = SafetyCapabilityV1::of(&record.attempt).transaction_id() == id;
+        let is_own_transaction = SafetyCapability::of(&record.attempt).transaction_id() == id;
         if is_own_transaction && record.attempt.digest() == attempt && record.stage == Stage::Stored {
             record.stage = Stage::Prepared(id);
             stop.progress(now);
@@ -535,10 +533,10 @@ impl Attempts {
     /// Derives an attempt from a latch. `stored` is the attempt that it replaces.
     fn derive(
         &self,
-        latch: &RedLatchReceiptV1,
-        stored: Option<&SafetyActionIntentV1>,
+        latch: &RedLatchReceipt,
+        stored: Option<&SafetyActionIntent>,
         draw: &mut dyn FnMut() -> Digest,
-    ) -> SafetyActionIntentV1 {
+    ) -> SafetyActionIntent {
         let attempt_sequence = stored.map_or(1, |s| s.attempt_sequence.saturating_add(1));
         // The idempotency key and the nonce include the sequence number. So they are new even if `draw` repeats itself.
         let mut fresh = |purpose: &[u8]| {
@@ -547,19 +545,19 @@ impl Attempts {
         };
         let rebase = Rebase {
             attempt_sequence,
-            rebased_from: stored.map(SafetyActionIntentV1::digest),
+            rebased_from: stored.map(SafetyActionIntent::digest),
             expected_autonomy_epoch: self.epoch.max(latch.autonomy_epoch),
             attempt_idempotency_key: fresh(b"redlatch/v1/safety-idempotency-key\0"),
             nonce: fresh(b"redlatch/v1/safety-nonce\0"),
         };
-        SafetyActionIntentV1::derive(latch, self.signer.pin, rebase)
+        SafetyActionIntent::derive(latch, self.signer.pin, rebase)
     }
 
     fn stage(&self, latch: LatchNumber) -> Option<Stage> {
         self.active_stops.get(&latch).map(|stop| stop.record.stage)
     }
 
-    fn insert(&mut self, record: AttemptV1, now: u64) {
+    fn insert(&mut self, record: StopInProgress, now: u64) {
         self.epoch = self.epoch.max(record.attempt.expected_autonomy_epoch);
         let stop = ActiveStop { pause: RETRY_FIRST_MS, due: now, slow_repeats: 0, record };
         self.active_stops.insert(stop.record.latch.latch_epoch, stop);
@@ -587,8 +585,7 @@ impl Attempts {
         let command = match record.stage {
             Stage::Derived => SafetyCommand::Store(Box::new(record.attempt.clone())),
             Stage::Stored => {
-                match Envelope::try_seal(self.signer.scope, &self.signer.key, &SafetyCapabilityV1::of(&record.attempt))
-                {
+                match Envelope::try_seal(self.signer.scope, &self.signer.key, &SafetyCapability::of(&record.attempt)) {
                     Ok(capability) => SafetyCommand::Prepare(capability),
                     // Signing has failed. The command is due again after the pause.
                     Err(_) => return,
@@ -627,32 +624,32 @@ impl ActiveStop {
     }
 }
 
-fn is_older(attempt: &SafetyActionIntentV1, stored: Option<&SafetyActionIntentV1>) -> bool {
+fn is_older(attempt: &SafetyActionIntent, stored: Option<&SafetyActionIntent>) -> bool {
     stored.is_some_and(|s| attempt.attempt_sequence < s.attempt_sequence)
 }
 
 /// Whether a stored attempt follows from its latch. The fresh fields and the actuator's pin may have any value.
-fn follows_from_latch(attempt: &SafetyActionIntentV1, record: &AttemptV1) -> bool {
+fn follows_from_latch(attempt: &SafetyActionIntent, record: &StopInProgress) -> bool {
     let pin = attempt.actuator_identity_key_binary_policy_digest;
     let rebase = Rebase {
         attempt_sequence: attempt.attempt_sequence,
-        rebased_from: attempt.rebased_from_attempt_digest_optional,
+        rebased_from: attempt.rebased_from_attempt_digest,
         expected_autonomy_epoch: attempt.expected_autonomy_epoch,
         attempt_idempotency_key: attempt.attempt_idempotency_key,
         nonce: attempt.nonce,
     };
-    SafetyActionIntentV1::derive(&record.latch, pin, rebase) == *attempt
+    SafetyActionIntent::derive(&record.latch, pin, rebase) == *attempt
 }
 
 /// Checks that the latch belongs to its RED, and that its mandate follows from this RED. The
 /// journal may always widen the mandate to everything. `source` is the frozen intent that the RED
 /// names.
 fn check_mandate(
-    receipt: &RedLatchReceiptV1,
+    receipt: &RedLatchReceipt,
     place: ChainPlace,
     envelope: &Envelope,
     verifier: &RedVerifier,
-    source: Option<&SovereignActionIntentV1>,
+    source: Option<&Intent>,
 ) -> Result<(), LatchRefused> {
     let red = verifier.latched(envelope)?;
     let is_its_red = match red.entry() {

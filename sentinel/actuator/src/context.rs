@@ -31,9 +31,9 @@ use redlatch_service::alarm::Stopping;
 use redlatch_service::stored_state::StoredState;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, ChainPlace, Event, Ground};
-use redlatch_types::in_force::HistoryStartV1;
+use redlatch_types::in_force::HistoryStart;
 use redlatch_types::proven::ProvenEvent;
-use redlatch_types::records::{PulseHeardV1, SovereignActionIntentV1};
+use redlatch_types::records::{Intent, PulseHeard};
 use redlatch_types::sign::CannotSign;
 use redlatch_types::{
     AutonomyEpoch, Canonical, Digest, Envelope, GroundNumber, IntentDigest, LatchNumber, Refusal, Scope, SigningKey,
@@ -43,10 +43,10 @@ use tokio::sync::Notify;
 use crate::alarm::{Alarm, FatalCause};
 use crate::attempts::{self, Attempts, LatchRefused};
 use crate::driver;
-use crate::hold::{self, Hold, LiveGrounds, NOTHING_SEEN, NotNarrowed, SeenV1};
+use crate::hold::{self, Hold, LiveGrounds, NOTHING_SEEN, NotNarrowed, RedChainPosition};
 use crate::metrics::ActuatorMetrics;
 use crate::signed_reds::SignedReds;
-use crate::store::{self, KnownV1};
+use crate::store::{self, JournalKnowledge};
 use crate::verify_red::{NotAuthentic, RedVerifier};
 
 /// Most frozen intents whose bytes are kept in memory. If the actuator has the bytes, a RED about an
@@ -76,12 +76,12 @@ impl From<Stopping> for MessageRefused {
 /// Bytes of frozen intents, by digest. The oldest are dropped first.
 #[derive(Default)]
 struct Intents {
-    by_digest: BTreeMap<IntentDigest, SovereignActionIntentV1>,
+    by_digest: BTreeMap<IntentDigest, Intent>,
     order: VecDeque<IntentDigest>,
 }
 
 impl Intents {
-    fn keep(&mut self, intent: SovereignActionIntentV1) {
+    fn keep(&mut self, intent: Intent) {
         let digest = intent.digest();
         if self.by_digest.insert(digest, intent).is_none() {
             self.order.push_back(digest);
@@ -111,13 +111,13 @@ pub(crate) struct ActuatorState {
     /// Position of that latch's leaf. 0 if it is unknown.
     latched_at: u64,
     /// The last RED that the journal latched in order.
-    watermark: SeenV1,
+    watermark: RedChainPosition,
     /// Latches before this leaf belong to a sentinel that the root has replaced.
     chain_from: u64,
     /// The first leaf of each latch whose stop is not complete.
     open_latches: BTreeMap<LatchNumber, u64>,
     /// How the present history of the journal began. `None` if there has been no recovery.
-    history_start: Option<HistoryStartV1>,
+    history_start: Option<HistoryStart>,
 }
 
 impl ActuatorState {
@@ -127,8 +127,8 @@ impl ActuatorState {
         attempts: Attempts,
         rng: ChaCha20Rng,
         grounds: BTreeMap<GroundNumber, Ground>,
-        known: Option<KnownV1>,
-        history_start: Option<HistoryStartV1>,
+        known: Option<JournalKnowledge>,
+        history_start: Option<HistoryStart>,
     ) -> ActuatorState {
         let mut state = ActuatorState {
             hold,
@@ -193,7 +193,7 @@ impl<S: Store> ActuatorContext<S> {
 
     /// Holds the scopes of all REDs in `segment`, a part of the sentinel's outbox. Returns the last stored RED, which
     /// is the answer to the sentinel.
-    pub(crate) async fn red(self: &Arc<Self>, segment: &[Vec<u8>]) -> Result<SeenV1, MessageRefused> {
+    pub(crate) async fn red(self: &Arc<Self>, segment: &[Vec<u8>]) -> Result<RedChainPosition, MessageRefused> {
         let mut reds = Vec::new();
         for bytes in segment {
             let envelope = Envelope::from_canonical(bytes).map_err(|_| MessageRefused::NotCanonical)?;
@@ -221,7 +221,7 @@ impl<S: Store> ActuatorContext<S> {
 
     /// Handles a beat, the sentinel's regular sign of life. Returns the last RED that is stored here,
     /// and the REDs of former sentinels.
-    pub(crate) async fn beat(&self, beat: &[u8]) -> Result<(SeenV1, Vec<Vec<u8>>), MessageRefused> {
+    pub(crate) async fn beat(&self, beat: &[u8]) -> Result<(RedChainPosition, Vec<Vec<u8>>), MessageRefused> {
         let envelope = Envelope::from_canonical(beat).map_err(|_| MessageRefused::NotCanonical)?;
         let beat = self.verifier.beat(&envelope)?;
         let mut guard = self.state.lock().await?;
@@ -240,7 +240,7 @@ impl<S: Store> ActuatorContext<S> {
         let guard = self.state.lock().await?;
         driver::keep_pulse(self, &envelope).await?;
         drop(guard);
-        let Ok(confirmation) = Envelope::try_seal(self.scope, &self.key, &PulseHeardV1 { pulse_digest }) else {
+        let Ok(confirmation) = Envelope::try_seal(self.scope, &self.key, &PulseHeard { pulse_digest }) else {
             // Signing has failed. The sentinel will repeat the pulse.
             return Ok(());
         };
@@ -259,7 +259,7 @@ impl<S: Store> ActuatorContext<S> {
     }
 
     /// Keeps the bytes of a frozen intent in memory, under the intent's digest.
-    pub(crate) async fn keep_intent(&self, intent: SovereignActionIntentV1) -> Result<(), Stopping> {
+    pub(crate) async fn keep_intent(&self, intent: Intent) -> Result<(), Stopping> {
         let mut state = self.state.lock().await?;
         state.intents.keep(intent);
         Ok(())
@@ -336,7 +336,7 @@ impl<S: Store> ActuatorContext<S> {
         let state = &mut *guard;
         let unstored_grounds = std::mem::take(&mut state.unstored_grounds);
         let first_open = state.open_latches.values().min().copied();
-        let known = KnownV1 {
+        let known = JournalKnowledge {
             next: first_open.unwrap_or(next).min(next),
             watermark: state.watermark,
             latches: state.latches,
@@ -446,7 +446,7 @@ impl ActuatorState {
         match event.event() {
             Event::RedLatched(..) => return self.apply_latch(event, verifier, now, out),
             Event::RedChained(number, root) => {
-                self.advance_watermark(event.index(), SeenV1 { number: *number, root: *root });
+                self.advance_watermark(event.index(), RedChainPosition { number: *number, root: *root });
             }
             Event::SafetyTerminal(latch, _) => {
                 self.open_latches.remove(latch);
@@ -456,12 +456,12 @@ impl ActuatorState {
                 if let Some(ground) = ground {
                     self.add_ground(ground);
                 }
-                let recovery = act.recovery_optional.as_ref();
+                let recovery = act.recovery.as_ref();
                 // A new sentinel begins a new chain. After a recovery, the chain continues from the RED that the
                 // act names. In both cases, earlier leaves must not move the watermark any more.
                 let has_other_chain = recovery.is_some() || act.replaces_sentinel();
                 if has_other_chain && event.index() >= self.chain_from {
-                    self.watermark = recovery.map_or(NOTHING_SEEN, SeenV1::named_by);
+                    self.watermark = recovery.map_or(NOTHING_SEEN, RedChainPosition::named_by);
                     self.chain_from = event.index().saturating_add(1);
                 }
             }
@@ -473,7 +473,7 @@ impl ActuatorState {
     }
 
     /// Raises the watermark to `to`, unless the leaf at `position` belongs to an earlier chain.
-    fn advance_watermark(&mut self, position: u64, to: SeenV1) {
+    fn advance_watermark(&mut self, position: u64, to: RedChainPosition) {
         if position >= self.chain_from && to.number > self.watermark.number {
             self.watermark = to;
         }
@@ -520,7 +520,8 @@ impl ActuatorState {
         // reach its terminal event again, and that event removes the entry.
         self.open_latches.insert(latch, event.index());
         if *place == ChainPlace::Next {
-            let seen = SeenV1 { number: receipt.sentinel_outbox_epoch, root: receipt.sentinel_outbox_root_digest };
+            let seen =
+                RedChainPosition { number: receipt.sentinel_outbox_epoch, root: receipt.sentinel_outbox_root_digest };
             self.advance_watermark(event.index(), seen);
         }
         let red = verifier.latched(envelope).ok();

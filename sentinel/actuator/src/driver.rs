@@ -16,7 +16,7 @@ use redlatch_types::{Canonical, Digest, Envelope, LatchNumber};
 use crate::alarm::{Alarm, FatalCause};
 use crate::attempts::{self, SafetyCommand};
 use crate::context::ActuatorContext;
-use crate::hold::{self, SeenV1};
+use crate::hold::{self, RedChainPosition};
 use crate::metrics::{self, ACCEPTED, NO_ANSWER};
 use crate::signed_reds::SignedReds;
 use crate::store::{self, StoredDataError};
@@ -30,7 +30,7 @@ pub(crate) async fn run_hold<S: Store>(
     context: &Arc<ActuatorContext<S>>,
     reds: &mut SignedReds,
     effects: Vec<hold::Effect>,
-) -> Result<Option<SeenV1>, Stopping> {
+) -> Result<Option<RedChainPosition>, Stopping> {
     let mut stored = None;
     for effect in effects {
         match effect {

@@ -26,7 +26,7 @@ use redlatch_service::diagnostics::Condition;
 use redlatch_service::pins::ExpectedParty;
 use redlatch_types::event::Event;
 use redlatch_types::proven::ProvenEvent;
-use redlatch_types::records::SovereignActionIntentV1;
+use redlatch_types::records::Intent;
 use redlatch_types::{Canonical, Digest, IntentDigest, Scope};
 
 use crate::alarm::FatalCause;
@@ -248,7 +248,7 @@ impl<S: Store> Reader<S> {
 
     /// Asks the nodes in turn for a frozen intent. Returns `None` if no node sends an intent with this
     /// digest in time.
-    async fn fetch(&self, digest: &IntentDigest) -> Option<SovereignActionIntentV1> {
+    async fn fetch(&self, digest: &IntentDigest) -> Option<Intent> {
         let nodes = self.follower.nodes().with_own_preference();
         let started_at = Monotonic::now();
         for _ in 0..nodes.members().count() {

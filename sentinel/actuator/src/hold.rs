@@ -36,9 +36,7 @@ use minicbor::{Decode, Encode};
 use redlatch_types::event::{Event, Ground, GroundCause};
 use redlatch_types::mandate::covers;
 use redlatch_types::proven::ProvenEvent;
-use redlatch_types::records::{
-    PermitBeatV1, RecoveryV1, RedScope, SentinelBeatV1, SentinelLine, SovereignActionIntentV1,
-};
+use redlatch_types::records::{Intent, JournalRecovery, PermitBeat, RedScope, SentinelBeat, SentinelLine};
 use redlatch_types::{Bytes, Canonical, Digest, GroundNumber, OutboxEpoch, PublicKey};
 
 use crate::verify_red::{AuthenticBeat, AuthenticRed};
@@ -76,7 +74,7 @@ pub enum Cause {
 /// One held scope.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct HeldV1 {
+pub struct HeldScope {
     /// The scope.
     #[n(0)]
     pub scope: RedScope,
@@ -88,7 +86,7 @@ pub struct HeldV1 {
 /// Number and root of a RED in the sentinel's chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct SeenV1 {
+pub struct RedChainPosition {
     /// The RED's number. 0 before the first one.
     #[n(0)]
     pub number: OutboxEpoch,
@@ -97,37 +95,37 @@ pub struct SeenV1 {
     pub root: Digest,
 }
 
-impl SeenV1 {
+impl RedChainPosition {
     /// The last RED that a recovery of the journal names.
-    pub(crate) fn named_by(recovery: &RecoveryV1) -> SeenV1 {
+    pub(crate) fn named_by(recovery: &JournalRecovery) -> RedChainPosition {
         match recovery.outbox_epoch {
             OutboxEpoch(0) => NOTHING_SEEN,
-            number => SeenV1 { number, root: recovery.outbox_root },
+            number => RedChainPosition { number, root: recovery.outbox_root },
         }
     }
 }
 
 /// The state before the first RED of a chain.
-pub(crate) const NOTHING_SEEN: SeenV1 = SeenV1 { number: OutboxEpoch(0), root: Digest::ZERO };
+pub(crate) const NOTHING_SEEN: RedChainPosition = RedChainPosition { number: OutboxEpoch(0), root: Digest::ZERO };
 
 /// The stored state.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-struct HoldStateV1 {
+struct HoldState {
     /// The last RED of the chain. If REDs are missing, this is the last RED before the first gap.
     #[n(0)]
-    seen: SeenV1,
+    seen: RedChainPosition,
     /// The chain's root after each of the last REDs.
     #[n(1)]
     roots: BTreeMap<OutboxEpoch, Digest>,
     #[n(2)]
-    held: Vec<HeldV1>,
+    held: Vec<HeldScope>,
     /// Size of the journal when HOLD was last narrowed.
     #[n(3)]
     narrowed_at_size: u64,
     /// REDs after the first gap.
     #[n(4)]
-    early: BTreeMap<OutboxEpoch, EarlyV1>,
+    early: BTreeMap<OutboxEpoch, EarlyRed>,
     /// The sentinel whose chain this is.
     #[n(5)]
     sentinel: PublicKey,
@@ -136,7 +134,7 @@ struct HoldStateV1 {
 /// A RED that arrived before its predecessors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-struct EarlyV1 {
+struct EarlyRed {
     #[n(0)]
     previous: Digest,
     #[n(1)]
@@ -146,7 +144,7 @@ struct EarlyV1 {
 /// The stored form: the encoded state and its digest. The digest reveals any changed byte.
 #[derive(Debug, Encode, Decode)]
 #[cbor(map)]
-struct SealedStateV1 {
+struct ChecksummedState {
     #[n(0)]
     state: Bytes,
     #[n(1)]
@@ -160,7 +158,7 @@ pub struct LiveGrounds {
     /// Number of leaves at the read point.
     pub size: u64,
     /// The last RED that was latched in order.
-    pub watermark: SeenV1,
+    pub watermark: RedChainPosition,
     /// All live grounds.
     pub grounds: Vec<Ground>,
 }
@@ -215,12 +213,12 @@ pub enum Effect {
     /// Write and sync these bytes. They replace the stored state.
     Persist(Vec<u8>),
     /// Answer the sentinel that all REDs up to this one are stored.
-    Stored(SeenV1),
+    Stored(RedChainPosition),
 }
 
 #[derive(Debug, Clone)]
 struct LastBeat {
-    beat: SentinelBeatV1,
+    beat: SentinelBeat,
     /// When the beat arrived, in milliseconds of the actuator's monotonic clock.
     at: u64,
 }
@@ -234,8 +232,8 @@ impl LastBeat {
 /// HOLD and the state behind it.
 #[derive(Debug, Clone)]
 pub struct Hold {
-    state: HoldStateV1,
-    held: BTreeSet<HeldV1>,
+    state: HoldState,
+    held: BTreeSet<HeldScope>,
     last_beat: Option<LastBeat>,
     /// The bytes in the store.
     stored: Vec<u8>,
@@ -248,7 +246,7 @@ impl Hold {
     pub fn load(stored: Option<&[u8]>, sentinel: PublicKey) -> Hold {
         let known = stored.and_then(read);
         let state = known.filter(|state| state.sentinel == sentinel);
-        let state = state.unwrap_or_else(|| HoldStateV1 {
+        let state = state.unwrap_or_else(|| HoldState {
             seen: NOTHING_SEEN,
             roots: BTreeMap::new(),
             held: vec![everything(Cause::NoMemory)],
@@ -268,34 +266,34 @@ impl Hold {
     /// leaves may have released a scope. Only the chain of REDs stays: it shows whether the sentinel
     /// has lost one. `None` if the bytes are unreadable.
     pub fn in_new_history(stored: &[u8]) -> Option<Vec<u8>> {
-        let state = HoldStateV1 { held: vec![everything(Cause::NoMemory)], narrowed_at_size: 0, ..read(stored)? };
+        let state = HoldState { held: vec![everything(Cause::NoMemory)], narrowed_at_size: 0, ..read(stored)? };
         Some(sealed(&state))
     }
 
     /// The held scopes.
-    pub fn held(&self) -> impl Iterator<Item = &HeldV1> {
+    pub fn held(&self) -> impl Iterator<Item = &HeldScope> {
         self.held.iter()
     }
 
     /// The last RED seen.
-    pub fn seen(&self) -> SeenV1 {
+    pub fn seen(&self) -> RedChainPosition {
         self.state.seen
     }
 
     /// Holds the scopes of an authentic RED, stores them and answers. `source` is the frozen intent
     /// that the RED names, if its bytes are known. Without those bytes the actuator may have to hold
     /// everything.
-    pub fn handle_red(&mut self, red: &AuthenticRed, source: Option<&SovereignActionIntentV1>, out: &mut Vec<Effect>) {
+    pub fn handle_red(&mut self, red: &AuthenticRed, source: Option<&Intent>, out: &mut Vec<Effect>) {
         match red.entry() {
             // The RED cannot be read, so its number and scopes are unknown. It counts as a fork at number 0.
             None => self.hold(everything(Cause::Fork(OutboxEpoch(0)))),
             Some(entry) => {
-                let new_red = SeenV1 { number: entry.outbox_epoch, root: entry.signed_outbox_root_digest };
+                let new_red = RedChainPosition { number: entry.outbox_epoch, root: entry.signed_outbox_root_digest };
                 if !self.is_repeat(new_red) {
                     self.add_to_chain(new_red, entry.previous_outbox_root_digest);
                     let cause = Cause::Red(new_red.number);
                     for scope in red.scopes(source) {
-                        self.hold(HeldV1 { scope, cause });
+                        self.hold(HeldScope { scope, cause });
                     }
                 }
             }
@@ -333,7 +331,7 @@ impl Hold {
         let Event::GroundsReset(grounds) = event.event() else {
             return;
         };
-        let ended = |h: &HeldV1| matches!(h.cause, Cause::Ground(n) if grounds.contains(&n));
+        let ended = |h: &HeldScope| matches!(h.cause, Cause::Ground(n) if grounds.contains(&n));
         self.held.retain(|h| !ended(h));
         self.store(out);
     }
@@ -341,7 +339,7 @@ impl Hold {
     /// Records a beat. A beat that is not newer than the last one is ignored.
     pub fn handle_beat(&mut self, beat: &AuthenticBeat, now: u64) {
         let beat = beat.record();
-        let order = |b: &SentinelBeatV1| (b.writer_generation, b.sequence);
+        let order = |b: &SentinelBeat| (b.writer_generation, b.sequence);
         let is_newer = self.last_beat.as_ref().is_none_or(|last_beat| order(beat) > order(&last_beat.beat));
         if is_newer {
             self.last_beat = Some(LastBeat { beat: beat.clone(), at: now });
@@ -394,7 +392,7 @@ impl Hold {
     }
 
     /// Whether a gate may act on `intent`, as far as the actuator knows.
-    pub fn permits(&self, intent: &SovereignActionIntentV1, now: u64) -> Answer {
+    pub fn permits(&self, intent: &Intent, now: u64) -> Answer {
         if let Some(held) = self.held.iter().find(|h| covers(&h.scope, intent)) {
             return Answer::Deny(Denial::Held(held.cause));
         }
@@ -423,24 +421,24 @@ impl Hold {
     }
 
     /// The permit beat that answers a gate's nonce.
-    pub fn permit_beat(&self, nonce: Digest, now: u64) -> PermitBeatV1 {
+    pub fn permit_beat(&self, nonce: Digest, now: u64) -> PermitBeat {
         let mut held: Vec<RedScope> = self.held.iter().map(|h| h.scope.clone()).collect();
         // `self.held` is sorted by scope, so equal scopes are adjacent.
         held.dedup();
-        PermitBeatV1 { nonce, held, sentinel: self.line(now), seen_outbox_epoch: self.state.seen.number }
+        PermitBeat { nonce, held, sentinel: self.line(now), seen_outbox_epoch: self.state.seen.number }
     }
 
     /// Whether the journal's live grounds could narrow HOLD. They could if something is held for
     /// another cause than a ground, or if the actuator missed a RED. The actuator may learn of a missed
     /// RED only from the journal, because the sentinel does not deliver a RED whose stop is complete.
     pub fn could_narrow(&self) -> bool {
-        let has_other_cause = |h: &HeldV1| !matches!(h.cause, Cause::Ground(_));
+        let has_other_cause = |h: &HeldScope| !matches!(h.cause, Cause::Ground(_));
         let last_beat = self.last_beat.as_ref();
         let is_behind = last_beat.is_some_and(|h| h.beat.outbox_epoch > self.state.seen.number);
         is_behind || self.held.iter().any(has_other_cause)
     }
 
-    fn is_repeat(&self, red: SeenV1) -> bool {
+    fn is_repeat(&self, red: RedChainPosition) -> bool {
         let known = self.state.roots.get(&red.number);
         let early = self.state.early.get(&red.number).map(|e| &e.root);
         match known.or(early) {
@@ -453,7 +451,7 @@ impl Hold {
 
     /// Adds a new RED to the chain. `previous` is the root that the RED names as its predecessor. After a gap
     /// or fork, everything is held.
-    fn add_to_chain(&mut self, red: SeenV1, previous: Digest) {
+    fn add_to_chain(&mut self, red: RedChainPosition, previous: Digest) {
         let seen = self.state.seen;
         let roots = &self.state.roots;
         let early = &self.state.early;
@@ -468,7 +466,7 @@ impl Hold {
         } else if red.number > seen.number {
             self.hold(everything(Cause::Gap(red.number)));
             let root = red.root;
-            self.state.early.insert(red.number, EarlyV1 { previous, root });
+            self.state.early.insert(red.number, EarlyRed { previous, root });
             if self.state.early.len() > ROOTS_MAX {
                 self.state.early.pop_last();
             }
@@ -476,7 +474,7 @@ impl Hold {
     }
 
     /// Advances to `red`, and to the later REDs that were waiting for it.
-    fn advance_to(&mut self, red: SeenV1) {
+    fn advance_to(&mut self, red: RedChainPosition) {
         let mut red = red;
         loop {
             self.state.seen = red;
@@ -493,7 +491,7 @@ impl Hold {
                 self.hold(everything(Cause::Fork(number)));
             }
             let root = early.root;
-            red = SeenV1 { number, root };
+            red = RedChainPosition { number, root };
         }
     }
 
@@ -501,16 +499,16 @@ impl Hold {
         let cause = Cause::Ground(ground.number);
         for scope in &ground.scopes {
             let scope = scope.clone();
-            self.hold(HeldV1 { scope, cause });
+            self.hold(HeldScope { scope, cause });
         }
     }
 
     /// Adds a held scope. If there are too many, HOLD becomes everything.
-    fn hold(&mut self, held: HeldV1) {
+    fn hold(&mut self, held: HeldScope) {
         self.held.insert(held);
         if self.held.len() > HELD_MAX {
             // Keep one entry with `Cause::Fork`, because only the journal's ground for the fork may release it.
-            let is_fork = |h: &&HeldV1| matches!(h.cause, Cause::Fork(_));
+            let is_fork = |h: &&HeldScope| matches!(h.cause, Cause::Fork(_));
             let fork = self.held.iter().find(is_fork).cloned();
             self.held = BTreeSet::from([everything(Cause::NoMemory)]);
             self.held.extend(fork);
@@ -528,24 +526,24 @@ impl Hold {
     }
 }
 
-fn everything(cause: Cause) -> HeldV1 {
-    HeldV1 { scope: RedScope::Everything, cause }
+fn everything(cause: Cause) -> HeldScope {
+    HeldScope { scope: RedScope::Everything, cause }
 }
 
 /// Encodes the state as it is stored.
-fn sealed(state: &HoldStateV1) -> Vec<u8> {
+fn sealed(state: &HoldState) -> Vec<u8> {
     let state = Bytes(state.to_canonical());
     let digest = Digest::of(&state.0);
-    SealedStateV1 { state, digest }.to_canonical()
+    ChecksummedState { state, digest }.to_canonical()
 }
 
 /// Decodes the stored state. `None` if the bytes are not exactly what was stored.
-fn read(bytes: &[u8]) -> Option<HoldStateV1> {
-    let sealed = SealedStateV1::from_canonical(bytes).ok()?;
+fn read(bytes: &[u8]) -> Option<HoldState> {
+    let sealed = ChecksummedState::from_canonical(bytes).ok()?;
     if Digest::of(&sealed.state.0) != sealed.digest {
         return None;
     }
-    HoldStateV1::from_canonical(&sealed.state.0).ok()
+    HoldState::from_canonical(&sealed.state.0).ok()
 }
 
 impl fmt::Display for Cause {

@@ -27,7 +27,7 @@ use redlatch_service::running::Running;
 use redlatch_service::stored_state::StoredState;
 use redlatch_types::pins::ReportedPins;
 use redlatch_types::policy::Policy;
-use redlatch_types::records::{GenesisV1, RosterV1};
+use redlatch_types::records::{Genesis, Roster};
 use redlatch_types::{Envelope, SigningKey};
 use tokio::sync::Notify;
 
@@ -158,7 +158,7 @@ pub(crate) fn own_genesis(
     genesis: &Envelope,
     credentials: &Credentials,
     policy: &Policy,
-) -> Result<GenesisV1, StartFailure> {
+) -> Result<Genesis, StartFailure> {
     let genesis = setup::own_genesis(genesis, credentials, policy)?;
     let identity = credentials.identity();
     if identity.role != Role::Actuator {
@@ -177,7 +177,7 @@ struct StartState {
 /// journal again, and holds everything meanwhile.
 async fn load_start_state<S: Store>(
     parts: &mut ActuatorParts<S>,
-    genesis: &GenesisV1,
+    genesis: &Genesis,
     grounds_condition: &Condition,
 ) -> Result<StartState, StartFailure> {
     let store = parts.store.clone();
@@ -190,8 +190,8 @@ async fn load_start_state<S: Store>(
     let own_key = parts.key.public_key();
     let runs_as = parts.runs_as;
     let kind = genesis.kind;
-    let names_own_key = |roster: &RosterV1| roster.actuator.key == own_key;
-    let is_as_pinned = |roster: &RosterV1| names_own_key(roster) && runs_as.check(&roster.actuator, kind).is_ok();
+    let names_own_key = |roster: &Roster| roster.actuator.key == own_key;
+    let is_as_pinned = |roster: &Roster| names_own_key(roster) && runs_as.check(&roster.actuator, kind).is_ok();
     let stored_roster = follower.trust().in_force().roster.clone();
     if !is_as_pinned(&stored_roster) {
         grounds_condition

@@ -19,7 +19,7 @@ use redlatch_types::{Canonical, Digest};
 use tonic::{Request, Response, Status};
 
 use crate::context::{ActuatorContext, MessageRefused};
-use crate::hold::SeenV1;
+use crate::hold::RedChainPosition;
 use crate::metrics::ActuatorMetrics;
 
 /// Roles that may connect to the RED line.
@@ -111,7 +111,7 @@ fn stopping() -> Status {
 }
 
 /// Returns the number and the outbox hash of the last stored RED, in the form that an answer needs.
-fn acknowledged(seen: SeenV1) -> (u64, Vec<u8>) {
+fn acknowledged(seen: RedChainPosition) -> (u64, Vec<u8>) {
     (seen.number.0, seen.root.0.to_vec())
 }
 

@@ -10,12 +10,12 @@ use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 use redlatch_base::key_value::{Pair, Store, StoreError, Table, clear};
-use redlatch_link::follow::TrustV1;
+use redlatch_link::follow::StoredTrust;
 use redlatch_types::event::Ground;
 use redlatch_types::{Canonical, GroundNumber, LatchNumber};
 
-use crate::attempts::AttemptV1;
-use crate::hold::{Hold, NOTHING_SEEN, SeenV1};
+use crate::attempts::StopInProgress;
+use crate::hold::{Hold, NOTHING_SEEN, RedChainPosition};
 use crate::planted::Bug;
 
 const HOLD: Table = Table("hold");
@@ -43,14 +43,14 @@ pub enum StoredDataError {
 /// The actuator's knowledge of the journal. It has processed every leaf before `next`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct KnownV1 {
+pub struct JournalKnowledge {
     /// Where reading continues after a restart: at the first unprocessed leaf, or at the first latch whose stop
     /// is not complete, whichever is earlier.
     #[n(0)]
     pub next: u64,
     /// The last RED that the journal latched in order.
     #[n(1)]
-    pub watermark: SeenV1,
+    pub watermark: RedChainPosition,
     /// All latches up to this one were processed.
     #[n(2)]
     pub latches: LatchNumber,
@@ -70,8 +70,8 @@ pub(crate) struct Stored {
     pub(crate) reds: Option<Vec<u8>>,
     pub(crate) attempts: Vec<Vec<u8>>,
     pub(crate) grounds: BTreeMap<GroundNumber, Ground>,
-    pub(crate) known: Option<KnownV1>,
-    pub(crate) trust: Option<TrustV1>,
+    pub(crate) known: Option<JournalKnowledge>,
+    pub(crate) trust: Option<StoredTrust>,
 }
 
 /// Reads the whole store. Rows that cannot be read are left out. Reading the journal restores their
@@ -92,9 +92,9 @@ pub(crate) fn stored<S: Store>(store: &S) -> Result<Stored, StoredDataError> {
         }
     }
     let known = store.get(JOURNAL, KNOWN)?;
-    let known = known.and_then(|bytes| KnownV1::from_canonical(&bytes).ok());
+    let known = known.and_then(|bytes| JournalKnowledge::from_canonical(&bytes).ok());
     let trust = store.get(JOURNAL, TRUST)?;
-    let trust = trust.map(|bytes| TrustV1::from_canonical(&bytes));
+    let trust = trust.map(|bytes| StoredTrust::from_canonical(&bytes));
     let trust = trust.transpose().map_err(|_| StoredDataError::Unreadable("roster in force"))?;
     let is_complete = all_readable && known.is_some();
     Ok(Stored {
@@ -122,7 +122,7 @@ fn read_table<S: Store>(store: &S, table: Table) -> Result<Vec<Pair>, StoreError
 
 /// Stores a new trust and deletes HOLD and the position in the journal. The actuator that used this
 /// store before may have missed events.
-pub(crate) fn reset_for_new_actuator<S: Store>(store: &S, trust: &TrustV1) -> Result<(), StoredDataError> {
+pub(crate) fn reset_for_new_actuator<S: Store>(store: &S, trust: &StoredTrust) -> Result<(), StoredDataError> {
     store.write(|view| {
         view.put(JOURNAL, TRUST, &trust.to_canonical())?;
         view.delete(JOURNAL, KNOWN)?;
@@ -139,13 +139,18 @@ pub(crate) fn enter_history<S: Store>(
     store: &S,
     stored: Stored,
     history: u64,
-    trust: &TrustV1,
+    trust: &StoredTrust,
 ) -> Result<Stored, StoredDataError> {
     if stored.known.is_some_and(|it| it.history.unwrap_or(0) >= history) {
         return Ok(stored);
     }
-    let known =
-        KnownV1 { next: 0, watermark: NOTHING_SEEN, latches: LatchNumber(0), chain_from: 0, history: Some(history) };
+    let known = JournalKnowledge {
+        next: 0,
+        watermark: NOTHING_SEEN,
+        latches: LatchNumber(0),
+        chain_from: 0,
+        history: Some(history),
+    };
     let hold = stored.hold.as_deref().and_then(Hold::in_new_history);
     store.write(|view| {
         match hold {
@@ -181,7 +186,7 @@ pub(crate) fn keep_pulse<S: Store>(store: &S, pulse: &[u8]) -> Result<(), Stored
 }
 
 /// Stores the attempt for a latch.
-pub(crate) fn keep_attempt<S: Store>(store: &S, attempt: &AttemptV1) -> Result<(), StoredDataError> {
+pub(crate) fn keep_attempt<S: Store>(store: &S, attempt: &StopInProgress) -> Result<(), StoredDataError> {
     let key = key(attempt.latch.latch_epoch);
     Ok(store.put(ATTEMPTS, &key, &attempt.to_canonical())?)
 }
@@ -195,9 +200,9 @@ pub(crate) fn forget_attempt<S: Store>(store: &S, latch: LatchNumber) -> Result<
 /// and is deleted. Also stores the trust, if it has changed.
 pub(crate) fn keep_known<S: Store>(
     store: &S,
-    known: &KnownV1,
+    known: &JournalKnowledge,
     grounds: &[(GroundNumber, Option<Ground>)],
-    trust: Option<&TrustV1>,
+    trust: Option<&StoredTrust>,
 ) -> Result<(), StoredDataError> {
     store.write(|view| {
         for (number, ground) in grounds {
@@ -219,7 +224,7 @@ mod tests {
     use redlatch_kit::development_genesis;
     use redlatch_service::store::SimDisk;
     use redlatch_types::event::GroundCause;
-    use redlatch_types::in_force::InForceV1;
+    use redlatch_types::in_force::GovernanceInForce;
 
     use super::*;
 
@@ -227,7 +232,7 @@ mod tests {
     fn a_replacement_keeps_only_attempts_and_trust() {
         let disk = SimDisk::new();
         let store = disk.open().unwrap();
-        let known = KnownV1 {
+        let known = JournalKnowledge {
             next: 100,
             watermark: crate::hold::NOTHING_SEEN,
             latches: LatchNumber(3),
@@ -241,8 +246,11 @@ mod tests {
         store.put(ATTEMPTS, &key(LatchNumber(3)), b"attempt").unwrap();
         assert_eq!(stored(&store).unwrap().known, Some(known));
 
-        let trust =
-            TrustV1 { in_force: InForceV1::of_genesis(&development_genesis()), is_ahead: false, history_start: None };
+        let trust = StoredTrust {
+            in_force: GovernanceInForce::of_genesis(&development_genesis()),
+            is_ahead: false,
+            history_start: None,
+        };
         reset_for_new_actuator(&store, &trust).unwrap();
         let found = stored(&store).unwrap();
         assert_eq!((found.hold, found.known), (None, None));
@@ -254,14 +262,22 @@ mod tests {
     fn a_new_history_leaves_nothing_of_the_earlier_one() {
         let disk = SimDisk::new();
         let store = disk.open().expect("opens");
-        let known =
-            KnownV1 { next: 100, watermark: NOTHING_SEEN, latches: LatchNumber(3), chain_from: 0, history: None };
+        let known = JournalKnowledge {
+            next: 100,
+            watermark: NOTHING_SEEN,
+            latches: LatchNumber(3),
+            chain_from: 0,
+            history: None,
+        };
         let ground = Ground { number: GroundNumber(4), scopes: Vec::new(), cause: GroundCause::Latch(LatchNumber(3)) };
         keep_known(&store, &known, &[(ground.number, Some(ground))], None).expect("written");
         keep_hold(&store, b"narrow", None).expect("written");
         store.put(ATTEMPTS, &key(LatchNumber(3)), b"attempt").expect("written");
-        let trust =
-            TrustV1 { in_force: InForceV1::of_genesis(&development_genesis()), is_ahead: false, history_start: None };
+        let trust = StoredTrust {
+            in_force: GovernanceInForce::of_genesis(&development_genesis()),
+            is_ahead: false,
+            history_start: None,
+        };
         let enter = |history| {
             let found = stored(&store).expect("read");
             enter_history(&store, found, history, &trust).expect("written")

@@ -11,7 +11,7 @@
 //! epoch. The journal computes what a RED stops with the same function, `mandate()`.
 
 use redlatch_types::mandate::{Mandate, mandate};
-use redlatch_types::records::{RedScope, SentinelBeatV1, SentinelRedOutboxV1, SovereignActionIntentV1, TestPulseV1};
+use redlatch_types::records::{Intent, RedRecord, RedScope, SentinelBeat, TestPulse};
 use redlatch_types::sign::SignedBytes;
 use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, PublicKey, Scope, Signed};
 
@@ -62,14 +62,14 @@ pub struct RedVerifier {
 pub struct AuthenticRed {
     signed: SignedBytes,
     /// The decoded outbox entry. `None` if this build cannot read it, or if its chain hash is wrong.
-    entry: Option<SentinelRedOutboxV1>,
+    entry: Option<RedRecord>,
     /// Whether the RED is treated as signed in the organism epoch in force. If not, it stops everything.
     is_in_epoch: bool,
 }
 
 /// A beat of the pinned sentinel. Only [`RedVerifier::beat`] creates one.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AuthenticBeat(SentinelBeatV1);
+pub struct AuthenticBeat(SentinelBeat);
 
 impl RedVerifier {
     /// Checks a RED.
@@ -106,7 +106,7 @@ impl RedVerifier {
         if envelope.scope != self.scope {
             return Err(NotAuthentic::WrongOrganism);
         }
-        let signed: Signed<SentinelBeatV1> = envelope.open().map_err(|_| NotAuthentic::BadSignature)?;
+        let signed: Signed<SentinelBeat> = envelope.open().map_err(|_| NotAuthentic::BadSignature)?;
         Ok(AuthenticBeat(signed.record().clone()))
     }
 
@@ -114,7 +114,7 @@ impl RedVerifier {
     ///
     /// # Errors
     /// [`NotAuthentic`]. The pulse then proves nothing.
-    pub fn pulse(&self, envelope: &Envelope) -> Result<Signed<TestPulseV1>, NotAuthentic> {
+    pub fn pulse(&self, envelope: &Envelope) -> Result<Signed<TestPulse>, NotAuthentic> {
         self.check_sender(envelope)?;
         envelope.open().map_err(|_| NotAuthentic::BadSignature)
     }
@@ -132,14 +132,14 @@ impl RedVerifier {
 
 /// Checks the signature, and decodes the entry if this build can read it.
 fn open_red(envelope: &Envelope, is_in_epoch: bool) -> Result<AuthenticRed, NotAuthentic> {
-    let signed = envelope.open_leniently::<SentinelRedOutboxV1>().map_err(|_| NotAuthentic::BadSignature)?;
-    let entry = SentinelRedOutboxV1::from_canonical(&envelope.body.0).ok();
-    Ok(AuthenticRed { signed, entry: entry.filter(SentinelRedOutboxV1::has_valid_root), is_in_epoch })
+    let signed = envelope.open_leniently::<RedRecord>().map_err(|_| NotAuthentic::BadSignature)?;
+    let entry = RedRecord::from_canonical(&envelope.body.0).ok();
+    Ok(AuthenticRed { signed, entry: entry.filter(RedRecord::has_valid_root), is_in_epoch })
 }
 
 impl AuthenticRed {
     /// The entry, if this build can read it and its chain hash (the outbox root) is correct.
-    pub fn entry(&self) -> Option<&SentinelRedOutboxV1> {
+    pub fn entry(&self) -> Option<&RedRecord> {
         self.entry.as_ref()
     }
 
@@ -155,30 +155,30 @@ impl AuthenticRed {
 
     /// The intent that the RED names. The actuator needs its bytes to hold less than everything.
     pub fn source(&self) -> Option<IntentDigest> {
-        self.entry.as_ref()?.source_intent_digest_optional
+        self.entry.as_ref()?.source_intent_digest
     }
 
     /// The RED's mandate. `source` is the intent that the RED names, if its bytes are known. If the
     /// mandate needs those bytes and they are missing, the RED stops everything.
-    pub fn mandate(&self, source: Option<&SovereignActionIntentV1>) -> Mandate {
+    pub fn mandate(&self, source: Option<&Intent>) -> Mandate {
         let readable = self.entry.as_ref().filter(|_| self.is_in_epoch);
         let Some(entry) = readable else {
             return Mandate::everything();
         };
-        let named = entry.source_intent_digest_optional;
+        let named = entry.source_intent_digest;
         let source = source.filter(|intent| named == Some(intent.digest()));
         mandate(&entry.red_verdict, source)
     }
 
     /// The scopes to hold.
-    pub fn scopes(&self, source: Option<&SovereignActionIntentV1>) -> Vec<RedScope> {
+    pub fn scopes(&self, source: Option<&Intent>) -> Vec<RedScope> {
         self.mandate(source).scopes
     }
 }
 
 impl AuthenticBeat {
     /// The beat.
-    pub fn record(&self) -> &SentinelBeatV1 {
+    pub fn record(&self) -> &SentinelBeat {
         &self.0
     }
 }

@@ -2,7 +2,7 @@
 //! and end only with a proof.
 
 use redlatch_actuator::SafetyCommand;
-use redlatch_actuator::attempts::{Alarm, AttemptV1, Effect, LatchRefused, Stage};
+use redlatch_actuator::attempts::{Alarm, Effect, LatchRefused, Stage, StopInProgress};
 use redlatch_base::Ignore;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, ChainPlace, Event};
@@ -59,7 +59,7 @@ fn finish_stop(world: &mut World, actuator: &mut Actuator) {
 }
 
 /// The stored record of the only latch in progress.
-fn active_stop(actuator: &Actuator) -> AttemptV1 {
+fn active_stop(actuator: &Actuator) -> StopInProgress {
     actuator.attempts.active_stops().next().unwrap().clone()
 }
 
@@ -114,9 +114,9 @@ fn m1_i31_a_rebase_changes_only_the_fields_that_it_may() {
     world.tick(START + 3 * MINUTE);
     assert_eq!(apply_command(&mut world, &mut actuator), Err(Refusal::Expired));
     let second = active_stop(&actuator).attempt;
-    let allowed = SafetyActionIntentV1 {
+    let allowed = SafetyActionIntent {
         attempt_sequence: 2,
-        rebased_from_attempt_digest_optional: Some(first.digest()),
+        rebased_from_attempt_digest: Some(first.digest()),
         expected_autonomy_epoch: second.expected_autonomy_epoch,
         attempt_idempotency_key: second.attempt_idempotency_key,
         nonce: second.nonce,
@@ -136,17 +136,17 @@ fn m1_i31_a_stored_attempt_that_does_not_follow_is_not_signed() {
     actuator.event(&last_event(&world), None);
     actuator.submitted.clear();
     let good = active_stop(&actuator).attempt;
-    type Edit = fn(&mut SafetyActionIntentV1);
+    type Edit = fn(&mut SafetyActionIntent);
     let edits: &[Edit] = &[
         |a| a.safety_intent_canonicalization_version += 1,
-        |a| a.source_intent_core_ref_optional = Some(IntentDigest(digest("x"))),
+        |a| a.source_intent_core_ref = Some(IntentDigest(digest("x"))),
         |a| a.sentinel_red_verdict_digest = digest("x"),
         |a| a.red_latch_receipt_digest = digest("x"),
         |a| a.actuator_identity_key_binary_policy_digest = digest("x"),
         |a| a.expected_constitution_epoch = ConstitutionEpoch(9),
         |a| a.affected_grants_scope_digest = digest("x"),
         |a| a.allowed_negative_actions_digest = digest("x"),
-        |a| a.rollback_candidate_plan_digest_optional = Some(digest("x")),
+        |a| a.rollback_candidate_plan_digest = Some(digest("x")),
         |a| a.immutable_negative_mandate_digest = digest("x"),
         |a| a.valid_while_latch_pending = false,
     ];
@@ -243,7 +243,7 @@ fn repeated_and_reordered_events_change_nothing() {
     let before = world.events.len();
     world.ok(prepare.command.clone().into());
     let SafetyCommand::Prepare(envelope) = &prepare.command else { unreachable!() };
-    let id = SafetyCapabilityV1::from_canonical(&envelope.body.0).unwrap().transaction_id();
+    let id = SafetyCapability::from_canonical(&envelope.body.0).unwrap().transaction_id();
     world.ok(RawCommand::ClaimSafety(id));
     // The events arrive in reverse order.
     let news: Vec<_> = world.events[before..].iter().rev().cloned().collect();
@@ -304,7 +304,7 @@ fn starts_a_stop_only_if_the_latch_matches_its_red() {
     fresh.freeze_landing(MAIN, 0, 7);
     fresh.latch(red);
     let Event::RedLatched(receipt, place, ground, envelope) = last_event(&fresh) else { unreachable!() };
-    let start_stop = |receipt: &RedLatchReceiptV1, place, envelope: &Envelope, source: bool| {
+    let start_stop = |receipt: &RedLatchReceipt, place, envelope: &Envelope, source: bool| {
         let event = Event::RedLatched(Box::new(receipt.clone()), place, ground.clone(), envelope.clone());
         let mut actuator = Actuator::new(&fresh);
         let source = source.then(|| fresh.intent(intent));
@@ -337,7 +337,7 @@ fn starts_a_stop_only_if_the_latch_matches_its_red() {
     let mut other = (*receipt).clone();
     other.red_verdict_digest = digest("x");
     assert_eq!(start_stop(&other, place, &envelope, true), Err(LatchRefused::OtherRed));
-    let record = SentinelRedOutboxV1::from_canonical(&envelope.body.0).unwrap();
+    let record = RedRecord::from_canonical(&envelope.body.0).unwrap();
     let forged = Envelope::seal(envelope.scope, &key(AGENT), &record);
     assert!(matches!(start_stop(&receipt, place, &forged, true), Err(LatchRefused::NotAuthentic(_))));
 }
@@ -355,7 +355,7 @@ fn a_new_actuator_completes_the_running_stop() {
     let act = journal::root_act(&world, |act| {
         act.roster.actuator.key = key(71).public_key();
         act.kernel.safety_actuator_identity_binary_policy_digest = act.roster.actuator.pin_digest();
-        act.old_outbox_root_optional = root;
+        act.old_outbox_root = root;
     });
     world.ok(journal::sealed_root_act(&world, &act, journal::ROOT));
     let red = world.events.iter().find_map(|event| match event {
@@ -373,7 +373,7 @@ fn a_new_actuator_completes_the_running_stop() {
     next.timeout();
     apply_command(&mut world, &mut next).unwrap();
     let ours = active_stop(&next).attempt;
-    assert_eq!(ours.rebased_from_attempt_digest_optional, Some(stored.digest()));
+    assert_eq!(ours.rebased_from_attempt_digest, Some(stored.digest()));
     assert_eq!(ours.actuator_identity_key_binary_policy_digest, next.pin);
     finish_stop(&mut world, &mut next);
     assert!(!world.state.authority.latches.contains_key(&latch), "the latch needs no acknowledgement");
@@ -401,7 +401,7 @@ fn completes_the_running_stop_after_a_root_act_without_replacement() {
     let act = journal::root_act(&world, |act| {
         act.roster.sentinel = world.governance().roster.sentinel;
         act.kernel.sentinel_identity_binary_policy_digest = act.roster.sentinel.pin_digest();
-        act.old_outbox_root_optional = None;
+        act.old_outbox_root = None;
     });
     world.ok(journal::sealed_root_act(&world, &act, journal::ROOT));
     // First with the old store, then with an empty one.

@@ -1,7 +1,7 @@
 //! Tests HOLD: a RED raises it at once, restarts keep it, and only a proof lowers it.
 
 use redlatch_actuator::hold::{
-    Answer, BEAT_AGE_MAX_MS, Cause, Denial, Effect, HELD_MAX, Hold, LiveGrounds, NotNarrowed, SeenV1,
+    Answer, BEAT_AGE_MAX_MS, Cause, Denial, Effect, HELD_MAX, Hold, LiveGrounds, NotNarrowed, RedChainPosition,
 };
 use redlatch_actuator::verify_red::NotAuthentic;
 use redlatch_types::command::RawCommand;
@@ -53,7 +53,10 @@ impl Bench {
         let authority = &self.world.state.authority;
         LiveGrounds {
             size: self.world.leaves.len() as u64,
-            watermark: SeenV1 { number: authority.outbox.number, root: authority.outbox.root.unwrap_or(Digest::ZERO) },
+            watermark: RedChainPosition {
+                number: authority.outbox.number,
+                root: authority.outbox.root.unwrap_or(Digest::ZERO),
+            },
             grounds: authority.grounds.values().cloned().collect(),
         }
     }
@@ -70,11 +73,11 @@ impl Bench {
         let (_, deliveries) = self.sentinel.red(request(n, scope));
         deliveries[0].segment.last().unwrap().clone()
     }
-    fn intent(&mut self) -> SovereignActionIntentV1 {
+    fn intent(&mut self) -> Intent {
         let digest = self.world.freeze_landing(MAIN, 0, 7);
         self.world.intent(digest)
     }
-    fn answer(&self, intent: &SovereignActionIntentV1) -> Answer {
+    fn answer(&self, intent: &Intent) -> Answer {
         self.actuator.hold.permits(intent, self.actuator.now)
     }
     /// Resets this ground, and shows the receipt to the actuator.
@@ -298,7 +301,7 @@ fn reordered_and_repeated_reds_lead_to_the_same_hold() {
         assert_eq!(seen.root, bench.sentinel.outbox.head().root);
         assert_eq!(last, Some(Effect::Stored(seen)));
         for name in names {
-            let held = |h: &&redlatch_actuator::hold::HeldV1| h.scope == subject(name);
+            let held = |h: &&redlatch_actuator::hold::HeldScope| h.scope == subject(name);
             assert_eq!(hold.held().filter(held).count(), 1, "{order:?} {name}");
         }
         assert!(!hold.held().any(|h| matches!(h.cause, Cause::Fork(_))), "{order:?}");
@@ -330,7 +333,7 @@ fn only_the_pinned_sentinel_of_this_organism_raises_hold() {
     let red = bench.red(subject("agent"));
     let check = |envelope: &Envelope| verifier(bench.world.scope()).red(envelope).err();
     assert_eq!(check(&red), None);
-    let record = SentinelRedOutboxV1::from_canonical(&red.body.0).unwrap();
+    let record = RedRecord::from_canonical(&red.body.0).unwrap();
     let forged = Envelope::seal(red.scope, &key(AGENT), &record);
     assert_eq!(check(&forged), Some(NotAuthentic::WrongKey));
     let mut elsewhere = red.scope;
@@ -377,7 +380,7 @@ fn a_red_holds_everything_if_its_intent_is_unknown() {
     assert_eq!(old.scopes(Some(&intent)), [RedScope::Everything]);
     let body = vec![0xa1, 0x01, 0x02];
     let scope = bench.world.scope();
-    let bytes = sign::preimage(SentinelRedOutboxV1::TYPE, &scope, &Digest::of(&body));
+    let bytes = sign::preimage(RedRecord::TYPE, &scope, &Digest::of(&body));
     let unreadable =
         Envelope { scope, key: key(SENTINEL).public_key(), signature: key(SENTINEL).sign(&bytes), body: Bytes(body) };
     bench.actuator.red(&unreadable, None);
@@ -464,17 +467,17 @@ fn a_root_act_holds_everything_until_its_reset() {
         let governance = bench.world.governance();
         let mut roster = governance.roster.clone();
         roster.sentinel.key = key(sentinel).public_key();
-        let act = RootActV1 {
+        let act = RootAct {
             number: 1,
             previous_kernel_digest: governance.kernel.digest(),
             kernel: governance.kernel.clone(),
             roster,
-            old_outbox_root_optional: None,
+            old_outbox_root: None,
             reason: Text::lossy("a test"),
-            persons_optional: None,
+            persons: None,
             added_builds: Vec::new(),
             added_policies: Vec::new(),
-            recovery_optional: None,
+            recovery: None,
         };
         let ground =
             Ground { number: GroundNumber(5), scopes: vec![RedScope::Everything], cause: GroundCause::RootAct(1) };
@@ -490,7 +493,7 @@ fn a_root_act_holds_everything_until_its_reset() {
         assert!(holds_everything(&bench.actuator.hold));
         bench.actuator.verifier.sentinel = key(sentinel).public_key();
         bench.actuator.restart();
-        let of_red = |h: &redlatch_actuator::hold::HeldV1| matches!(h.cause, Cause::Red(_));
+        let of_red = |h: &redlatch_actuator::hold::HeldScope| matches!(h.cause, Cause::Red(_));
         assert_eq!(bench.actuator.hold.held().any(of_red), !replaced);
         assert_eq!(bench.actuator.hold.seen().number.0, u64::from(!replaced));
         // The memory of another sentinel's chain does not count. HOLD stays *everything* until the

@@ -42,7 +42,7 @@ struct Net {
     packets: Vec<Packet>,
     events_shown: usize,
     raised: Vec<RedScope>,
-    intents: BTreeMap<IntentDigest, SovereignActionIntentV1>,
+    intents: BTreeMap<IntentDigest, Intent>,
 }
 
 impl Net {
@@ -147,13 +147,13 @@ impl Net {
         }
     }
 
-    fn source_in(&self, envelope: &Envelope) -> Option<SovereignActionIntentV1> {
-        let record = SentinelRedOutboxV1::from_canonical(&envelope.body.0).unwrap();
-        let intent = record.source_intent_digest_optional?;
+    fn source_in(&self, envelope: &Envelope) -> Option<Intent> {
+        let record = RedRecord::from_canonical(&envelope.body.0).unwrap();
+        let intent = record.source_intent_digest?;
         self.intents.get(&intent).cloned()
     }
 
-    fn source_of(&self, event: &Event) -> Option<SovereignActionIntentV1> {
+    fn source_of(&self, event: &Event) -> Option<Intent> {
         match event {
             Event::RedLatched(_, _, _, envelope) => self.source_in(envelope),
             _ => None,

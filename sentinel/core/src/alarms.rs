@@ -2,7 +2,7 @@
 //! the journal's size and root hash, signed by its nodes.
 //!
 //! ```text
-//!   HeadsContradictV1 ─▶ signed by a verifier or node? ─▶ two heads that nodes of this journal have signed?
+//!   ForkReport ─▶ signed by a verifier or node? ─▶ two heads that nodes of this journal have signed?
 //!                              one size, two roots ──▶ proven ───────────────┐
 //!                              two sizes ──▶ only claimed by the accuser ────┴─▶ RED of scope everything
 //! ```
@@ -19,7 +19,7 @@ use minicbor::{Decode, Encode};
 use redlatch_types::checkpoint::{Checkpoint, Origin};
 use redlatch_types::limits::HEAD_BYTES_MAX;
 use redlatch_types::note::{Algorithm, KeyError, Note, VerifierKey};
-use redlatch_types::records::{HeadsContradictV1, RedScope, RosterV1, Text};
+use redlatch_types::records::{ForkReport, RedScope, Roster, Text};
 use redlatch_types::{Bytes, Digest, Name, PublicKey, Signed};
 
 use crate::causes::Trip;
@@ -34,7 +34,7 @@ pub struct Watched<'a> {
     /// The journal's origin.
     pub origin: &'a Origin,
     /// The roster in force.
-    pub roster: &'a RosterV1,
+    pub roster: &'a Roster,
 }
 
 /// Why an alarm is refused. It has no effect then.
@@ -60,7 +60,7 @@ pub enum NoAlarm {
 /// The alarms in the store.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct AlarmsV1 {
+pub struct StoredAlarms {
     /// For each answered alarm, the digest of its two heads. The oldest alarm comes first.
     #[n(0)]
     pub heard: Vec<Digest>,
@@ -68,11 +68,11 @@ pub struct AlarmsV1 {
 
 /// The alarms that the sentinel has answered with a RED.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Alarms(AlarmsV1);
+pub struct Alarms(StoredAlarms);
 
 impl Alarms {
     /// Resumes from the stored alarms.
-    pub fn resume(kept: AlarmsV1) -> Alarms {
+    pub fn resume(kept: StoredAlarms) -> Alarms {
         Alarms(kept)
     }
 
@@ -82,7 +82,7 @@ impl Alarms {
     /// # Errors
     /// [`NoAlarm`] if the signer may not raise alarms, or if the heads prove nothing about this
     /// journal.
-    pub fn judge(&self, alarm: &Signed<HeadsContradictV1>, watched: Watched<'_>) -> Result<Option<Trip>, NoAlarm> {
+    pub fn judge(&self, alarm: &Signed<ForkReport>, watched: Watched<'_>) -> Result<Option<Trip>, NoAlarm> {
         let accuser = accuser(alarm.key(), watched.roster).ok_or(NoAlarm::NotEnrolled)?;
         let (heads, signed_both) = Heads::read(alarm.record(), watched)?;
         let is_new = !self.0.heard.contains(&heads.digest());
@@ -102,7 +102,7 @@ impl Alarms {
 
     /// Records that a RED answers this alarm. Returns the record to store before the answer is
     /// sent, or `None` if it is stored already.
-    pub fn answered(&mut self, alarm: &HeadsContradictV1) -> Option<&AlarmsV1> {
+    pub fn answered(&mut self, alarm: &ForkReport) -> Option<&StoredAlarms> {
         let digest = Heads::parse(alarm).ok()?.digest();
         if self.0.heard.contains(&digest) {
             return None;
@@ -115,12 +115,12 @@ impl Alarms {
 }
 
 /// The name of an alarm's cause. While a RED stands for this cause, the cause raises no further RED.
-pub fn cause(alarm: &HeadsContradictV1) -> Result<Name, NoAlarm> {
+pub fn cause(alarm: &ForkReport) -> Result<Name, NoAlarm> {
     Ok(Heads::parse(alarm)?.cause())
 }
 
 /// The name of the verifier or node that signs with `key`. `None` if the roster has no such party.
-fn accuser(key: &PublicKey, roster: &RosterV1) -> Option<String> {
+fn accuser(key: &PublicKey, roster: &Roster) -> Option<String> {
     let verifier = roster.verifier_by_vote_key(key);
     let verifier = verifier.map(|it| format!("verifier {}", it.verifier_id));
     let node = roster.nodes.iter().find(|it| it.record_key == *key);
@@ -136,7 +136,7 @@ struct Heads {
 impl Heads {
     /// Parses the two heads, and checks that each belongs to the watched journal and is signed by a node. Also
     /// returns the nodes that signed both.
-    fn read(alarm: &HeadsContradictV1, watched: Watched<'_>) -> Result<(Heads, Vec<Name>), NoAlarm> {
+    fn read(alarm: &ForkReport, watched: Watched<'_>) -> Result<(Heads, Vec<Name>), NoAlarm> {
         let heads = Heads::parse(alarm)?;
         if heads.smaller.origin != *watched.origin || heads.larger.origin != *watched.origin {
             return Err(NoAlarm::OtherJournal);
@@ -153,7 +153,7 @@ impl Heads {
     }
 
     /// The two heads, without a check of their signatures.
-    fn parse(alarm: &HeadsContradictV1) -> Result<Heads, NoAlarm> {
+    fn parse(alarm: &ForkReport) -> Result<Heads, NoAlarm> {
         let head = |note| {
             let note = parse_note(note)?;
             Checkpoint::parse(note.text()).map_err(|_| NoAlarm::NotHeads)

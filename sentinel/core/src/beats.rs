@@ -5,7 +5,7 @@
 //! everything. It also denies everything if a beat names a RED that it has not received.
 //! The receiver decides how old a beat may be.
 
-use redlatch_types::records::SentinelBeatV1;
+use redlatch_types::records::SentinelBeat;
 
 use crate::outbox::Outbox;
 
@@ -19,10 +19,10 @@ pub struct BeatCounter {
 impl BeatCounter {
     /// Returns the next beat, for the caller to sign. A beat must name a RED that is already stored, so call
     /// this only after the outbox's effects have been carried out.
-    pub fn next(&mut self, outbox: &Outbox) -> SentinelBeatV1 {
+    pub fn next(&mut self, outbox: &Outbox) -> SentinelBeat {
         self.sequence = self.sequence.saturating_add(1);
         let head = outbox.head();
-        SentinelBeatV1 {
+        SentinelBeat {
             sequence: self.sequence,
             writer_generation: outbox.generation(),
             outbox_epoch: head.number,

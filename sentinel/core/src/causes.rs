@@ -40,7 +40,7 @@ pub struct Trip {
 /// The RED of a cause.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct RaisedV1 {
+pub struct RaisedRed {
     /// Its number in the outbox.
     #[n(0)]
     pub red: OutboxEpoch,
@@ -52,19 +52,19 @@ pub struct RaisedV1 {
 /// The last RED of each cause, as stored.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct CausesV1 {
+pub struct StoredCauses {
     /// The RED of each cause. Several causes may share one RED.
     #[n(0)]
-    pub reds: BTreeMap<Name, RaisedV1>,
+    pub reds: BTreeMap<Name, RaisedRed>,
 }
 
 /// The last RED of each cause.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Causes(CausesV1);
+pub struct Causes(StoredCauses);
 
 impl Causes {
     /// Resumes from the stored causes.
-    pub fn resume(kept: CausesV1) -> Causes {
+    pub fn resume(kept: StoredCauses) -> Causes {
         Causes(kept)
     }
 
@@ -79,7 +79,7 @@ impl Causes {
     pub fn standing(&self, trip: &Trip, outbox_status: OutboxStatus<'_>) -> Option<OutboxEpoch> {
         let same_cause = self.0.reds.get(&trip.cause);
         let reporter = trip.reporter.as_ref();
-        let has_same_reporter = |it: &&RaisedV1| reporter.is_some() && it.reporter.as_ref() == reporter;
+        let has_same_reporter = |it: &&RaisedRed| reporter.is_some() && it.reporter.as_ref() == reporter;
         let same_reporter = self.0.reds.values().filter(has_same_reporter);
         let mut reds = same_cause.into_iter().chain(same_reporter).map(|it| it.red);
         reds.find(|red| stands(*red, &trip.call.scope, outbox_status))
@@ -107,9 +107,9 @@ impl Causes {
     }
 
     /// Records which RED covers a cause. That RED may be new, or may have stood already. Returns the record to store.
-    pub fn raised(&mut self, cause: Name, reporter: Option<SubjectId>, red: OutboxEpoch) -> &CausesV1 {
+    pub fn raised(&mut self, cause: Name, reporter: Option<SubjectId>, red: OutboxEpoch) -> &StoredCauses {
         let reds = &mut self.0.reds;
-        reds.insert(cause, RaisedV1 { red, reporter });
+        reds.insert(cause, RaisedRed { red, reporter });
         while reds.len() > CAUSES_MAX {
             let oldest = reds.iter().min_by_key(|(_, it)| it.red);
             let Some(oldest) = oldest.map(|(cause, _)| cause.clone()) else {

@@ -12,7 +12,7 @@
 //! reset, further reports have the same cause, and join the RED. After the reset they are ignored, because they name an
 //! autonomy epoch that has ended.
 
-use redlatch_types::in_force::InForceV1;
+use redlatch_types::in_force::GovernanceInForce;
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{DEMOTION_SIGNAL, RedScope, Text};
 use redlatch_types::{AutonomyEpoch, Digest, Name, SubjectId};
@@ -55,7 +55,7 @@ impl AgentReading {
         &self,
         reporter: &SubjectId,
         signals: &Signals,
-        in_force: &InForceV1,
+        in_force: &GovernanceInForce,
         subjects: &Officers,
     ) -> Result<Option<Trip>, NoDemotion> {
         let name = &self.reading.name;
@@ -64,7 +64,7 @@ impl AgentReading {
         if !signals.is_demotion(name) {
             return Err(NoDemotion::NoSignal(name.clone()));
         }
-        let rule = in_force.constitution.evidence_optional.as_ref();
+        let rule = in_force.constitution.evidence.as_ref();
         if rule.is_none_or(|it| !it.runners.contains(reporter)) {
             return Err(NoDemotion::NotListed(reporter.clone()));
         }

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use minicbor::{Decode, Encode};
 use redlatch_types::event::Event;
 use redlatch_types::proven::ProvenEvent;
-use redlatch_types::records::{ActorKind, ClientIdentityV1};
+use redlatch_types::records::{ActorKind, ClientIdentity};
 use redlatch_types::{Envelope, PublicKey, SubjectId};
 
 use crate::outbox::verdict_of;
@@ -25,30 +25,29 @@ use crate::outbox::verdict_of;
 /// A subject and the leaf that describes it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct OfficerV1 {
+pub struct EnrolledOfficer {
     /// Position of the leaf. It is 0 for a subject from the genesis.
     #[n(0)]
     pub position: u64,
     /// The subject.
     #[n(1)]
-    pub subject: ClientIdentityV1,
+    pub subject: ClientIdentity,
 }
 
-impl OfficerV1 {
+impl EnrolledOfficer {
     fn may_order(&self) -> bool {
-        matches!(self.subject.actor_kind, ActorKind::Operator | ActorKind::Human)
-            && self.subject.revoked_at_optional.is_none()
+        matches!(self.subject.actor_kind, ActorKind::Operator | ActorKind::Human) && self.subject.revoked_at.is_none()
     }
 }
 
 /// All known subjects. Only some of them may order a stop: see [`Officers::name_of`].
 #[derive(Debug, Clone, Default)]
-pub struct Officers(BTreeMap<SubjectId, OfficerV1>);
+pub struct Officers(BTreeMap<SubjectId, EnrolledOfficer>);
 
 impl Officers {
     /// The subjects of the genesis, updated by the stored ones.
-    pub fn resume(genesis: &[ClientIdentityV1], kept: Vec<OfficerV1>) -> Officers {
-        let founding = genesis.iter().map(|subject| OfficerV1 { position: 0, subject: subject.clone() });
+    pub fn resume(genesis: &[ClientIdentity], kept: Vec<EnrolledOfficer>) -> Officers {
+        let founding = genesis.iter().map(|subject| EnrolledOfficer { position: 0, subject: subject.clone() });
         let mut officers = Officers::default();
         for officer in founding.chain(kept) {
             officers.insert_if_later(officer);
@@ -58,16 +57,16 @@ impl Officers {
 
     /// Applies a proven event. Returns the subject's record if it has changed. The caller must store it before
     /// the next leaf is read.
-    pub fn take(&mut self, proven: &ProvenEvent) -> Option<OfficerV1> {
+    pub fn take(&mut self, proven: &ProvenEvent) -> Option<EnrolledOfficer> {
         let Event::SubjectChanged(subject) = proven.event() else {
             return None;
         };
-        let officer = OfficerV1 { position: proven.index(), subject: (**subject).clone() };
+        let officer = EnrolledOfficer { position: proven.index(), subject: (**subject).clone() };
         self.insert_if_later(officer.clone()).then_some(officer)
     }
 
     /// Inserts the record, unless the same or a later leaf about this subject is known. Returns whether it did.
-    fn insert_if_later(&mut self, officer: OfficerV1) -> bool {
+    fn insert_if_later(&mut self, officer: EnrolledOfficer) -> bool {
         let id = &officer.subject.subject_id;
         let known = self.0.get(id).map(|it| it.position);
         let is_later = known.is_none_or(|known| known < officer.position);
@@ -80,7 +79,7 @@ impl Officers {
     /// Whether this subject is proven to be enrolled and is not revoked.
     pub fn is_enrolled(&self, subject: &SubjectId) -> bool {
         let known = self.0.get(subject);
-        known.is_some_and(|it| it.subject.revoked_at_optional.is_none())
+        known.is_some_and(|it| it.subject.revoked_at.is_none())
     }
 
     /// Whether this subject is proven to be an agent.
@@ -101,7 +100,7 @@ impl Officers {
 
     /// Whether this subject may order a stop.
     pub fn is_officer(&self, subject: &SubjectId) -> bool {
-        self.0.get(subject).is_some_and(OfficerV1::may_order)
+        self.0.get(subject).is_some_and(EnrolledOfficer::may_order)
     }
 
     /// The owner of this key, if the owner may order a stop.

@@ -2,7 +2,7 @@
 //! and tracks the age of the last pulse that arrived.
 //!
 //! ```text
-//!   due ─▶ TestPulseV1 ─▶ actuator ─▶ journal ─▶ StopPathProven, proven ─▶ age = now - time of sending
+//!   due ─▶ TestPulse ─▶ actuator ─▶ journal ─▶ StopPathProven, proven ─▶ age = now - time of sending
 //! ```
 //!
 //! A pulse has arrived only when its leaf is proven. *State time* is the journal's clock, and
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use redlatch_types::event::Event;
 use redlatch_types::limits::{PROOF_TEST_AGE_MS_MAX, PROOF_TEST_EVERY_MS, TICK_AGE_MS_MAX};
 use redlatch_types::proven::ProvenEvent;
-use redlatch_types::records::TestPulseV1;
+use redlatch_types::records::TestPulse;
 
 /// Pause before a pulse is sent again, in milliseconds.
 pub const PULSE_AGAIN_MS: u64 = 2_000;
@@ -36,7 +36,7 @@ pub struct Pulses {
 impl Pulses {
     /// The pulse to send at `now`. `None` if none is due. `state_time` is the latest known state
     /// time.
-    pub fn handle_timeout(&mut self, now: u64, state_time: u64) -> Option<TestPulseV1> {
+    pub fn handle_timeout(&mut self, now: u64, state_time: u64) -> Option<TestPulse> {
         if now < self.due {
             return None;
         }
@@ -45,7 +45,7 @@ impl Pulses {
         while self.sent.len() > SENT_MAX {
             self.sent.pop_first();
         }
-        Some(TestPulseV1 { state_time })
+        Some(TestPulse { state_time })
     }
 
     /// Records the proof that a pulse arrived. Returns the time at which the pulse was sent. `None` if the event

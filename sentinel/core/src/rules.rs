@@ -20,9 +20,7 @@ use std::collections::BTreeSet;
 
 use redlatch_types::limits::INTENT_TTL_MS_MAX;
 use redlatch_types::mandate::NegativeVerb;
-use redlatch_types::records::{
-    ActionClass, RedScope, ResourceRef, ResourceScope, RiskClass, SovereignActionIntentV1, Text, Tier,
-};
+use redlatch_types::records::{ActionClass, Intent, RedScope, ResourceRef, ResourceScope, RiskClass, Text, Tier};
 use redlatch_types::{AutonomyEpoch, ConstitutionEpoch, Digest, IntentDigest, Name, SubjectId};
 
 use crate::outbox::RedRequest;
@@ -180,7 +178,7 @@ pub struct EarlierIntents {
 #[derive(Debug, Clone, Copy)]
 pub struct Case<'a> {
     /// The frozen intent.
-    pub intent: &'a SovereignActionIntentV1,
+    pub intent: &'a Intent,
     /// State time of the freeze.
     pub frozen_at: u64,
     /// State time at which the windows of quotas end. This is the time of the freeze, or the
@@ -480,7 +478,7 @@ impl Tripwire {
     }
 
     /// The RED that this tripwire calls for an intent.
-    pub(crate) fn call(&self, intent: &SovereignActionIntentV1) -> RedCall {
+    pub(crate) fn call(&self, intent: &Intent) -> RedCall {
         let mut verbs = self.verbs.clone();
         verbs.sort();
         verbs.dedup();
@@ -513,11 +511,11 @@ impl Condition {
 }
 
 impl TripScope {
-    fn of(self, intent: &SovereignActionIntentV1) -> RedScope {
+    fn of(self, intent: &Intent) -> RedScope {
         let proposer = RedScope::Subject(intent.proposer_subject_id.clone());
         match self {
             TripScope::Intent => RedScope::Intent(intent.digest()),
-            TripScope::Mission => intent.mission_id_optional.clone().map_or(proposer, RedScope::Mission),
+            TripScope::Mission => intent.mission_id.clone().map_or(proposer, RedScope::Mission),
             TripScope::Proposer => proposer,
             TripScope::ActionClass => RedScope::ActionClass(intent.action),
             TripScope::Everything => RedScope::Everything,
@@ -526,19 +524,19 @@ impl TripScope {
 }
 
 /// Whether any of the intent's `resources` is in `scope`. A scope with an empty prefix matches nothing.
-fn is_in(scope: &ResourceScope, intent: &SovereignActionIntentV1) -> bool {
+fn is_in(scope: &ResourceScope, intent: &Intent) -> bool {
     resources(intent).any(|it| it.covered_by(scope))
 }
 
 /// The resources of the action and of its *parts*, the actions that it bundles. For example, an admission can
 /// bundle a new key and a grant.
-fn resources(intent: &SovereignActionIntentV1) -> impl Iterator<Item = ResourceRef> {
+fn resources(intent: &Intent) -> impl Iterator<Item = ResourceRef> {
     let parts = intent.payload.parts().into_iter().map(|it| it.resource());
     std::iter::once(intent.payload.resource()).chain(parts)
 }
 
 /// The intent's action and resource, for people.
-fn describe(intent: &SovereignActionIntentV1) -> String {
+fn describe(intent: &Intent) -> String {
     let resource = intent.payload.resource();
     format!("{} on {} in {}", intent.action, resource.path(), resource.realm())
 }

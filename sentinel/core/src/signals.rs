@@ -15,7 +15,7 @@
 use std::collections::BTreeMap;
 
 use redlatch_types::mandate::{NegativeVerb, covers};
-use redlatch_types::records::{DEMOTION_SIGNAL, RedScope, SovereignActionIntentV1, Text};
+use redlatch_types::records::{DEMOTION_SIGNAL, Intent, RedScope, Text};
 use redlatch_types::{Name, SubjectId};
 
 use crate::causes::{Trip, merge_trips};
@@ -169,7 +169,7 @@ impl Signals {
     }
 
     /// Findings for the stale signals whose scope covers the intent.
-    pub fn stale_over(&self, intent: &SovereignActionIntentV1, now: u64) -> Vec<Finding> {
+    pub fn stale_over(&self, intent: &Intent, now: u64) -> Vec<Finding> {
         let stale = self.0.values().filter(|it| {
             it.signal.when_silent != WhenSilent::Ignore
                 && it.age(now) > it.signal.silent_ms

@@ -32,7 +32,7 @@ use minicbor::{Decode, Encode};
 use redlatch_types::event::Event;
 use redlatch_types::limits::{INTENTS_OPEN_MAX, VERDICT_TTL_MS_MAX};
 use redlatch_types::proven::ProvenEvent;
-use redlatch_types::records::{SentinelVerdictV1, SovereignActionIntentV1, Text, Verdict};
+use redlatch_types::records::{Intent, SentinelVerdict, Text, Verdict};
 use redlatch_types::sign::CannotSign;
 use redlatch_types::{Canonical, Digest, IntentDigest, Name, NotCanonical, SubjectId};
 
@@ -93,11 +93,11 @@ pub struct VerdictIds {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Store this durably before the next effect.
-    Persist(Box<JudgementV1>),
+    Persist(Box<JudgedIntent>),
     /// Delete the stored judgement of this intent.
     Forget(IntentDigest),
     /// Sign this verdict and answer with it.
-    State(Box<SentinelVerdictV1>),
+    State(Box<SentinelVerdict>),
     /// Pass this RED to the outbox before the next effect.
     Raise(RedCall),
     /// Answer that there is no verdict.
@@ -154,7 +154,7 @@ pub enum Stage {
 /// A final WITHHELD.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct WithheldV1 {
+pub struct WithheldVerdict {
     /// Digest of the evidence that the sentinel held when it withheld the intent.
     #[n(0)]
     pub evidence_digest: Digest,
@@ -166,7 +166,7 @@ pub struct WithheldV1 {
 /// What the judge remembers of one intent. It is stored under the intent's digest.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct JudgementV1 {
+pub struct JudgedIntent {
     /// The intent.
     #[n(0)]
     pub intent_digest: IntentDigest,
@@ -184,18 +184,18 @@ pub struct JudgementV1 {
     pub stage: Stage,
     /// The WITHHELD verdicts.
     #[n(5)]
-    pub withheld: Vec<WithheldV1>,
+    pub withheld: Vec<WithheldVerdict>,
     /// Set if the intent has tripped a rule.
     #[n(6)]
-    pub tripped: Option<TripV1>,
+    pub tripped: Option<TrippedIntent>,
 }
 
 /// An intent that has tripped a rule.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub enum TripV1 {
+pub enum TrippedIntent {
     /// The intent's bytes, with which the rule can be checked again.
     #[n(1)]
-    Kept(#[n(0)] Box<SovereignActionIntentV1>),
+    Kept(#[n(0)] Box<Intent>),
     /// There was no room for the bytes. The rule cannot be checked again, so the judge must assume that it still trips
     /// until the judgement is deleted.
     #[n(2)]
@@ -214,7 +214,7 @@ pub struct Judge {
     rules: Rules,
     /// The highest proven state time.
     now: u64,
-    judgements: BTreeMap<IntentDigest, JudgementV1>,
+    judgements: BTreeMap<IntentDigest, JudgedIntent>,
     by_proposer: BTreeMap<SubjectId, BTreeSet<IntentDigest>>,
     /// Judgements with the state time at which they are deleted.
     by_forget_at: BTreeSet<(u64, IntentDigest)>,
@@ -245,7 +245,7 @@ impl Judge {
             trips_not_kept: BTreeSet::new(),
         };
         for bytes in stored {
-            judge.remember(JudgementV1::from_canonical(bytes)?);
+            judge.remember(JudgedIntent::from_canonical(bytes)?);
         }
         Ok(judge)
     }
@@ -358,7 +358,7 @@ impl Judge {
     /// an earlier WITHHELD nor a full memory prevents them.
     fn conclude(
         &mut self,
-        mut judgement: JudgementV1,
+        mut judgement: JudgedIntent,
         mut conclusion: Conclusion,
         outbox_status: OutboxStatus<'_>,
         evidence: Digest,
@@ -388,7 +388,7 @@ impl Judge {
                 Ok((Verdict::Green, None))
             }
             Conclusion::Withheld(reason) => {
-                judgement.withheld.push(WithheldV1 { evidence_digest: evidence, reason: reason.clone() });
+                judgement.withheld.push(WithheldVerdict { evidence_digest: evidence, reason: reason.clone() });
                 self.keep(judgement, out);
                 Ok((Verdict::Withheld, Some(reason)))
             }
@@ -399,13 +399,7 @@ impl Judge {
 
     /// Builds the verdict. Its fields come from the frozen intent, and its times from proven state
     /// time.
-    fn verdict(
-        &self,
-        facts: &FreezeFacts<'_>,
-        fresh: VerdictIds,
-        verdict: Verdict,
-        reason_optional: Option<Text>,
-    ) -> Effect {
+    fn verdict(&self, facts: &FreezeFacts<'_>, fresh: VerdictIds, verdict: Verdict, reason: Option<Text>) -> Effect {
         let Event::Frozen(digest, _, intent, _) = facts.freeze.event() else {
             return Effect::Silent(Silence::NotAFreeze);
         };
@@ -414,7 +408,7 @@ impl Judge {
         if expires_at <= self.now {
             return Effect::Silent(Silence::NoTime);
         }
-        Effect::State(Box::new(SentinelVerdictV1 {
+        Effect::State(Box::new(SentinelVerdict {
             verdict_id: fresh.verdict_id,
             sentinel_identity_key_binary_policy_digest: self.identity.pin,
             metric_evidence_rollback_digest: intent.metric_evidence_rollout_rollback_digest,
@@ -425,22 +419,22 @@ impl Judge {
             constitution_epoch: facts.epochs.constitution,
             autonomy_epoch: facts.epochs.autonomy,
             risk_scope_digest: intent.risk_scope_digest,
-            candidate_digest_optional: intent.candidate_digest_optional,
+            candidate_digest: intent.candidate_digest,
             nonce: fresh.nonce,
             issued_at: self.now,
             expires_at,
-            reason_optional,
+            reason,
         }))
     }
 
     /// The stored judgement of an intent, or a new one.
-    fn judgement(&self, digest: &IntentDigest, frozen_at: u64, intent: &SovereignActionIntentV1) -> JudgementV1 {
+    fn judgement(&self, digest: &IntentDigest, frozen_at: u64, intent: &Intent) -> JudgedIntent {
         if let Some(known) = self.judgements.get(digest) {
             return known.clone();
         }
         // An intent that expires soon still counts for quotas until their windows end.
         let counted_until = frozen_at.saturating_add(self.longest_window());
-        JudgementV1 {
+        JudgedIntent {
             intent_digest: *digest,
             proposer: intent.proposer_subject_id.clone(),
             frozen_at,
@@ -452,12 +446,12 @@ impl Judge {
     }
 
     /// The record that an intent has tripped a rule. It keeps the intent's bytes, if there is room.
-    fn trip_record(&self, digest: &IntentDigest, intent: &SovereignActionIntentV1) -> TripV1 {
+    fn trip_record(&self, digest: &IntentDigest, intent: &Intent) -> TrippedIntent {
         let is_kept = self.trips.contains(digest);
         if is_kept || self.trips.len() < TRIPS_KEPT_MAX {
-            TripV1::Kept(Box::new(intent.clone()))
+            TrippedIntent::Kept(Box::new(intent.clone()))
         } else {
-            TripV1::NotKept
+            TrippedIntent::NotKept
         }
     }
 
@@ -477,7 +471,7 @@ impl Judge {
     }
 
     /// Remembers and stores a judgement, unless it is unchanged or the memory is full.
-    fn keep(&mut self, judgement: JudgementV1, out: &mut Vec<Effect>) {
+    fn keep(&mut self, judgement: JudgedIntent, out: &mut Vec<Effect>) {
         let known = self.judgements.get(&judgement.intent_digest);
         if known.is_none() && self.judgements.len() >= JUDGED_MAX {
             return;
@@ -488,15 +482,15 @@ impl Judge {
         }
     }
 
-    fn remember(&mut self, judgement: JudgementV1) {
+    fn remember(&mut self, judgement: JudgedIntent) {
         let digest = judgement.intent_digest;
         self.by_forget_at.insert((judgement.forget_at, digest));
         match &judgement.tripped {
-            Some(TripV1::Kept(_)) => {
+            Some(TrippedIntent::Kept(_)) => {
                 self.trips.insert(digest);
                 self.trips_not_kept.remove(&digest);
             }
-            Some(TripV1::NotKept) => {
+            Some(TrippedIntent::NotKept) => {
                 self.trips_not_kept.insert(digest);
             }
             None => {}
@@ -537,7 +531,7 @@ impl Judge {
 const COVERED_BY_RED: &str = "a RED covers the intent, and was not reset yet";
 
 /// Digest of the evidence that the intent names and the sentinel holds.
-fn evidence_digest(intent: &SovereignActionIntentV1, held: &BTreeSet<Digest>) -> Digest {
+fn evidence_digest(intent: &Intent, held: &BTreeSet<Digest>) -> Digest {
     let named: BTreeSet<_> = intent.evidence.iter().copied().collect();
     let named_and_held: Vec<Digest> = named.intersection(held).copied().collect();
     Digest::of(&named_and_held.to_canonical())

@@ -6,7 +6,7 @@ use redlatch_types::note::Note;
 use redlatch_types::records::*;
 use redlatch_types::*;
 use redlatch_watch::Alarms;
-use redlatch_watch::alarms::{ALARMS_KEPT_MAX, AlarmsV1, NoAlarm, Watched, cause};
+use redlatch_watch::alarms::{ALARMS_KEPT_MAX, NoAlarm, StoredAlarms, Watched, cause};
 use redlatch_watch::causes::{Causes, Trip};
 
 use crate::world::*;
@@ -17,7 +17,7 @@ const NODE_RECORD: u8 = 121;
 
 struct Bench {
     scope: Scope,
-    roster: RosterV1,
+    roster: Roster,
     sentinel: Sentinel,
     alarms: Alarms,
     causes: Causes,
@@ -37,7 +37,7 @@ impl Bench {
     fn head(&self, size: u64, root: &str) -> Note {
         head(self.scope, size, digest(root), &[1])
     }
-    fn judge(&self, signer: u8, record: &HeadsContradictV1) -> Result<Option<Trip>, NoAlarm> {
+    fn judge(&self, signer: u8, record: &ForkReport) -> Result<Option<Trip>, NoAlarm> {
         let alarm = Envelope::seal(self.scope, &key(signer), record);
         let watched = Watched { origin: &origin(self.scope), roster: &self.roster };
         self.alarms.judge(&alarm.open().unwrap(), watched)
@@ -45,7 +45,7 @@ impl Bench {
     /// Shows two heads and raises the RED that follows, if any. Returns the number of the alarm's
     /// RED, and whether it is new.
     fn show(&mut self, signer: u8, one: &Note, other: &Note) -> (OutboxEpoch, bool) {
-        let record = HeadsContradictV1::of(one, other);
+        let record = ForkReport::of(one, other);
         let trip = self.judge(signer, &record).unwrap();
         let cause = cause(&record).unwrap();
         let outbox_status = self.sentinel.outbox.outbox_status();
@@ -59,7 +59,7 @@ impl Bench {
         }
         if let Some(kept) = self.alarms.answered(&record).cloned() {
             // As after a restart.
-            self.alarms = Alarms::resume(AlarmsV1::from_canonical(&kept.to_canonical()).unwrap());
+            self.alarms = Alarms::resume(StoredAlarms::from_canonical(&kept.to_canonical()).unwrap());
         }
         (self.causes.last(&cause), is_new)
     }
@@ -80,7 +80,7 @@ impl Bench {
 #[test]
 fn two_roots_of_one_size_are_proof_but_two_sizes_are_a_claim() {
     let bench = Bench::new();
-    let reason = |signer, one, other| match bench.judge(signer, &HeadsContradictV1::of(one, other)) {
+    let reason = |signer, one, other| match bench.judge(signer, &ForkReport::of(one, other)) {
         Ok(Some(trip)) => trip.call.reason.to_string(),
         other => panic!("{other:?}"),
     };
@@ -101,11 +101,11 @@ fn two_roots_of_one_size_are_proof_but_two_sizes_are_a_claim() {
 fn refuses_heads_that_do_not_contradict_each_other() {
     let mut bench = Bench::new();
     let (a, b) = (bench.head(7, "a"), bench.head(7, "b"));
-    let alarm = HeadsContradictV1::of(&a, &b);
+    let alarm = ForkReport::of(&a, &b);
     for nobody in [AGENT, SENTINEL, WITNESS, 111] {
         assert_eq!(bench.judge(nobody, &alarm), Err(NoAlarm::NotEnrolled));
     }
-    let of = |one: &Note, other: &Note| bench.judge(VERIFIER, &HeadsContradictV1::of(one, other));
+    let of = |one: &Note, other: &Note| bench.judge(VERIFIER, &ForkReport::of(one, other));
     let cosigned_by_another = head(bench.scope, 7, digest("a"), &[2]);
     assert_eq!(of(&a, &cosigned_by_another), Err(NoAlarm::NoContradiction));
     assert_eq!(of(&a, &bench.head(0, "")), Err(NoAlarm::NoContradiction));
@@ -167,7 +167,7 @@ fn remembers_a_limited_number_of_alarms() {
         let other = bench.head(size, "root");
         bench.show(VERIFIER, &first, &other);
     }
-    let kept = bench.alarms.answered(&HeadsContradictV1::of(&first, &bench.head(300, "")));
+    let kept = bench.alarms.answered(&ForkReport::of(&first, &bench.head(300, "")));
     assert_eq!(kept.unwrap().heard.len(), ALARMS_KEPT_MAX);
     assert_eq!(bench.sentinel.outbox.head().number, OutboxEpoch(1));
 }
@@ -176,7 +176,7 @@ fn remembers_a_limited_number_of_alarms() {
 fn an_alarm_waits_for_the_end_of_another_stop_of_everything() {
     let mut bench = Bench::new();
     let (one, other) = (bench.head(7, "a"), bench.head(7, "b"));
-    let record = HeadsContradictV1::of(&one, &other);
+    let record = ForkReport::of(&one, &other);
     let trip = bench.judge(VERIFIER, &record).unwrap().unwrap();
     let waits = |bench: &Bench| {
         let outbox_status = bench.sentinel.outbox.outbox_status();

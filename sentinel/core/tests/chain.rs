@@ -74,7 +74,7 @@ fn rejects_a_shortened_or_forged_chain() {
     let forged: Vec<_> = complete
         .iter()
         .map(|e| {
-            let record = SentinelRedOutboxV1::from_canonical(&e.body.0).unwrap();
+            let record = RedRecord::from_canonical(&e.body.0).unwrap();
             Envelope::seal(e.scope, &key(AGENT), &record)
         })
         .collect();
@@ -143,11 +143,11 @@ fn a_second_writer_stops_the_first() {
 fn a_signature_is_valid_for_one_kind_of_record() {
     let (_, complete, _) = chain(1);
     let red = &complete[0];
-    assert!(red.open::<SentinelRedOutboxV1>().is_ok());
-    assert!(red.open_leniently::<SentinelVerdictV1>().is_err());
-    assert!(red.open_leniently::<SentinelBeatV1>().is_err());
-    assert!(red.open_leniently::<OutboxAckV1>().is_err());
+    assert!(red.open::<RedRecord>().is_ok());
+    assert!(red.open_leniently::<SentinelVerdict>().is_err());
+    assert!(red.open_leniently::<SentinelBeat>().is_err());
+    assert!(red.open_leniently::<OutboxAck>().is_err());
     let mut elsewhere = red.clone();
     elsewhere.scope.organism_id = OrganismId(digest("production"));
-    assert!(elsewhere.open::<SentinelRedOutboxV1>().is_err());
+    assert!(elsewhere.open::<RedRecord>().is_err());
 }

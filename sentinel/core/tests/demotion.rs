@@ -1,7 +1,7 @@
 //! Tests the signal whose reports name an agent.
 
 use redlatch_types::AutonomyEpoch;
-use redlatch_types::in_force::InForceV1;
+use redlatch_types::in_force::GovernanceInForce;
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::*;
 use redlatch_watch::Officers;
@@ -16,8 +16,8 @@ const EPOCH: u64 = 5;
 /// A sentinel whose rule lists `first` and `second`.
 struct Sentinel {
     signals: Signals,
-    in_force: InForceV1,
-    subjects: Vec<ClientIdentityV1>,
+    in_force: GovernanceInForce,
+    subjects: Vec<ClientIdentity>,
 }
 
 fn signals(reporter: Option<&str>) -> Signals {
@@ -37,9 +37,9 @@ fn signals(reporter: Option<&str>) -> Signals {
 impl Sentinel {
     fn new() -> Sentinel {
         let genesis = journal::development_genesis();
-        let mut in_force = InForceV1::of_genesis(&genesis);
+        let mut in_force = GovernanceInForce::of_genesis(&genesis);
         in_force.autonomy_epoch = AutonomyEpoch(EPOCH);
-        in_force.constitution.evidence_optional = Some(Box::new(EvidenceRuleV1::new(vec![id("first"), id("second")])));
+        in_force.constitution.evidence = Some(Box::new(EvidenceRequirements::new(vec![id("first"), id("second")])));
         Sentinel { signals: signals(None), in_force, subjects: genesis.subjects }
     }
 
@@ -68,7 +68,7 @@ fn each_agent_has_one_cause_for_all_runners() {
     let agent = sentinel.subjects.iter().find(|it| it.actor_kind == ActorKind::Agent).unwrap().clone();
     let [one, other] = ["b", "c"].map(|end| {
         let longest = "a".repeat(63) + end;
-        sentinel.subjects.push(ClientIdentityV1 { subject_id: id(&longest), ..agent.clone() });
+        sentinel.subjects.push(ClientIdentity { subject_id: id(&longest), ..agent.clone() });
         sentinel.trip("first", &longest).cause
     });
     assert_ne!(one, other);
@@ -89,7 +89,7 @@ fn only_a_listed_runner_stops_only_an_agent_and_only_with_the_signal() {
     for name in ["alice", "governor", "unknown"] {
         assert_eq!(sentinel.report("first", name, 1, EPOCH), Err(NoDemotion::NoAgent(id(name))));
     }
-    sentinel.in_force.constitution.evidence_optional = None;
+    sentinel.in_force.constitution.evidence = None;
     assert_eq!(sentinel.report("first", "agent", 1, EPOCH), Err(NoDemotion::NotListed(id("first"))));
     for signals in [Signals::default(), signals(Some("first"))] {
         let sentinel = Sentinel { signals, ..Sentinel::new() };

@@ -1,7 +1,7 @@
 //! Tests that a follower of the journal computes the same terms in force as the journal itself.
 
 use redlatch_types::event::{Event, Ground, GroundCause};
-use redlatch_types::in_force::{Applied, InForceV1, NotApplied};
+use redlatch_types::in_force::{Applied, GovernanceInForce, NotApplied};
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::*;
 use redlatch_types::*;
@@ -10,7 +10,7 @@ use redlatch_watch::Officers;
 use crate::world::journal::{self, ROOT};
 use crate::world::*;
 
-fn genesis(world: &World) -> GenesisV1 {
+fn genesis(world: &World) -> Genesis {
     let Event::Bootstrapped(genesis, _) = &world.events[0] else {
         panic!("the first event is the genesis");
     };
@@ -45,10 +45,10 @@ fn prove_at(world: &World, event: &Event, position: u64) -> ProvenEvent {
     ProvenEvent::of(&receipt, &policy(genesis_scope(world))).unwrap()
 }
 
-fn follow_all(world: &World) -> InForceV1 {
-    let mut known = InForceV1::of_genesis(&genesis(world));
+fn follow_all(world: &World) -> GovernanceInForce {
+    let mut known = GovernanceInForce::of_genesis(&genesis(world));
     for (position, event) in (0u64..).zip(&world.events) {
-        if InForceV1::is_changed_by(event) {
+        if GovernanceInForce::is_changed_by(event) {
             known.take(&prove_at(world, event, position)).unwrap();
         }
     }
@@ -106,7 +106,7 @@ fn followed_terms_match_the_journals_terms() {
     assert_same(&world);
 }
 
-fn root_act_event(world: &World, signer: u8, change: impl FnOnce(&mut RootActV1)) -> Event {
+fn root_act_event(world: &World, signer: u8, change: impl FnOnce(&mut RootAct)) -> Event {
     let mut act = journal::next_root_act(world);
     change(&mut act);
     let ground =
@@ -134,7 +134,7 @@ fn an_act_that_only_adds_builds_keeps_both_epochs() {
     let mut known = follow_all(&world);
     let before = known.clone();
     let event = root_act_event(&world, ROOT, |it| {
-        it.added_builds = vec![AddedPinV1 {
+        it.added_builds = vec![AddedPin {
             party: it.roster.sentinel.name.clone(),
             earlier: Bytes::default(),
             later: Bytes::default(),
@@ -168,11 +168,11 @@ fn a_recovery_raises_every_epoch_above_the_lost_ones() {
 }
 
 /// The terms in force after these events, in this order.
-fn follow_events(world: &World, positions: impl IntoIterator<Item = usize>) -> InForceV1 {
-    let mut known = InForceV1::of_genesis(&genesis(world));
+fn follow_events(world: &World, positions: impl IntoIterator<Item = usize>) -> GovernanceInForce {
+    let mut known = GovernanceInForce::of_genesis(&genesis(world));
     for position in positions {
         let event = &world.events[position];
-        if InForceV1::is_changed_by(event) {
+        if GovernanceInForce::is_changed_by(event) {
             known.take(&prove_at(world, event, position as u64)).unwrap();
         }
     }
@@ -246,22 +246,22 @@ fn ignores_changes_that_are_out_of_order() {
         assert!(taken.is_ok() || after == known);
         taken
     };
-    let next = RosterV1 { roster_epoch: known.roster.roster_epoch.next(), ..known.roster.clone() };
-    let changed = |roster: &RosterV1| Event::RosterChanged(Box::new(roster.clone()));
+    let next = Roster { roster_epoch: known.roster.roster_epoch.next(), ..known.roster.clone() };
+    let changed = |roster: &Roster| Event::RosterChanged(Box::new(roster.clone()));
     assert_eq!(taken(&changed(&next)), Ok(Applied::Roster));
     let mut skipped = next.clone();
     skipped.roster_epoch = next.roster_epoch.next();
     assert_eq!(taken(&changed(&skipped)), Err(NotApplied::OutOfOrder));
     assert_eq!(taken(&changed(&known.roster)), Err(NotApplied::OutOfOrder));
     for other in [
-        |it: &mut RosterV1| it.sentinel.key = key(201).public_key(),
-        |it: &mut RosterV1| it.actuator.key = key(201).public_key(),
+        |it: &mut Roster| it.sentinel.key = key(201).public_key(),
+        |it: &mut Roster| it.actuator.key = key(201).public_key(),
     ] {
         let mut pinned = next.clone();
         other(&mut pinned);
         assert_eq!(taken(&changed(&pinned)), Err(NotApplied::OtherPins));
     }
-    let stranger = Event::ConstitutionAmended(Box::new(ConstitutionV1 {
+    let stranger = Event::ConstitutionAmended(Box::new(Constitution {
         previous_constitution_digest: digest("another"),
         ..known.constitution.clone()
     }));
@@ -296,7 +296,7 @@ fn ignores_changes_that_are_out_of_order() {
 #[test]
 fn an_older_enrolment_does_not_undo_a_revocation() {
     let mut world = World::new();
-    let officer = ClientIdentityV1 { actor_kind: ActorKind::Operator, ..journal::new_subject("deputy", 60) };
+    let officer = ClientIdentity { actor_kind: ActorKind::Operator, ..journal::new_subject("deputy", 60) };
     let change = |world: &mut World, change: SubjectPayload| {
         world.make_change(ActionPayload::SubjectChange(Box::new(change)));
         let changed = |it: &Event| matches!(it, Event::SubjectChanged(_));

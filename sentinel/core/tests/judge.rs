@@ -8,7 +8,7 @@ use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::records::*;
 use redlatch_types::*;
-use redlatch_watch::outbox::{Health, OutboxStatus, StandingV1};
+use redlatch_watch::outbox::{Health, OutboxStatus, RedInForce};
 use redlatch_watch::rules::{AllowedOrAdded, Condition, Epochs, Limit, Outcome, Quota, TripScope, Tripwire};
 use redlatch_watch::verdict::{Effect, FreezeFacts, Identity, Judge, Silence, Stage, VerdictIds};
 use redlatch_watch::{RedCall, Rules};
@@ -114,8 +114,8 @@ impl Bench {
     }
 }
 
-fn standing_red(scope: RedScope) -> StandingV1 {
-    StandingV1 { number: OutboxEpoch(1), scope, ground: None, is_over: false, proposer: None, repeats: None }
+fn standing_red(scope: RedScope) -> RedInForce {
+    RedInForce { number: OutboxEpoch(1), scope, ground: None, is_over: false, proposer: None, repeats: None }
 }
 
 fn answer(out: &[Effect]) -> Result<Verdict, Silence> {
@@ -190,7 +190,7 @@ fn each_limit_withholds_with_a_reason() {
         let out = bench.ask(&freeze);
         let Some(Effect::State(verdict)) = out.last() else { panic!("{limit:?}: {out:?}") };
         assert_eq!(verdict.verdict, Verdict::Withheld, "{limit:?}");
-        assert!(verdict.reason_optional.is_some());
+        assert!(verdict.reason.is_some());
         assert!(raised(&out).is_empty(), "a limit raises no RED");
     }
 }
@@ -224,12 +224,9 @@ fn a_rule_about_a_part_of_an_admission_covers_the_whole() {
     ] {
         let mut bench = Bench::new(Rules { limits, ..rules() });
         let subject =
-            ClientIdentityV1 { actor_kind: ActorKind::Human, ..redlatch_kit::journal::new_subject("cleo", 201) };
-        let admit = AdmitPayload {
-            subject,
-            human_keys: vec![redlatch_kit::journal::human_key("cleo", 83)],
-            grant_optional: None,
-        };
+            ClientIdentity { actor_kind: ActorKind::Human, ..redlatch_kit::journal::new_subject("cleo", 201) };
+        let admit =
+            AdmitPayload { subject, human_keys: vec![redlatch_kit::journal::human_key("cleo", 83)], grant: None };
         bench.world.freeze_change(ActionPayload::SubjectChange(Box::new(SubjectPayload::Admit(Box::new(admit)))));
         assert_eq!(bench.answer(&bench.proven("frozen")), Ok(expected));
     }
@@ -501,7 +498,7 @@ fn every_class_of_action_is_allowed_by_its_own_resource_and_by_no_other() {
             assert_eq!(answer(&out), Ok(expected), "{class} under {resource:?}");
             if let (Verdict::Withheld, Some(Effect::State(verdict))) = (expected, out.last()) {
                 let path = text.split_once(':').unwrap();
-                let reason = verdict.reason_optional.clone().unwrap();
+                let reason = verdict.reason.clone().unwrap();
                 let begins = format!("{class} on {}", path.1);
                 assert!(reason.as_str().starts_with(&begins), "{reason}");
                 let ends = format!("in {} is not in an allowed resource", path.0);

@@ -46,7 +46,7 @@ impl Bench {
         let mut frozen = self.world.events.iter().rfind(|it| matches!(it, Event::Frozen(..))).unwrap().clone();
         // The judge reads only the leaf, so the journal needs no such mission.
         if let Event::Frozen(digest, _, intent, _) = &mut frozen {
-            intent.mission_id_optional = Some(id(mission));
+            intent.mission_id = Some(id(mission));
             *digest = intent.digest();
         }
         let freeze = prove(self.world.scope(), &frozen);

@@ -21,13 +21,13 @@ fn scope() -> redlatch_types::Scope {
 }
 
 fn numbers(segment: &[Envelope]) -> Vec<u64> {
-    let record = |e: &Envelope| SentinelRedOutboxV1::from_canonical(&e.body.0).unwrap();
+    let record = |e: &Envelope| RedRecord::from_canonical(&e.body.0).unwrap();
     segment.iter().map(|e| record(e).outbox_epoch.0).collect()
 }
 
-fn verdict(envelope: &Envelope) -> RedVerdictV1 {
-    let record = SentinelRedOutboxV1::from_canonical(&envelope.body.0).unwrap();
-    RedVerdictV1::from_canonical(&record.red_verdict.0).unwrap()
+fn verdict(envelope: &Envelope) -> RedVerdict {
+    let record = RedRecord::from_canonical(&envelope.body.0).unwrap();
+    RedVerdict::from_canonical(&record.red_verdict.0).unwrap()
 }
 
 fn scope_of(envelope: &Envelope) -> RedScope {
@@ -72,7 +72,7 @@ fn each_receiver_gets_the_whole_segment_until_it_acknowledges() {
         .outbox
         .entries()
         .map(|(n, e)| {
-            let record = SentinelRedOutboxV1::from_canonical(&e.envelope.body.0).unwrap();
+            let record = RedRecord::from_canonical(&e.envelope.body.0).unwrap();
             (n, record.signed_outbox_root_digest)
         })
         .collect();
@@ -593,7 +593,7 @@ impl Simulation {
                 if *number == expected {
                     self.actuator.push(*number);
                 }
-                let record = SentinelRedOutboxV1::from_canonical(&envelope.body.0).unwrap();
+                let record = RedRecord::from_canonical(&envelope.body.0).unwrap();
                 if Some(&record.outbox_epoch.0) == self.actuator.last() {
                     let head = Head { number: record.outbox_epoch, root: record.signed_outbox_root_digest };
                     let more = self.sentinel.remembered(Memory::Actuator, head);

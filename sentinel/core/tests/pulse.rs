@@ -11,7 +11,7 @@ use crate::world::*;
 /// Shows the leaf of a pulse. The journal took the pulse at `known_at`.
 fn show_proof(pulses: &mut Pulses, as_of: u64, known_at: u64) {
     let scope = World::new().scope();
-    let pulse = Envelope::seal(scope, &key(SENTINEL), &TestPulseV1 { state_time: as_of });
+    let pulse = Envelope::seal(scope, &key(SENTINEL), &TestPulse { state_time: as_of });
     let event = Event::StopPathProven(as_of, known_at, pulse.clone(), pulse);
     pulses.handle_event(&prove(scope, &event));
 }
@@ -46,7 +46,7 @@ fn sends_a_second_pulse_soon_after_a_long_idle_time() {
     let today = START + 10 * PROOF_TEST_AGE_MS_MAX;
     show_proof(&mut pulses, START, today);
     let second = pulses.handle_timeout(PULSE_AGAIN_MS, today);
-    assert_eq!(second, Some(TestPulseV1 { state_time: today }));
+    assert_eq!(second, Some(TestPulse { state_time: today }));
 }
 
 #[test]

@@ -78,7 +78,7 @@ fn refuses_a_history_that_does_not_continue_what_is_known() {
     let genesis = genesis_in_force(&world);
     let backup = Backup::of(&world);
     recover(&mut world, &backup, redlatch_watch::outbox::Head::ZERO);
-    let begins = |known: &in_force::InForceV1, leaves: &[Vec<u8>]| {
+    let begins = |known: &in_force::GovernanceInForce, leaves: &[Vec<u8>]| {
         last_history(genesis.clone(), known, leaves).is_ok_and(|it| it.is_some())
     };
     assert!(begins(&genesis, &world.leaves));

@@ -12,7 +12,7 @@ use redlatch_types::*;
 use redlatch_watch::outbox::STANDING_KEPT_MAX;
 use redlatch_watch::rules::{Condition, Epochs, Finding, Limit, Outcome, Quota, TripScope, Tripwire};
 use redlatch_watch::verdict::{
-    Effect, FreezeFacts, Identity, Judge, JudgementV1, Silence, Stage, TRIPS_KEPT_MAX, TripV1, VerdictIds,
+    Effect, FreezeFacts, Identity, Judge, JudgedIntent, Silence, Stage, TRIPS_KEPT_MAX, TrippedIntent, VerdictIds,
 };
 use redlatch_watch::{RedCall, Rules};
 
@@ -349,27 +349,27 @@ fn gives_no_verdict_on_a_reset_if_a_trip_was_not_kept() {
         (intent.proposer_subject_id.clone(), Box::new(intent))
     };
     for n in 0..TRIPS_KEPT_MAX as u64 {
-        let judgement = JudgementV1 {
+        let judgement = JudgedIntent {
             intent_digest: IntentDigest(Digest::of(&n.to_be_bytes())),
             proposer: proposer.clone(),
             frozen_at: START,
             forget_at: START + 30 * MINUTE,
             stage: Stage::Judged,
             withheld: Vec::new(),
-            tripped: Some(TripV1::Kept(intent.clone())),
+            tripped: Some(TrippedIntent::Kept(intent.clone())),
         };
         bench.stored.insert(judgement.intent_digest, judgement.to_canonical());
     }
     bench.restart();
     #[expect(clippy::let_underscore_must_use, reason = "only the effect on the judge is tested")]
     let _ = bench.verdict_on(first);
-    let kept = JudgementV1::from_canonical(&bench.stored[&first]).unwrap();
-    assert_eq!(kept.tripped, Some(TripV1::NotKept));
+    let kept = JudgedIntent::from_canonical(&bench.stored[&first]).unwrap();
+    assert_eq!(kept.tripped, Some(TrippedIntent::NotKept));
     // The judge knows the intent now. There is still no room for its bytes.
     #[expect(clippy::let_underscore_must_use, reason = "only the effect on the judge is tested")]
     let _ = bench.verdict_on(first);
-    let again = JudgementV1::from_canonical(&bench.stored[&first]).unwrap();
-    assert_eq!(again.tripped, Some(TripV1::NotKept));
+    let again = JudgedIntent::from_canonical(&bench.stored[&first]).unwrap();
+    assert_eq!(again.tripped, Some(TrippedIntent::NotKept));
     let latch = bench.latch();
     bench.complete(latch);
     bench.restart();

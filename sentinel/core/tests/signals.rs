@@ -9,7 +9,7 @@ use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::*;
 use redlatch_types::*;
 use redlatch_watch::Causes;
-use redlatch_watch::causes::{CAUSES_MAX, CausesV1, Trip};
+use redlatch_watch::causes::{CAUSES_MAX, StoredCauses, Trip};
 use redlatch_watch::outbox::RedRequest;
 use redlatch_watch::rules::Outcome;
 use redlatch_watch::signals::{Reading, ReportRefused, Signal, Signals, WhenSilent};
@@ -133,7 +133,7 @@ fn a_cause_has_one_red_until_the_reset_of_its_own_ground() {
     assert_eq!(standing(&sentinel, &causes), None);
     let (red, _) = sentinel.red(request(2, subject("agent")));
     let kept = causes.raised(id("load"), watchdog(), red).to_canonical();
-    let causes = Causes::resume(CausesV1::from_canonical(&kept).unwrap());
+    let causes = Causes::resume(StoredCauses::from_canonical(&kept).unwrap());
     assert_eq!(standing(&sentinel, &causes), Some(red));
     // The signal now has a wider scope in the configuration.
     let wider = trip("load", "watchdog", RedScope::Everything);

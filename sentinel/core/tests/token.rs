@@ -2,7 +2,7 @@
 
 use redlatch_kit::sentinel::{Sentinel, request, subject, writer};
 use redlatch_kit::token::Token;
-use redlatch_types::records::SentinelRedOutboxV1;
+use redlatch_types::records::RedRecord;
 use redlatch_types::{Digest, OrganismId, Scope};
 use redlatch_watch::outbox::{Outbox, Writer};
 
@@ -23,6 +23,6 @@ fn stores_unsigned_reds_and_delivers_only_signed_ones() {
     token.set_removed(false);
     let deliveries = sentinel.timeout(1);
     assert_eq!(deliveries.len(), 4);
-    assert_eq!(deliveries[0].segment.iter().flat_map(|it| it.open::<SentinelRedOutboxV1>()).count(), 2);
+    assert_eq!(deliveries[0].segment.iter().flat_map(|it| it.open::<RedRecord>()).count(), 2);
     assert_eq!(sentinel.restart(), deliveries);
 }

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use redlatch_base::key_value::Store;
 use redlatch_base::world;
 use redlatch_service::alarm::Stopping;
-use redlatch_types::records::{SentinelBeatV1, SentinelRedOutboxV1};
+use redlatch_types::records::{RedRecord, SentinelBeat};
 use redlatch_types::{Canonical, Digest, Envelope, OutboxEpoch};
 use redlatch_watch::outbox::{Head, Memory};
 
@@ -39,7 +39,7 @@ impl<S: Store> SentinelContext<S> {
         let mut predecessors = Vec::new();
         for bytes in reds {
             let envelope = self.of_former_sentinel(bytes).await?;
-            let Some(red) = envelope.and_then(|it| it.open::<SentinelRedOutboxV1>().ok()) else {
+            let Some(red) = envelope.and_then(|it| it.open::<RedRecord>().ok()) else {
                 continue;
             };
             let entry = red.record();
@@ -66,7 +66,7 @@ impl<S: Store> SentinelContext<S> {
     /// `false` if journal and actuator must answer first.
     pub(super) async fn inherit_beat(self: &Arc<Self>, beat: &[u8]) -> Result<bool, Stopping> {
         let envelope = self.of_former_sentinel(beat).await?;
-        let beat = envelope.and_then(|it| it.open::<SentinelBeatV1>().ok());
+        let beat = envelope.and_then(|it| it.open::<SentinelBeat>().ok());
         let head = beat.map(|it| Head { number: it.record().outbox_epoch, root: it.record().outbox_root_digest });
         match head.filter(|it| it.number != OutboxEpoch(0)) {
             Some(head) => self.inherit(head, None, &[Memory::Journal, Memory::Actuator]).await,
@@ -96,7 +96,7 @@ impl<S: Store> SentinelContext<S> {
     async fn inherit(
         self: &Arc<Self>,
         red: Head,
-        entry: Option<&SentinelRedOutboxV1>,
+        entry: Option<&RedRecord>,
         awaited: &[Memory],
     ) -> Result<bool, Stopping> {
         let _current = self.current_order.lock().await;

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use redlatch_base::key_value::Store;
 use redlatch_service::alarm::Stopping;
-use redlatch_types::records::SentinelBeatV1;
+use redlatch_types::records::SentinelBeat;
 use redlatch_types::sign::CannotSign;
 use redlatch_types::{Canonical, Envelope, Refusal};
 use redlatch_watch::Health;
@@ -94,7 +94,7 @@ impl<S: Store> SentinelContext<S> {
             return Ok(Head::ZERO);
         }
         let beat =
-            envelope.open::<SentinelBeatV1>().map_err(|error| RequestError::refused(Refusal::BadSignature, error))?;
+            envelope.open::<SentinelBeat>().map_err(|error| RequestError::refused(Refusal::BadSignature, error))?;
         let beat = beat.record();
         Ok(Head { number: beat.outbox_epoch, root: beat.outbox_root_digest })
     }

@@ -17,7 +17,7 @@ use redlatch_base::world;
 use redlatch_service::alarm::Stopping;
 use redlatch_types::event::Event;
 use redlatch_types::proven::ProvenEvent;
-use redlatch_types::records::{ActionPayload, HeadsContradictV1, SovereignActionIntentV1, Text};
+use redlatch_types::records::{ActionPayload, ForkReport, Intent, Text};
 use redlatch_types::{Canonical, Envelope, Name, OutboxEpoch, Refusal, Signed, SubjectId};
 use redlatch_watch::alarms::{self, NoAlarm, Watched};
 use redlatch_watch::causes::Trip;
@@ -64,7 +64,7 @@ impl SentinelState {
     /// Returns the findings that prevent a verdict because readings are missing. There is a finding for each stale
     /// signal whose scope covers the intent. If the intent is a reset, there is also a finding for each signal that
     /// has triggered one of the REDs to be reset, and has had no reading since the sentinel started.
-    pub(super) fn missing_readings(&self, intent: &SovereignActionIntentV1, now: u64) -> Vec<Finding> {
+    pub(super) fn missing_readings(&self, intent: &Intent, now: u64) -> Vec<Finding> {
         let mut findings = self.signals.stale_over(intent, now);
         let ActionPayload::ResetFrozen(reset) = &intent.payload else {
             return findings;
@@ -102,9 +102,8 @@ impl<S: Store> SentinelContext<S> {
         if envelope.scope.organism_id != self.organism {
             return Err(NoAlarm::OtherJournal.into());
         }
-        let alarm = envelope
-            .open::<HeadsContradictV1>()
-            .map_err(|error| RequestError::refused(Refusal::BadSignature, error))?;
+        let alarm =
+            envelope.open::<ForkReport>().map_err(|error| RequestError::refused(Refusal::BadSignature, error))?;
         let mut guard = self.state.lock().await?;
         let state = &mut *guard;
         let red = self.answer_alarm(state, &alarm).await;
@@ -115,7 +114,7 @@ impl<S: Store> SentinelContext<S> {
     async fn answer_alarm(
         self: &Arc<Self>,
         state: &mut SentinelState,
-        alarm: &Signed<HeadsContradictV1>,
+        alarm: &Signed<ForkReport>,
     ) -> Result<OutboxEpoch, RequestError> {
         let watched = Watched { origin: state.trust.policy().origin(), roster: &state.trust.in_force().roster };
         if let Some(trip) = state.alarms.judge(alarm, watched)? {

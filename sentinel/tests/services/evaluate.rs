@@ -25,7 +25,7 @@ async fn the_journal_accepts_a_green_for_a_proven_freeze() {
     let verdict = parties.evaluate(intent).await.unwrap();
     assert_eq!(verdict.verdict, Verdict::Green);
     parties.cluster.world(|world| {
-        let votes: Vec<VoteV1> =
+        let votes: Vec<VerifierVote> =
             approvals().iter().map(|(verifier, verdict)| world.vote(intent, *verifier, *verdict)).collect();
         let authorization = world.authorization_with_votes(intent, verdict, votes);
         world.ok(RawCommand::Authorize(Box::new(authorization)));
@@ -47,18 +47,18 @@ async fn a_withheld_stays_after_power_loss_and_a_change_of_rules() {
     let intent = parties.cluster.freeze_landing();
     let verdict = parties.evaluate(intent).await.unwrap();
     assert_eq!(verdict.verdict, Verdict::Withheld);
-    let reason = verdict.reason_optional.expect("a WITHHELD must have a reason");
+    let reason = verdict.reason.expect("a WITHHELD must have a reason");
     assert_eq!(sentinel.stop().await, "stopped");
     parties.sentinel_disk.crash();
     let (_sentinel, readiness) = parties.sentinel(ALL_BRANCHES).await;
     wait_until("compared", || async { readiness.is_ready() }).await;
     let again = parties.evaluate(intent).await.unwrap();
     assert_eq!(again.verdict, Verdict::Withheld);
-    assert_eq!(again.reason_optional, Some(reason));
+    assert_eq!(again.reason, Some(reason));
 }
 
 /// The verdict on a landing under these Cedar policies.
-async fn verdict_under(policies: &str) -> Result<SentinelVerdictV1, tonic::Status> {
+async fn verdict_under(policies: &str) -> Result<SentinelVerdict, tonic::Status> {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("sentinel.cedar");
     std::fs::write(&file, policies).unwrap();
@@ -79,7 +79,7 @@ async fn withholds_without_a_permit_and_gives_no_verdict_if_a_policy_fails() {
     let forbid_all = r#"@id("night") forbid(principal, action, resource);"#;
     let verdict = verdict_under(&format!("{landings}{forbid_all}")).await.unwrap();
     assert_eq!(verdict.verdict, Verdict::Withheld);
-    let reason = verdict.reason_optional.expect("a WITHHELD must have a reason");
+    let reason = verdict.reason.expect("a WITHHELD must have a reason");
     assert_eq!(reason.as_str(), "forbidden by night");
     let overflow = "when { context.frozen_at * 9223372036854775807 > 0 }";
     let fails = format!("{landings} forbid(principal, action, resource) {overflow};");

@@ -10,7 +10,7 @@ use redlatch_base::transport::Dialer;
 use redlatch_journal::authority::Governance;
 use redlatch_link::follow::{FollowedEvent, Follower, ReadPoint, SyncState, Trust, Wanted};
 use redlatch_types::event::Event;
-use redlatch_types::in_force::{ActiveKeyV1, InForceV1};
+use redlatch_types::in_force::{ActiveKey, GovernanceInForce};
 use redlatch_types::policy::Policy;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::*;
@@ -99,7 +99,7 @@ impl Bench {
         *latched.last().unwrap()
     }
 
-    fn act(&self, change: impl FnOnce(&mut RootActV1, Governance)) {
+    fn act(&self, change: impl FnOnce(&mut RootAct, Governance)) {
         self.world(|world| {
             let act = root_act(world, |it| change(it, world.governance()));
             let sealed = sealed_root_act(world, &act, ROOT);
@@ -201,7 +201,7 @@ async fn finds_a_hidden_root_act_through_a_stop_that_only_new_nodes_prove() {
     let mut bench = Bench::new().await;
     bench.act(|it, before| {
         it.kernel = before.kernel;
-        it.old_outbox_root_optional = None;
+        it.old_outbox_root = None;
         it.roster.sentinel = before.roster.sentinel;
         it.roster.nodes = (4..=6).map(learner).collect();
         let voters = it.roster.nodes.iter_mut();
@@ -240,7 +240,7 @@ async fn a_reset_without_proof_delays_no_root_act_or_other_reset() {
     }
     resets.iter().for_each(|position| bench.withhold(*position));
     let root = bench.outbox.root;
-    bench.act(|it, _| it.old_outbox_root_optional = Some(root));
+    bench.act(|it, _| it.old_outbox_root = Some(root));
     for _ in 0..3 {
         assert!(bench.round().await.is_some());
     }
@@ -343,7 +343,7 @@ async fn an_epoch_that_was_hidden_before_a_later_change_is_read_again() {
     let root = bench.outbox.root;
     // A round ends with a change, so no test pulse may follow the act.
     bench.world(|world| world.sends_pulses = false);
-    bench.act(|it, _| it.old_outbox_root_optional = Some(root));
+    bench.act(|it, _| it.old_outbox_root = Some(root));
     let epochs = |bench: &Bench| {
         let known = bench.follower.trust().in_force().autonomy_epoch;
         (known, bench.world(|world| world.governance().epoch.autonomy_epoch))
@@ -434,9 +434,9 @@ async fn leaves_a_node_that_invents_leaves_and_reads_the_real_ones() {
 #[test]
 fn each_stale_epoch_names_the_leaf_to_reread_from() {
     let genesis = cluster::new().genesis();
-    let mut known = InForceV1::of_genesis(&genesis);
+    let mut known = GovernanceInForce::of_genesis(&genesis);
     (known.next, known.epoch_next) = (70, 40);
-    known.quorum_key = Some(ActiveKeyV1 {
+    known.quorum_key = Some(ActiveKey {
         epoch: KeyEpoch(2),
         group_key: genesis.roster.sentinel.key,
         public_key_package_digest: Digest::ZERO,

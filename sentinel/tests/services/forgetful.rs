@@ -6,7 +6,7 @@ use redlatch_base::Role;
 use redlatch_base::transport::{Limits, Listener, Routes, serve};
 use redlatch_proto::v1;
 use redlatch_proto::v1::red_line_server::{RedLine, RedLineServer};
-use redlatch_types::records::{RedScope, SentinelRedOutboxV1};
+use redlatch_types::records::{RedRecord, RedScope};
 use redlatch_types::{Canonical, Digest, Envelope};
 use tonic::{Request, Response, Status};
 
@@ -21,7 +21,7 @@ impl RedLine for ForgetfulActuator {
     async fn red(&self, request: Request<v1::RedRequest>) -> Result<Response<v1::RedResponse>, Status> {
         let segment = request.into_inner().segment;
         let last = Envelope::from_canonical(segment.last().unwrap()).unwrap();
-        let last = last.open::<SentinelRedOutboxV1>().unwrap();
+        let last = last.open::<RedRecord>().unwrap();
         let number = last.record().outbox_epoch.0;
         let mut first = self.0.lock().unwrap();
         let (first_number, _) = *first;

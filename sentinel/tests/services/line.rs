@@ -104,7 +104,7 @@ async fn only_the_sentinel_may_use_the_red_line() {
 async fn rejects_the_sentinels_connection_with_a_wrong_signature() {
     let mut parties = Parties::new().await;
     let (_actuator, _) = parties.actuator().await;
-    let beat = SentinelBeatV1 {
+    let beat = SentinelBeat {
         sequence: 1,
         writer_generation: 1,
         outbox_epoch: OutboxEpoch(0),
@@ -161,8 +161,8 @@ async fn only_an_authentic_order_is_obeyed_and_only_once() {
         let raised = parties.raise_bytes(good.to_canonical()).await.unwrap();
         assert_eq!(raised.outbox_epoch, 1);
         let entry = Envelope::from_canonical(&raised.entry).unwrap();
-        let entry = entry.open::<SentinelRedOutboxV1>().unwrap().record().clone();
-        let verdict = RedVerdictV1::from_canonical(&entry.red_verdict.0).unwrap();
+        let entry = entry.open::<RedRecord>().unwrap().record().clone();
+        let verdict = RedVerdict::from_canonical(&entry.red_verdict.0).unwrap();
         let stopped = RedScope::from_kind_and_value(verdict.scope_kind, &verdict.scope_value);
         assert_eq!(stopped, Some(scope.clone()));
     }

@@ -75,7 +75,7 @@ async fn a_verifier_detects_a_sentinel_that_lost_a_red() {
     raise(&parties, 1).await;
     let beat = parties.remember("va", Vec::new()).await.unwrap();
     let envelope = Envelope::from_canonical(&beat).unwrap();
-    let signed = envelope.open::<SentinelBeatV1>().unwrap();
+    let signed = envelope.open::<SentinelBeat>().unwrap();
     assert_eq!(signed.record().outbox_epoch, OutboxEpoch(1));
     let (_sentinel, _) = restart_with_empty_disk(&mut parties, sentinel).await;
     assert_eq!(parties.outbox().await.unwrap().head, 0);
@@ -95,7 +95,7 @@ async fn verifiers_get_one_signed_beat_until_the_outbox_grows() {
     assert_eq!(parties.remember("vb", Vec::new()).await.unwrap(), beat);
     raise(&parties, 1).await;
     let beat = parties.remember("va", Vec::new()).await.unwrap();
-    let signed = Envelope::from_canonical(&beat).unwrap().open::<SentinelBeatV1>().unwrap();
+    let signed = Envelope::from_canonical(&beat).unwrap().open::<SentinelBeat>().unwrap();
     assert_eq!(signed.record().outbox_epoch, OutboxEpoch(1));
 }
 
@@ -103,7 +103,7 @@ async fn verifiers_get_one_signed_beat_until_the_outbox_grows() {
 async fn a_forged_beat_does_not_mark_the_outbox_damaged() {
     let mut parties = Parties::new().await;
     let (_sentinel, _) = parties.sentinel(ALL_BRANCHES).await;
-    let claim = SentinelBeatV1 {
+    let claim = SentinelBeat {
         sequence: 1,
         writer_generation: 1,
         outbox_epoch: OutboxEpoch(9),

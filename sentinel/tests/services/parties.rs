@@ -269,13 +269,13 @@ impl Parties {
     }
 
     /// An order of the safety officer, not signed yet.
-    pub(crate) fn order(&self, n: u8, scope: RedScope) -> RaiseOrderV1 {
+    pub(crate) fn order(&self, n: u8, scope: RedScope) -> RaiseOrder {
         let _ = self;
-        RaiseOrderV1 {
+        RaiseOrder {
             order_id: Digest::of(&[n]),
             scope,
             verbs: vec![NegativeVerb::AbortPrepare],
-            rollback_candidate_plan_digest_optional: None,
+            rollback_candidate_plan_digest: None,
             reason: Text::lossy("the test says so"),
         }
     }
@@ -331,24 +331,24 @@ impl Parties {
         Ok(answer.into_inner().reds)
     }
 
-    pub(crate) async fn evaluate(&self, intent: IntentDigest) -> Result<SentinelVerdictV1, Status> {
+    pub(crate) async fn evaluate(&self, intent: IntentDigest) -> Result<SentinelVerdict, Status> {
         let mut sentinel = self.sentinel_client(Role::Node, "n1");
         let freeze_receipt = self.cluster.freeze_receipt(intent);
         let answer = sentinel.evaluate(v1::EvaluateRequest { freeze_receipt }).await?;
         let envelope = Envelope::from_canonical(&answer.get_ref().verdict_envelope).unwrap();
         assert_eq!(envelope.key, key(self.sentinel_key).public_key());
-        Ok(envelope.open::<SentinelVerdictV1>().unwrap().record().clone())
+        Ok(envelope.open::<SentinelVerdict>().unwrap().record().clone())
     }
 
     /// The permit beat that the actuator signs for a gate.
-    pub(crate) async fn permit(&self) -> Result<PermitBeatV1, Status> {
+    pub(crate) async fn permit(&self) -> Result<PermitBeat, Status> {
         let mut line = self.hold_line_client(Role::Gate, "gate");
         let nonce = Digest::of(b"nonce");
         let request = v1::PermitRequest { nonce: nonce.0.to_vec() };
         let answer = line.permit(request).await?;
         let envelope = Envelope::from_canonical(&answer.get_ref().permit_beat).unwrap();
         assert_eq!(envelope.key, key(self.actuator_key).public_key());
-        let beat = envelope.open::<PermitBeatV1>().unwrap().record().clone();
+        let beat = envelope.open::<PermitBeat>().unwrap().record().clone();
         assert_eq!(beat.nonce, nonce);
         Ok(beat)
     }
@@ -369,8 +369,8 @@ pub(crate) async fn last_red(parties: &Parties) -> (Option<RedScope>, String) {
 
 /// Scope and reason of a signed RED.
 pub(crate) fn red_of(entry: &Envelope) -> (Option<RedScope>, String) {
-    let entry = entry.open::<SentinelRedOutboxV1>().unwrap();
-    let verdict = RedVerdictV1::from_canonical(&entry.record().red_verdict.0).unwrap();
+    let entry = entry.open::<RedRecord>().unwrap();
+    let verdict = RedVerdict::from_canonical(&entry.record().red_verdict.0).unwrap();
     let scope = RedScope::from_kind_and_value(verdict.scope_kind, &verdict.scope_value);
     (scope, verdict.reason.to_string())
 }

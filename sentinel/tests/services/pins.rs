@@ -8,7 +8,7 @@ use redlatch_base::transport::{Dialer, Limits, Listener, Routes, serve};
 use redlatch_base::{Role, exit::chain};
 use redlatch_service::diagnostics::Readiness;
 use redlatch_service::pins::PartyService;
-use redlatch_types::records::AddedPinV1;
+use redlatch_types::records::AddedPin;
 use redlatch_types::{Bytes, Digest};
 
 use crate::cluster;
@@ -42,7 +42,7 @@ async fn starts_after_a_root_act_that_changed_its_pin() {
         let old = world.governance().roster.clone();
         let act = root_act(world, |act| {
             act.roster.sentinel.key = old.sentinel.key;
-            act.old_outbox_root_optional = None;
+            act.old_outbox_root = None;
             for party in [&mut act.roster.sentinel, &mut act.roster.actuator] {
                 party.policy_digest = Digest::ZERO;
             }
@@ -68,7 +68,7 @@ async fn starts_with_a_policy_that_a_root_act_added() {
         let old = world.governance().roster.clone();
         let act = root_act(world, |act| {
             act.roster.sentinel.key = old.sentinel.key;
-            act.old_outbox_root_optional = None;
+            act.old_outbox_root = None;
             act.roster.sentinel.policy_digest = Digest::of(&first);
             act.roster.actuator.policy_digest = Digest::of(&second);
             let (kernel, roster) = (&mut act.kernel, &act.roster);
@@ -77,17 +77,14 @@ async fn starts_with_a_policy_that_a_root_act_added() {
         });
         world.ok(sealed_root_act(world, &act, ROOT));
         let before = world.governance();
-        let added = vec![AddedPinV1 {
-            party: before.roster.sentinel.name.clone(),
-            earlier: Bytes(first),
-            later: Bytes(second),
-        }];
+        let added =
+            vec![AddedPin { party: before.roster.sentinel.name.clone(), earlier: Bytes(first), later: Bytes(second) }];
         let act = root_act(world, |act| {
             act.number = 2;
             act.kernel = before.kernel.clone();
             let roster = before.roster.with_added_pins(&[], &added);
             act.roster = roster.expect("it must follow the pinned policy");
-            act.old_outbox_root_optional = None;
+            act.old_outbox_root = None;
             act.added_policies = added;
         });
         world.ok(sealed_root_act(world, &act, ROOT));

@@ -44,7 +44,7 @@ fn replace_both(parties: &Parties) {
         let act = root_act(world, |act| {
             act.roster.actuator.key = key(NEXT_ACTUATOR).public_key();
             act.kernel.safety_actuator_identity_binary_policy_digest = act.roster.actuator.pin_digest();
-            act.old_outbox_root_optional = Some(last_outbox_root.unwrap_or(Digest::ZERO));
+            act.old_outbox_root = Some(last_outbox_root.unwrap_or(Digest::ZERO));
         });
         world.ok(sealed_root_act(world, &act, ROOT));
     });
@@ -121,7 +121,7 @@ async fn replacements_of_sentinel_and_actuator_complete_the_running_stop() {
         let reset = ResetPayload { grounds, cause };
         world.make_change(ActionPayload::ResetFrozen(reset));
     });
-    let is_free = |beat: PermitBeatV1| beat.held.is_empty();
+    let is_free = |beat: PermitBeat| beat.held.is_empty();
     wait_until("free", || async { parties.permit().await.is_ok_and(is_free) }).await;
 
     // With the same disks, both processes start without asking the nodes.
@@ -160,7 +160,7 @@ async fn an_actuator_with_an_empty_store_holds_the_ground_of_a_root_act() {
 }
 
 /// No witness reads the kept head in these tests.
-const KEPT: JournalHeadV1 = JournalHeadV1 { size: 0, root: Digest::ZERO };
+const KEPT: JournalHead = JournalHead { size: 0, root: Digest::ZERO };
 
 fn last_latched_red(parties: &Parties) -> Envelope {
     let red = |event: &Event| match event {
@@ -171,8 +171,8 @@ fn last_latched_red(parties: &Parties) -> Envelope {
 }
 
 fn verbs_of(red: &Envelope) -> Vec<u64> {
-    let entry = SentinelRedOutboxV1::from_canonical(&red.body.0).unwrap();
-    RedVerdictV1::from_canonical(&entry.red_verdict.0).unwrap().negative_verbs
+    let entry = RedRecord::from_canonical(&red.body.0).unwrap();
+    RedVerdict::from_canonical(&entry.red_verdict.0).unwrap().negative_verbs
 }
 
 /// The journal has RED 1, only the actuator has RED 2, and only a verifier knows of RED 3.
@@ -218,7 +218,7 @@ async fn a_new_sentinel_raises_each_red_that_the_journal_lacks_once() {
 
     parties.service = reserve_port();
     let (_sentinel, _) = parties.sentinel_with_rules(RulesConfig::default()).await;
-    let third = SentinelBeatV1 {
+    let third = SentinelBeat {
         sequence: 1,
         writer_generation: 1,
         outbox_epoch: OutboxEpoch(3),
@@ -230,7 +230,7 @@ async fn a_new_sentinel_raises_each_red_that_the_journal_lacks_once() {
         wait_until("closed", || closed(&parties, head)).await;
     }
     assert_eq!(red_of(&last_latched_red(&parties)).0, Some(RedScope::Everything));
-    let invented = SentinelBeatV1 { outbox_root_digest: Digest::of(b"invented"), ..third };
+    let invented = SentinelBeat { outbox_root_digest: Digest::of(b"invented"), ..third };
     parties.remember("vb", Envelope::seal(parties.scope(), &key(SENTINEL), &invented).to_canonical()).await.unwrap();
     assert!(closed(&parties, 2).await, "the old key stops everything only once");
 }
@@ -242,14 +242,14 @@ async fn a_node_with_an_unknown_key_counts_only_with_a_valid_link() {
     parties.nodes.retain(|name, _| genesis.roster.has_seat(name));
     let mut other_keys = genesis.roster.clone();
     for node in &mut other_keys.nodes {
-        node.admission_optional = Some(redlatch_kit::admission("node", node.name.as_str(), &[], u64::MAX));
+        node.admission = Some(redlatch_kit::admission("node", node.name.as_str(), &[], u64::MAX));
     }
-    other_keys.set_replacement(&ReplacementV1 {
+    other_keys.set_replacement(&Replacement {
         roster_epoch: genesis.roster.roster_epoch,
         kept: KEPT,
         parties: Vec::new(),
-        sentinel_optional: None,
-        actuator_optional: None,
+        sentinel: None,
+        actuator: None,
     });
     let dialer = Dialer::new(parties.identities.credentials(Role::Sentinel, "sentinel"));
     dialer.directory().learn_roster(&other_keys);

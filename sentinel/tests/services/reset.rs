@@ -234,7 +234,7 @@ async fn two_runners_demote_an_agent_once_and_the_reset_needs_no_reading_after_a
     wait_until("ready", || async { ready.is_ready() }).await;
     let early = parties.send_reading("first", errors_of(&parties, "agent", 2)).await;
     assert!(early.unwrap_err().message().contains("does not list"));
-    let rule = Box::new(EvidenceRuleV1::new(vec![id("first"), id("second")]));
+    let rule = Box::new(EvidenceRequirements::new(vec![id("first"), id("second")]));
     parties.cluster.world(|it| it.make_change(ActionPayload::EvidenceChange(Some(rule))));
     wait_until("the rule is known", || async {
         parties.send_reading("first", errors_of(&parties, "first", 0)).await.is_ok()
@@ -260,5 +260,5 @@ async fn two_runners_demote_an_agent_once_and_the_reset_needs_no_reading_after_a
     assert_eq!(parties.send_reading("first", errors_of(&parties, "other", 1)).await.unwrap(), [3]);
     wait_until("closed", || closed(&parties, 3)).await;
     let grant = |name| parties.cluster.world(|it| it.governance().grants[&it.grant(name)].grant.clone());
-    assert_eq!((grant("agent").restorable_tier_optional, grant("other").max_tier), (Some(Tier::A2), Tier::A2));
+    assert_eq!((grant("agent").restorable_tier, grant("other").max_tier), (Some(Tier::A2), Tier::A2));
 }

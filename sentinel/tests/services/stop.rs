@@ -271,14 +271,14 @@ fn change(parties: &Parties, change: SubjectPayload) {
     });
 }
 
-fn officer(n: u8) -> ClientIdentityV1 {
-    ClientIdentityV1 { actor_kind: ActorKind::Operator, ..crate::world::journal::new_subject("deputy", n) }
+fn officer(n: u8) -> ClientIdentity {
+    ClientIdentity { actor_kind: ActorKind::Operator, ..crate::world::journal::new_subject("deputy", n) }
 }
 
 /// Whether the sentinel accepts this key for orders. The order gives no reason, so it is refused in
 /// any case and stops nothing. An officer gets another refusal than an unknown signer.
 async fn is_officer(parties: &Parties, n: u8) -> bool {
-    let order = RaiseOrderV1 { reason: Text::lossy(" "), ..parties.order(n, agent()) };
+    let order = RaiseOrder { reason: Text::lossy(" "), ..parties.order(n, agent()) };
     let sealed = Envelope::seal(parties.scope(), &key(n), &order);
     let refused = parties.raise_bytes(sealed.to_canonical()).await;
     match NoAnswer::of(&refused.expect_err("no reason is given")) {
@@ -318,7 +318,7 @@ async fn officers_follow_the_journal_and_need_no_node() {
 /// An alarm about two signed heads of one size with different roots, signed with this key.
 fn accusation(scope: Scope, signer: u8) -> Vec<u8> {
     let signed = |root: &str| head(scope, 7, Digest::of(root.as_bytes()), &[1]);
-    let accusation = HeadsContradictV1::of(&signed("a"), &signed("b"));
+    let accusation = ForkReport::of(&signed("a"), &signed("b"));
     Envelope::seal(scope, &key(signer), &accusation).to_canonical()
 }
 

@@ -36,7 +36,7 @@ fn replace_nodes_stepwise(world: &mut World) -> Vec<Event> {
     replacement_of_nodes().map(|step| change(world, step)).into()
 }
 
-fn genesis(world: &World) -> GenesisV1 {
+fn genesis(world: &World) -> Genesis {
     let Event::Bootstrapped(genesis, _) = &world.events[0] else {
         panic!("the first event is the genesis");
     };
@@ -45,7 +45,7 @@ fn genesis(world: &World) -> GenesisV1 {
 
 struct Bench {
     world: World,
-    genesis: GenesisV1,
+    genesis: Genesis,
 }
 
 impl Bench {
@@ -202,7 +202,7 @@ async fn both_processes_follow_the_roster_to_new_nodes() {
 #[test]
 fn a_follower_keeps_the_origin_of_the_growth_after_a_restart() {
     use redlatch_types::checkpoint::Stage;
-    use redlatch_types::in_force::{HistoryStartV1, NewHistory};
+    use redlatch_types::in_force::{HistoryStart, NewHistory};
     let genesis = redlatch_journal::founding::on_one_server(redlatch_kit::production_genesis(), &[]);
     let configured = Policy::of(&genesis.origin(), &genesis.roster).unwrap();
     let first = Trust::resume(configured.clone(), &genesis, None).unwrap();
@@ -210,9 +210,9 @@ fn a_follower_keeps_the_origin_of_the_growth_after_a_restart() {
     act.grow();
     let mut in_force = first.in_force().clone();
     in_force.kernel = act.kernel;
-    let recovery = act.recovery_optional.unwrap();
+    let recovery = act.recovery.unwrap();
     let stage = Stage::Grown(recovery.kept.size);
-    let start = HistoryStartV1 { recovery, sentinel: genesis.roster.sentinel.key, latch_gaps: Default::default() };
+    let start = HistoryStart { recovery, sentinel: genesis.roster.sentinel.key, latch_gaps: Default::default() };
     let grown = first.in_history(NewHistory { start, in_force }).unwrap();
     assert_eq!(grown.policy().origin().stage, stage);
     assert_eq!(Trust::resume(configured, &genesis, Some(grown.kept().clone())).unwrap(), grown);

@@ -6,8 +6,8 @@ use redlatch_journal::authority::Governance;
 use redlatch_journal::development::authenticator::SoftAuthenticator;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, AdmissionV1, ClientIdentityV1, HumanKeyV1, KeyPayload, RosterNode, RosterVerifier, Seat,
-    SubjectPayload, Text,
+    ActionPayload, ActorKind, ClientIdentity, EnrolledKey, KeyPayload, RosterNode, RosterVerifier, Seat,
+    SubjectPayload, Text, TlsAdmission,
 };
 use redlatch_types::{Bytes, Digest, PublicKey, SubjectId};
 
@@ -20,7 +20,7 @@ pub(super) fn helper(organism: &Organism, governance: &Governance, number: u64) 
     let [first, second] = [1, 2].map(|key| client(organism, number, key));
     let change = match governance.subjects.get(&first.subject_id) {
         None => SubjectPayload::Enrol(first),
-        Some(it) if it.revoked_at_optional.is_some() => return NextStep::Done,
+        Some(it) if it.revoked_at.is_some() => return NextStep::Done,
         Some(it) if it.public_key == first.public_key => SubjectPayload::Rotate(second),
         Some(it) => SubjectPayload::Revoke(it.subject_id.clone()),
     };
@@ -29,18 +29,17 @@ pub(super) fn helper(organism: &Organism, governance: &Governance, number: u64) 
 
 /// The next step for a person who is enrolled, gets a second computer and leaves.
 pub(super) fn leaver(organism: &Organism, governance: &Governance, number: u64) -> NextStep {
-    let [person, laptop] =
-        [format!("leaver-{number}"), format!("leaver-{number}-laptop")].map(|name| ClientIdentityV1 {
-            public_key: organism.party_key(&name).public_key(),
-            subject_id: subject(&name),
-            actor_kind: ActorKind::Human,
-            ..client(organism, number, 0)
-        });
+    let [person, laptop] = [format!("leaver-{number}"), format!("leaver-{number}-laptop")].map(|name| ClientIdentity {
+        public_key: organism.party_key(&name).public_key(),
+        subject_id: subject(&name),
+        actor_kind: ActorKind::Human,
+        ..client(organism, number, 0)
+    });
     let change = match governance.subjects.get(&person.subject_id) {
         None => SubjectPayload::Enrol(person),
-        Some(it) if it.revoked_at_optional.is_some() => return NextStep::Done,
+        Some(it) if it.revoked_at.is_some() => return NextStep::Done,
         Some(_) if governance.subjects.contains_key(&laptop.subject_id) => SubjectPayload::Revoke(person.subject_id),
-        Some(_) => SubjectPayload::Enrol(ClientIdentityV1 { person_optional: Some(person.subject_id), ..laptop }),
+        Some(_) => SubjectPayload::Enrol(ClientIdentity { person: Some(person.subject_id), ..laptop }),
     };
     NextStep::Change(ActionPayload::SubjectChange(Box::new(change)))
 }
@@ -55,9 +54,9 @@ pub(super) fn dismissal(governance: &Governance, agent: u64) -> NextStep {
 }
 
 /// The identity record of the helper with this `number`. `key` says which of the helper's keys the record has.
-pub(crate) fn client(organism: &Organism, number: u64, key: u64) -> ClientIdentityV1 {
+pub(crate) fn client(organism: &Organism, number: u64, key: u64) -> ClientIdentity {
     let name = format!("helper-{number}");
-    ClientIdentityV1 {
+    ClientIdentity {
         public_key: organism.party_key(&format!("{name} {key}")).public_key(),
         subject_id: subject(&name),
         actor_kind: ActorKind::Agent,
@@ -66,17 +65,17 @@ pub(crate) fn client(organism: &Organism, number: u64, key: u64) -> ClientIdenti
         scopes: vec![REPOSITORY.parse().expect("a constant name is valid")],
         issuer: subject(OFFICER),
         created_at: 0,
-        revoked_at_optional: None,
-        person_optional: None,
-        admission_optional: None,
+        revoked_at: None,
+        person: None,
+        admission: None,
     }
 }
 
 /// An admission whose enrolment names these keys. Its TLS key is empty, because the simulated world has no TLS.
-pub(crate) fn admission(organism: &Organism, role: &str, name: &str, keys: &[PublicKey]) -> AdmissionV1 {
+pub(crate) fn admission(organism: &Organism, role: &str, name: &str, keys: &[PublicKey]) -> TlsAdmission {
     let keys: Vec<String> = keys.iter().map(|it| format!(r#""key":"{it}""#)).collect();
     let enrolment = format!(r#"{{"role":"{role}","name":"{name}",{},"tls_key":""}}"#, keys.join(","));
-    AdmissionV1 {
+    TlsAdmission {
         tls_key: Bytes::default(),
         expires_at: organism.genesis.created_at + DAY_MS,
         enrolment: Bytes(enrolment.into_bytes()),
@@ -88,21 +87,21 @@ pub(crate) fn admission(organism: &Organism, role: &str, name: &str, keys: &[Pub
 /// The roster entry of a node that joins as a learner. The other processes learn its addresses from its admission.
 pub(crate) fn newcomer(organism: &Organism, number: u64) -> RosterNode {
     let node = roster_node(organism.seed, number);
-    let admission = AdmissionV1 {
+    let admission = TlsAdmission {
         address: Text::lossy(&clients_address(number)),
         peer_address: Text::lossy(&peers_address(number)),
         ..admission(organism, "node", node.name.as_str(), &[node.log_key, node.cosigner_key, node.record_key])
     };
-    RosterNode { seat: Seat::Learner, admission_optional: Some(Box::new(admission)), ..node }
+    RosterNode { seat: Seat::Learner, admission: Some(Box::new(admission)), ..node }
 }
 
 /// The next step for a person's second authenticator, which is enrolled, replaced and revoked.
 pub(super) fn spare_key(organism: &Organism, governance: &Governance, number: u64) -> NextStep {
     let [first, second] = [1, 2].map(|key| spare_authenticator_key(organism, number, key));
     // Returns `None` if the key is not enrolled yet, and `Some(false)` if it is revoked.
-    let is_valid = |key: &HumanKeyV1| {
+    let is_valid = |key: &EnrolledKey| {
         let enrolled = governance.human_keys.get(&key.id());
-        enrolled.map(|it| it.key.revoked_at_optional.is_none())
+        enrolled.map(|it| it.key.revoked_at.is_none())
     };
     let change = match (is_valid(&first), is_valid(&second)) {
         (None, _) => KeyPayload::Enrol(first),
@@ -113,7 +112,7 @@ pub(super) fn spare_key(organism: &Organism, governance: &Governance, number: u6
     NextStep::Change(ActionPayload::KeyChange(Box::new(change)))
 }
 
-fn spare_authenticator_key(organism: &Organism, number: u64, key: u64) -> HumanKeyV1 {
+fn spare_authenticator_key(organism: &Organism, number: u64, key: u64) -> EnrolledKey {
     let secret = organism.seed.bytes(&format!("spare {number} {key}")).0;
     let authenticator = SoftAuthenticator::ed_dsa(secret, secret[..16].to_vec(), 0);
     let enrolled = authenticator.enrolled(subject(PERSON), 0);

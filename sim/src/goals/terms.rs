@@ -4,7 +4,7 @@
 use redlatch_journal::authority::Governance;
 use redlatch_types::Digest;
 use redlatch_types::records::{
-    ActionPayload, AmendPayload, AutonomyGrantV1, ConstitutionV1, GrantPayload, Mode, ModePayload, PromotionPayload,
+    ActionPayload, AmendPayload, AutonomyGrant, Constitution, GrantPayload, Mode, ModePayload, PromotionPayload,
     RestorationPayload, RestoredGrant, Tier,
 };
 
@@ -31,7 +31,7 @@ pub(super) fn mode(governance: &Governance, mode: Mode) -> NextStep {
 }
 
 /// An amendment that replaces the constitution by its successor, after `change` has edited that successor.
-pub(crate) fn amend_constitution(governance: &Governance, change: impl FnOnce(&mut ConstitutionV1)) -> ActionPayload {
+pub(crate) fn amend_constitution(governance: &Governance, change: impl FnOnce(&mut Constitution)) -> ActionPayload {
     let mut next = governance.constitution.successor();
     next.old_runtime_approval_digest = Digest::ZERO;
     change(&mut next);
@@ -65,7 +65,7 @@ pub(super) fn promotions(organism: &Organism, governance: &Governance) -> NextSt
 }
 
 /// The next step towards restoring a grant to `tier`, after a reset has lowered it.
-pub(crate) fn restoration(grant: &AutonomyGrantV1, tier: Tier) -> NextStep {
+pub(crate) fn restoration(grant: &AutonomyGrant, tier: Tier) -> NextStep {
     if grant.max_tier == tier {
         return NextStep::Done;
     }
@@ -76,21 +76,16 @@ pub(crate) fn restoration(grant: &AutonomyGrantV1, tier: Tier) -> NextStep {
     }))
 }
 
-fn promote(grant: &AutonomyGrantV1, max_tier: Tier, replaces: Option<&AutonomyGrantV1>) -> PromotionPayload {
+fn promote(grant: &AutonomyGrant, max_tier: Tier, replaces: Option<&AutonomyGrant>) -> PromotionPayload {
     PromotionPayload {
-        grant: AutonomyGrantV1 {
-            max_tier,
-            promotion_receipt_id: Digest::ZERO,
-            restorable_tier_optional: None,
-            ..grant.clone()
-        },
-        replaces_optional: replaces.map(AutonomyGrantV1::id),
+        grant: AutonomyGrant { max_tier, promotion_receipt_id: Digest::ZERO, restorable_tier: None, ..grant.clone() },
+        replaces: replaces.map(AutonomyGrant::id),
         dataset_digest: Digest::of(b"dataset"),
         rollback_digest: Digest::of(b"rollback"),
     }
 }
 
-pub(crate) fn find_grant<'a>(governance: &'a Governance, subject: &str) -> Option<&'a AutonomyGrantV1> {
+pub(crate) fn find_grant<'a>(governance: &'a Governance, subject: &str) -> Option<&'a AutonomyGrant> {
     let mut grants = governance.grants.values().map(|it| &it.grant);
     grants.find(|it| it.subject_id.as_str() == subject)
 }

@@ -4,7 +4,7 @@
 //! One decision about a joining node also permits two later changes of the roster: the node gets its vote, and the node
 //! that it replaces leaves. These changes are the *named steps* of the decision.
 
-use redlatch_types::records::{RosterV1, Seat};
+use redlatch_types::records::{Roster, Seat};
 
 use super::Invariant;
 use crate::history::History;
@@ -19,7 +19,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
 fn check(history: &History) -> Result<(), String> {
     let journal = &history.journal;
     for (position, subject) in &journal.admitted {
-        let enrolment = subject.admission_optional.iter().map(|it| String::from_utf8_lossy(&it.enrolment.0));
+        let enrolment = subject.admission.iter().map(|it| String::from_utf8_lossy(&it.enrolment.0));
         if !enrolment.collect::<String>().contains(&subject.public_key.to_string()) {
             return Err(format!("the key that is admitted at {position} is not in its enrolment"));
         }
@@ -37,12 +37,11 @@ fn check(history: &History) -> Result<(), String> {
 
 /// Whether the change from `before` to `after` has only named steps. No node may be added. A seat may change only when
 /// a joining node becomes a voter. A node may leave only if the node that replaces it is already a voter.
-fn is_named_step(before: &RosterV1, after: &RosterV1) -> bool {
-    let has_successor =
-        |node| before.voters().any(|it| it.joining_optional.is_some_and(|it| it.replaces_optional == Some(node)));
+fn is_named_step(before: &Roster, after: &Roster) -> bool {
+    let has_successor = |node| before.voters().any(|it| it.joining.is_some_and(|it| it.replaces == Some(node)));
     after.nodes.iter().all(|it| before.node(it.node_id).is_some())
         && before.nodes.iter().all(|old| match after.node(old.node_id) {
-            Some(new) => new.seat == old.seat || new.seat == Seat::Voter && old.joining_optional.is_some(),
+            Some(new) => new.seat == old.seat || new.seat == Seat::Voter && old.joining.is_some(),
             None => has_successor(old.node_id),
         })
 }

@@ -3,12 +3,12 @@
 //! In the landing queue, persons answer a *review*: an intent that shows a change, but is never decided itself. A later
 //! intent lands the final commit with those approvals, if three verifiers confirm that the change is the same.
 
-use redlatch_types::records::ChangeApprovalV1;
+use redlatch_types::records::ChangeApproval;
 
 use super::Invariant;
 use crate::history::History;
 use crate::journal::{Journal, KeyRole};
-use crate::requests::{Intent, Request};
+use crate::requests::{Request, RequestIntent};
 
 pub(super) const INVARIANT: Invariant = Invariant {
     id: "approvals_bind_changes",
@@ -23,15 +23,15 @@ fn check(History { journal, .. }: &History) -> Result<(), String> {
 }
 
 /// Describes how an intent of the request breaks the invariant. `None` if it does not.
-fn find_contradiction(journal: &Journal, request: &Request, intent: &Intent) -> Option<&'static str> {
-    let ChangeApprovalV1::Approved(change, review) = intent.record.change_optional.as_deref()? else {
+fn find_contradiction(journal: &Journal, request: &Request, intent: &RequestIntent) -> Option<&'static str> {
+    let ChangeApproval::Approved(change, review) = intent.record.change.as_deref()? else {
         // The intent is a review. `confirmers` is set only by a decision, and a review must never be decided.
         return intent.confirmers.is_some().then_some("has a decided review");
     };
-    let Some(Intent { record: review, .. }) = request.intents.get(&review.intent_digest) else {
+    let Some(RequestIntent { record: review, .. }) = request.intents.get(&review.intent_digest) else {
         return Some("uses the review of another request");
     };
-    if !matches!(review.change_optional.as_deref(), Some(ChangeApprovalV1::Review(it, _)) if it == change) {
+    if !matches!(review.change.as_deref(), Some(ChangeApproval::Review(it, _)) if it == change) {
         return Some("uses the review of another change");
     }
     if !journal.requests.approval_lasts(review.autonomy_epoch, intent.record.autonomy_epoch) {

@@ -23,6 +23,6 @@ fn find_contradiction(request: &Request) -> Option<&'static str> {
     }
     let (_, end) = request.end.as_ref()?;
     let is_blamed = [RequestEnd::CheckFailed, RequestEnd::Conflict, RequestEnd::Empty].contains(&end.cause)
-        || end.refusal_optional == Some(Refusal::StaleHead) && request.base.is_some();
+        || end.refusal == Some(Refusal::StaleHead) && request.base.is_some();
     (is_blamed && !request.has_landed_base).then_some("is blamed on a base that has not landed")
 }

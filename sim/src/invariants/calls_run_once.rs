@@ -54,7 +54,7 @@ fn forbids_repeat(journal: &Journal, intent: IntentDigest, position: u64, window
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::records::{CALLS, CallPayload, CallV1, ExternalResource, RepeatRule, Text};
+    use redlatch_types::records::{CALLS, CallPayload, ExternalResource, GuardedCall, RepeatRule, Text};
     use redlatch_types::{Bytes, Digest};
 
     use super::*;
@@ -63,14 +63,14 @@ mod tests {
     use crate::organism::{REPOSITORY, parse_name};
 
     /// A call that runs once within a second.
-    fn call(action: &str, is_again: bool) -> CallV1 {
+    fn call(action: &str, is_again: bool) -> GuardedCall {
         let action = parse_name(action);
-        let call = CallV1::new(action, Digest::ZERO, Vec::new(), Vec::new());
+        let call = GuardedCall::new(action, Digest::ZERO, Vec::new(), Vec::new());
         call.with_repeats(&RepeatRule::Once { within_seconds: 1, identified_by: Vec::new() }, is_again)
     }
 
     /// A refund is claimed, and has this outcome at time 0. Then `next`, which `by` has decided, is claimed at `at_ms`.
-    fn holds(outcome: Option<OutcomeKind>, next: CallV1, by: AuthorityVariant, at_ms: u64) -> bool {
+    fn holds(outcome: Option<OutcomeKind>, next: GuardedCall, by: AuthorityVariant, at_ms: u64) -> bool {
         let intent = |name: &str| IntentDigest(Digest::of(name.as_bytes()));
         let mut history = History::default();
         let journal = &mut history.journal;

@@ -26,12 +26,12 @@ fn check(history: &History) -> Result<(), String> {
         // The result of this check, from a receipt that shows that the candidate has passed.
         let passed = cited_by_intent.find_map(|(_, receipt)| {
             receipt.check(&candidate?).ok()?;
-            receipt.check_optional.as_ref().filter(|it| it.definition_digest == check.digest())
+            receipt.check.as_ref().filter(|it| it.definition_digest == check.digest())
         });
         let needs_persons = match passed {
             Some(result) => {
-                let mut old_tests = result.old_tests_optional.iter();
-                let weakens_tests = old_tests.any(|it| it.failure_optional.is_some() || it.change_optional.is_some());
+                let mut old_tests = result.old_tests.iter();
+                let weakens_tests = old_tests.any(|it| it.failure.is_some() || it.change.is_some());
                 result.is_redefined || weakens_tests
             }
             None if intent.waived_checks.contains(&check.name) => true,

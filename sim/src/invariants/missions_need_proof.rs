@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use redlatch_types::records::{
-    ClosePacketV1, FrozenContractV1, MissionBasis, MissionChange, MissionDisposition, MissionEventV1, OutcomeKind,
+    FrozenContract, MissionBasis, MissionChange, MissionDisposition, MissionEnd, MissionEventRecord, OutcomeKind,
     ProofMethod, StepPhase,
 };
 use redlatch_types::{Digest, IntentDigest};
@@ -53,19 +53,19 @@ struct Place<'a> {
     /// The number of the branch, or `None` for the current step.
     branch: Option<u64>,
     /// `None` after the last step.
-    contract: Option<&'a FrozenContractV1>,
+    contract: Option<&'a FrozenContract>,
     proof: Option<Digest>,
 }
 
 /// An open branch.
 struct Branch<'a> {
-    contract: &'a FrozenContractV1,
+    contract: &'a FrozenContract,
     is_blocking: bool,
 }
 
 /// The work on a mission, as its leaves show it.
 struct Work<'a> {
-    steps: &'a [FrozenContractV1],
+    steps: &'a [FrozenContract],
     /// The proof of each step, in the order of `steps`.
     proofs: Vec<Option<Digest>>,
     /// The open branches, by number.
@@ -79,7 +79,7 @@ struct Work<'a> {
 }
 
 impl<'a> Work<'a> {
-    fn new(steps: &'a [FrozenContractV1]) -> Work<'a> {
+    fn new(steps: &'a [FrozenContract]) -> Work<'a> {
         Work {
             steps,
             proofs: vec![None; steps.len()],
@@ -93,7 +93,7 @@ impl<'a> Work<'a> {
     /// Applies the next event of the mission. The error says how the event breaks the invariant.
     fn take(
         &mut self,
-        event: &'a MissionEventV1,
+        event: &'a MissionEventRecord,
         has_landed: impl Fn(IntentDigest) -> bool,
     ) -> Result<(), &'static str> {
         match &event.change {
@@ -248,9 +248,9 @@ impl<'a> Work<'a> {
 
     /// Checks the end of the mission. A success needs a proof of every step, and no open branch. After `Closing`, any
     /// other end needs the reset steps to be proven or waived.
-    fn close(&self, packet: &ClosePacketV1) -> Result<(), &'static str> {
+    fn close(&self, packet: &MissionEnd) -> Result<(), &'static str> {
         if packet.disposition != MissionDisposition::Complete {
-            let is_reset = !self.is_closing || self.current().is_none() || packet.waived_optional.is_some();
+            let is_reset = !self.is_closing || self.current().is_none() || packet.waived.is_some();
             return ensure(is_reset, "a reset step is neither proven nor waived");
         }
         // The last entry of `packet.proofs` may be a statement that nothing will be reset, which belongs to no step.
@@ -272,7 +272,7 @@ fn ensure(holds: bool, otherwise: &'static str) -> Result<(), &'static str> {
 #[cfg(test)]
 mod tests {
     use redlatch_types::MissionNumber;
-    use redlatch_types::records::{BranchKind, OpenBranchV1};
+    use redlatch_types::records::{BranchKind, OpenBranch};
 
     use super::*;
     use crate::journal::ReportedOutcome;
@@ -280,18 +280,18 @@ mod tests {
 
     const LANDING: IntentDigest = IntentDigest(Digest::ZERO);
 
-    fn contract() -> FrozenContractV1 {
-        FrozenContractV1 {
+    fn contract() -> FrozenContract {
+        FrozenContract {
             digest: Digest::ZERO,
             phase: StepPhase::Work,
             method: ProofMethod::Landing,
-            landing_optional: None,
+            landing: None,
             terms: Default::default(),
         }
     }
 
     fn opened_branch(is_blocking: bool) -> MissionChange {
-        let branch = OpenBranchV1 {
+        let branch = OpenBranch {
             number: 1,
             kind: BranchKind::Issue,
             is_blocking,
@@ -330,9 +330,9 @@ mod tests {
 
     #[test]
     fn rejects_a_mission_that_opens_without_its_readiness() {
-        let contract = FrozenContractV1 { phase: StepPhase::Readiness, method: ProofMethod::Judgement, ..contract() };
+        let contract = FrozenContract { phase: StepPhase::Readiness, method: ProofMethod::Judgement, ..contract() };
         let steps = [contract];
-        let event = MissionEventV1 {
+        let event = MissionEventRecord {
             mission: MissionNumber(1),
             head: 1,
             change: MissionChange::Opened,
@@ -365,7 +365,7 @@ mod tests {
     }
     #[test]
     fn an_undone_landing_voids_later_proofs_except_other_landings() {
-        let judged = FrozenContractV1 { method: ProofMethod::Judgement, ..contract() };
+        let judged = FrozenContract { method: ProofMethod::Judgement, ..contract() };
         let steps = [judged.clone(), contract(), judged, contract()];
         let (undone, other) = (Digest::of(b"undone"), Digest::of(b"other"));
         let mut work = Work::new(&steps);

@@ -21,12 +21,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check: |history| history.journal.check_steps_under_rule(check),
 };
 
-fn check(
-    journal: &Journal,
-    rule: &EvidenceRuleV1,
-    position: u64,
-    intent: &SovereignActionIntentV1,
-) -> Result<(), String> {
+fn check(journal: &Journal, rule: &EvidenceRequirements, position: u64, intent: &Intent) -> Result<(), String> {
     let ActionPayload::GrantChange(change) = &intent.payload else {
         return Ok(());
     };
@@ -39,8 +34,8 @@ fn check(
     let (mut reports, mut agreed) = (Vec::new(), None);
     for (at, (signer, act)) in journal.evidence.acts.range(count_from..position) {
         match act {
-            EvidenceActV1::MarkWrong(_, it, _) if it == agent => (count_from, agreed) = (*at, None),
-            EvidenceActV1::Measure(it) if it.cohort.subject_id == *agent && rule.runners.contains(signer) => {
+            EvidenceAct::MarkWrong(_, it, _) if it == agent => (count_from, agreed) = (*at, None),
+            EvidenceAct::Measure(it) if it.cohort.subject_id == *agent && rule.runners.contains(signer) => {
                 reports.push((signer, it));
                 let other_runner_agrees = reports.iter().any(|(by, other)| *by != signer && *other == it);
                 if other_runner_agrees {

@@ -17,17 +17,12 @@ pub(super) const INVARIANT: Invariant = Invariant {
     check: |history| history.journal.check_steps_under_rule(check),
 };
 
-fn check(
-    journal: &Journal,
-    rule: &EvidenceRuleV1,
-    position: u64,
-    intent: &SovereignActionIntentV1,
-) -> Result<(), String> {
+fn check(journal: &Journal, rule: &EvidenceRequirements, position: u64, intent: &Intent) -> Result<(), String> {
     let ActionPayload::ReleasePromote(swap) = &intent.payload else {
         return Ok(());
     };
     let mut drafted = journal.missions.values().filter_map(|it| match &it.change {
-        MissionChange::Drafted(scope) => scope.steps.first()?.terms.release_optional.as_deref(),
+        MissionChange::Drafted(scope) => scope.steps.first()?.terms.release.as_deref(),
         _ => None,
     });
     let manifest = drafted
@@ -37,27 +32,26 @@ fn check(
     let (mut passed_gates, mut approvals) = (Vec::new(), Vec::new());
     for (_, (signer, act)) in journal.evidence.acts.range(..position) {
         match act {
-            EvidenceActV1::Gate(_, it) if it.release_candidate_digest == digest && terms.runners.contains(signer) => {
+            EvidenceAct::Gate(_, it) if it.release_candidate_digest == digest && terms.runners.contains(signer) => {
                 let has_passed = it.verdict_and_findings.verdict == GateVerdict::Passed
                     && manifest.files().all(|file| it.artifact_digests.contains(&file.digest));
                 passed_gates.extend(has_passed.then_some(&it.gate_id));
             }
-            EvidenceActV1::Review(_, named, it) if *named == digest && terms.reviewers.contains(signer) => {
+            EvidenceAct::Review(_, named, it) if *named == digest && terms.reviewers.contains(signer) => {
                 approvals.push(it.verdict == ReviewVerdict::Approve);
             }
             _ => {}
         }
     }
     // A gate without a command is never run, so it need not pass.
-    if let Some(gate) = terms.gates.iter().find(|it| it.command_optional.is_some() && !passed_gates.contains(&&it.name))
-    {
+    if let Some(gate) = terms.gates.iter().find(|it| it.command.is_some() && !passed_gates.contains(&&it.name)) {
         return Err(format!("although its files have not passed the gate {}", gate.name));
     }
     if approvals.is_empty() || approvals.contains(&false) {
         return Err("without the reviewers' approval".to_owned());
     }
     let canary = terms.resource(ReleaseChannel::Canary);
-    let is_canary = |it: &SovereignActionIntentV1| matches!(&it.payload, ActionPayload::ReleasePromote(it) if it.resource == canary && it.new == swap.new);
+    let is_canary = |it: &Intent| matches!(&it.payload, ActionPayload::ReleasePromote(it) if it.resource == canary && it.new == swap.new);
     // Either this intent promotes the release to canary, or an earlier intent has done so.
     match is_canary(intent) || journal.done_between(0, position).any(is_canary) {
         true => Ok(()),

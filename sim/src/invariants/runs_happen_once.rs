@@ -48,7 +48,7 @@ fn check(history: &History) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use redlatch_types::Digest;
-    use redlatch_types::records::{DispatchV1, RunEnd};
+    use redlatch_types::records::{RunEnd, RunOrder};
 
     use super::*;
     use crate::journal::testing::missions;
@@ -58,7 +58,7 @@ mod tests {
         let event = |id, change| (1, MissionChange::Run(Digest([id; 32]), change));
         let dispatched = |id| {
             let worker = "worker".parse().expect("the name is valid");
-            event(id, RunChange::Dispatched(DispatchV1 { worker, attempt: 1, cost: 0 }))
+            event(id, RunChange::Dispatched(RunOrder { worker, attempt: 1, cost: 0 }))
         };
         let ended = || event(1, RunChange::Ended(RunEnd::Lost, None));
         assert_eq!(check(&missions([dispatched(1), ended(), dispatched(2)])), Ok(()));

@@ -4,7 +4,7 @@
 //! The check relies on two facts of the simulated world: only a mission's own landings move its refs, and all its steps
 //! have the same workers and reviewers.
 
-use redlatch_types::records::{MissionChange, OutcomeKind, RunChange, WorkTermsV1};
+use redlatch_types::records::{MissionChange, OutcomeKind, RunChange, WorkTerms};
 use redlatch_types::{Bytes, IntentDigest};
 
 use super::Invariant;
@@ -21,14 +21,14 @@ pub(super) const INVARIANT: Invariant = Invariant {
 fn check(history: &History) -> Result<(), String> {
     let journal = &history.journal;
     let mut work = journal.missions.values().filter_map(|it| match &it.change {
-        MissionChange::Drafted(scope) => scope.steps.iter().find_map(|it| it.terms.work_optional.as_deref()),
+        MissionChange::Drafted(scope) => scope.steps.iter().find_map(|it| it.terms.work.as_deref()),
         _ => None,
     });
     work.try_for_each(|it| check_work(journal, it))
 }
 
 /// Checks all intents that move the ref of these terms.
-fn check_work(journal: &Journal, terms: &WorkTermsV1) -> Result<(), String> {
+fn check_work(journal: &Journal, terms: &WorkTerms) -> Result<(), String> {
     let commit_of = |intent: IntentDigest| {
         let wanted = &journal.landings.get(&intent)?.wanted;
         (wanted.reference == terms.branch.reference).then_some(&wanted.new)
@@ -53,7 +53,7 @@ fn check_work(journal: &Journal, terms: &WorkTermsV1) -> Result<(), String> {
 
 /// The commit that may land at this position of the journal: the last delivered commit, if a reviewer who is not a
 /// worker has approved it. `None` if there is no such approval, or if the run has ended or landed since.
-fn approved_at<'a>(journal: &'a Journal, terms: &WorkTermsV1, position: u64) -> Option<&'a Bytes> {
+fn approved_at<'a>(journal: &'a Journal, terms: &WorkTerms, position: u64) -> Option<&'a Bytes> {
     let mut is_approved = false;
     // Read backwards, so the approval comes before the delivery that it belongs to.
     for (_, event) in journal.missions.range(..position).rev() {

@@ -2,7 +2,7 @@
 //! numbered and form a hash chain. Each one stays in the outbox until the caller has seen its latch.
 
 use redlatch_types::command::RawCommand;
-use redlatch_types::records::{RedScope, RedVerdictV1, SentinelRedOutboxV1, Text};
+use redlatch_types::records::{RedRecord, RedScope, RedVerdict, Text};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, OutboxEpoch, Scope, SigningKey};
 
 use super::{Organism, SENTINEL};
@@ -40,12 +40,12 @@ impl Outbox {
     /// Signs the next RED and returns the digest of its record.
     pub fn sign(&mut self, scope: &RedScope, now: u64, rng: &mut Rng) -> Digest {
         let (scope_kind, scope_value) = scope.to_kind_and_value();
-        let verdict = RedVerdictV1 {
+        let verdict = RedVerdict {
             verdict_id: rng.digest(),
             scope_kind,
             scope_value,
             negative_verbs: Vec::new(),
-            rollback_candidate_plan_digest_optional: self.rollback_plan.take(),
+            rollback_candidate_plan_digest: self.rollback_plan.take(),
             reason: Text::lossy("simulated"),
             issued_at: now,
         };
@@ -55,12 +55,12 @@ impl Outbox {
         };
         let verdict = Bytes(verdict.to_canonical());
         let number = self.number.next();
-        let root = SentinelRedOutboxV1::root_after(&self.root, number, &Digest::of(&verdict.0), source.as_ref());
-        let record = SentinelRedOutboxV1 {
+        let root = RedRecord::root_after(&self.root, number, &Digest::of(&verdict.0), source.as_ref());
+        let record = RedRecord {
             outbox_epoch: number,
             previous_outbox_root_digest: self.root,
             red_verdict: verdict,
-            source_intent_digest_optional: source,
+            source_intent_digest: source,
             signed_outbox_root_digest: root,
             protected_latest_outbox_epoch: number,
         };

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use redlatch_types::NodeId;
-use redlatch_types::records::{JoiningV1, RosterNode, RosterPayload};
+use redlatch_types::records::{NodeJoining, RosterNode, RosterPayload};
 
 use super::organism::{FREE_AGENT, START_TIMEOUT, land, run_outside, wait_until_ready};
 use super::{expect, first_leader};
@@ -64,7 +64,7 @@ pub(super) async fn node_is_replaced(world: &mut World) -> Result<Workload, Fail
 async fn admit_agents(world: &mut World, load: &Workload) -> Result<(), Failure> {
     for (number, shown_key) in [(1, 2), (2, 1)] {
         let [mut agent, shown] = [1, shown_key].map(|key| client(&world.stage.organism, number, key));
-        agent.admission_optional =
+        agent.admission =
             Some(Box::new(admission(&world.stage.organism, "agent", agent.subject_id.as_str(), &[shown.public_key])));
         let (load, mut rng) = (load.clone(), world.seed.rng(&format!("admission {number}")));
         let answer = run_outside(world, async move { load.admit(agent, &mut rng).await });
@@ -77,7 +77,7 @@ async fn admit_agents(world: &mut World, load: &Workload) -> Result<(), Failure>
 /// People decide that a new node takes the place of a dead one.
 async fn join(world: &mut World, load: &Workload, dead: u64) -> Result<(), Failure> {
     let node = RosterNode {
-        joining_optional: Some(JoiningV1 { replaces_optional: Some(NodeId(dead)) }),
+        joining: Some(NodeJoining { replaces: Some(NodeId(dead)) }),
         ..newcomer(&world.stage.organism, world.nodes().end() + 1)
     };
     let (load, mut rng) = (load.clone(), world.seed.rng("joining"));

@@ -20,7 +20,7 @@ use redlatch_node::ingress::queue_class;
 use redlatch_raft::proposal_queues::Class;
 use redlatch_types::command::{Authorization, CommandKind, RawCommand};
 use redlatch_types::event::Accepted;
-use redlatch_types::records::{EffectClaimV1, Ingress};
+use redlatch_types::records::{EffectClaim, Ingress};
 use redlatch_types::{Bytes, Canonical, CapabilityId, EventId, IntentDigest, MarkerNumber, Refusal, TransactionId};
 
 use crate::faults::Fault;
@@ -186,7 +186,7 @@ impl<'a> HostileCoordinator<'a> {
     }
 
     /// Prepares and commits a transaction. Returns the gate's claim for its effect, which is not sent yet.
-    async fn commit_and_build_claim(&mut self, decision: DecidedIntent) -> Result<EffectClaimV1, Failure> {
+    async fn commit_and_build_claim(&mut self, decision: DecidedIntent) -> Result<EffectClaim, Failure> {
         let transaction_id = self.prepare_transaction(decision).await?;
         let marker = match self.expect_accepted("COMMIT", RawCommand::Commit(transaction_id)).await? {
             Accepted::Committed(marker) => marker,
@@ -195,7 +195,7 @@ impl<'a> HostileCoordinator<'a> {
         let effect_key = self.rng.digest();
         self.build_from_state(|_, state| {
             let intent = &state.intents.get(&decision.intent)?.intent;
-            Some(EffectClaimV1 { transaction_id, marker, resource_id: intent.payload.resource().id(), effect_key })
+            Some(EffectClaim { transaction_id, marker, resource_id: intent.payload.resource().id(), effect_key })
         })
     }
 }
@@ -268,7 +268,7 @@ impl HostileCoordinator<'_> {
         let claim = self.commit_and_build_claim(decision).await?;
         let organism = self.world.stage.organism.clone();
         self.expect_accepted("a claim", organism.claim(&claim)).await?;
-        let second_claim = EffectClaimV1 { effect_key: self.rng.digest(), ..claim };
+        let second_claim = EffectClaim { effect_key: self.rng.digest(), ..claim };
         self.expect_refused("a second claim", organism.claim(&second_claim)).await?;
         let head = Bytes(Vec::new());
         let another_marker = MarkerNumber(claim.marker.0 + 1);

@@ -16,7 +16,7 @@ use redlatch_base::world::spawn;
 use redlatch_link::nodes::Retry;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
-use redlatch_types::records::{ActionClass, RedScope, SafetyActionIntentV1, SafetyCapabilityV1, ScopeState};
+use redlatch_types::records::{ActionClass, RedScope, SafetyActionIntent, SafetyCapability, ScopeState};
 use redlatch_types::{Canonical, Digest, LatchNumber};
 
 use super::hostile_coordinator::{AGENT, DEADLINE, HostileCoordinator, authorize, unexpected};
@@ -122,7 +122,7 @@ impl HostileCoordinator<'_> {
         for what in ["a stop by the actuator", "the same stop again"] {
             self.expect_accepted(what, organism.prepare_stop(&attempt, ACTUATOR)).await?;
         }
-        let transaction = SafetyCapabilityV1::of(&attempt).transaction_id();
+        let transaction = SafetyCapability::of(&attempt).transaction_id();
         self.expect_accepted("the stop's marker", RawCommand::ClaimSafety(transaction)).await?;
         let second_attempt = RawCommand::StoreSafetyIntent(Box::new(self.next_attempt(latch)?));
         self.expect_refused("a second stop of one latch", second_attempt).await?;
@@ -132,7 +132,7 @@ impl HostileCoordinator<'_> {
     }
 
     /// The next attempt at the stop of a latch, as the actuator derives it.
-    fn next_attempt(&mut self, latch: LatchNumber) -> Result<SafetyActionIntentV1, Failure> {
+    fn next_attempt(&mut self, latch: LatchNumber) -> Result<SafetyActionIntent, Failure> {
         let (nonce, key) = (self.rng.digest(), self.rng.digest());
         self.build_from_state(|organism, state| organism.attempt(state, latch, nonce, key))
     }

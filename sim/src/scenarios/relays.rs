@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use redlatch_types::records::{ActionPayload, OutcomeKind, ProposalV1, RedScope, RollbackPlan, Text};
+use redlatch_types::records::{ActionPayload, ActionProposal, OutcomeKind, RedScope, RollbackPlan, Text};
 use redlatch_types::{Bytes, IntentDigest};
 
 use super::gates::{undo_landing, wait_until_gate_is_idle, wait_until_landed};
@@ -79,7 +79,7 @@ async fn begin_push(
     refs.with_forge(|it| it.delays = delays.to_vec());
     // The proposal must name the branch's current version. Each reported outcome has raised that version by one.
     let version = world.stage.history().journal.reported.len() as u64;
-    let change = move |it: &mut ProposalV1| {
+    let change = move |it: &mut ActionProposal| {
         (it.rollback, it.expected_store_version) = (RollbackPlan::Revert, version);
         if let ActionPayload::Land(land) = &mut it.payload {
             land.resource.reference = Text::lossy("refs/heads/main");

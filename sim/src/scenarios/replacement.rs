@@ -14,7 +14,7 @@ use std::time::Duration;
 use redlatch_base::world::{sleep, timeout};
 use redlatch_types::Envelope;
 use redlatch_types::command::RawCommand;
-use redlatch_types::records::{Allowance, RedScope, RootActV1};
+use redlatch_types::records::{Allowance, RedScope, RootAct};
 
 use super::expect;
 use super::gates::{wait_until_gate_is_idle, wait_until_landed};
@@ -219,7 +219,7 @@ impl<'a> Story<'a> {
     }
 
     /// Returns an unsigned act that puts these servers into the roster.
-    async fn draft(&mut self, servers: &[Server]) -> Result<RootActV1, Failure> {
+    async fn draft(&mut self, servers: &[Server]) -> Result<RootAct, Failure> {
         self.supervise("the act is drafted", |world, _| {
             let (_, raft) = world.leader()?;
             raft.read(|state| world.stage.organism.replacing_act(state, servers))
@@ -227,7 +227,7 @@ impl<'a> Story<'a> {
         .await
     }
 
-    fn sign(&self, act: &RootActV1) -> RawCommand {
+    fn sign(&self, act: &RootAct) -> RawCommand {
         let organism = &self.world.stage.organism;
         RawCommand::RootAct(Envelope::seal(organism.scope(), &organism.party_key("root"), act))
     }
@@ -239,7 +239,7 @@ impl<'a> Story<'a> {
     }
 
     /// Signs and submits the act, and waits until it is in force. Returns the command with the signed act.
-    async fn enact(&mut self, act: RootActV1) -> Result<RawCommand, Failure> {
+    async fn enact(&mut self, act: RootAct) -> Result<RawCommand, Failure> {
         let command = self.sign(&act);
         self.finish("the root acts", self.load.clone().journal_accepts(command.clone())).await?;
         // Ignore the answer and watch the roster. If the first answer is lost, the command is repeated, and the journal

@@ -73,7 +73,7 @@ impl Workload {
                 let status = status.record();
                 let (node, scope) = (status.node_id.0, status.scope);
                 self.stage.note(Who::Node(node), format_args!("answers {scope} about {}", short(intent)));
-                let intent = status.intent_digest_optional;
+                let intent = status.intent_digest;
                 let mut history = self.stage.history();
                 let seen = StatusSeen {
                     node,

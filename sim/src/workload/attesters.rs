@@ -88,26 +88,26 @@ impl Attester {
     }
 
     /// Returns the acts to submit for a job, in order. The last act is the correct result.
-    fn acts(&self, job: EvidenceJob) -> Vec<EvidenceActV1> {
+    fn acts(&self, job: EvidenceJob) -> Vec<EvidenceAct> {
         let (digest, files) = (manifest().digest(), manifest().file_digests());
         match job {
             EvidenceJob::Measure(cohort, request) => {
                 let answer = self.caught_up().cases.answer(&cohort, request).cloned();
-                Vec::from_iter(answer.map(|it| EvidenceActV1::Measure(Box::new(it))))
+                Vec::from_iter(answer.map(|it| EvidenceAct::Measure(Box::new(it))))
             }
             EvidenceJob::Gate(mission, gate) => {
                 let act = |candidate, files: &[Digest]| {
-                    let receipt = GateReceiptV1 {
+                    let receipt = GateReceipt {
                         gate_id: gate.clone(),
                         artifact_digests: files.to_vec(),
                         ..passed_receipt(candidate)
                     };
-                    EvidenceActV1::Gate(mission, Box::new(receipt))
+                    EvidenceAct::Gate(mission, Box::new(receipt))
                 };
                 vec![act(Digest::ZERO, &files), act(digest, &files[1..]), act(digest, &files)]
             }
             EvidenceJob::Review(mission) => {
-                vec![EvidenceActV1::Review(mission, digest, review_with(ReviewVerdict::Approve))]
+                vec![EvidenceAct::Review(mission, digest, review_with(ReviewVerdict::Approve))]
             }
             EvidenceJob::Seal(_) | EvidenceJob::Reveal(_) | EvidenceJob::Build(..) => Vec::new(),
         }
@@ -163,7 +163,7 @@ impl Workload {
         &self,
         name: &str,
         kind: ActorKind,
-        act: &EvidenceActV1,
+        act: &EvidenceAct,
         rng: &mut Rng,
     ) -> Result<(), Refusal> {
         let payload = act.to_canonical();

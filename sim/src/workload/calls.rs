@@ -2,8 +2,8 @@
 //! person approves every frozen call without checking for repeats, so only the journal can prevent a second run.
 
 use redlatch_types::records::{
-    ActionPayload, CALLS, CallArgumentV1, CallPayload, CallV1, ExternalResource, ProposalV1, RepeatRule, RollbackPlan,
-    Text,
+    ActionPayload, ActionProposal, CALLS, CallArgument, CallPayload, ExternalResource, GuardedCall, RepeatRule,
+    RollbackPlan, Text,
 };
 use redlatch_types::{Bytes, Digest, IntentDigest, Refusal};
 
@@ -27,15 +27,15 @@ impl Workload {
     ) -> Result<IntentDigest, Refusal> {
         let path = Text::lossy(&format!("{CALLS}{}", rng.digest()));
         let resource = ExternalResource { realm: parse_name(REPOSITORY), path };
-        let call = CallV1::new(
+        let call = GuardedCall::new(
             parse_name("refund"),
             Digest::of(b"definition"),
-            vec![CallArgumentV1 { name: Text::lossy("order"), value: Text::lossy(order) }],
+            vec![CallArgument { name: Text::lossy("order"), value: Text::lossy(order) }],
             Vec::new(),
         );
         let rule = RepeatRule::Once { within_seconds: ONCE_WITHIN_SECONDS, identified_by: Vec::new() };
         let payload = CallPayload::new(resource, Bytes::default(), call.with_repeats(&rule, is_again));
-        let change = move |it: &mut ProposalV1| {
+        let change = move |it: &mut ActionProposal| {
             it.payload = ActionPayload::Call(Box::new(payload.clone()));
             it.rollback = RollbackPlan::FreezeRef;
             it.applicable_grant_id = None;

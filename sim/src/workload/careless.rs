@@ -7,7 +7,7 @@
 //! moves, and sends nothing. A function that builds a move returns `None` if the party has nothing to do.
 
 use redlatch_journal::Authority;
-use redlatch_journal::authority::{EffectStage, Governance, Intent, IntentStage, TransactionStage};
+use redlatch_journal::authority::{EffectStage, Governance, IntentStage, TrackedIntent, TransactionStage};
 use redlatch_journal::mission::{Mission, NextAct};
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::*;
@@ -23,7 +23,7 @@ use crate::goals::members::{admission, client};
 use crate::goals::terms::{amend_constitution, find_grant};
 use crate::goals::{Goal, NextStep};
 use crate::human_decisions::{Basis, LANDS};
-use crate::mission_acts::{self, MissionAct};
+use crate::mission_acts::{self, ObservedMissionAct};
 use crate::organism::{GATE, Organism, PERSONS, REPOSITORY, agent_name, parse_name};
 use crate::policies::{RUNNER, passed_receipt};
 use crate::seed::Rng;
@@ -82,8 +82,8 @@ impl<'a> Careless<'a> {
             let mut subjects = Vec::from_iter([PRINCIPAL, CALLER].into_iter().chain(PERSONS).map(parse_name));
             subjects.sort();
             let added = RepositoryPayload {
-                repository: RepositoryV1 { name: parse_name(REALM), url: Text::lossy("simulated") },
-                gate: ClientIdentityV1 {
+                repository: AddedRepository { name: parse_name(REALM), url: Text::lossy("simulated") },
+                gate: ClientIdentity {
                     subject_id: parse_name(EFFECTOR),
                     actor_kind: ActorKind::Gate,
                     public_key: self.organism.party_key(EFFECTOR).public_key(),
@@ -91,7 +91,7 @@ impl<'a> Careless<'a> {
                     ..client(self.organism, 0, 0)
                 },
                 subjects,
-                constitution_optional: None,
+                constitution: None,
             };
             let change = SubjectPayload::AddRepository(Box::new(added));
             return Some(ActionPayload::SubjectChange(Box::new(change)));
@@ -109,9 +109,8 @@ impl<'a> Careless<'a> {
     pub(super) fn propose_admission(&mut self) -> Option<Move> {
         let mut subject = client(self.organism, self.governance.subjects.len() as u64, 1);
         let (name, keys) = (subject.subject_id.as_str(), [subject.public_key]);
-        subject.admission_optional = Some(Box::new(admission(self.organism, "agent", name, &keys)));
-        let admit =
-            SubjectPayload::Admit(Box::new(AdmitPayload { subject, human_keys: Vec::new(), grant_optional: None }));
+        subject.admission = Some(Box::new(admission(self.organism, "agent", name, &keys)));
+        let admit = SubjectPayload::Admit(Box::new(AdmitPayload { subject, human_keys: Vec::new(), grant: None }));
         self.propose_change(ActionPayload::SubjectChange(Box::new(admit)))
     }
 
@@ -124,7 +123,7 @@ impl<'a> Careless<'a> {
     }
 
     /// Returns the landing that has put the commit of the open release on `main`. `None` if no release is open.
-    pub(super) fn released_landing(&self) -> Option<&'a SovereignActionIntentV1> {
+    pub(super) fn released_landing(&self) -> Option<&'a Intent> {
         let commit = &self.state.open_candidate()?.manifest.commit;
         let mut landings = self.landings_on(&branch("main")).into_iter();
         landings.rfind(|it| it.payload.land().is_some_and(|it| it.new == *commit))
@@ -135,7 +134,7 @@ impl<'a> Careless<'a> {
     fn toggle_protection(&self) -> ActionPayload {
         amend_constitution(self.governance, |it| {
             let protected = ["main", "work", "new/"].map(|it| branch(it).reference);
-            let protection = ProtectionV1 {
+            let protection = RefProtection {
                 repository: parse_name(REPOSITORY),
                 ref_prefixes: protected.into(),
                 allows_submodules: false,
@@ -153,8 +152,8 @@ impl<'a> Careless<'a> {
 
     /// Returns the intents that can still advance. An unclaimed intent must belong to the current autonomy epoch. A
     /// claimed intent still needs its outcome, even after its epoch has ended.
-    fn open_intents(&self) -> Vec<(&'a IntentDigest, &'a Intent)> {
-        let is_open = |it: &Intent| {
+    fn open_intents(&self) -> Vec<(&'a IntentDigest, &'a TrackedIntent)> {
+        let is_open = |it: &TrackedIntent| {
             let is_current = it.intent.autonomy_epoch == self.governance.epoch.autonomy_epoch;
             match self.effect_of(it) {
                 None | Some(EffectStage::Unclaimed) => is_current,
@@ -166,7 +165,7 @@ impl<'a> Careless<'a> {
     }
 
     /// Returns how far the intent's effect has come. `None` if the intent is not committed.
-    fn effect_of(&self, intent: &Intent) -> Option<&'a EffectStage> {
+    fn effect_of(&self, intent: &TrackedIntent) -> Option<&'a EffectStage> {
         let IntentStage::InTransaction(id) = &intent.stage else {
             return None;
         };
@@ -184,13 +183,13 @@ impl<'a> Careless<'a> {
     }
 
     /// Whether a rollback has taken back the commit that this landing builds on. Nobody waits for such a landing.
-    fn has_lost_its_base(&self, intent: &Intent) -> bool {
+    fn has_lost_its_base(&self, intent: &TrackedIntent) -> bool {
         let is_stale = |it: &LandPayload| self.state.head_of(&it.resource).is_some_and(|head| *head != it.old);
         self.effect_of(intent).is_none() && intent.intent.payload.land().is_some_and(is_stale)
     }
 
     /// Returns the landings that have moved a branch, oldest first. It includes landings that were undone later.
-    fn landings_on(&self, branch: &GitRef) -> Vec<&'a SovereignActionIntentV1> {
+    fn landings_on(&self, branch: &GitRef) -> Vec<&'a Intent> {
         let mut landed = Vec::from_iter(self.state.intents.values().filter(|it| {
             it.intent.payload.land().is_some_and(|it| it.resource == *branch)
                 && matches!(self.effect_of(it), Some(EffectStage::Done(_) | EffectStage::RolledBack(_)))
@@ -224,7 +223,7 @@ impl<'a> Careless<'a> {
                     return None;
                 };
                 let claim = build_claim(&resource, *id, marker.marker);
-                match (&intent.executor_subject_id_optional, effect) {
+                match (&intent.executor_subject_id, effect) {
                     // An intent without an executor changes the organism itself.
                     (None, _) => ("activate", RawCommand::Activate(*id)),
                     (Some(by), EffectStage::Unclaimed) => ("claim", organism.claim_as(by.as_str(), &claim)),
@@ -240,7 +239,7 @@ impl<'a> Careless<'a> {
 
     /// Returns the next step towards the decision on a frozen intent, with the step's name. If a person must decide,
     /// the steps are: ask for a challenge, approve, and authorize.
-    fn decide(&mut self, digest: IntentDigest, intent: &SovereignActionIntentV1) -> Option<(&'static str, RawCommand)> {
+    fn decide(&mut self, digest: IntentDigest, intent: &Intent) -> Option<(&'static str, RawCommand)> {
         let (organism, state) = (self.organism, self.state);
         if intent.required_authority_variant != AuthorityVariant::Human {
             return Some(("authorize", organism.decide(state, digest, Basis::Votes, self.rng)?));
@@ -270,14 +269,14 @@ impl<'a> Careless<'a> {
     fn roll_back(&mut self) -> Option<Move> {
         let mut rollbacks = self.state.rollbacks.values();
         let order = &rollbacks.find(|it| it.answer.is_none())?.order;
-        let outcome = EffectOutcomeV1 {
+        let outcome = EffectOutcome {
             transaction_id: order.transaction_id,
             marker: order.marker,
             claim_digest: order.digest(),
             outcome: OutcomeKind::Done,
             observed_head: order.old.clone(),
             detail: Text::lossy("simulated"),
-            result_optional: None,
+            result: None,
         };
         let signed = Envelope::seal(self.organism.scope(), &self.organism.party_key(GATE), &outcome);
         named("rollback", RawCommand::ReportOutcome(signed))
@@ -296,23 +295,28 @@ impl<'a> Careless<'a> {
 
     /// An agent proposes an effect, after `change` has adjusted the proposal. A landing uses the agent's grant if that
     /// grant still allows landings. Persons decide everything else.
-    fn propose(&mut self, agent: &str, payload: ActionPayload, change: impl FnOnce(&mut ProposalV1)) -> Option<Move> {
+    fn propose(
+        &mut self,
+        agent: &str,
+        payload: ActionPayload,
+        change: impl FnOnce(&mut ActionProposal),
+    ) -> Option<Move> {
         let (resource, is_landing) = (payload.resource(), payload.land().is_some());
         self.check_idle(&resource)?;
         let grant = find_grant(self.governance, agent).filter(|it| is_landing && it.max_tier >= LANDS);
         let version = self.state.resources.get(&resource.id());
         let (now, kind) = (self.state.clock.state_time, payload.class());
-        let mut proposal = ProposalV1 {
+        let mut proposal = ActionProposal {
             audience: parse_name(resource.realm()),
-            contents_optional: listed_contents(&payload),
+            contents: listed_contents(&payload),
             payload,
-            applicable_grant_id: grant.map(AutonomyGrantV1::id),
-            asks_persons_optional: (is_landing && grant.is_none()).then_some(true),
+            applicable_grant_id: grant.map(AutonomyGrant::id),
+            asks_persons: (is_landing && grant.is_none()).then_some(true),
             expected_store_version: version.map_or(0, |it| it.store_version),
             ..self.organism.proposal(1, now, EventId(Digest::ZERO))
         };
         if !is_landing {
-            proposal.executor_subject_id_optional = Some(parse_name(EFFECTOR));
+            proposal.executor_subject_id = Some(parse_name(EFFECTOR));
             proposal.rollback = RollbackPlan::FreezeRef;
         }
         change(&mut proposal);
@@ -329,7 +333,7 @@ impl<'a> Careless<'a> {
 
     fn call(&mut self) -> Option<Move> {
         let resource = ExternalResource { realm: parse_name(REALM), path: Text::lossy(&format!("{CALLS}deploy")) };
-        let call = CallV1::new(parse_name("deploy"), Digest::of(b"definition"), Vec::new(), Vec::new());
+        let call = GuardedCall::new(parse_name("deploy"), Digest::of(b"definition"), Vec::new(), Vec::new());
         let payload = CallPayload::new(resource.clone(), self.external_head(&resource), call);
         self.propose(CALLER, ActionPayload::Call(Box::new(payload)), |_| {})
     }
@@ -338,7 +342,7 @@ impl<'a> Careless<'a> {
     /// is open.
     fn land(&mut self) -> Option<Move> {
         let topic = branch("topic");
-        let base = BaseV1 { head: self.head(&topic), reference: topic.reference.clone() };
+        let base = BaseBranch { head: self.head(&topic), reference: topic.reference.clone() };
         let resource = match self.rng.below(3) {
             0 if self.state.open_candidate().is_none() => branch("main"),
             1 if !base.head.0.is_empty() => branch(&format!("new/{}", Digest::of(&base.head.0))),
@@ -360,14 +364,14 @@ impl<'a> Careless<'a> {
         &mut self,
         agent: &str,
         land: LandPayload,
-        base: Option<BaseV1>,
+        base: Option<BaseBranch>,
         mission: Option<MissionNumber>,
     ) -> Option<Move> {
-        let request = CheckRequestV1 {
+        let request = CheckRequest {
             land: land.clone(),
-            base_optional: base.clone(),
+            base: base.clone(),
             definition_digest: check().digest(),
-            pull_request_optional: None,
+            pull_request: None,
         };
         let Some(job) = self.state.checks.get(&request.job_id()) else {
             let (signed, bytes) = self.sign(agent, &request);
@@ -375,8 +379,8 @@ impl<'a> Careless<'a> {
         };
         let receipt = job.result.as_ref()?.receipt.evidence_digest();
         self.propose(agent, ActionPayload::Land(land), |it| {
-            (it.evidence, it.base_optional) = (vec![receipt], base);
-            it.mission_id_optional = mission.map(|it| it.id());
+            (it.evidence, it.base) = (vec![receipt], base);
+            it.mission_id = mission.map(|it| it.id());
         })
     }
 
@@ -384,19 +388,19 @@ impl<'a> Careless<'a> {
     fn run_check(&mut self) -> Option<Move> {
         let jobs = Vec::from_iter(self.state.checks.values().filter(|it| it.result.is_none()));
         let job = self.rng.one_of(&jobs)?;
-        let check_job = CheckJobV1 {
+        let check_job = CheckAssignment {
             request: job.request.clone(),
             check: check(),
-            url_optional: None,
+            url: None,
             blocks: Vec::new(),
-            requested_optional: None,
+            requested: None,
         };
         let level = self.state.feature_level();
         let receipt = check_receipt(self.organism, &check_job, job.request_id, Candidate::Good, level);
         named("check", RawCommand::ReportCheck(receipt))
     }
 
-    fn act(&mut self, kind: &str, agent: &str, command: &MissionCommandV1) -> Option<Move> {
+    fn act(&mut self, kind: &str, agent: &str, command: &MissionCommand) -> Option<Move> {
         let (signed, bytes) = self.sign(agent, command);
         named(kind, RawCommand::Mission(signed, bytes))
     }
@@ -407,14 +411,14 @@ impl<'a> Careless<'a> {
         let Some((&number, mission)) = missions.and_then(|it| it.live.first_key_value()) else {
             return self.draft(missions.map_or(MissionNumber(0), |it| it.last).next());
         };
-        let command = |head, act| MissionCommandV1 { mission: number, head, act };
+        let command = |head, act| MissionCommand { mission: number, head, act };
         let agent = mission.agent.as_str();
         // A mission with an odd number gives up at its reset step. It must still prove that step afterwards.
         let is_at_reset = mission.current_contract().is_some_and(|it| it.phase == StepPhase::Reset);
         let gives_up_at_reset = is_at_reset && mission.closing.is_none() && number.0 % 2 == 1;
         // A mission also gives up now and then if a rollback has undone the commit of its release.
         if gives_up_at_reset || self.state.open_candidate().is_some_and(|it| it.is_undone) && self.rng.percent(20) {
-            let give_up = MissionActV1::GiveUp(Text::lossy("simulated"));
+            let give_up = MissionAct::GiveUp(Text::lossy("simulated"));
             return self.act("give up", agent, &command(mission.head, give_up));
         }
         match self.state.mission_next_act(number)? {
@@ -423,20 +427,20 @@ impl<'a> Careless<'a> {
                     Ok(act) => act,
                     Err(land) => return self.check_and_land(agent, land, None, Some(number)),
                 };
-                self.act(kind, &by, &command(0, MissionActV1::Run(id, Box::new(act))))
+                self.act(kind, &by, &command(0, MissionAct::Run(id, Box::new(act))))
             }
             NextAct::Land if self.state.open_candidate().is_some() => self.release(),
             NextAct::Land => {
                 let resource = GitRef { reference: mission_acts::reference(number), ..branch("") };
                 let (old, new) = (self.head(&resource), Candidate::Good.landing(self.rng).new);
                 let land = ActionPayload::Land(LandPayload { resource, old, new });
-                self.propose(agent, land, |it| it.mission_id_optional = Some(number.id()))
+                self.propose(agent, land, |it| it.mission_id = Some(number.id()))
             }
             next => match self.organism.next_mission_act(self.state, 0, self.rng)? {
-                MissionAct::Send(it @ RawCommand::VerifyMission(_)) => named("prove", it),
-                MissionAct::Send(it @ RawCommand::AnswerMission(_)) => named(next.word(), it),
-                MissionAct::Send(it) => named("mission", it),
-                MissionAct::Land(_) => None,
+                ObservedMissionAct::Send(it @ RawCommand::VerifyMission(_)) => named("prove", it),
+                ObservedMissionAct::Send(it @ RawCommand::AnswerMission(_)) => named(next.word(), it),
+                ObservedMissionAct::Send(it) => named("mission", it),
+                ObservedMissionAct::Land(_) => None,
             },
         }
     }
@@ -467,8 +471,8 @@ impl<'a> Careless<'a> {
                 brief
             }
         };
-        let (head, act) = (0, MissionActV1::New(Box::new(brief)));
-        self.act("draft", CALLER, &MissionCommandV1 { mission, head, act })
+        let (head, act) = (0, MissionAct::New(Box::new(brief)));
+        self.act("draft", CALLER, &MissionCommand { mission, head, act })
     }
 
     /// Returns the next report about a run of the mission. `Err` is no failure: it means that the run needs its check
@@ -480,17 +484,17 @@ impl<'a> Careless<'a> {
         if let Some((id, worker)) = mission.work.uncleaned.first_key_value()
             && executing.is_none_or(|it| it.id != *id)
         {
-            return Some(Ok(("clean", worker.to_string(), *id, RunActV1::Clean)));
+            return Some(Ok(("clean", worker.to_string(), *id, RunAct::Clean)));
         }
         let (run, worker) = (run?, mission.agent.to_string());
         let (kind, by, act) = match run.phase {
             RunPhase::Dispatching => {
                 let head = self.state.head_of(&run.terms.branch).cloned();
-                ("start", worker, RunActV1::Start(head.unwrap_or(Bytes(vec![1; 20]))))
+                ("start", worker, RunAct::Start(head.unwrap_or(Bytes(vec![1; 20]))))
             }
             RunPhase::Executing => {
                 let commit = Candidate::Good.landing(self.rng).new;
-                ("deliver", worker, RunActV1::Deliver(commit, DebriefV1::default()))
+                ("deliver", worker, RunAct::Deliver(commit, Debrief::default()))
             }
             RunPhase::Review => {
                 let review = runs::review(run, ReviewVerdict::Approve)?;
@@ -509,16 +513,16 @@ impl<'a> Careless<'a> {
         let mut gates = manifest.terms.gates.iter();
         let (kind, by, act) = match gates.find(|it| !candidate.gates.contains_key(&it.name)) {
             Some(gate) => {
-                let receipt = GateReceiptV1 {
+                let receipt = GateReceipt {
                     gate_id: gate.name.clone(),
                     artifact_digests: manifest.file_digests(),
                     ..passed_receipt(manifest.digest())
                 };
-                ("gate", RUNNER.to_owned(), EvidenceActV1::Gate(mission, Box::new(receipt)))
+                ("gate", RUNNER.to_owned(), EvidenceAct::Gate(mission, Box::new(receipt)))
             }
             None if candidate.reviews.is_empty() => {
                 let review = runs::review_with(ReviewVerdict::Approve);
-                let act = EvidenceActV1::Review(mission, manifest.digest(), review);
+                let act = EvidenceAct::Review(mission, manifest.digest(), review);
                 ("verdict", agent_name(REVIEWER), act)
             }
             None => {
@@ -528,7 +532,7 @@ impl<'a> Careless<'a> {
                 let (old, new) = (self.external_head(&resource), manifest.head());
                 let payload = ActionPayload::ReleasePromote(SwapPayload { resource, old, new });
                 return self.propose(PRINCIPAL, payload, |it| {
-                    it.mission_id_optional = Some(mission.id());
+                    it.mission_id = Some(mission.id());
                 });
             }
         };
@@ -538,4 +542,4 @@ impl<'a> Careless<'a> {
 }
 
 /// A report about a run: the kind of move, the signer's name, the run's id, and the act.
-type Report = (&'static str, String, Digest, RunActV1);
+type Report = (&'static str, String, Digest, RunAct);

@@ -20,8 +20,8 @@ use redlatch_types::event::{Accepted, Event, Reply};
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, CheckJobV1, CheckNotesV1, CheckRequestV1, CheckTermsV1, CheckV1, CheckedV1, GateVerdict,
-    GitRef, LandPayload, OldTestsV1, ProposalV1, TestFinding, Text,
+    ActionPayload, ActionProposal, ActorKind, CheckAssignment, CheckNotes, CheckReport, CheckRequest, CheckRule,
+    CheckTerms, GateVerdict, GitRef, LandPayload, OldTests, TestFinding, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, EventId, IntentDigest, Refusal};
 
@@ -68,8 +68,8 @@ impl Candidate {
     }
 }
 
-pub(super) fn check() -> CheckV1 {
-    CheckV1 {
+pub(super) fn check() -> CheckRule {
+    CheckRule {
         repository: REPOSITORY.parse().expect("a name"),
         name: "test".parse().expect("a name"),
         ref_prefixes: vec![Text::lossy(CHECKED)],
@@ -78,14 +78,14 @@ pub(super) fn check() -> CheckV1 {
         runners: vec![RUNNER.parse().expect("a name")],
         defining_paths: vec![Text::lossy("Makefile")],
         options: redlatch_types::records::CheckOptions::NONE,
-        terms: CheckTermsV1 { test_paths: vec![Text::lossy("tests")], ..CheckTermsV1::default() },
+        terms: CheckTerms { test_paths: vec![Text::lossy("tests")], ..CheckTerms::default() },
     }
 }
 
 /// The runner's receipt for a request, in the form of this feature level.
 pub(super) fn check_receipt(
     organism: &Organism,
-    job: &CheckJobV1,
+    job: &CheckAssignment,
     request_id: EventId,
     candidate: Candidate,
     feature_level: u64,
@@ -95,24 +95,24 @@ pub(super) fn check_receipt(
         if candidate == Candidate::Broken {
             it.verdict_and_findings.verdict = GateVerdict::Failed;
         }
-        it.check_optional = Some(CheckedV1 {
+        it.check = Some(CheckReport {
             definition_digest: job.check.digest(),
-            notes_optional: None,
+            notes: None,
             base_commit: job.request.base_commit().clone(),
             is_redefined: candidate == Candidate::Redefining,
-            traffic_optional: None,
-            old_tests_optional: (candidate == Candidate::Weakening).then(|| {
-                Box::new(OldTestsV1 {
+            traffic: None,
+            old_tests: (candidate == Candidate::Weakening).then(|| {
+                Box::new(OldTests {
                     paths_digest: Digest::of(b"tests/a"),
-                    log_digest_optional: Some(Digest::of(b"log")),
-                    failure_optional: None,
-                    change_optional: Some(TestFinding::lossy("tests/a is removed")),
+                    log_digest: Some(Digest::of(b"log")),
+                    failure: None,
+                    change: Some(TestFinding::lossy("tests/a is removed")),
                 })
             }),
             request_id,
             blocks: job.blocks.iter().map(|it| it.scope_in(&[])).collect(),
         });
-        it.set_notes(CheckNotesV1::default(), feature_level);
+        it.set_notes(CheckNotes::default(), feature_level);
     })
 }
 
@@ -194,15 +194,11 @@ impl Workload {
         &self,
         agent: u64,
         land: &LandPayload,
-        check: &CheckV1,
+        check: &CheckRule,
         rng: &mut Rng,
     ) -> Result<Accepted, Refusal> {
-        let request = CheckRequestV1 {
-            pull_request_optional: None,
-            land: land.clone(),
-            base_optional: None,
-            definition_digest: check.digest(),
-        };
+        let request =
+            CheckRequest { pull_request: None, land: land.clone(), base: None, definition_digest: check.digest() };
         let (payload, name) = (request.to_canonical(), agent_name(agent));
         let command = |now, key| {
             let envelope = self.stage.organism.originate_as(&name, ActorKind::Agent, now, key, &payload);
@@ -239,7 +235,7 @@ impl Workload {
         rng: &mut Rng,
     ) -> Result<IntentDigest, Refusal> {
         let change =
-            |it: &mut ProposalV1| (it.payload, it.evidence) = (ActionPayload::Land(land.clone()), vec![evidence]);
+            |it: &mut ActionProposal| (it.payload, it.evidence) = (ActionPayload::Land(land.clone()), vec![evidence]);
         self.freeze_changed(agent, change, rng).await
     }
 
@@ -247,7 +243,7 @@ impl Workload {
     pub async fn freeze_changed(
         &self,
         agent: u64,
-        change: impl Fn(&mut ProposalV1),
+        change: impl Fn(&mut ActionProposal),
         rng: &mut Rng,
     ) -> Result<IntentDigest, Refusal> {
         let organism = &self.stage.organism;
@@ -265,7 +261,7 @@ impl Workload {
     }
 
     /// Sets the proposal's expected versions of blocks to the versions that are in force.
-    pub(super) fn expect_block_versions(&self, proposal: &mut ProposalV1) {
+    pub(super) fn expect_block_versions(&self, proposal: &mut ActionProposal) {
         let versions = |it: &Authority| Some(it.governance.as_ref()?.constitution.versions_for(&proposal.payload));
         if let Some((boundary, contract)) = self.read_state(versions) {
             proposal.expected_boundary_version = boundary;

@@ -14,7 +14,7 @@ use redlatch_link::nodes::{Nodes, Retry};
 use redlatch_raft::proposal_queues::Class;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
-use redlatch_types::records::{EffectClaimV1, ResourceRef};
+use redlatch_types::records::{EffectClaim, ResourceRef};
 use redlatch_types::{Canonical, Digest, IntentDigest, MarkerNumber, TransactionId};
 
 use super::roster::ClusterClient;
@@ -123,12 +123,8 @@ async fn propose_step(load: &Workload, command: RawCommand) -> Option<(Accepted,
 }
 
 /// The gate's claim for the effect of a transaction.
-pub(super) fn build_claim(
-    resource: &ResourceRef,
-    transaction_id: TransactionId,
-    marker: MarkerNumber,
-) -> EffectClaimV1 {
-    EffectClaimV1 {
+pub(super) fn build_claim(resource: &ResourceRef, transaction_id: TransactionId, marker: MarkerNumber) -> EffectClaim {
+    EffectClaim {
         transaction_id,
         marker,
         resource_id: resource.id(),

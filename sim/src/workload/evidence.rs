@@ -16,7 +16,7 @@ use super::runs::{MISSION, REVIEWER, branch};
 use super::{Candidate, Workload};
 use crate::goals::terms::{find_grant, restoration};
 use crate::goals::{Goal, NextStep, members};
-use crate::mission_acts::MissionAct;
+use crate::mission_acts::ObservedMissionAct;
 use crate::organism::{OFFICER, REPOSITORY, agent_name, parse_name};
 use crate::policies::RUNNER;
 use crate::seed::Rng;
@@ -26,8 +26,13 @@ const AGENT: u64 = 2;
 const SECOND_RUNNER: &str = "second-runner";
 /// The track record that the agent needs. The upper bound of its error rate must stay below 70%. Three cases without an
 /// error give a bound of 63%, which passes. One error in four actions gives 75%, which fails.
-const SPEC: MetricSpecV1 =
-    MetricSpecV1 { cases_min: 3, approvals_min: 3, error_ppm_max: 700_000, reversal_seconds: 0, ..MetricSpecV1::AGENT };
+const SPEC: RequiredMetrics = RequiredMetrics {
+    cases_min: 3,
+    approvals_min: 3,
+    error_ppm_max: 700_000,
+    reversal_seconds: 0,
+    ..RequiredMetrics::AGENT
+};
 
 /// An answer that the story does not expect.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
@@ -79,7 +84,7 @@ impl Story {
     /// A3.
     pub(crate) async fn lose(mut self) -> Result<(), Surprise> {
         let (intent, agent) = (self.land(4).await?, parse_name(&agent_name(AGENT)));
-        self.record(EvidenceActV1::MarkWrong(intent, agent, Text::lossy("simulated"))).await?;
+        self.record(EvidenceAct::MarkWrong(intent, agent, Text::lossy("simulated"))).await?;
         self.load.wait_for(|it| (grant(it).max_tier == Tier::A2).then_some(())).await;
         let reset = |it: &Authority| match it.grounds.is_empty() {
             true => NextStep::Done,
@@ -97,7 +102,7 @@ impl Story {
     pub(crate) async fn release(mut self) -> Result<(), Surprise> {
         let manifest = manifest();
         let brief = manifest.brief(parse_name(&agent_name(AGENT)), None);
-        self.load.act(AGENT, 0, MissionActV1::New(Box::new(brief)), &mut self.rng).await;
+        self.load.act(AGENT, 0, MissionAct::New(Box::new(brief)), &mut self.rng).await;
         self.work_on_mission(|it| it.open_candidate().is_some()).await;
         let [canary, stable, wrong_digest] = [
             (ReleaseChannel::Canary, manifest.head()),
@@ -117,8 +122,7 @@ impl Story {
         expect_refusal(self.propose(&stable).await, Refusal::NotProven)?;
         for promotion in [canary, stable] {
             let channel = promotion.resource().id();
-            let is_due =
-                |it: &Authority| (it.mission(MISSION)?.current_contract()?.landing_optional? == channel).then_some(());
+            let is_due = |it: &Authority| (it.mission(MISSION)?.current_contract()?.landing? == channel).then_some(());
             self.load.wait_for(is_due).await;
             self.achieve(&promotion).await?;
         }
@@ -129,15 +133,18 @@ impl Story {
     /// Enrols the second runner, sets the rule, and lowers the agent to A1.
     async fn set_rule(&mut self) {
         let organism = &self.load.stage.organism;
-        let runner = ClientIdentityV1 {
+        let runner = ClientIdentity {
             subject_id: parse_name(SECOND_RUNNER),
             actor_kind: ActorKind::Runner,
             public_key: organism.party_key(SECOND_RUNNER).public_key(),
             ..members::client(organism, 0, 0)
         };
         let terms = manifest().terms;
-        let rule =
-            EvidenceRuleV1 { agent_spec: SPEC, releases: vec![terms.clone()], ..EvidenceRuleV1::new(terms.runners) };
+        let rule = EvidenceRequirements {
+            agent_spec: SPEC,
+            releases: vec![terms.clone()],
+            ..EvidenceRequirements::new(terms.runners)
+        };
         let next_step = |state: &Authority| match &state.governance {
             Some(it) if it.enrolled(&runner.subject_id).is_none() => {
                 NextStep::Change(ActionPayload::SubjectChange(Box::new(SubjectPayload::Enrol(runner.clone()))))
@@ -152,8 +159,8 @@ impl Story {
 
     /// Asks for a measurement, and waits until this many runners have answered.
     async fn measure(&mut self, runners: usize) -> Result<(), Surprise> {
-        let cohort = self.load.wait_for(|it| Some(CohortV1::of_grant(grant(it)))).await;
-        self.record(EvidenceActV1::Request(cohort)).await?;
+        let cohort = self.load.wait_for(|it| Some(Cohort::of_grant(grant(it)))).await;
+        self.record(EvidenceAct::Request(cohort)).await?;
         self.wait_for_reports(runners).await;
         Ok(())
     }
@@ -164,7 +171,7 @@ impl Story {
         self.load.wait_for(has_reports).await;
     }
 
-    async fn record(&mut self, act: EvidenceActV1) -> Result<(), Surprise> {
+    async fn record(&mut self, act: EvidenceAct) -> Result<(), Surprise> {
         let answer = self.load.submit_evidence(OFFICER, ActorKind::Operator, &act, &mut self.rng).await;
         answer.map_err(Surprise::Refused)
     }
@@ -221,12 +228,12 @@ impl Story {
             Some((resource.map_or(0, |it| it.store_version), grant))
         };
         let (version, grant) = self.load.wait_for(read).await;
-        let change = |it: &mut ProposalV1| {
+        let change = |it: &mut ActionProposal| {
             (it.payload, it.rollback) = (payload.clone(), RollbackPlan::FreezeRef);
             (it.expected_store_version, it.applicable_grant_id) = (version, grant);
             match payload.land() {
-                Some(_) => it.asks_persons_optional = grant.is_none().then_some(true),
-                None => it.mission_id_optional = Some(MISSION.id()),
+                Some(_) => it.asks_persons = grant.is_none().then_some(true),
+                None => it.mission_id = Some(MISSION.id()),
             }
         };
         self.load.freeze_changed(AGENT, change, &mut self.rng).await
@@ -237,7 +244,7 @@ impl Story {
         let (load, rng) = (&self.load, &mut self.rng);
         while !load.wait_for(|it| Some(is_done(it))).await {
             let act = load.read_state(|it| load.stage.organism.next_mission_act(it, 0, rng));
-            if let Some(MissionAct::Send(command)) = act {
+            if let Some(ObservedMissionAct::Send(command)) = act {
                 load.propose_until_answered(command).await;
             }
             sleep(RETRY_PAUSE).await;
@@ -250,21 +257,21 @@ fn expect_refusal<T>(answer: Result<T, Refusal>, expected: Refusal) -> Result<()
     (found == Some(expected)).then_some(()).ok_or(Surprise::NotRefused(expected, found))
 }
 
-fn grant(state: &Authority) -> &AutonomyGrantV1 {
+fn grant(state: &Authority) -> &AutonomyGrant {
     let grant = state.governance.as_ref().and_then(|it| find_grant(it, &agent_name(AGENT)));
     grant.expect("the agent never loses its grant")
 }
 
-pub(super) fn manifest() -> ManifestV1 {
-    let file = |name: &str| ReleaseFileV1 { name: Text::lossy(name), digest: Digest::of(name.as_bytes()), bytes: 1 };
-    let gate = |name| ReleaseGateV1 {
+pub(super) fn manifest() -> CandidateManifest {
+    let file = |name: &str| ManifestFile { name: Text::lossy(name), digest: Digest::of(name.as_bytes()), bytes: 1 };
+    let gate = |name| ReleaseTest {
         name: parse_name(name),
         about: Text::lossy("simulated"),
-        command_optional: Some(Text::lossy("make test")),
-        metric_optional: None,
+        command: Some(Text::lossy("make test")),
+        metric: None,
     };
-    ManifestV1 {
-        terms: ReleaseTermsV1 {
+    CandidateManifest {
+        terms: ReleaseTerms {
             name: parse_name("product"),
             branch: branch(),
             realm: parse_name(REPOSITORY),
@@ -275,7 +282,7 @@ pub(super) fn manifest() -> ManifestV1 {
             runners: vec![parse_name(RUNNER), parse_name(SECOND_RUNNER)],
             reviewers: vec![parse_name(&agent_name(REVIEWER))],
             hosts: Vec::new(),
-            build_optional: None,
+            build: None,
             threats: Vec::new(),
         },
         version: Text::lossy("1"),

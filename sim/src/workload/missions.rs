@@ -10,7 +10,7 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 
 use super::Workload;
-use crate::mission_acts::MissionAct;
+use crate::mission_acts::ObservedMissionAct;
 use crate::seed::Rng;
 use crate::world::World;
 
@@ -43,10 +43,10 @@ async fn work(load: Workload, session: u64, missions: u64) {
         let organism = &load.stage.organism;
         let act = load.read_state(|state| organism.next_mission_act(state, missions, &mut rng));
         match act {
-            Some(MissionAct::Send(command)) => {
+            Some(ObservedMissionAct::Send(command)) => {
                 load.propose_until_answered(command).await;
             }
-            Some(MissionAct::Land(proposal)) => {
+            Some(ObservedMissionAct::Land(proposal)) => {
                 load.land_for_mission(proposal, &mut rng).await;
             }
             None => {}

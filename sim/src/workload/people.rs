@@ -27,7 +27,7 @@ use redlatch_raft::proposal_queues::Class;
 use redlatch_types::command::{CommandKind, RawCommand};
 use redlatch_types::event::Accepted;
 use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, CALLS, CallPayload, CallV1, ExternalResource, ResourceRef, Text,
+    ActionPayload, AuthorityVariant, CALLS, CallPayload, ExternalResource, GuardedCall, ResourceRef, Text,
 };
 use redlatch_types::{Bytes, Canonical, IntentDigest, MarkerNumber, TransactionId};
 
@@ -183,7 +183,7 @@ impl Workload {
         match frozen.required_authority_variant {
             AuthorityVariant::AgentQuorum => Some(Basis::Votes),
             AuthorityVariant::Policy => {
-                let candidate = frozen.candidate_digest_optional?;
+                let candidate = frozen.candidate_digest?;
                 Some(Basis::Receipts(vec![organism.gate_receipt(candidate)]))
             }
             AuthorityVariant::Human => {
@@ -320,7 +320,7 @@ pub(super) fn new_call(prefix: &str, rng: &mut Rng) -> ActionPayload {
         realm: REPOSITORY.parse().expect("a name"),
         path: Text::lossy(&format!("{prefix}{}", rng.digest())),
     };
-    let call = CallV1::new("deploy".parse().expect("a name"), rng.digest(), Vec::new(), Vec::new());
+    let call = GuardedCall::new("deploy".parse().expect("a name"), rng.digest(), Vec::new(), Vec::new());
     ActionPayload::Call(Box::new(CallPayload::new(resource, Bytes::default(), call)))
 }
 

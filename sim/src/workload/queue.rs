@@ -21,8 +21,8 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 use redlatch_types::limits::HOUR_MS;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, BuildResult, BuildV1, GitRef, LandPayload, LandingMethod, LandingRequestV1, QueueActV1,
-    RequestEnd, SubjectPayload, Text,
+    ActionPayload, ActorKind, BuildResult, CandidateBuild, GitRef, LandPayload, LandingMethod, LandingRequest,
+    QueueAct, RequestEnd, SubjectPayload, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Refusal};
 
@@ -75,8 +75,8 @@ impl Workload {
         };
         let resource = GitRef { repository: parse_name(REPOSITORY), reference: Text::lossy(&format!("{CHECKED}main")) };
         let expires_at = self.stage.organism.genesis.created_at + HOUR_MS;
-        let request = LandingRequestV1::new(LandPayload { resource, old, new }, method, parse_name(GATE), expires_at);
-        let act = QueueActV1::Request(Box::new(LandingRequestV1 { asks_persons: true, ..request }));
+        let request = LandingRequest::new(LandPayload { resource, old, new }, method, parse_name(GATE), expires_at);
+        let act = QueueAct::Request(Box::new(LandingRequest { asks_persons: true, ..request }));
         match self.act_on_queue(&agent_name(agent), act, rng).await? {
             Accepted::Queued(id) => Ok(id),
             other => unreachable!("a request was answered with {other:?}"),
@@ -85,7 +85,7 @@ impl Workload {
 
     /// The person takes a request out of the queue.
     pub(crate) async fn remove_request(&self, id: Digest, rng: &mut Rng) -> Result<Accepted, Refusal> {
-        self.act_on_queue(PERSON, QueueActV1::End(id, RequestEnd::Removed, None, vec![Text::lossy("no")]), rng).await
+        self.act_on_queue(PERSON, QueueAct::End(id, RequestEnd::Removed, None, vec![Text::lossy("no")]), rng).await
     }
 
     /// The person enrols another agent. This changes the organism, but does not void the approval of a review.
@@ -112,18 +112,18 @@ impl Workload {
                 let act = match step {
                     Step::List(above) => {
                         let contents_above_parent = own_work(&entry.request.land.new, above.as_ref());
-                        QueueActV1::List(entry.id, above, contents_above_parent)
+                        QueueAct::List(entry.id, above, contents_above_parent)
                     }
                     Step::Build(onto, _) => self.build_entry(&entry, onto.unwrap_or_default(), None, rng).await,
                     Step::BuildChild(onto, _, parent) => {
                         self.build_entry(&entry, onto.unwrap_or_default(), Some(&parent.commit), rng).await
                     }
                     Step::RequestCheck(_) | Step::Freeze(_) | Step::Drop(_) | Step::End(_) => {
-                        QueueActV1::Advance(entry.id)
+                        QueueAct::Advance(entry.id)
                     }
-                    Step::Decision(intent) if waited(intent) > DECISION_WAIT => QueueActV1::Retry(entry.id, intent),
+                    Step::Decision(intent) if waited(intent) > DECISION_WAIT => QueueAct::Retry(entry.id, intent),
                     // The journal must refuse this retry, because the intent is committed.
-                    Step::Move(intent) if is_exact => QueueActV1::Retry(entry.id, intent),
+                    Step::Move(intent) if is_exact => QueueAct::Retry(entry.id, intent),
                     _ => continue,
                 };
                 if let Ok(Accepted::Frozen(intent)) = self.act_on_queue(GATE, act, rng).await
@@ -139,8 +139,8 @@ impl Workload {
     ///
     /// For an exact request, it first sends two reports that the journal must refuse. The gate reports a different
     /// commit, and the agent reports the build in the gate's place.
-    async fn build_entry(&self, entry: &Entry, onto: Bytes, parent: Option<&Bytes>, rng: &mut Rng) -> QueueActV1 {
-        let report = |result| QueueActV1::Build(entry.id, BuildV1 { onto: onto.clone(), result });
+    async fn build_entry(&self, entry: &Entry, onto: Bytes, parent: Option<&Bytes>, rng: &mut Rng) -> QueueAct {
+        let report = |result| QueueAct::Build(entry.id, CandidateBuild { onto: onto.clone(), result });
         let request = entry.requested();
         let mut result = build(&request, &onto);
         if let BuildResult::Commit(_, contents, _) = &mut result {
@@ -179,7 +179,7 @@ impl Workload {
         }
     }
 
-    async fn act_on_queue(&self, name: &str, act: QueueActV1, rng: &mut Rng) -> Result<Accepted, Refusal> {
+    async fn act_on_queue(&self, name: &str, act: QueueAct, rng: &mut Rng) -> Result<Accepted, Refusal> {
         let (role, kind) = match name {
             GATE => (Role::Gate, ActorKind::Gate),
             PERSON => (Role::Client, ActorKind::Human),

@@ -12,7 +12,7 @@ use redlatch_types::event::Event;
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::{self, Receipt, Verified, verify_for};
 use redlatch_types::records::{
-    ActionPayload, AdmitPayload, ClientIdentityV1, RosterPayload, RosterV1, Seat, SubjectPayload,
+    ActionPayload, AdmitPayload, ClientIdentity, Roster, RosterPayload, Seat, SubjectPayload,
 };
 use redlatch_types::{Canonical, Digest, NodeId, RosterEpoch};
 
@@ -27,7 +27,7 @@ pub(super) struct ClusterClient {
     load: Workload,
     role: Role,
     name: String,
-    roster: RosterV1,
+    roster: Roster,
     nodes: Nodes,
 }
 
@@ -61,12 +61,12 @@ impl ClusterClient {
 
 impl Workload {
     /// The roster that the leader has applied.
-    pub fn roster(&self) -> Option<RosterV1> {
+    pub fn roster(&self) -> Option<Roster> {
         self.read_state(|authority| Some(authority.governance.as_ref()?.roster.clone()))
     }
 
     /// The newest roster that a running node has applied. If there is none, the first roster.
-    pub(super) fn newest_roster(&self) -> RosterV1 {
+    pub(super) fn newest_roster(&self) -> Roster {
         let applied = self.seats.iter().filter_map(|seat| {
             let raft = seat.raft()?;
             raft.read(|state| Some(state.authority.governance.as_ref()?.roster.clone()))
@@ -89,9 +89,9 @@ impl Workload {
     }
 
     /// Proposes to admit a subject, and approves it, until it is enrolled. Returns whether the journal allows it.
-    pub async fn admit(&self, subject: ClientIdentityV1, rng: &mut Rng) -> bool {
+    pub async fn admit(&self, subject: ClientIdentity, rng: &mut Rng) -> bool {
         let name = subject.subject_id.clone();
-        let admit = AdmitPayload { subject, human_keys: Vec::new(), grant_optional: None };
+        let admit = AdmitPayload { subject, human_keys: Vec::new(), grant: None };
         let change = ActionPayload::SubjectChange(Box::new(SubjectPayload::Admit(Box::new(admit))));
         if self.propose_change(change.clone(), rng).await.is_none() {
             return false;
@@ -170,7 +170,7 @@ fn roster_epoch(leaf: &[u8]) -> Option<RosterEpoch> {
 }
 
 /// Whether the roster shows the change.
-fn contains_change(roster: &RosterV1, change: &RosterPayload) -> bool {
+fn contains_change(roster: &Roster, change: &RosterPayload) -> bool {
     match change {
         RosterPayload::Join(node) => roster.node(node.node_id).is_some(),
         RosterPayload::Promote(node) => {
@@ -179,7 +179,7 @@ fn contains_change(roster: &RosterV1, change: &RosterPayload) -> bool {
         }
         RosterPayload::Builds(builds) => roster.builds == *builds,
         RosterPayload::Readmit(node, admission) => {
-            roster.node(*node).is_some_and(|it| it.admission_optional.as_ref() == Some(admission))
+            roster.node(*node).is_some_and(|it| it.admission.as_ref() == Some(admission))
         }
         RosterPayload::Remove(node) => roster.node(*node).is_none(),
     }

@@ -32,7 +32,7 @@ use super::people::RETRY_PAUSE;
 use super::{Candidate, Workload, activate};
 use crate::goals::NextStep;
 use crate::human_decisions::Basis;
-use crate::mission_acts::{MissionAct, contract};
+use crate::mission_acts::{ObservedMissionAct, contract};
 use crate::organism::{Organism, agent_name, agent_number};
 use crate::seed::Rng;
 use crate::world::World;
@@ -106,7 +106,7 @@ impl Member {
                 load.report(worker, id, review(&run, ReviewVerdict::Approve)?, rng).await;
                 self.call_provider(id, rng).await;
                 if run.attempt == REVISED_ATTEMPT && is_first_try {
-                    load.report(agent, id, RunActV1::NoVerdict(Text::lossy("simulated")), rng).await;
+                    load.report(agent, id, RunAct::NoVerdict(Text::lossy("simulated")), rng).await;
                 }
                 let verdict = match run.attempt {
                     REVISED_ATTEMPT => ReviewVerdict::Change,
@@ -115,9 +115,9 @@ impl Member {
                 load.report(agent, id, review(&run, verdict)?, rng).await
             }
             DutyKind::Land => load.propose_run(agent, &run?, rng).await,
-            DutyKind::Clean => load.report(agent, id, RunActV1::Clean, rng).await,
-            DutyKind::TakeOver => load.report(agent, id, RunActV1::TakeOver(mission.agent), rng).await,
-            DutyKind::Complete => load.act(agent, mission.head, MissionActV1::Complete(Vec::new()), rng).await,
+            DutyKind::Clean => load.report(agent, id, RunAct::Clean, rng).await,
+            DutyKind::TakeOver => load.report(agent, id, RunAct::TakeOver(mission.agent), rng).await,
+            DutyKind::Complete => load.act(agent, mission.head, MissionAct::Complete(Vec::new()), rng).await,
             DutyKind::Seal | DutyKind::Reveal | DutyKind::Choose | DutyKind::Claim | DutyKind::Prepare => None,
         }
     }
@@ -126,8 +126,8 @@ impl Member {
     /// Then it reserves a cost of 2, and reports that it has used 1.
     async fn call_provider(&self, run: Digest, rng: &mut Rng) {
         let program = rng.digest();
-        let meter = |cost: u64| MeterV1 { program, cost, usage: UsageV1::default() };
-        for act in [RunActV1::Reserve(meter(BUDGET)), RunActV1::Reserve(meter(2)), RunActV1::Settle(meter(1))] {
+        let meter = |cost: u64| ProgramUsage { program, cost, usage: ModelUsage::default() };
+        for act in [RunAct::Reserve(meter(BUDGET)), RunAct::Reserve(meter(2)), RunAct::Settle(meter(1))] {
             self.load.report(self.agent, run, act, rng).await;
         }
     }
@@ -138,11 +138,11 @@ impl Member {
         let (load, agent) = (&self.load, self.agent);
         if run.phase == RunPhase::Executing {
             // The run was started before this duty began, for example by a process that was killed. Report it as lost.
-            let lost = RunActV1::Fail(RunEnd::Lost, DebriefV1::default());
+            let lost = RunAct::Fail(RunEnd::Lost, Debrief::default());
             return load.report(agent, run.id, lost, rng).await;
         }
         let head = load.read_state(|it| Some(it.head_of(&branch()).cloned()))?;
-        let start = RunActV1::Start(head.unwrap_or(Bytes(vec![1; 20])));
+        let start = RunAct::Start(head.unwrap_or(Bytes(vec![1; 20])));
         load.report(agent, run.id, start.clone(), rng).await?;
         load.report(agent, run.id, start, rng).await;
         sleep(2 * DUTY_TIME).await;
@@ -177,14 +177,14 @@ impl Workload {
             let Some(governance) = &state.governance else {
                 return NextStep::Wait;
             };
-            let block = governance.constitution.with_next_versions(BlockV1 {
+            let block = governance.constitution.with_next_versions(RepositoryBlock {
                 name: block_check().name,
                 branch: branch(),
                 paths: vec![Text::lossy(path)],
                 checks: vec![block_check()],
                 boundary_version: 0,
                 contract_version: 0,
-                risk_optional: None,
+                risk: None,
             });
             match governance.constitution.blocks.contains(&block) {
                 true => NextStep::Done,
@@ -208,7 +208,7 @@ impl Workload {
 
     /// Proposes the mission, with this many steps of work.
     pub(crate) async fn order_work(&self, steps: usize, rng: &mut Rng) {
-        self.act(PRINCIPAL, 0, MissionActV1::New(Box::new(brief(steps))), rng).await;
+        self.act(PRINCIPAL, 0, MissionAct::New(Box::new(brief(steps))), rng).await;
     }
 
     /// The worker of a run reports a new commit as its result.
@@ -217,7 +217,7 @@ impl Workload {
             BROKEN_ATTEMPT => Candidate::Broken,
             _ => Candidate::Good,
         };
-        let result = RunActV1::Deliver(candidate.landing(rng).new, DebriefV1::default());
+        let result = RunAct::Deliver(candidate.landing(rng).new, Debrief::default());
         self.report(agent_number(run.worker.as_str())?, run.id, result, rng).await
     }
 
@@ -232,21 +232,21 @@ impl Workload {
             (!is_proposed).then(|| (version, Vec::from_iter(evidence)))
         })?;
         evidence.sort();
-        let change = |it: &mut ProposalV1| {
+        let change = |it: &mut ActionProposal| {
             (it.payload, it.evidence) = (ActionPayload::Land(land.clone()), evidence.clone());
-            (it.expected_store_version, it.mission_id_optional) = (version, Some(MISSION.id()));
+            (it.expected_store_version, it.mission_id) = (version, Some(MISSION.id()));
         };
         self.freeze_changed(agent, change, rng).await.ok().map(drop)
     }
 
-    async fn report(&self, agent: u64, run: Digest, act: RunActV1, rng: &mut Rng) -> Option<()> {
-        self.act(agent, 0, MissionActV1::Run(run, Box::new(act)), rng).await
+    async fn report(&self, agent: u64, run: Digest, act: RunAct, rng: &mut Rng) -> Option<()> {
+        self.act(agent, 0, MissionAct::Run(run, Box::new(act)), rng).await
     }
 
     /// `None` if the journal refuses the act.
-    pub(super) async fn act(&self, agent: u64, head: u64, act: MissionActV1, rng: &mut Rng) -> Option<()> {
+    pub(super) async fn act(&self, agent: u64, head: u64, act: MissionAct, rng: &mut Rng) -> Option<()> {
         let (organism, name) = (&self.stage.organism, agent_name(agent));
-        let payload = MissionCommandV1 { mission: MISSION, head, act }.to_canonical();
+        let payload = MissionCommand { mission: MISSION, head, act }.to_canonical();
         let command = |now, key| {
             let signed = organism.originate_as(&name, ActorKind::Agent, now, key, &payload);
             RawCommand::Mission(signed, Bytes(payload.clone()))
@@ -270,7 +270,7 @@ async fn decide(load: Workload) {
 /// waits to be readied, confirmed or judged. Otherwise it is the next step of the mission's current landing.
 fn next_decision(organism: &Organism, state: &Authority, rng: &mut Rng) -> Option<RawCommand> {
     if let NextAct::Ready | NextAct::Confirm | NextAct::Judge = state.mission_next_act(MISSION)?
-        && let MissionAct::Send(command) = organism.next_mission_act(state, 0, rng)?
+        && let ObservedMissionAct::Send(command) = organism.next_mission_act(state, 0, rng)?
     {
         return Some(command);
     }
@@ -294,27 +294,27 @@ fn next_decision(organism: &Organism, state: &Authority, rng: &mut Rng) -> Optio
     })
 }
 
-pub(super) fn review_with(verdict: ReviewVerdict) -> ReviewV1 {
-    ReviewV1 { verdict, summary: LongText::lossy("simulated"), findings: Vec::new(), release_optional: None }
+pub(super) fn review_with(verdict: ReviewVerdict) -> ReviewAnswer {
+    ReviewAnswer { verdict, summary: LongText::lossy("simulated"), findings: Vec::new(), release: None }
 }
 
-pub(super) fn review(run: &Run, verdict: ReviewVerdict) -> Option<RunActV1> {
-    Some(RunActV1::Review(run.commit.clone()?, run.packet.as_ref()?.digest(), review_with(verdict)))
+pub(super) fn review(run: &Run, verdict: ReviewVerdict) -> Option<RunAct> {
+    Some(RunAct::Review(run.commit.clone()?, run.packet.as_ref()?.digest(), review_with(verdict)))
 }
 
 pub(super) fn branch() -> GitRef {
     GitRef { repository: check().repository, reference: Text::lossy(&format!("{CHECKED}work")) }
 }
 
-fn block_check() -> CheckV1 {
-    CheckV1 { name: "part".parse().expect("a name"), ..check() }
+fn block_check() -> CheckRule {
+    CheckRule { name: "part".parse().expect("a name"), ..check() }
 }
 
-pub(super) fn brief(steps: usize) -> BriefV1 {
+pub(super) fn brief(steps: usize) -> MissionBrief {
     let subject = |agent| agent_name(agent).parse::<SubjectId>().expect("a name");
     let mut step = contract(StepPhase::Work, ProofMethod::Landing, branch().reference.as_str());
-    step.task_optional = Some(LongText::lossy("simulated"));
-    step.terms.work_optional = Some(Box::new(WorkTermsV1 {
+    step.task = Some(LongText::lossy("simulated"));
+    step.terms.work = Some(Box::new(WorkTerms {
         branch: branch(),
         workers: vec![subject(WORKER), subject(FALLBACK)],
         reviewers: vec![subject(REVIEWER)],
@@ -328,13 +328,13 @@ pub(super) fn brief(steps: usize) -> BriefV1 {
     }));
     let mut steps = vec![step; steps];
     steps.push(contract(StepPhase::Acceptance, ProofMethod::Judgement, "report"));
-    BriefV1 {
+    MissionBrief {
         goal: LongText::lossy("simulated"),
         steps,
         agent: subject(PRINCIPAL),
         contacts: Vec::new(),
         budget: BUDGET,
         places: vec![check().repository],
-        supersedes_optional: None,
+        supersedes: None,
     }
 }

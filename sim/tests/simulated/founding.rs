@@ -22,7 +22,7 @@ use redlatch_service::diagnostics::Diagnostics;
 use redlatch_store::SimDisk;
 use redlatch_types::founding::{FoundingParty, parties};
 use redlatch_types::limits::LATEST_LEVEL;
-use redlatch_types::records::GenesisV1;
+use redlatch_types::records::Genesis;
 use redlatch_types::{Digest, Envelope};
 
 const BUNDLE: Digest = Digest([7; 32]);
@@ -35,13 +35,13 @@ fn address(node: u8, port: u16) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, node], port))
 }
 
-fn credentials(genesis: &GenesisV1, role: Role, name: &str) -> Credentials {
+fn credentials(genesis: &Genesis, role: Role, name: &str) -> Credentials {
     let identity = PeerIdentity::new(genesis.organism_id(), role, name);
     Credentials::simulated(identity.expect("a name"))
 }
 
 /// Runs a node on an empty disk.
-async fn node(id: u8, genesis: Arc<GenesisV1>) {
+async fn node(id: u8, genesis: Arc<Genesis>) {
     let diagnostics = Diagnostics::default();
     let others = (1..=3).filter(|other| *other != id);
     let process = NodeProcess::start(NodeParts {
@@ -73,7 +73,7 @@ async fn node(id: u8, genesis: Arc<GenesisV1>) {
 }
 
 /// Clients of all three nodes.
-fn nodes(genesis: &GenesisV1, role: Role, name: &str) -> Vec<FoundingNode> {
+fn nodes(genesis: &Genesis, role: Role, name: &str) -> Vec<FoundingNode> {
     let dialer = Dialer::new(credentials(genesis, role, name));
     let client = |id: u8| {
         let address = address(id, CLIENTS).to_string();
@@ -83,7 +83,7 @@ fn nodes(genesis: &GenesisV1, role: Role, name: &str) -> Vec<FoundingNode> {
 }
 
 /// Says the party's word to all nodes.
-async fn say(nodes: &[FoundingNode], genesis: &GenesisV1, party: &FoundingParty, is_empty: bool) {
+async fn say(nodes: &[FoundingNode], genesis: &Genesis, party: &FoundingParty, is_empty: bool) {
     let number = (0..=255).find(|n| key(*n).public_key() == party.key);
     let speaker = Speaker {
         scope: genesis.scope(),
@@ -111,7 +111,7 @@ async fn missing_parties(node: &FoundingNode) -> Vec<String> {
     panic!("the nodes have not agreed among themselves");
 }
 
-async fn found(genesis: Arc<GenesisV1>) {
+async fn found(genesis: Arc<Genesis>) {
     let operator = nodes(&genesis, Role::Operator, "governor");
     let others = parties(&genesis).into_iter();
     let others: Vec<FoundingParty> = others.filter(|it| !it.name.starts_with("node/")).collect();

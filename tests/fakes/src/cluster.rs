@@ -55,7 +55,7 @@ pub enum NodeBehaviour {
 #[derive(Clone, Copy)]
 pub struct View {
     /// Replaces a status that calls everything free and names the question.
-    pub status: fn(&Authority, StatusV1) -> StatusV1,
+    pub status: fn(&Authority, NodeStatement) -> NodeStatement,
     /// The governance in force.
     pub in_force: fn(&Authority) -> Option<v1::GovernanceResponse>,
     /// The open rollbacks of an executor.
@@ -108,10 +108,10 @@ pub struct Shared {
     pub reported_rollbacks: BTreeMap<u64, Vec<v1::OpenRollback>>,
     /// The subjects that a single node shows instead of the real ones. `None` means that the node
     /// has no leader and does not answer.
-    pub subjects_of: BTreeMap<u64, Option<Vec<ClientIdentityV1>>>,
+    pub subjects_of: BTreeMap<u64, Option<Vec<ClientIdentity>>>,
     /// Transactions of all accepted claims.
     pub claims: Vec<TransactionId>,
-    genesis: GenesisV1,
+    genesis: Genesis,
     received: BTreeMap<(&'static str, u64), usize>,
     /// The tree of the leaves at the time of the last receipt.
     tree: (Frontier, BTreeMap<NodeIndex, Digest>),
@@ -190,7 +190,7 @@ pub struct Cluster(Arc<Mutex<Shared>>);
 
 impl Cluster {
     /// A journal with only this genesis. No node listens yet.
-    pub fn new(genesis: GenesisV1) -> Cluster {
+    pub fn new(genesis: Genesis) -> Cluster {
         let mut world = World::before_genesis();
         world.ok(seal_genesis(&genesis));
         Cluster(Arc::new(Mutex::new(Shared {
@@ -224,7 +224,7 @@ impl Cluster {
     }
 
     /// The same after one tick and the activation of the quorum's key.
-    pub fn with_quorum_key(genesis: GenesisV1) -> Cluster {
+    pub fn with_quorum_key(genesis: Genesis) -> Cluster {
         let cluster = Cluster::new(genesis);
         cluster.world(World::activate_first_key);
         cluster
@@ -241,7 +241,7 @@ impl Cluster {
     }
 
     /// The organism's genesis.
-    pub fn genesis(&self) -> GenesisV1 {
+    pub fn genesis(&self) -> Genesis {
         self.lock().genesis.clone()
     }
 

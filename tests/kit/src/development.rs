@@ -3,7 +3,7 @@
 use redlatch_journal::development::authenticator::SoftAuthenticator;
 use redlatch_journal::development::{Parties, Subject, genesis};
 use redlatch_types::Digest;
-use redlatch_types::records::{ActorKind, GenesisV1, PinnedParty, RosterVerifier};
+use redlatch_types::records::{ActorKind, Genesis, PinnedParty, RosterVerifier};
 
 use crate::heads::rosters;
 use crate::{ACTUATOR, AGENT, GATE, ROOT, SENTINEL, START, World, id, key, parties};
@@ -18,7 +18,7 @@ const SUBJECTS: [(&str, ActorKind); 6] = [
 ];
 
 /// A genesis with the subjects and persons that `redlatch init` creates.
-pub fn genesis_of_init() -> GenesisV1 {
+pub fn genesis_of_init() -> Genesis {
     let (mut subjects, mut human_keys) = (Vec::new(), Vec::new());
     for (n, (name, actor_kind)) in (200..).zip(SUBJECTS) {
         let subject =
@@ -56,7 +56,7 @@ pub fn numbered_parties() -> Parties {
         witness_key: key(30 + n).public_key(),
         builds_digest: Digest::ZERO,
         policy_digest: Digest::ZERO,
-        admission_optional: None,
+        admission: None,
     };
     let pinned = |name: &str, n: u8| PinnedParty::new(id(name), key(n).public_key(), Digest::ZERO, Digest::ZERO);
     let subject =

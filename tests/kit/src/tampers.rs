@@ -10,7 +10,7 @@
     reason = "a table for tests: each user needs another part of it"
 )]
 
-use redlatch_ballot::messages::{SigningCommitmentsV1, SigningPackageV1};
+use redlatch_ballot::messages::{SigningCommitments, SigningRequest};
 use redlatch_ballot::tally::TallyFault;
 use redlatch_ballot::{Refused, Subset};
 use redlatch_types::records::*;
@@ -43,7 +43,7 @@ pub fn no_subsets() -> [Subset; 3] {
 }
 
 /// One way to alter a package.
-pub type Tamper = fn(&StolenKeys, &mut SigningPackageV1);
+pub type Tamper = fn(&StolenKeys, &mut SigningRequest);
 
 /// All ways, by name, with the answer of the first member. Each of them burns the nonce that the package names.
 pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
@@ -51,14 +51,14 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
         (
             "a commitment by another key",
             |stolen_keys, p| {
-                p.commitments[2] = resign::<SigningCommitmentsV1>(&p.commitments[2], &stolen_keys.stranger, |_| {})
+                p.commitments[2] = resign::<SigningCommitments>(&p.commitments[2], &stolen_keys.stranger, |_| {})
             },
             Refused::BadSignature,
         ),
         (
             "a commitment changed on its way",
             |_, p| {
-                let mut record = SigningCommitmentsV1::from_canonical(&p.commitments[1].body.0).unwrap();
+                let mut record = SigningCommitments::from_canonical(&p.commitments[1].body.0).unwrap();
                 record.commitments.swap(0, 1);
                 p.commitments[1].body = Bytes(record.to_canonical());
             },
@@ -84,7 +84,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
         (
             "commitments of another quorum key",
             |stolen_keys, p| {
-                p.commitments[2] = resign::<SigningCommitmentsV1>(&p.commitments[2], &stolen_keys.verifiers[2], |c| {
+                p.commitments[2] = resign::<SigningCommitments>(&p.commitments[2], &stolen_keys.verifiers[2], |c| {
                     c.quorum_key_epoch = KeyEpoch(2)
                 });
             },
@@ -93,7 +93,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
         (
             "commitments for another vote",
             |stolen_keys, p| {
-                p.commitments[2] = resign::<SigningCommitmentsV1>(&p.commitments[2], &stolen_keys.verifiers[2], |c| {
+                p.commitments[2] = resign::<SigningCommitments>(&p.commitments[2], &stolen_keys.verifiers[2], |c| {
                     c.vote_digest = Digest::ZERO
                 });
             },
@@ -120,7 +120,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
         (
             "a verdict turned, signed by its own verifier",
             |stolen_keys, p| {
-                p.votes[3] = resign::<VoteV1>(&p.votes[3], &stolen_keys.verifiers[3], |v| {
+                p.votes[3] = resign::<VerifierVote>(&p.votes[3], &stolen_keys.verifiers[3], |v| {
                     v.verdict = VoteVerdict::Reject;
                 });
             },
@@ -129,7 +129,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
         (
             "a verdict turned on its way",
             |_, p| {
-                let mut vote = VoteV1::from_canonical(&p.votes[3].body.0).unwrap();
+                let mut vote = VerifierVote::from_canonical(&p.votes[3].body.0).unwrap();
                 vote.verdict = VoteVerdict::Reject;
                 p.votes[3].body = Bytes(vote.to_canonical());
             },
@@ -137,13 +137,13 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
         ),
         (
             "a vote by another key",
-            |stolen_keys, p| p.votes[2] = resign::<VoteV1>(&p.votes[2], &stolen_keys.stranger, |_| {}),
+            |stolen_keys, p| p.votes[2] = resign::<VerifierVote>(&p.votes[2], &stolen_keys.stranger, |_| {}),
             Refused::Tally(TallyFault::Unauthorized),
         ),
         (
             "another organism's vote",
             |stolen_keys, p| {
-                let vote = VoteV1::from_canonical(&p.votes[2].body.0).unwrap();
+                let vote = VerifierVote::from_canonical(&p.votes[2].body.0).unwrap();
                 let scope = Scope { organism_epoch: 2, ..p.votes[2].scope };
                 p.votes[2] = Envelope::seal(scope, &stolen_keys.verifiers[2], &vote);
             },
@@ -151,13 +151,13 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
         ),
         (
             "GREEN by another key",
-            |stolen_keys, p| p.green = resign::<SentinelVerdictV1>(&p.green, &stolen_keys.stranger, |_| {}),
+            |stolen_keys, p| p.green = resign::<SentinelVerdict>(&p.green, &stolen_keys.stranger, |_| {}),
             Refused::SentinelRequired,
         ),
         (
             "WITHHELD",
             |stolen_keys, p| {
-                p.green = resign::<SentinelVerdictV1>(&p.green, &stolen_keys.sentinel, |v| {
+                p.green = resign::<SentinelVerdict>(&p.green, &stolen_keys.sentinel, |v| {
                     v.verdict = Verdict::Withheld;
                 });
             },
@@ -171,7 +171,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
         (
             "GREEN under another autonomy epoch",
             |stolen_keys, p| {
-                p.green = resign::<SentinelVerdictV1>(&p.green, &stolen_keys.sentinel, |v| {
+                p.green = resign::<SentinelVerdict>(&p.green, &stolen_keys.sentinel, |v| {
                     v.autonomy_epoch = v.autonomy_epoch.next();
                 });
             },
@@ -180,7 +180,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
         (
             "GREEN under another constitution",
             |stolen_keys, p| {
-                p.green = resign::<SentinelVerdictV1>(&p.green, &stolen_keys.sentinel, |v| {
+                p.green = resign::<SentinelVerdict>(&p.green, &stolen_keys.sentinel, |v| {
                     v.constitution_epoch = v.constitution_epoch.next()
                 });
             },
@@ -189,7 +189,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
         (
             "GREEN about other bytes",
             |stolen_keys, p| {
-                p.green = resign::<SentinelVerdictV1>(&p.green, &stolen_keys.sentinel, |v| {
+                p.green = resign::<SentinelVerdict>(&p.green, &stolen_keys.sentinel, |v| {
                     v.intent_core_ref = IntentDigest(Digest::ZERO)
                 });
             },
@@ -198,7 +198,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
         (
             "GREEN under another canonicalization rule",
             |stolen_keys, p| {
-                p.green = resign::<SentinelVerdictV1>(&p.green, &stolen_keys.sentinel, |v| {
+                p.green = resign::<SentinelVerdict>(&p.green, &stolen_keys.sentinel, |v| {
                     v.intent_canonicalization_version = 2
                 });
             },
@@ -207,25 +207,22 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
         (
             "GREEN about another risk",
             |stolen_keys, p| {
-                p.green = resign::<SentinelVerdictV1>(&p.green, &stolen_keys.sentinel, |v| {
-                    v.risk_scope_digest = Digest::ZERO
-                });
+                p.green =
+                    resign::<SentinelVerdict>(&p.green, &stolen_keys.sentinel, |v| v.risk_scope_digest = Digest::ZERO);
             },
             Refused::SentinelRequired,
         ),
         (
             "GREEN about another candidate",
             |stolen_keys, p| {
-                p.green = resign::<SentinelVerdictV1>(&p.green, &stolen_keys.sentinel, |v| {
-                    v.candidate_digest_optional = None
-                });
+                p.green = resign::<SentinelVerdict>(&p.green, &stolen_keys.sentinel, |v| v.candidate_digest = None);
             },
             Refused::SentinelRequired,
         ),
         (
             "GREEN about other evidence",
             |stolen_keys, p| {
-                p.green = resign::<SentinelVerdictV1>(&p.green, &stolen_keys.sentinel, |v| {
+                p.green = resign::<SentinelVerdict>(&p.green, &stolen_keys.sentinel, |v| {
                     v.metric_evidence_rollback_digest = Digest::ZERO
                 });
             },
@@ -234,7 +231,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
         (
             "GREEN of another sentinel build",
             |stolen_keys, p| {
-                p.green = resign::<SentinelVerdictV1>(&p.green, &stolen_keys.sentinel, |v| {
+                p.green = resign::<SentinelVerdict>(&p.green, &stolen_keys.sentinel, |v| {
                     v.sentinel_identity_key_binary_policy_digest = Digest::ZERO
                 });
             },
@@ -243,7 +240,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
         (
             "GREEN that lives too long",
             |stolen_keys, p| {
-                p.green = resign::<SentinelVerdictV1>(&p.green, &stolen_keys.sentinel, |v| {
+                p.green = resign::<SentinelVerdict>(&p.green, &stolen_keys.sentinel, |v| {
                     v.expires_at = v.issued_at + 60 * MINUTE;
                 });
             },
@@ -252,7 +249,7 @@ pub fn tampers() -> Vec<(&'static str, Tamper, Refused)> {
         (
             "GREEN from before the freeze",
             |stolen_keys, p| {
-                p.green = resign::<SentinelVerdictV1>(&p.green, &stolen_keys.sentinel, |v| v.issued_at -= 1_000);
+                p.green = resign::<SentinelVerdict>(&p.green, &stolen_keys.sentinel, |v| v.issued_at -= 1_000);
             },
             Refused::SentinelRequired,
         ),

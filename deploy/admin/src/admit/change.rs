@@ -19,9 +19,9 @@ use redlatch_client::in_force::InForce;
 use redlatch_client::propose::grants::{BUDGET, LIFE_S};
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{
-    ActionClass, ActionPayload, ActorKind, AdmissionV1, AdmitPayload, AutonomyGrantV1, ClientIdentityV1,
-    EFFECTOR_SCHEME, HumanKeyV1, JoiningV1, KeyPayload, ORGANISM_REALM, PromotionPayload, RepositoryPayload,
-    RepositoryV1, ResourceScope, RiskClass, RosterNode, RosterPayload, Seat, SubjectPayload, Text, Tier,
+    ActionClass, ActionPayload, ActorKind, AddedRepository, AdmitPayload, AutonomyGrant, ClientIdentity,
+    EFFECTOR_SCHEME, EnrolledKey, KeyPayload, NodeJoining, ORGANISM_REALM, PromotionPayload, RepositoryPayload,
+    ResourceScope, RiskClass, RosterNode, RosterPayload, Seat, SubjectPayload, Text, Tier, TlsAdmission,
 };
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Bytes, Digest, Name, SubjectId};
@@ -125,14 +125,14 @@ fn repository(text: &str) -> Result<(Name, Option<Text>), String> {
 /// The public files of a party that joins.
 pub(super) struct Newcomer {
     pub(super) enrolment: Enrolment,
-    passkeys: Vec<HumanKeyV1>,
+    passkeys: Vec<EnrolledKey>,
     /// The ports of a node: for other nodes, and for clients.
     pub(super) node_ports: [u16; 2],
 }
 
 impl Newcomer {
-    pub(super) fn new(enrolment: Enrolment, mut passkeys: Vec<HumanKeyV1>) -> Newcomer {
-        passkeys.sort_by_key(HumanKeyV1::id);
+    pub(super) fn new(enrolment: Enrolment, mut passkeys: Vec<EnrolledKey>) -> Newcomer {
+        passkeys.sort_by_key(EnrolledKey::id);
         passkeys.dedup();
         Newcomer { enrolment, passkeys, node_ports: [port::NODE_PEERS, port::NODE_CLIENTS] }
     }
@@ -144,7 +144,7 @@ impl Newcomer {
         self.enrolment.name.starts_with(&format!("{person}-")).then_some(person)
     }
 
-    fn admission(&self, expires_at: u64) -> Result<AdmissionV1, Failure> {
+    fn admission(&self, expires_at: u64) -> Result<TlsAdmission, Failure> {
         let party = &self.enrolment;
         let address_with = |port: u16| Text::lossy(&format!("{}:{}", party.address, party.port(port)));
         let [peer_address, address] = match party.role {
@@ -152,7 +152,7 @@ impl Newcomer {
             PartyRole::Verifier => [Text::default(), address_with(port::VERIFIER)],
             _ => Default::default(),
         };
-        Ok(AdmissionV1 {
+        Ok(TlsAdmission {
             tls_key: Bytes(certificates::public_key(party)?),
             expires_at,
             enrolment: Bytes(party.to_json()),
@@ -163,13 +163,13 @@ impl Newcomer {
 }
 
 /// The admission that the rules record under this party's name. `None` if there is none, or if the party is revoked.
-pub(super) fn admission_of<'a>(party: &Enrolment, rules: &'a InForce) -> Option<&'a AdmissionV1> {
+pub(super) fn admission_of<'a>(party: &Enrolment, rules: &'a InForce) -> Option<&'a TlsAdmission> {
     let name = party.name.as_str();
     let roster = &rules.roster;
     let admission = match party.role {
-        PartyRole::Node => &roster.nodes.iter().find(|it| it.name.as_str() == name)?.admission_optional,
-        PartyRole::Verifier => &roster.verifiers.iter().find(|it| it.verifier_id.as_str() == name)?.admission_optional,
-        _ => &enrolled(rules, name)?.admission_optional,
+        PartyRole::Node => &roster.nodes.iter().find(|it| it.name.as_str() == name)?.admission,
+        PartyRole::Verifier => &roster.verifiers.iter().find(|it| it.verifier_id.as_str() == name)?.admission,
+        _ => &enrolled(rules, name)?.admission,
     };
     admission.as_deref()
 }
@@ -185,7 +185,7 @@ pub(super) fn of(
     rules: &InForce,
     rosters: &RosterChain,
     now: u64,
-) -> Result<(AdmissionV1, Option<ActionPayload>), Failure> {
+) -> Result<(TlsAdmission, Option<ActionPayload>), Failure> {
     let party = &newcomer.enrolment;
     let today = now - now % DAY_MS;
     check_options(newcomer, options)?;
@@ -331,7 +331,7 @@ struct Change<'a> {
     newcomer: &'a Newcomer,
     options: &'a Options,
     rules: &'a InForce,
-    admission: Box<AdmissionV1>,
+    admission: Box<TlsAdmission>,
     /// The state time at the beginning of the day.
     today: u64,
 }
@@ -350,10 +350,10 @@ impl Change<'_> {
         if existing.public_key == public_key {
             return self.renewal();
         }
-        Ok(ActionPayload::SubjectChange(Box::new(SubjectPayload::Rotate(ClientIdentityV1 {
+        Ok(ActionPayload::SubjectChange(Box::new(SubjectPayload::Rotate(ClientIdentity {
             public_key,
             enrollment_evidence: Digest::of(party.fingerprint().as_bytes()),
-            admission_optional: None,
+            admission: None,
             ..existing.clone()
         }))))
     }
@@ -377,7 +377,7 @@ impl Change<'_> {
             (Some(node), ..) => ActionPayload::RosterChange(Box::new(RosterPayload::Readmit(node.node_id, admission))),
             (_, Some(seat), _) => {
                 let mut seats = roster.verifiers.clone();
-                seats[seat].admission_optional = Some(admission);
+                seats[seat].admission = Some(admission);
                 ActionPayload::VerifierSetChange(seats)
             }
             (.., Some(subject)) => {
@@ -399,12 +399,12 @@ impl Change<'_> {
             let found = nodes.iter().find(|it| it.name.as_str() == name);
             found.map(|it| it.node_id).ok_or_else(|| Failure::usage(format!("no node of the roster is named {name}")))
         };
-        let replaces_optional = self.options.replaces.as_ref().map(find).transpose()?;
+        let replaces = self.options.replaces.as_ref().map(find).transpose()?;
         let highest = rosters.all_nodes().chain(nodes).map(|it| it.node_id.0).max();
         let node = RosterNode {
             seat: Seat::Learner,
-            admission_optional: Some(self.admission),
-            joining_optional: Some(JoiningV1 { replaces_optional }),
+            admission: Some(self.admission),
+            joining: Some(NodeJoining { replaces }),
             ..genesis::node(&self.newcomer.enrolment, highest.unwrap_or_default() + 1)?
         };
         Ok(ActionPayload::RosterChange(Box::new(RosterPayload::Join(node))))
@@ -424,34 +424,34 @@ impl Change<'_> {
             party.domain.parse().map_err(|error| Failure::usage(format!("the failure domain {error}")))?;
         seat.vote_key = genesis::key(party, "vote")?;
         seat.witness_key = genesis::key(party, "witness")?;
-        seat.admission_optional = Some(self.admission);
+        seat.admission = Some(self.admission);
         Ok(ActionPayload::VerifierSetChange(seats))
     }
 
     /// The next change for another computer of an enrolled person. Each new passkey is enrolled first, in a change of
     /// its own. Then the computer is admitted as a subject of that person, so the person still counts as one approver.
     fn computer_of(self, person: &SubjectId) -> Result<ActionPayload, Failure> {
-        let is_person = |it: &&ClientIdentityV1| it.actor_kind == ActorKind::Human && it.person() == person;
+        let is_person = |it: &&ClientIdentity| it.actor_kind == ActorKind::Human && it.person() == person;
         let owner = enrolled(self.rules, person.as_str()).filter(is_person).ok_or_else(|| {
             Failure::usage(format!("the passkeys belong to {person}, but the organism has no such person"))
                 .hint("for a newcomer, give redlatch enrol and redlatch console enrol the same name")
         })?;
-        let is_enrolled = |passkey: &HumanKeyV1| self.rules.human_keys.iter().any(|it| it.id() == passkey.id());
+        let is_enrolled = |passkey: &EnrolledKey| self.rules.human_keys.iter().any(|it| it.id() == passkey.id());
         if let Some(passkey) = self.newcomer.passkeys.iter().find(|it| !is_enrolled(it)) {
             return Ok(ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(passkey.clone()))));
         }
-        let subject = ClientIdentityV1 {
+        let subject = ClientIdentity {
             scopes: owner.scopes.clone(),
-            person_optional: Some(person.clone()),
+            person: Some(person.clone()),
             ..self.identity(ActorKind::Human)?
         };
-        let admitted = AdmitPayload { subject, human_keys: Vec::new(), grant_optional: None };
+        let admitted = AdmitPayload { subject, human_keys: Vec::new(), grant: None };
         Ok(ActionPayload::SubjectChange(Box::new(SubjectPayload::Admit(Box::new(admitted)))))
     }
 
-    fn identity(&self, actor_kind: ActorKind) -> Result<ClientIdentityV1, Failure> {
+    fn identity(&self, actor_kind: ActorKind) -> Result<ClientIdentity, Failure> {
         let party = &self.newcomer.enrolment;
-        Ok(ClientIdentityV1 {
+        Ok(ClientIdentity {
             subject_id: genesis::name(party)?,
             actor_kind,
             public_key: genesis::key(party, "signing")?,
@@ -460,9 +460,9 @@ impl Change<'_> {
             scopes: self.scopes(actor_kind)?,
             issuer: genesis::name(party)?,
             created_at: self.today,
-            revoked_at_optional: None,
-            person_optional: None,
-            admission_optional: Some(self.admission.clone()),
+            revoked_at: None,
+            person: None,
+            admission: Some(self.admission.clone()),
         })
     }
 
@@ -471,20 +471,16 @@ impl Change<'_> {
     fn subject(self, actor_kind: ActorKind) -> Result<SubjectPayload, Failure> {
         let subject = self.identity(actor_kind)?;
         if let [(name, Some(url))] = &self.options.places()[..] {
-            let repository = RepositoryV1 { name: name.clone(), url: url.clone() };
+            let repository = AddedRepository { name: name.clone(), url: url.clone() };
             return Ok(SubjectPayload::AddRepository(Box::new(RepositoryPayload {
                 repository,
                 gate: subject,
                 subjects: self.users(name)?,
-                constitution_optional: self.options.first_rules.constitution(
-                    name,
-                    &self.options.subjects,
-                    self.rules,
-                )?,
+                constitution: self.options.first_rules.constitution(name, &self.options.subjects, self.rules)?,
             })));
         }
         Ok(SubjectPayload::Admit(Box::new(AdmitPayload {
-            grant_optional: self.first_grant(&subject)?,
+            grant: self.first_grant(&subject)?,
             human_keys: self.newcomer.passkeys.clone(),
             subject,
         })))
@@ -498,8 +494,8 @@ impl Change<'_> {
         let listed = || known_realms.iter().map(Name::as_str).collect::<Vec<_>>().join(", ");
         for (name, url) in named {
             let is_known = known_realms.contains(name) || name.as_str() == ORGANISM_REALM;
-            let is_effector = |it: &ClientIdentityV1| {
-                it.actor_kind == ActorKind::Gate && it.revoked_at_optional.is_none() && it.scopes.contains(name)
+            let is_effector = |it: &ClientIdentity| {
+                it.actor_kind == ActorKind::Gate && it.revoked_at.is_none() && it.scopes.contains(name)
             };
             if kind == ActorKind::Gate
                 && self.rules.effector_address(name).is_some()
@@ -545,7 +541,7 @@ impl Change<'_> {
             return Err(Failure::usage(format!("--for: no subject is named {unknown}")));
         }
         let subjects =
-            self.rules.subjects.iter().filter(|it| it.revoked_at_optional.is_none() && !it.scopes.contains(repository));
+            self.rules.subjects.iter().filter(|it| it.revoked_at.is_none() && !it.scopes.contains(repository));
         let users = subjects.filter(|it| governs(it.actor_kind) || named.contains(&it.subject_id));
         let sorted: BTreeSet<SubjectId> = users.map(|it| it.subject_id.clone()).collect();
         Ok(sorted.into_iter().collect())
@@ -553,12 +549,12 @@ impl Change<'_> {
 
     /// A grant at A1 for landings of low risk on all branches of the subject's repositories. `None` without
     /// `--dataset`.
-    fn first_grant(&self, subject: &ClientIdentityV1) -> Result<Option<PromotionPayload>, Failure> {
+    fn first_grant(&self, subject: &ClientIdentity) -> Result<Option<PromotionPayload>, Failure> {
         let (Some(dataset), Some(plan)) = (&self.options.dataset, &self.options.rollback_plan) else {
             return Ok(None);
         };
         let branches = |name: &Name| ResourceScope { repository: name.clone(), ref_prefix: Text::lossy("refs/heads/") };
-        let grant = AutonomyGrantV1 {
+        let grant = AutonomyGrant {
             subject_id: subject.subject_id.clone(),
             role_id: Name::new("developer").map_err(|error| Failure::usage(error.to_string()))?,
             mode: self.rules.epoch.active_mode,
@@ -573,12 +569,12 @@ impl Change<'_> {
             constitution_epoch: self.rules.constitution.constitution_epoch,
             autonomy_epoch: self.rules.epoch.autonomy_epoch.next(),
             delegate_subject_ids: Vec::new(),
-            daily_budget_optional: None,
-            restorable_tier_optional: None,
+            daily_budget: None,
+            restorable_tier: None,
         };
         Ok(Some(PromotionPayload {
             grant,
-            replaces_optional: None,
+            replaces: None,
             dataset_digest: file::digest_file(dataset)?,
             rollback_digest: file::digest_file(plan)?,
         }))
@@ -655,7 +651,7 @@ mod tests {
         let SubjectPayload::AddRepository(added) = *change else { panic!("{change:?}") };
         let users: Vec<&str> = added.subjects.iter().map(|it| it.as_str()).collect();
         assert_eq!(users, ["anna", "ben", "cleo", "operator", "runner"]);
-        assert_eq!(added.constitution_optional, None);
+        assert_eq!(added.constitution, None);
     }
 
     #[test]

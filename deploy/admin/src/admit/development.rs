@@ -12,7 +12,7 @@ use redlatch_client::propose::key_record;
 use redlatch_client::{Client, Failure, authenticator};
 use redlatch_model::config::NodeConfig;
 use redlatch_types::SubjectId;
-use redlatch_types::records::HumanKeyV1;
+use redlatch_types::records::EnrolledKey;
 
 use super::change::Newcomer;
 use crate::found::configs::runner::Sandbox;
@@ -43,7 +43,7 @@ pub(super) fn enrol(
     role: PartyRole,
     names: &[PathBuf],
     host: IpAddr,
-    mut passkeys: Vec<HumanKeyV1>,
+    mut passkeys: Vec<EnrolledKey>,
 ) -> Result<(Newcomer, LocalParty), Failure> {
     let usage = |text: &str| Failure::new(ExitCode::Usage, text);
     let organism = organism.ok_or_else(|| {

@@ -7,7 +7,7 @@ use clap::Args;
 use redlatch_client::in_force::InForce;
 use redlatch_client::propose::{CHECK_SECONDS, Check, Protection};
 use redlatch_client::{Failure, Reporter};
-use redlatch_types::records::{ActorKind, CheckOptions, CheckV1, ConstitutionV1, ProtectionV1, TestProtection};
+use redlatch_types::records::{ActorKind, CheckOptions, CheckRule, Constitution, RefProtection, TestProtection};
 use redlatch_types::{Digest, Name, SubjectId};
 
 use super::subjects::enrolled;
@@ -99,12 +99,12 @@ impl FirstRules {
         name: &Name,
         users: &[SubjectId],
         rules: &InForce,
-    ) -> Result<Option<Box<ConstitutionV1>>, Failure> {
+    ) -> Result<Option<Box<Constitution>>, Failure> {
         if self.is_empty() {
             return Ok(None);
         }
         rules.check_not_held()?;
-        let mut next = ConstitutionV1 { old_runtime_approval_digest: Digest::ZERO, ..rules.constitution.successor() };
+        let mut next = Constitution { old_runtime_approval_digest: Digest::ZERO, ..rules.constitution.successor() };
         next.protections.extend(self.protection(name)?);
         next.protections.sort_by(|a, b| a.repository.cmp(&b.repository));
         next.checks.extend(self.named_check(name, users, rules)?);
@@ -118,7 +118,7 @@ impl FirstRules {
     pub(super) fn check_in_force(&self, name: &Name, users: &[SubjectId], rules: &InForce) -> Result<(), Failure> {
         let current = &rules.constitution;
         // The trial has set `cannot_fail`, and without --setup-host also the hosts in force.
-        let is_same = |typed: &CheckV1, check: &CheckV1| {
+        let is_same = |typed: &CheckRule, check: &CheckRule| {
             let mut check = check.clone();
             check.terms.cannot_fail = typed.terms.cannot_fail;
             if self.setup_hosts.is_empty() {
@@ -139,13 +139,13 @@ impl FirstRules {
         Ok(())
     }
 
-    fn protection(&self, name: &Name) -> Result<Option<ProtectionV1>, Failure> {
+    fn protection(&self, name: &Name) -> Result<Option<RefProtection>, Failure> {
         let protection = Protection { repository: name.to_string(), refs: self.protect.clone(), submodules: false };
         (!self.protect.is_empty()).then(|| protection.with_tags().record().map_err(Failure::usage)).transpose()
     }
 
     /// The check that `--check` describes, or `None` without a command. The runners among `users` run it.
-    fn named_check(&self, name: &Name, users: &[SubjectId], rules: &InForce) -> Result<Option<CheckV1>, Failure> {
+    fn named_check(&self, name: &Name, users: &[SubjectId], rules: &InForce) -> Result<Option<CheckRule>, Failure> {
         let Some(command) = self.check.as_ref().filter(|it| !it.is_empty()) else {
             return Ok(None);
         };

@@ -7,10 +7,10 @@ use redlatch_base::{file, setup};
 use redlatch_client::in_force::InForce;
 use redlatch_client::{Client, Failure};
 use redlatch_types::Bytes;
-use redlatch_types::records::{ActorKind, AdmissionV1};
+use redlatch_types::records::{ActorKind, TlsAdmission};
 
 use super::{change, development};
-use crate::found::admission::{AdmissionFile, AdmissionFileV1};
+use crate::found::admission::{AdmissionFile, EncodedAdmissionFile};
 use crate::found::configs::{Addresses, Pins};
 use crate::found::contacts::{addresses, pick, pins};
 use crate::found::enrolment::{Enrolment, PartyRole};
@@ -21,7 +21,7 @@ pub(super) fn of(
     folder: Option<&Path>,
     party: &Enrolment,
     rules: &InForce,
-    admission: AdmissionV1,
+    admission: TlsAdmission,
 ) -> Result<AdmissionFile, Failure> {
     let config = client.config();
     let name = party.name.as_str();
@@ -39,7 +39,7 @@ pub(super) fn of(
         port.parse().ok()
     });
     let links = client.rosters().links().iter();
-    AdmissionFile::of(AdmissionFileV1 {
+    AdmissionFile::of(EncodedAdmissionFile {
         genesis: setup::read_genesis(&config.genesis)?.envelope().clone(),
         authority: Bytes(file::read_file(&config.tls.authority)?),
         links: links.map(|it| Bytes(it.to_string().into_bytes())).collect(),

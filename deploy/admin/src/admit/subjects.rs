@@ -1,10 +1,10 @@
 //! Finds the subjects that an admission names.
 
 use redlatch_client::in_force::InForce;
-use redlatch_types::records::ClientIdentityV1;
+use redlatch_types::records::ClientIdentity;
 
 /// The subject with this name, unless it is revoked.
-pub(super) fn enrolled<'a>(rules: &'a InForce, name: &str) -> Option<&'a ClientIdentityV1> {
+pub(super) fn enrolled<'a>(rules: &'a InForce, name: &str) -> Option<&'a ClientIdentity> {
     let mut subjects = rules.subjects.iter();
-    subjects.find(|it| it.subject_id.as_str() == name && it.revoked_at_optional.is_none())
+    subjects.find(|it| it.subject_id.as_str() == name && it.revoked_at.is_none())
 }

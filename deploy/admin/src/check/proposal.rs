@@ -6,7 +6,7 @@ use std::path::Path;
 use redlatch_client::answer::Proposed;
 use redlatch_client::propose::{CheckEdit, Terms};
 use redlatch_client::{Answered, Client, Failure, Reporter};
-use redlatch_types::records::CheckV1;
+use redlatch_types::records::CheckRule;
 
 use super::survey::Survey;
 use super::trial;
@@ -44,7 +44,7 @@ pub async fn propose(
         let repo = repo().map_err(|it| it.hint("add --try in a clone, or name the command with --command"))?;
         edit = with_usual_commands(edit, repo, reporter)?;
     }
-    let run = async |check: &CheckV1| -> Result<_, Failure> {
+    let run = async |check: &CheckRule| -> Result<_, Failure> {
         let protection = rules.constitution.protection_of(&check.repository);
         trial::run_here(check, repo()?, protection, organism, reporter).await
     };

@@ -17,7 +17,7 @@ use redlatch_client::propose::{Check, lacks_setup_hosts};
 use redlatch_client::trial::{COMMAND, Request, Trial};
 use redlatch_client::{Client, Failure, Reporter, escape};
 use redlatch_types::Canonical;
-use redlatch_types::records::{CheckV1, ProtectionV1};
+use redlatch_types::records::{CheckRule, RefProtection};
 use toml::{Table, Value};
 
 use super::survey::Survey;
@@ -33,7 +33,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 pub(crate) struct Site<'a> {
     /// Path or URL of the repository.
     pub(crate) repo: &'a str,
-    pub(crate) protection: ProtectionV1,
+    pub(crate) protection: RefProtection,
     /// The section `[sandbox]` of a runner.
     pub(crate) sandbox: Table,
     /// A temporary folder for the trial.
@@ -47,14 +47,14 @@ impl Site<'_> {
     ///
     /// # Errors
     /// [`Failure`] if no trial can run, for example because the repository does not answer or no sandbox starts.
-    pub(crate) async fn run(self, check: &CheckV1, reporter: &Reporter) -> Result<Trial, Failure> {
+    pub(crate) async fn run(self, check: &CheckRule, reporter: &Reporter) -> Result<Trial, Failure> {
         let failure_of = |what: &dyn std::fmt::Display| {
             Failure::new(ExitCode::Error, format!("cannot try the check {}: {what}", check.name))
         };
         let program = binary("redlatch-runner").map_err(|it| failure_of(&it.text))?;
         reporter
             .notice("trying the check: it must pass on the default branch, and fail if the source files are broken");
-        if let Some(setup) = &check.terms.setup_optional {
+        if let Some(setup) = &check.terms.setup {
             reporter.notice(format!("the setup runs first, and can take minutes: {}", escape::line(setup.as_str())));
         }
         let request = Request {
@@ -98,9 +98,9 @@ pub(crate) fn address<'a>(client: &'a Client, rules: &'a InForce, repository: &s
 /// # Errors
 /// As [`Site::run`].
 pub(crate) async fn run_here(
-    check: &CheckV1,
+    check: &CheckRule,
     repo: &str,
-    protection: ProtectionV1,
+    protection: RefProtection,
     organism: Option<&Path>,
     reporter: &Reporter,
 ) -> Result<Trial, Failure> {
@@ -130,7 +130,7 @@ pub(crate) fn report(trial: &Trial, reporter: &Reporter) {
 }
 
 /// Reports the result of a trial, or why the check binds without one. Returns the trial if it has run.
-pub(crate) fn conclude(check: &CheckV1, result: Result<Trial, Failure>, reporter: &Reporter) -> Option<Trial> {
+pub(crate) fn conclude(check: &CheckRule, result: Result<Trial, Failure>, reporter: &Reporter) -> Option<Trial> {
     match &result {
         Ok(trial) => report(trial, reporter),
         Err(failure) => reporter.notice(untried_text(check, failure)),
@@ -139,7 +139,7 @@ pub(crate) fn conclude(check: &CheckV1, result: Result<Trial, Failure>, reporter
 }
 
 /// One line with the cause of a missing trial, its consequence, and the remedy.
-fn untried_text(check: &CheckV1, failure: &Failure) -> String {
+fn untried_text(check: &CheckRule, failure: &Failure) -> String {
     let cause = Vec::from_iter(failure.text.split_whitespace()).join(" ");
     let without_hosts = if lacks_setup_hosts(check) {
         " The setup gets no network, unless you name its hosts with --setup-host."

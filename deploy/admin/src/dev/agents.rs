@@ -14,7 +14,7 @@ use redlatch_client::recorded::{ATTACHED, attached_agents};
 use redlatch_client::{Client, ExitCode, Failure, Reporter};
 use redlatch_terminal::{Common, output};
 use redlatch_types::records::{
-    ActionPayload, AutonomyGrantV1, ClientIdentityV1, GrantPayload, OrganismKind, PromotionPayload, Tier,
+    ActionPayload, AutonomyGrant, ClientIdentity, GrantPayload, OrganismKind, PromotionPayload, Tier,
 };
 use redlatch_types::{Digest, SubjectId};
 
@@ -87,8 +87,8 @@ pub(super) async fn attached(folder: &Path) -> Result<Vec<String>, Failure> {
     Ok(names)
 }
 
-fn enrolled<'a>(rules: &'a InForce, name: &str) -> Option<&'a ClientIdentityV1> {
-    rules.subjects.iter().find(|it| it.subject_id.as_str() == name && it.revoked_at_optional.is_none())
+fn enrolled<'a>(rules: &'a InForce, name: &str) -> Option<&'a ClientIdentity> {
+    rules.subjects.iter().find(|it| it.subject_id.as_str() == name && it.revoked_at.is_none())
 }
 
 /// Returns the operator's client and the rules in force. Fails unless the keys in the folder can admit an agent now.
@@ -143,7 +143,7 @@ fn next_promotion(rules: &InForce, agent: &SubjectId, stand_in_digest: Digest, n
     let first_agent_grant = highest_grant(FIRST_AGENT)?;
     let current_grant = highest_grant(agent.as_str());
     let reached = current_grant.map_or(Tier::A0, |it| it.max_tier);
-    let grant = AutonomyGrantV1 {
+    let grant = AutonomyGrant {
         subject_id: agent.clone(),
         max_tier: Tier::ALL.iter().copied().find(|it| *it > reached && *it <= first_agent_grant.max_tier)?,
         promotion_receipt_id: Digest::ZERO,
@@ -151,14 +151,9 @@ fn next_promotion(rules: &InForce, agent: &SubjectId, stand_in_digest: Digest, n
         constitution_epoch: rules.constitution.constitution_epoch,
         autonomy_epoch: rules.epoch.autonomy_epoch.next(),
         delegate_subject_ids: Vec::new(),
-        restorable_tier_optional: None,
+        restorable_tier: None,
         ..current_grant.unwrap_or(first_agent_grant).clone()
     };
-    let replaces_optional = current_grant.map(AutonomyGrantV1::id);
-    Some(PromotionPayload {
-        grant,
-        replaces_optional,
-        dataset_digest: stand_in_digest,
-        rollback_digest: stand_in_digest,
-    })
+    let replaces = current_grant.map(AutonomyGrant::id);
+    Some(PromotionPayload { grant, replaces, dataset_digest: stand_in_digest, rollback_digest: stand_in_digest })
 }

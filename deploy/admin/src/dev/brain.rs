@@ -23,7 +23,7 @@ use crate::kinds::{BRAIN, ProcessKind, RUNNER, configurations};
 pub(super) async fn add(folder: &Path, operator: &Common) -> Result<(), Failure> {
     let client = operator.client("operator")?.for_call().await?;
     let rules = client.in_force().await?;
-    let gates = rules.subjects.iter().filter(|it| it.actor_kind == ActorKind::Gate && it.revoked_at_optional.is_none());
+    let gates = rules.subjects.iter().filter(|it| it.actor_kind == ActorKind::Gate && it.revoked_at.is_none());
     let mut repositories = rules.repositories_among(gates.flat_map(|it| &it.scopes));
     repositories.sort();
     repositories.dedup();

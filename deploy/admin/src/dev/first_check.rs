@@ -4,7 +4,7 @@ use std::path::Path;
 
 use redlatch_client::Failure;
 use redlatch_client::git::Git;
-use redlatch_types::records::CheckV1;
+use redlatch_types::records::CheckRule;
 use toml::Table;
 
 use super::project::Project;
@@ -13,7 +13,7 @@ use crate::check::survey::Survey;
 /// The check of a new organism.
 pub struct FirstCheck {
     /// The check, with its default paths.
-    pub check: CheckV1,
+    pub check: CheckRule,
     /// The section `[sandbox]` of its runner.
     pub sandbox: Table,
     /// Sentences that say where the commands come from, and what they leave out.

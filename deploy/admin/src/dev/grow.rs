@@ -15,7 +15,7 @@ use redlatch_client::propose::{Change, Check, Terms, await_change};
 use redlatch_client::{Client, Failure, Reporter};
 use redlatch_terminal::{Common, output};
 use redlatch_types::IntentDigest;
-use redlatch_types::records::CheckV1;
+use redlatch_types::records::CheckRule;
 use toml::Table;
 
 use super::project::{CHECK, Project};
@@ -76,7 +76,7 @@ pub(super) async fn apply(folder: &Path, operator: &Common, change: &Change) -> 
 
 /// Returns the operator's client, the rules in force, and the check that `redlatch dev` has defined. The check is
 /// `None` if the organism does not have it, for example because persons have removed it.
-pub(super) async fn own_check(operator: &Common) -> Result<(Client, InForce, Option<CheckV1>), Failure> {
+pub(super) async fn own_check(operator: &Common) -> Result<(Client, InForce, Option<CheckRule>), Failure> {
     let client = operator.current_client("operator").await?;
     let rules = client.in_force().await?;
     let check = rules

@@ -13,7 +13,7 @@ use redlatch_client::client::time_limit;
 use redlatch_client::propose::{await_change, propose_once};
 use redlatch_client::{Client, Failure, Reporter};
 use redlatch_terminal::{Common, output};
-use redlatch_types::records::{ActionPayload, ActorKind, HumanKeyV1, KeyPayload};
+use redlatch_types::records::{ActionPayload, ActorKind, EnrolledKey, KeyPayload};
 
 use super::grow;
 use crate::admit::{Admit, Options, admit};
@@ -28,7 +28,7 @@ const WAIT_SECONDS: u64 = 3_600;
 ///
 /// # Errors
 /// [`Failure`] as from [`add`].
-pub(super) async fn add_at_start(folder: &Path, keys: &mut Vec<HumanKeyV1>, operator: &Common) -> Result<(), Failure> {
+pub(super) async fn add_at_start(folder: &Path, keys: &mut Vec<EnrolledKey>, operator: &Common) -> Result<(), Failure> {
     if keys.is_empty() {
         return Ok(());
     }
@@ -44,7 +44,7 @@ pub(super) async fn add_at_start(folder: &Path, keys: &mut Vec<HumanKeyV1>, oper
 ///
 /// # Errors
 /// [`Failure`] if the journal or a person refuses a change. A repeated call adds what is still missing.
-pub(super) async fn add(folder: &Path, keys: &[HumanKeyV1], operator: &Common) -> Result<(), Failure> {
+pub(super) async fn add(folder: &Path, keys: &[EnrolledKey], operator: &Common) -> Result<(), Failure> {
     for name in BTreeSet::from_iter(keys.iter().map(|it| it.subject_id.as_str())) {
         let person_keys = Vec::from_iter(keys.iter().filter(|it| it.subject_id.as_str() == name).cloned());
         admit_person(folder, &quiet_client(operator).await?, name, &person_keys).await?;
@@ -61,7 +61,7 @@ async fn quiet_client(operator: &Common) -> Result<Client, Failure> {
 }
 
 /// Admits a new person with these passkeys, or writes the files that an interrupted start has left out.
-async fn admit_person(folder: &Path, client: &Client, name: &str, keys: &[HumanKeyV1]) -> Result<(), Failure> {
+async fn admit_person(folder: &Path, client: &Client, name: &str, keys: &[EnrolledKey]) -> Result<(), Failure> {
     let rules = client.in_force().await?;
     let person_folder = folder.join("clients").join(name);
     let is_unfinished = person_folder.join("keys").exists() && !person_folder.join("client.toml").exists();
@@ -98,12 +98,12 @@ async fn admit_person(folder: &Path, client: &Client, name: &str, keys: &[HumanK
 
 /// Adds a passkey to an existing person, and waits for the decision. Does nothing if the organism has or had this
 /// passkey.
-async fn enrol_key(folder: &Path, operator: &Common, key: HumanKeyV1) -> Result<(), Failure> {
+async fn enrol_key(folder: &Path, operator: &Common, key: EnrolledKey) -> Result<(), Failure> {
     let client = quiet_client(operator).await?;
     let shown = format!("the passkey {} of {}", key.fingerprint(), key.subject_id);
     let rules = client.in_force().await?;
     if let Some(enrolled) = rules.human_keys.iter().find(|it| it.id() == key.id()) {
-        if enrolled.revoked_at_optional.is_some() {
+        if enrolled.revoked_at.is_some() {
             output::note(&format!("warning: {shown} is revoked, and stays so"));
         }
         return Ok(());

@@ -14,7 +14,7 @@ use redlatch_client::propose::{Change, Check, lacks_setup_hosts};
 use redlatch_client::trial::{FILE, Trial, TrialVerdict};
 use redlatch_client::{Client, Failure, escape};
 use redlatch_terminal::{Common, output};
-use redlatch_types::records::CheckV1;
+use redlatch_types::records::CheckRule;
 
 use super::Processes;
 use super::grow::{apply, own_check};
@@ -55,7 +55,7 @@ pub(super) fn describe(folder: &Path, check: &Check) -> Result<(), Failure> {
 
 /// A trial that is due. The runners are stopped until it has ended, so they do not run the check without its result.
 pub(super) struct DueTrial {
-    check: CheckV1,
+    check: CheckRule,
     stopped_runners: Vec<PathBuf>,
 }
 
@@ -90,13 +90,13 @@ impl DueTrial {
 }
 
 /// A check that has passed its trial in the same sandbox is not tried again, unless its setup has no hosts.
-fn is_due(folder: &Path, check: &CheckV1) -> bool {
+fn is_due(folder: &Path, check: &CheckRule) -> bool {
     let changed_at = |file: &str| folder.join(file).metadata().and_then(|it| it.modified()).ok();
     // A result that is older than the runner's configuration may come from another sandbox.
     let is_current = changed_at(FILE) > changed_at(RUNNER_FILE);
     let has_passed = is_current && Trial::stored(folder).is_some_and(|it| it.is_of(check) && !it.verdict.is_warning());
     let is_learning = lacks_setup_hosts(check) && !matches!(has_network(folder), Ok(true));
-    check.terms.ci_optional.is_none() && (is_learning || !has_passed)
+    check.terms.ci.is_none() && (is_learning || !has_passed)
 }
 
 /// Tries the check, adds to it what the trial has found, and stores the result for `redlatch status`.
@@ -105,7 +105,7 @@ async fn try_check(
     operator: &Common,
     client: &Client,
     rules: &InForce,
-    check: &CheckV1,
+    check: &CheckRule,
 ) -> TrialVerdict {
     let repo = trial::address(client, rules, check.repository.as_str()).unwrap_or(".");
     let protection = rules.constitution.protection_of(&check.repository);
@@ -133,7 +133,7 @@ async fn try_check(
 }
 
 /// Replaces the check `tried`, unless persons have changed it during its trial.
-async fn replace(folder: &Path, operator: &Common, tried: &CheckV1, learned: Check) -> Result<(), Failure> {
+async fn replace(folder: &Path, operator: &Common, tried: &CheckRule, learned: Check) -> Result<(), Failure> {
     let (_, _, current) = own_check(operator).await?;
     if current.as_ref() != Some(tried) {
         return Err(Failure::usage("the check has changed during its trial"));

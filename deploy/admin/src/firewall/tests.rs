@@ -1,7 +1,7 @@
 //! Tests of the rendered rules. `tests/founding/firewall.rs` loads rules into a kernel.
 
 use redlatch_types::Bytes;
-use redlatch_types::records::{AdmissionV1, JournalHeadV1, ReplacementV1, Text};
+use redlatch_types::records::{JournalHead, Replacement, Text, TlsAdmission};
 
 use super::*;
 
@@ -36,7 +36,7 @@ fn finds_resolvers_time_servers_and_ssh_ports() {
 
 #[test]
 fn opens_the_red_line_to_a_replaced_partner() {
-    let at = |host: &str| AdmissionV1 {
+    let at = |host: &str| TlsAdmission {
         tls_key: Bytes(Vec::new()),
         expires_at: 0,
         enrolment: Bytes(Vec::new()),
@@ -44,12 +44,12 @@ fn opens_the_red_line_to_a_replaced_partner() {
         peer_address: Text::lossy(&format!("{host}:7700")),
     };
     let mut roster = redlatch_kit::genesis_of_init().roster;
-    roster.set_replacement(&ReplacementV1 {
+    roster.set_replacement(&Replacement {
         roster_epoch: roster.roster_epoch,
-        kept: JournalHeadV1 { size: 1, root: Digest::ZERO },
+        kept: JournalHead { size: 1, root: Digest::ZERO },
         parties: Vec::new(),
-        sentinel_optional: Some(at("192.0.2.1")),
-        actuator_optional: Some(at("192.0.2.2")),
+        sentinel: Some(at("192.0.2.1")),
+        actuator: Some(at("192.0.2.2")),
     });
     let rules = |settings: &str| {
         let config = toml::from_str(&format!("genesis = ''\n{settings}\n[nodes]\n[tls]")).expect("a configuration");

@@ -13,7 +13,7 @@ use minicbor::{Decode, Encode};
 use redlatch_client::Failure;
 use redlatch_terminal::output;
 use redlatch_types::pins::any_build;
-use redlatch_types::records::{AdmissionV1, GenesisV1, PinnedParty, RootActV1, RosterV1};
+use redlatch_types::records::{Genesis, PinnedParty, RootAct, Roster, TlsAdmission};
 use redlatch_types::{Bytes, Digest, Envelope};
 use toml::{Table, Value};
 
@@ -24,7 +24,7 @@ use super::plan::SentinelRules;
 /// What a new host needs beside the act.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub(crate) struct HostSetupV1 {
+pub(crate) struct HostSetup {
     #[n(0)]
     pub(crate) genesis: Envelope,
     /// Certificate of the authority, as PEM.
@@ -44,7 +44,7 @@ pub(crate) struct HostSetupV1 {
     pub(crate) pinned: Vec<Bytes>,
 }
 
-impl HostSetupV1 {
+impl HostSetup {
     /// Lists the values that the act does not cover, so that the root's holder can read them before signing. All values
     /// are escaped.
     pub(crate) fn terms(&self) -> String {
@@ -61,29 +61,29 @@ impl HostSetupV1 {
 /// The content of the file.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub(crate) struct ActFileV1 {
+pub(crate) struct EncodedActFile {
     #[n(0)]
     pub(crate) act: Envelope,
     #[n(1)]
-    pub(crate) setup: HostSetupV1,
+    pub(crate) setup: HostSetup,
 }
 
 /// A file whose act and genesis belong together.
 #[derive(Clone, Debug)]
 pub(crate) struct ActFile {
-    pub(crate) record: ActFileV1,
-    pub(crate) genesis: GenesisV1,
-    pub(crate) act: RootActV1,
+    pub(crate) record: EncodedActFile,
+    pub(crate) genesis: Genesis,
+    pub(crate) act: RootAct,
 }
 
 impl ActFile {
-    pub(crate) fn of(record: ActFileV1) -> Result<ActFile, Failure> {
+    pub(crate) fn of(record: EncodedActFile) -> Result<ActFile, Failure> {
         let wrong = |fault: &dyn std::fmt::Display| {
             Failure::usage(format!("the file of the act is wrong: {fault}"))
                 .hint("copy the file again from the machine of the root")
         };
-        let genesis = record.setup.genesis.open::<GenesisV1>().map_err(|it| wrong(&it))?.record().clone();
-        let act = record.act.open::<RootActV1>().map_err(|it| wrong(&it))?.record().clone();
+        let genesis = record.setup.genesis.open::<Genesis>().map_err(|it| wrong(&it))?.record().clone();
+        let act = record.act.open::<RootAct>().map_err(|it| wrong(&it))?.record().clone();
         if record.act.scope.organism_id != genesis.organism_id() {
             return Err(wrong(&"it has the genesis of another organism"));
         }
@@ -99,7 +99,7 @@ impl ActFile {
     /// What the administrator of a new host does after `install`.
     pub(crate) fn next_step(&self, role: PartyRole) -> String {
         let start = format!("systemctl enable --now --no-block redlatch-{role}");
-        match (&self.act.recovery_optional, role) {
+        match (&self.act.recovery, role) {
             (Some(_), PartyRole::Node) => format!("redlatch restore BACKUP ACT; then {start}"),
             (Some(_), _) => start,
             (None, PartyRole::Node) => format!(
@@ -129,10 +129,10 @@ impl ActFile {
 }
 
 /// Role, name and admission of each party in the roster that has an admission.
-pub(crate) fn admissions(roster: &RosterV1) -> Vec<(PartyRole, String, AdmissionV1)> {
-    let nodes = roster.nodes.iter().map(|it| (PartyRole::Node, it.name.to_string(), &it.admission_optional));
+pub(crate) fn admissions(roster: &Roster) -> Vec<(PartyRole, String, TlsAdmission)> {
+    let nodes = roster.nodes.iter().map(|it| (PartyRole::Node, it.name.to_string(), &it.admission));
     let verifiers = roster.verifiers.iter();
-    let verifiers = verifiers.map(|it| (PartyRole::Verifier, it.verifier_id.to_string(), &it.admission_optional));
+    let verifiers = verifiers.map(|it| (PartyRole::Verifier, it.verifier_id.to_string(), &it.admission));
     let seats = nodes.chain(verifiers).map(|(role, name, admission)| (role, name, admission.as_deref().cloned()));
     let stop_path = [
         (PartyRole::Sentinel, roster.sentinel.name.to_string(), roster.sentinel_admission()),
@@ -142,7 +142,7 @@ pub(crate) fn admissions(roster: &RosterV1) -> Vec<(PartyRole, String, Admission
 }
 
 /// Whether the roster admits exactly this enrolment.
-pub(crate) fn is_seated(party: &Enrolment, roster: &RosterV1) -> bool {
+pub(crate) fn is_seated(party: &Enrolment, roster: &Roster) -> bool {
     admissions(roster).iter().any(|(.., it)| it.enrolment.0 == party.to_json())
 }
 
@@ -164,7 +164,7 @@ impl Pinned {
     ///
     /// # Errors
     /// [`Failure`] if a text is missing.
-    pub(crate) fn find(role: PartyRole, roster: &RosterV1, known: &[Bytes]) -> Result<Pinned, Failure> {
+    pub(crate) fn find(role: PartyRole, roster: &Roster, known: &[Bytes]) -> Result<Pinned, Failure> {
         let mut pinned = Pinned::default();
         let seat = match role {
             PartyRole::Sentinel => &roster.sentinel,

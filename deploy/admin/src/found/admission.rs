@@ -12,7 +12,7 @@ use minicbor::{Decode, Encode};
 use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
 use redlatch_types::receipt::Receipt;
-use redlatch_types::records::{AdmissionV1, GenesisV1, RosterV1, Text};
+use redlatch_types::records::{Genesis, Roster, Text, TlsAdmission};
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Bytes, Canonical, Envelope};
 
@@ -22,7 +22,7 @@ use super::plan::SentinelRules;
 /// The content of the file.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub(crate) struct AdmissionFileV1 {
+pub(crate) struct EncodedAdmissionFile {
     #[n(0)]
     pub(crate) genesis: Envelope,
     /// Certificate of the authority, as PEM.
@@ -32,7 +32,7 @@ pub(crate) struct AdmissionFileV1 {
     #[n(2)]
     pub(crate) links: Vec<Bytes>,
     #[n(3)]
-    pub(crate) admission: AdmissionV1,
+    pub(crate) admission: TlsAdmission,
     /// Addresses of the parties that have no admission, such as the founding nodes. The roster has all other addresses.
     #[n(4)]
     pub(crate) addresses: Addresses,
@@ -53,15 +53,15 @@ pub(crate) struct AdmissionFileV1 {
 /// A file whose genesis and roster are proven.
 #[derive(Clone, Debug)]
 pub(crate) struct AdmissionFile {
-    pub(crate) record: AdmissionFileV1,
-    pub(crate) genesis: GenesisV1,
-    pub(crate) roster: RosterV1,
+    pub(crate) record: EncodedAdmissionFile,
+    pub(crate) genesis: Genesis,
+    pub(crate) roster: Roster,
 }
 
 impl AdmissionFile {
     /// Verifies the genesis and every change of the roster.
-    pub(crate) fn of(record: AdmissionFileV1) -> Result<AdmissionFile, Failure> {
-        let genesis = record.genesis.open::<GenesisV1>().map_err(|it| wrong(&it))?.record().clone();
+    pub(crate) fn of(record: EncodedAdmissionFile) -> Result<AdmissionFile, Failure> {
+        let genesis = record.genesis.open::<Genesis>().map_err(|it| wrong(&it))?.record().clone();
         let mut chain = RosterChain::of_genesis(&genesis).map_err(|it| wrong(&it))?;
         let links: Result<Vec<_>, _> = record.links.iter().map(|text| Receipt::parse(&text.0)).collect();
         let links = links.map_err(|it| wrong(&it))?;

@@ -2,7 +2,7 @@
 //! and `redlatch install` reads it.
 //!
 //! ```text
-//!   Envelope signed by the root ─▶ BundleV1 ─┬▶ genesis, signed by the same root
+//!   Envelope signed by the root ─▶ FoundingBundle ─┬▶ genesis, signed by the same root
 //!                                            ├▶ founding plan: addresses, rules, builds
 //!                                            └▶ authority, and one certificate for each party
 //! ```
@@ -16,7 +16,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::file;
 use redlatch_client::Failure;
 use redlatch_types::builds::BootPolicy;
-use redlatch_types::records::{BundleV1, GenesisV1, PartyCertificate, fingerprint};
+use redlatch_types::records::{FoundingBundle, Genesis, PartyCertificate, fingerprint};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, SigningKey};
 
 use super::genesis::try_genesis;
@@ -27,8 +27,8 @@ use super::{certificates, genesis};
 #[derive(Clone, Debug)]
 pub(crate) struct Bundle {
     pub envelope: Envelope,
-    pub record: BundleV1,
-    pub genesis: GenesisV1,
+    pub record: FoundingBundle,
+    pub genesis: Genesis,
     pub(crate) plan: Plan,
 }
 
@@ -54,7 +54,7 @@ impl Bundle {
         authority: Vec<u8>,
         certificates: Vec<PartyCertificate>,
     ) -> Result<Bundle, Failure> {
-        let record = BundleV1 {
+        let record = FoundingBundle {
             plan: Bytes(plan::print(plan)?.into_bytes()),
             authority: Bytes(authority),
             certificates,
@@ -69,9 +69,9 @@ impl Bundle {
     /// # Errors
     /// [`Failure`] with the first part that does not fit.
     pub(crate) fn of(envelope: Envelope) -> Result<Bundle, Failure> {
-        let signed = envelope.open::<BundleV1>();
+        let signed = envelope.open::<FoundingBundle>();
         let record = signed.map_err(|error| wrong(&error))?.record().clone();
-        let genesis = record.genesis.open::<GenesisV1>();
+        let genesis = record.genesis.open::<Genesis>();
         let genesis = genesis.map_err(|error| wrong(&format!("genesis: {error}")))?;
         if genesis.key() != &envelope.key || genesis.scope() != &envelope.scope {
             return Err(wrong(&"another root has signed its genesis"));
@@ -98,11 +98,11 @@ impl Bundle {
 
 /// Checks that the genesis matches the plan. Builds a genesis from the plan, and compares the values that the plan
 /// states. The other values are not compared, because they may depend on the release that built the genesis.
-fn check_plan(plan: &Plan, genesis: &GenesisV1) -> Result<(), Failure> {
+fn check_plan(plan: &Plan, genesis: &Genesis) -> Result<(), Failure> {
     let root = genesis.kernel.pinned_external_root_key;
     let planned = genesis::of(plan, root, genesis.created_at, genesis.nonce)?;
-    let evidence_rule = |genesis: &GenesisV1| {
-        let runners = genesis.constitution.evidence_optional.clone().map(|rule| rule.runners);
+    let evidence_rule = |genesis: &Genesis| {
+        let runners = genesis.constitution.evidence.clone().map(|rule| rule.runners);
         (genesis.kernel.evidence_rule_required, runners)
     };
     let differences = [
@@ -124,7 +124,7 @@ fn check_plan(plan: &Plan, genesis: &GenesisV1) -> Result<(), Failure> {
     }
 }
 
-fn check_certificates(bundle: &BundleV1, plan: &Plan, genesis: &GenesisV1) -> Result<(), Failure> {
+fn check_certificates(bundle: &FoundingBundle, plan: &Plan, genesis: &Genesis) -> Result<(), Failure> {
     let issued = bundle.certificates.iter();
     let issued = issued.map(|it| (it.party.as_str(), &it.certificate));
     let issued: BTreeMap<_, _> = issued.collect();
@@ -159,7 +159,7 @@ mod tests {
     }
 
     /// The bundle with a change, signed by `root`.
-    fn changed(bundle: &Bundle, root: &SigningKey, change: impl FnOnce(&mut BundleV1)) -> String {
+    fn changed(bundle: &Bundle, root: &SigningKey, change: impl FnOnce(&mut FoundingBundle)) -> String {
         let mut record = bundle.record.clone();
         change(&mut record);
         let envelope = Envelope::seal(record.genesis.scope, root, &record);

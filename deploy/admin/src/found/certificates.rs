@@ -11,7 +11,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::{PeerIdentity, Role, world};
 use redlatch_client::Failure;
 pub(crate) use redlatch_types::limits::DAY_MS;
-use redlatch_types::records::{GenesisV1, PartyCertificate, Text};
+use redlatch_types::records::{Genesis, PartyCertificate, Text};
 use redlatch_types::{Bytes, Digest, OrganismId};
 
 use super::enrolment::Enrolment;
@@ -75,7 +75,7 @@ impl Authority {
 ///
 /// # Errors
 /// [`Failure`] if a name or a key in the plan is invalid.
-pub(crate) fn issue(authority: &Authority, genesis: &GenesisV1, plan: &Plan) -> Result<Vec<PartyCertificate>, Failure> {
+pub(crate) fn issue(authority: &Authority, genesis: &Genesis, plan: &Plan) -> Result<Vec<PartyCertificate>, Failure> {
     let organism = genesis.organism_id();
     let issue = |party: &Enrolment| -> Result<PartyCertificate, Failure> {
         let identity = identity(organism, party)?;

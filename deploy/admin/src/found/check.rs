@@ -337,10 +337,10 @@ fn obstacle(plan: &Plan, passkey: &Passkey) -> Option<String> {
     let is_sound = fits_class
         && CredentialKey::from_cose(&key.public_key.0).is_ok()
         && (1..=CREDENTIAL_ID_LEN_MAX).contains(&key.credential_id.0.len())
-        && key.revoked_at_optional.is_none()
-        && key.rotated_at_optional.is_none()
+        && key.revoked_at.is_none()
+        && key.rotated_at.is_none()
         && RECOVERY_ACTIONS.iter().all(|it| key.scopes.contains(it));
-    let site = key.relying_party_optional.as_ref().map(Text::as_str);
+    let site = key.relying_party.as_ref().map(Text::as_str);
     if key.subject_id.as_str() != person {
         Some(format!("was made for {}: correct the person", key.subject_id))
     } else if !plan.of_role(PartyRole::Person).any(|it| it.name == *person) {
@@ -447,20 +447,20 @@ pub(super) fn can_decide(all_nodes: usize, present: &[&Enrolment]) -> bool {
 #[cfg(test)]
 pub(crate) mod tests {
     use redlatch_journal::development::authenticator::SoftAuthenticator;
-    use redlatch_types::records::HumanKeyV1;
+    use redlatch_types::records::EnrolledKey;
 
     use super::*;
     use crate::found::enrolment::tests::party;
     use crate::found::gather::draft;
 
     /// The record of a device-bound passkey. Every `number` has another key.
-    pub(crate) fn passkey(person: &str, number: u8) -> HumanKeyV1 {
+    pub(crate) fn passkey(person: &str, number: u8) -> EnrolledKey {
         let authenticator = SoftAuthenticator::ed_dsa([number; 32], vec![number], 0);
         let person = person.parse().expect("a name");
-        HumanKeyV1 {
+        EnrolledKey {
             attestation_class: AttestationClass::Hardware,
             platform: Text::lossy(&format!("device {number}")),
-            relying_party_optional: Some(Text::lossy("localhost")),
+            relying_party: Some(Text::lossy("localhost")),
             ..authenticator.enrolled(person, 0).expect("a valid key")
         }
     }
@@ -487,12 +487,12 @@ pub(crate) mod tests {
         let parties = (1..).zip(parties);
         let parties = parties.map(|(number, (role, name))| party(role, name, number));
         let keys = ["anna", "ben", "carla", "anna", "ben", "carla"];
-        let keys: Vec<HumanKeyV1> = (1..).zip(keys).map(|(n, it)| passkey(it, n)).collect();
+        let keys: Vec<EnrolledKey> = (1..).zip(keys).map(|(n, it)| passkey(it, n)).collect();
         draft("test", vec!["demo".to_owned()], parties.collect(), &keys)
     }
 
     /// Replaces the record of the first passkey, which belongs to anna.
-    fn rerecord(plan: &mut Plan, change: fn(&mut HumanKeyV1)) {
+    fn rerecord(plan: &mut Plan, change: fn(&mut EnrolledKey)) {
         let mut key = plan.passkeys[0].key().expect("a record");
         change(&mut key);
         plan.passkeys[0] = Passkey::of(&key);
@@ -585,7 +585,7 @@ pub(crate) mod tests {
             (|it| rerecord(it, |key| key.attestation_class = AttestationClass::Software), "is only a file"),
             (|it| rerecord(it, |key| key.scopes.clear()), "would be refused by the nodes"),
             (|it| rerecord(it, |key| key.backup_eligible = true), "would be refused"),
-            (|it| rerecord(it, |key| key.relying_party_optional = None), "names no relying party"),
+            (|it| rerecord(it, |key| key.relying_party = None), "names no relying party"),
             (
                 |it| {
                     let same = it.passkeys[0].key().expect("a record").credential_id;

@@ -27,7 +27,7 @@ use redlatch_client::config::{ClientConfig, MissionSources, RepositoryAddress, i
 use redlatch_gate::config::GateConfig;
 use redlatch_model::config::{ArchiveConfig, DiskConfig, KeyFiles, Listen, NodeConfig, TimingConfig};
 use redlatch_types::Digest;
-use redlatch_types::records::GenesisV1;
+use redlatch_types::records::Genesis;
 use serde::Serialize;
 
 use super::bundle::Bundle;
@@ -207,7 +207,7 @@ impl HostSettings {
 
 /// What a host knows about its organism.
 pub(crate) struct Surroundings<'a> {
-    pub(crate) genesis: &'a GenesisV1,
+    pub(crate) genesis: &'a Genesis,
     pub(crate) addresses: Addresses,
     pub(crate) pins: Pins,
     /// The repositories among which a verifier or gate can choose.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use redlatch_client::{ClientConfig, Failure};
-use redlatch_types::records::RosterV1;
+use redlatch_types::records::Roster;
 
 use super::act_file::admissions;
 use super::configs::{Addresses, Pins};
@@ -17,10 +17,10 @@ use super::enrolment::PartyRole;
 ///
 /// # Errors
 /// [`Failure`] if the configuration lacks the address of such a node or verifier.
-pub(crate) fn addresses(config: &ClientConfig, roster: &RosterV1, role: PartyRole) -> Result<Addresses, Failure> {
-    let nodes = roster.nodes.iter().filter(|it| it.admission_optional.is_none()).map(|it| it.name.as_str());
+pub(crate) fn addresses(config: &ClientConfig, roster: &Roster, role: PartyRole) -> Result<Addresses, Failure> {
+    let nodes = roster.nodes.iter().filter(|it| it.admission.is_none()).map(|it| it.name.as_str());
     let calls_verifiers = role.has_seat() || role == PartyRole::Operator;
-    let verifiers = roster.verifiers.iter().filter(|it| calls_verifiers && it.admission_optional.is_none());
+    let verifiers = roster.verifiers.iter().filter(|it| calls_verifiers && it.admission.is_none());
     let nodes = pick("nodes", &config.nodes, nodes)?;
     Ok(Addresses {
         peers: nodes.iter().filter_map(|(name, it)| Some((name.clone(), port_below(it)?))).collect(),
@@ -36,7 +36,7 @@ pub(crate) fn addresses(config: &ClientConfig, roster: &RosterV1, role: PartyRol
 ///
 /// # Errors
 /// As [`addresses`].
-pub(crate) fn all_addresses(config: &ClientConfig, roster: &RosterV1) -> Result<Addresses, Failure> {
+pub(crate) fn all_addresses(config: &ClientConfig, roster: &Roster) -> Result<Addresses, Failure> {
     let mut all = addresses(config, roster, PartyRole::Operator)?;
     all.red_line = port_below(&all.hold_line).unwrap_or_default();
     for (role, name, admission) in admissions(roster) {
@@ -52,7 +52,7 @@ pub(crate) fn all_addresses(config: &ClientConfig, roster: &RosterV1) -> Result<
 
 /// The pins of the configuration, without the parties that have left. If a pinned party has an admission, as after a
 /// replacement, the admitted key replaces the configured pin.
-pub(crate) fn pins(config: &ClientConfig, roster: &RosterV1, has_left: impl Fn(&str) -> bool) -> Pins {
+pub(crate) fn pins(config: &ClientConfig, roster: &Roster, has_left: impl Fn(&str) -> bool) -> Pins {
     let mut pins = config.tls.pins.clone();
     pins.retain(|party, _| party.split_once('/').is_none_or(|(_, name)| !has_left(name)));
     for (role, name, admission) in admissions(roster) {

@@ -14,7 +14,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::{Role, file, text};
 use redlatch_client::Failure;
 use redlatch_types::builds::BootPolicy;
-use redlatch_types::records::{self, ActorKind, BuildsV1, SafetyKernelV1};
+use redlatch_types::records::{self, ActorKind, AllowedBuilds, SafetyKernel};
 use redlatch_types::sign::check_key;
 use redlatch_types::{Digest, Name, PublicKey};
 use serde::de::DeserializeOwned;
@@ -169,7 +169,7 @@ impl Enrolment {
     }
 
     /// A warning if this is a node or verifier whose build the boot policy refuses.
-    pub(crate) fn refused_build_warning(&self, kernel: &SafetyKernelV1, listed: &BuildsV1) -> Option<String> {
+    pub(crate) fn refused_build_warning(&self, kernel: &SafetyKernel, listed: &AllowedBuilds) -> Option<String> {
         let Enrolment { role, build, .. } = self;
         let list = match role {
             PartyRole::Node => &listed.nodes,

@@ -19,7 +19,7 @@ use redlatch_client::Failure;
 use redlatch_client::answer::{EnrolledParty, FoundingPlan};
 use redlatch_journal::development::{BROWSER_ORIGIN, WEBAUTHN_RP_ID, approvals_required};
 use redlatch_types::limits::RUN_PARTIES_MAX;
-use redlatch_types::records::{AttestationClass, HumanKeyV1, Text};
+use redlatch_types::records::{AttestationClass, EnrolledKey, Text};
 use redlatch_types::{Canonical, Name};
 
 use super::check::{problems, tolerances, warnings};
@@ -115,13 +115,13 @@ fn first_runners(plan: &Plan) -> Vec<String> {
 #[derive(Debug)]
 pub(crate) enum Public {
     Enrolment(Box<Enrolment>),
-    Passkey(Box<HumanKeyV1>),
+    Passkey(Box<EnrolledKey>),
 }
 
 /// Reads a public file. Its kind is recognised by its content, because passkeys and private keys both end in `.key`.
 pub(crate) fn read(path: &Path) -> Result<Public, Failure> {
     let bytes = file::read_file(path)?;
-    if let Ok(key) = HumanKeyV1::from_canonical(&bytes) {
+    if let Ok(key) = EnrolledKey::from_canonical(&bytes) {
         return Ok(Public::Passkey(Box::new(key)));
     }
     let refused = |why: &str| {
@@ -143,7 +143,7 @@ pub(super) fn draft(
     organism: &str,
     mut repositories: Vec<String>,
     mut parties: Vec<Enrolment>,
-    keys: &[HumanKeyV1],
+    keys: &[EnrolledKey],
 ) -> Plan {
     repositories.sort();
     repositories.dedup();
@@ -174,8 +174,8 @@ pub(super) fn draft(
 }
 
 /// The relying parties of the passkeys, each with the origin of its console.
-fn relying_parties(keys: &[HumanKeyV1]) -> BTreeMap<String, Vec<String>> {
-    let sites = keys.iter().filter_map(|it| it.relying_party_optional.as_ref());
+fn relying_parties(keys: &[EnrolledKey]) -> BTreeMap<String, Vec<String>> {
+    let sites = keys.iter().filter_map(|it| it.relying_party.as_ref());
     let with_origin = |site: &str| match site {
         WEBAUTHN_RP_ID => BROWSER_ORIGIN.to_owned(),
         site => format!("https://{site}"),
@@ -219,7 +219,7 @@ fn is_unedited(path: &Path, next: &Plan) -> Result<bool, Failure> {
     let Ok(old) = plan::read(path) else {
         return Ok(false);
     };
-    let keys: Option<Vec<HumanKeyV1>> = old.passkeys.iter().map(Passkey::key).collect();
+    let keys: Option<Vec<EnrolledKey>> = old.passkeys.iter().map(Passkey::key).collect();
     let Some(keys) = keys else {
         return Ok(false);
     };
@@ -410,7 +410,7 @@ mod tests {
     #[test]
     fn names_relying_parties_and_classes_that_the_persons_brought() {
         let mut key = passkey("anna", 1);
-        key.relying_party_optional = Some(Text::lossy("login.example.com"));
+        key.relying_party = Some(Text::lossy("login.example.com"));
         key.attestation_class = AttestationClass::Platform;
         let plan = draft("test", Vec::new(), vec![party(PartyRole::Node, "n1", 1)], &[key]);
         assert_eq!(plan.passkey_classes, ["platform"]);

@@ -24,8 +24,8 @@ use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::pins::any_build;
 use redlatch_types::policy::Policy;
 use redlatch_types::records::{
-    ActorKind, AttestationClass, BuildsV1, ClientIdentityV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, ORGANISM_REALM,
-    OrganismKind, PinnedParty, RelyingPartyV1, RosterNode, RosterV1, RosterVerifier, Seat, Text,
+    ActorKind, AllowedBuilds, AttestationClass, ClientIdentity, EnrolledKey, EvidenceRequirements, Genesis,
+    ORGANISM_REALM, OrganismKind, PasskeySite, PinnedParty, Roster, RosterNode, RosterVerifier, Seat, Text,
 };
 use redlatch_types::{Canonical, Digest, Envelope, Name, NodeId, PublicKey, RosterEpoch, SigningKey, SubjectId};
 use serde::Serialize;
@@ -38,7 +38,7 @@ use super::plan::{EvidenceRule, Passkey, Plan, SentinelRules};
 ///
 /// # Errors
 /// [`Failure`] if the plan has a value that no record can hold, or not exactly one sentinel and one actuator.
-pub(crate) fn of(plan: &Plan, root: PublicKey, created_at: u64, nonce: Digest) -> Result<GenesisV1, Failure> {
+pub(crate) fn of(plan: &Plan, root: PublicKey, created_at: u64, nonce: Digest) -> Result<Genesis, Failure> {
     let relying_parties = relying_parties(plan)?;
     let first_site = relying_parties.first().map(|it| it.rp_id.clone());
     let terms = Terms {
@@ -72,7 +72,7 @@ pub(crate) fn of(plan: &Plan, root: PublicKey, created_at: u64, nonce: Digest) -
 ///
 /// # Errors
 /// [`Failure`] if the root's token fails, or if the nodes would refuse the genesis.
-pub(super) fn sign(genesis: &GenesisV1, root: &SigningKey) -> Result<Envelope, Failure> {
+pub(super) fn sign(genesis: &Genesis, root: &SigningKey) -> Result<Envelope, Failure> {
     let sealed = Envelope::try_seal(genesis.scope(), root, genesis)?;
     try_genesis(&sealed)?;
     Ok(sealed)
@@ -94,7 +94,7 @@ pub(crate) fn try_genesis(sealed: &Envelope) -> Result<(), Failure> {
 }
 
 /// The origin of a new journal, which was never restored.
-pub fn origin(genesis: &GenesisV1) -> Origin {
+pub fn origin(genesis: &Genesis) -> Origin {
     genesis.origin()
 }
 
@@ -102,14 +102,14 @@ pub fn origin(genesis: &GenesisV1) -> Origin {
 ///
 /// # Errors
 /// [`Failure`] if a name cannot be written in a policy.
-pub(crate) fn policy(genesis: &GenesisV1) -> Result<Policy, Failure> {
+pub(crate) fn policy(genesis: &Genesis) -> Result<Policy, Failure> {
     Policy::of(&origin(genesis), &genesis.roster)
         .map_err(|error| Failure::new(ExitCode::Error, format!("cannot create the trust policy: {error}")))
 }
 
-fn evidence_rule(rule: &EvidenceRule) -> Result<EvidenceRuleV1, Failure> {
+fn evidence_rule(rule: &EvidenceRule) -> Result<EvidenceRequirements, Failure> {
     let runners = rule.runners.iter().map(|it| parsed::<SubjectId>("evidence_rule.runners", it));
-    Ok(EvidenceRuleV1::new(runners.collect::<Result<_, _>>()?))
+    Ok(EvidenceRequirements::new(runners.collect::<Result<_, _>>()?))
 }
 
 /// The content of the file with the builds that a role may run. `None` if the plan allows every build.
@@ -154,18 +154,18 @@ fn no_policy() -> Result<Digest, Failure> {
     Ok(pins::policy_digest(&BTreeMap::<String, String>::new())?)
 }
 
-fn roster(plan: &Plan) -> Result<RosterV1, Failure> {
+fn roster(plan: &Plan) -> Result<Roster, Failure> {
     let nodes = plan.of_role(PartyRole::Node).zip(1..);
     let verifiers = plan.of_role(PartyRole::Verifier).zip(1..);
     let verifiers = verifiers
         .map(|(party, number)| verifier(party, number, builds_digest(plan, PartyRole::Verifier), no_policy()?));
-    Ok(RosterV1 {
+    Ok(Roster {
         roster_epoch: RosterEpoch(1),
         nodes: nodes.map(|(party, number)| node(party, number)).collect::<Result<_, _>>()?,
         verifiers: verifiers.collect::<Result<_, _>>()?,
         sentinel: pinned(plan, PartyRole::Sentinel, Digest::of(sentinel_policy(&plan.sentinel)?.as_bytes()))?,
         actuator: pinned(plan, PartyRole::Actuator, no_policy()?)?,
-        builds: BuildsV1 {
+        builds: AllowedBuilds {
             nodes: listed_builds(plan, PartyRole::Node)?,
             verifiers: listed_builds(plan, PartyRole::Verifier)?,
             services: Vec::new(),
@@ -181,8 +181,8 @@ pub(crate) fn node(party: &Enrolment, number: u64) -> Result<RosterNode, Failure
         log_key: key(party, "log")?,
         cosigner_key: key(party, "cosigner")?,
         record_key: key(party, "record")?,
-        admission_optional: None,
-        joining_optional: None,
+        admission: None,
+        joining: None,
     })
 }
 
@@ -200,7 +200,7 @@ pub(super) fn verifier(
         witness_key: key(party, "witness")?,
         builds_digest,
         policy_digest,
-        admission_optional: None,
+        admission: None,
     })
 }
 
@@ -215,7 +215,7 @@ fn pinned(plan: &Plan, role: PartyRole, policy_digest: Digest) -> Result<PinnedP
 
 /// The records of all parties that are not in the roster. Each may act in all repositories of the plan. Persons and
 /// operators may also act on the organism itself.
-fn subjects(plan: &Plan, created_at: u64) -> Result<Vec<ClientIdentityV1>, Failure> {
+fn subjects(plan: &Plan, created_at: u64) -> Result<Vec<ClientIdentity>, Failure> {
     let repositories = plan.repositories.iter();
     let repositories = repositories.map(|it| parsed::<Name>("repositories", it));
     let repositories: Vec<Name> = repositories.collect::<Result<_, _>>()?;
@@ -229,7 +229,7 @@ fn subjects(plan: &Plan, created_at: u64) -> Result<Vec<ClientIdentityV1>, Failu
         if matches!(actor_kind, ActorKind::Human | ActorKind::Operator) {
             scopes.push(organism.clone());
         }
-        subjects.push(ClientIdentityV1 {
+        subjects.push(ClientIdentity {
             subject_id: name(party)?,
             actor_kind,
             public_key: key(party, "signing")?,
@@ -238,9 +238,9 @@ fn subjects(plan: &Plan, created_at: u64) -> Result<Vec<ClientIdentityV1>, Failu
             scopes,
             issuer: parsed::<SubjectId>("issuer", "root")?,
             created_at,
-            revoked_at_optional: None,
-            person_optional: None,
-            admission_optional: None,
+            revoked_at: None,
+            person: None,
+            admission: None,
         });
     }
     Ok(subjects)
@@ -250,7 +250,7 @@ fn subjects(plan: &Plan, created_at: u64) -> Result<Vec<ClientIdentityV1>, Failu
 ///
 /// # Errors
 /// [`Failure`] if the record cannot be read, or belongs to another person.
-pub(crate) fn human_key(passkey: &Passkey) -> Result<HumanKeyV1, Failure> {
+pub(crate) fn human_key(passkey: &Passkey) -> Result<EnrolledKey, Failure> {
     let record = passkey.key().filter(|it| it.subject_id.as_str() == passkey.person);
     record.ok_or_else(|| {
         let place = format!("passkey {} of {}", passkey.device, passkey.person);
@@ -265,13 +265,10 @@ fn passkey_classes(plan: &Plan) -> Result<Vec<AttestationClass>, Failure> {
     Ok(classes.into_iter().collect())
 }
 
-fn relying_parties(plan: &Plan) -> Result<Vec<RelyingPartyV1>, Failure> {
+fn relying_parties(plan: &Plan) -> Result<Vec<PasskeySite>, Failure> {
     let text = |text: &str| Text::new(text).map_err(|error| wrong("relying_parties", &error));
-    let party = |(domain, origins): (&String, &Vec<String>)| -> Result<RelyingPartyV1, Failure> {
-        Ok(RelyingPartyV1 {
-            rp_id: text(domain)?,
-            origins: origins.iter().map(|it| text(it)).collect::<Result<_, _>>()?,
-        })
+    let party = |(domain, origins): (&String, &Vec<String>)| -> Result<PasskeySite, Failure> {
+        Ok(PasskeySite { rp_id: text(domain)?, origins: origins.iter().map(|it| text(it)).collect::<Result<_, _>>()? })
     };
     plan.relying_parties.iter().map(party).collect()
 }

@@ -32,7 +32,7 @@ use redlatch_base::world;
 use redlatch_client::Failure;
 use redlatch_journal::development::{genesis_for_benchmarks, genesis_with};
 use redlatch_types::Canonical;
-use redlatch_types::records::{GenesisV1, grants_digest};
+use redlatch_types::records::{Genesis, grants_digest};
 
 use super::genesis;
 pub use super::genesis::origin;
@@ -51,7 +51,7 @@ pub const WARNING: &str = "WARNING: this DEVELOPMENT installation keeps all its 
 /// # Errors
 /// [`Failure`] if the folder is not empty, if the options are invalid, or if a file cannot be written. Existing files
 /// are never changed.
-pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
+pub fn make(folder: &Path, shape: &Shape) -> Result<Genesis, Failure> {
     if !is_empty(folder)? {
         let text = format!("{} is not empty", folder.display());
         return Err(Failure::new(ExitCode::Usage, text)
@@ -96,7 +96,7 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<GenesisV1, Failure> {
 
 /// Removes the reviewers' grants. A development genesis gives every agent a grant, and a reviewer is enrolled as an
 /// agent, but it never lands anything.
-fn remove_grants_of_reviewers(genesis: &mut GenesisV1, shape: &Shape) {
+fn remove_grants_of_reviewers(genesis: &mut Genesis, shape: &Shape) {
     genesis.grants.retain(|it| !shape.crew.contains(&(it.subject_id.to_string(), REVIEWER)));
     if let Some(activation) = genesis.activations.last_mut() {
         activation.grants_digest = grants_digest(genesis.grants.iter());
@@ -113,7 +113,7 @@ fn write_public(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
 
 /// Creates a development organism for tests of other modules.
 #[cfg(test)]
-pub(crate) fn make_for_tests(folder: &Path) -> GenesisV1 {
+pub(crate) fn make_for_tests(folder: &Path) -> Genesis {
     make(folder, &Shape::default()).expect("made")
 }
 
@@ -129,7 +129,7 @@ mod tests {
     use redlatch_types::command::RawCommand;
     use redlatch_types::event::Accepted;
     use redlatch_types::records::{
-        ActionPayload, ActorKind, AttestationClass, AuthorityVariant, GitRef, HumanKeyV1, Ingress, LandPayload, Mode,
+        ActionPayload, ActorKind, AttestationClass, AuthorityVariant, EnrolledKey, GitRef, Ingress, LandPayload, Mode,
         Text,
     };
     use redlatch_types::{Bytes, Envelope, Name};
@@ -179,9 +179,9 @@ mod tests {
     fn passkey(folder: &Path, person: &str, relying_party: &str) -> PathBuf {
         let authenticator = SoftAuthenticator::ed_dsa([1; 32], vec![1], 0);
         let person = person.parse().expect("a name");
-        let key = HumanKeyV1 {
+        let key = EnrolledKey {
             attestation_class: AttestationClass::Hardware,
-            relying_party_optional: Some(Text::lossy(relying_party)),
+            relying_party: Some(Text::lossy(relying_party)),
             ..authenticator.enrolled(person, 0).expect("a valid key")
         };
         let file = folder.join("passkey.key");

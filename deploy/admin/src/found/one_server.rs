@@ -10,7 +10,7 @@ use redlatch_base::file::{self, Access};
 use redlatch_base::world;
 use redlatch_client::{Failure, client};
 use redlatch_journal::founding::on_one_server;
-use redlatch_types::records::{Allowance, CheckV1, ForgeRulesV1, HumanKeyV1, ProtectionV1};
+use redlatch_types::records::{Allowance, CheckRule, EnrolledKey, PullRequestRules, RefProtection};
 use redlatch_types::{OrganismId, SigningKey};
 
 use super::authority::{Authority, AuthorityFiles};
@@ -25,9 +25,9 @@ const CERTIFICATE_DAYS: u32 = 3_650;
 
 /// What the first constitution says about the repository.
 pub(crate) struct RepositoryRules {
-    pub(crate) check: CheckV1,
-    pub(crate) protection: ProtectionV1,
-    pub(crate) forge: ForgeRulesV1,
+    pub(crate) check: CheckRule,
+    pub(crate) protection: RefProtection,
+    pub(crate) forge: PullRequestRules,
 }
 
 /// Returns the plan of an organism that is named after the repository. `site` is the host name of its console, and
@@ -37,7 +37,7 @@ pub(crate) fn plan(
     site: &str,
     origin: &str,
     parties: Vec<Enrolment>,
-    keys: &[HumanKeyV1],
+    keys: &[EnrolledKey],
     boot_policy: BootChoice,
 ) -> Plan {
     let mut plan = gather::draft(repository, vec![repository.to_owned()], parties, keys);

@@ -12,7 +12,7 @@ use redlatch_base::{file, text};
 use redlatch_client::Failure;
 use redlatch_types::Canonical;
 use redlatch_types::builds::BootPolicy;
-use redlatch_types::records::{HumanKeyV1, ONE_SERVER_DOMAIN};
+use redlatch_types::records::{EnrolledKey, ONE_SERVER_DOMAIN};
 use serde::{Deserialize, Serialize};
 
 use super::enrolment::{Enrolment, PartyRole, from_toml};
@@ -166,7 +166,7 @@ pub(crate) struct Passkey {
 
 impl Passkey {
     /// The passkey with this record.
-    pub(crate) fn of(key: &HumanKeyV1) -> Passkey {
+    pub(crate) fn of(key: &EnrolledKey) -> Passkey {
         Passkey {
             person: key.subject_id.to_string(),
             device: key.platform.as_str().to_owned(),
@@ -175,9 +175,9 @@ impl Passkey {
     }
 
     /// Decodes `record`. `None` if it is not the base64 of a valid key record.
-    pub(crate) fn key(&self) -> Option<HumanKeyV1> {
+    pub(crate) fn key(&self) -> Option<EnrolledKey> {
         let bytes = BASE64_STANDARD.decode(&self.record).ok()?;
-        HumanKeyV1::from_canonical(&bytes).ok()
+        EnrolledKey::from_canonical(&bytes).ok()
     }
 }
 

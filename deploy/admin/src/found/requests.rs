@@ -19,7 +19,7 @@ use base64::prelude::BASE64_STANDARD;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_client::Failure;
-use redlatch_types::records::{GenesisV1, PartyCertificate};
+use redlatch_types::records::{Genesis, PartyCertificate};
 use redlatch_types::{Canonical, Envelope, OrganismId, Signed};
 
 use super::enrolment::Enrolment;
@@ -102,7 +102,7 @@ pub(super) fn path(folder: &Path, party: &Enrolment, ending: &str) -> PathBuf {
 ///
 /// # Errors
 /// [`Failure`] if the plan has changed since then.
-pub(super) fn read_genesis(folder: &Path, plan: &Plan) -> Result<Signed<GenesisV1>, Failure> {
+pub(super) fn read_genesis(folder: &Path, plan: &Plan) -> Result<Signed<Genesis>, Failure> {
     let file = folder.join(GENESIS);
     let refused = |reason: &str| {
         let text = format!("cannot use {}: {reason}", file.display());
@@ -110,7 +110,7 @@ pub(super) fn read_genesis(folder: &Path, plan: &Plan) -> Result<Signed<GenesisV
             .hint("write new requests with redlatch found sign --requests, and have them signed")
     };
     let envelope = Envelope::from_canonical(&file::read_file(&file)?).ok();
-    let signed = envelope.and_then(|it| it.open::<GenesisV1>().ok());
+    let signed = envelope.and_then(|it| it.open::<Genesis>().ok());
     let signed = signed.ok_or_else(|| refused("it is not a signed genesis"))?;
     let record = signed.record();
     let planned = genesis::of(plan, *signed.key(), record.created_at, record.nonce)?;

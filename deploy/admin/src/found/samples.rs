@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use rcgen::{KeyPair, PublicKeyData};
 use redlatch_journal::development::authenticator::SoftAuthenticator;
-use redlatch_types::records::{AttestationClass, HumanKeyV1, Text};
+use redlatch_types::records::{AttestationClass, EnrolledKey, Text};
 use redlatch_types::{Canonical, Digest, Envelope, SigningKey};
 
 use super::authority::{Authority, AuthorityFiles};
@@ -53,9 +53,9 @@ pub(crate) fn party(number: u8, role: PartyRole, name: &str) -> Enrolment {
 fn passkey(number: u8, person: &str) -> Passkey {
     let authenticator = SoftAuthenticator::ed_dsa([number; 32], vec![number], 0);
     let subject = person.parse().expect("a name");
-    let key = HumanKeyV1 {
+    let key = EnrolledKey {
         attestation_class: AttestationClass::Hardware,
-        relying_party_optional: Some(Text::lossy(SITE)),
+        relying_party: Some(Text::lossy(SITE)),
         ..authenticator.enrolled(subject, 0).expect("a valid key")
     };
     Passkey {

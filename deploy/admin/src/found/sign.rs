@@ -19,7 +19,7 @@ use redlatch_base::world;
 use redlatch_client::answer::SignedFounding;
 use redlatch_client::{Failure, client, escape};
 use redlatch_journal::founding::on_one_server;
-use redlatch_types::records::{Allowance, GenesisV1, PartyCertificate};
+use redlatch_types::records::{Allowance, Genesis, PartyCertificate};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Envelope, Signed, SigningKey};
 
@@ -185,7 +185,7 @@ fn check_clock(now: u64, plan: &Path) -> Result<(), Failure> {
 }
 
 /// Makes and signs the genesis. The organism's id is fixed from here on.
-fn signed_genesis(plan: &Plan, root: &SigningKey, now: u64) -> Result<Signed<GenesisV1>, Failure> {
+fn signed_genesis(plan: &Plan, root: &SigningKey, now: u64) -> Result<Signed<Genesis>, Failure> {
     let mut unsigned = genesis::of(plan, root.public_key(), now, client::random())?;
     if plan.is_one_server() {
         // `on_one_server` replaces all allowances, so pass on the one for served passkeys if the kernel has it.
@@ -201,7 +201,7 @@ fn signed_genesis(plan: &Plan, root: &SigningKey, now: u64) -> Result<Signed<Gen
 fn certify(
     arguments: &Sign,
     media: &Media,
-    genesis: &Signed<GenesisV1>,
+    genesis: &Signed<Genesis>,
     plan: &Plan,
     now: u64,
 ) -> Result<(Vec<u8>, Vec<PartyCertificate>), Failure> {

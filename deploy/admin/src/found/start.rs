@@ -27,7 +27,7 @@ use redlatch_client::{Client, Failure, Reporter, status};
 use redlatch_link::founding::{FoundingNode, Speaker};
 use redlatch_proto::v1::WordsResponse;
 use redlatch_types::founding::{Objection, parties};
-use redlatch_types::records::FoundingWordV1;
+use redlatch_types::records::FoundingConsent;
 use redlatch_types::{Canonical, Digest, Envelope};
 use tonic::Status;
 
@@ -188,7 +188,7 @@ async fn forward_words(nodes: &[FoundingNode], answers: &Answers) {
             continue;
         };
         let is_missing = |word: &Envelope| {
-            let word = word.open::<FoundingWordV1>();
+            let word = word.open::<FoundingConsent>();
             let party = word.map(|it| it.record().party.to_string());
             party.is_ok_and(|party| answer.missing.iter().any(|it| it.party == party))
         };

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use redlatch_client::in_force::InForce;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_types::records::{
-    ActionPayload, ActorKind, AdmitPayload, ClientIdentityV1, HumanKeyV1, KeyPayload, ORGANISM_REALM, SubjectPayload,
+    ActionPayload, ActorKind, AdmitPayload, ClientIdentity, EnrolledKey, KeyPayload, ORGANISM_REALM, SubjectPayload,
     Text,
 };
 use redlatch_types::{Digest, Name, PublicKey, SubjectId};
@@ -22,7 +22,7 @@ use crate::admit::repositories;
 /// needs up to two: first the new passkey, and then a client with `console_key`.
 pub(super) fn of_person(
     invitation: &Invitation,
-    passkey: &HumanKeyV1,
+    passkey: &EnrolledKey,
     console_key: PublicKey,
     rules: &InForce,
 ) -> Result<Option<ActionPayload>, Failure> {
@@ -32,7 +32,7 @@ pub(super) fn of_person(
         return Err(refused(format!("the constitution does not list {}", passkey.app_host_identity))
             .hint("add it to the relying parties with redlatch propose constitution"));
     }
-    let client = |subject_id: SubjectId, scopes| ClientIdentityV1 {
+    let client = |subject_id: SubjectId, scopes| ClientIdentity {
         actor_kind: ActorKind::Human,
         public_key: console_key,
         app_host_identity: Text::lossy("redlatch invite"),
@@ -40,15 +40,14 @@ pub(super) fn of_person(
         scopes,
         issuer: subject_id.clone(),
         created_at: invitation.created_at,
-        revoked_at_optional: None,
-        person_optional: (subject_id != *name).then(|| name.clone()),
-        admission_optional: None,
+        revoked_at: None,
+        person: (subject_id != *name).then(|| name.clone()),
+        admission: None,
         subject_id,
     };
     let find = |id: &SubjectId| rules.subjects.iter().find(|it| it.subject_id == *id);
-    let is_active_client_of_person = |it: &ClientIdentityV1| {
-        it.actor_kind == ActorKind::Human && it.person() == name && it.revoked_at_optional.is_none()
-    };
+    let is_active_client_of_person =
+        |it: &ClientIdentity| it.actor_kind == ActorKind::Human && it.person() == name && it.revoked_at.is_none();
     let Some(person) = find(name) else {
         return Ok(Some(admit(client(name.clone(), scopes(invitation, rules)?), vec![passkey.clone()])));
     };
@@ -77,11 +76,9 @@ pub(super) fn of_person(
 ///
 /// If an owner rule needs that passkey, no other person may approve its replacement. Then this only revokes it, so that a
 /// thief cannot use it while the root acts.
-fn replacement(passkey: &HumanKeyV1, rules: &InForce) -> Result<Option<KeyPayload>, Failure> {
-    let is_at_console = |it: &&HumanKeyV1| {
-        it.subject_id == passkey.subject_id
-            && it.relying_party_optional == passkey.relying_party_optional
-            && it.revoked_at_optional.is_none()
+fn replacement(passkey: &EnrolledKey, rules: &InForce) -> Result<Option<KeyPayload>, Failure> {
+    let is_at_console = |it: &&EnrolledKey| {
+        it.subject_id == passkey.subject_id && it.relying_party == passkey.relying_party && it.revoked_at.is_none()
     };
     match Vec::from_iter(rules.human_keys.iter().filter(is_at_console))[..] {
         [] => Ok(None),
@@ -89,7 +86,7 @@ fn replacement(passkey: &HumanKeyV1, rules: &InForce) -> Result<Option<KeyPayloa
             Ok(Some(KeyPayload::Revoke(lost.id())))
         }
         [lost] => {
-            Ok(Some(KeyPayload::Rotate(lost.id(), HumanKeyV1 { scopes: lost.scopes.clone(), ..passkey.clone() })))
+            Ok(Some(KeyPayload::Rotate(lost.id(), EnrolledKey { scopes: lost.scopes.clone(), ..passkey.clone() })))
         }
         _ => Err(Failure::new(
             ExitCode::Refused,
@@ -99,8 +96,8 @@ fn replacement(passkey: &HumanKeyV1, rules: &InForce) -> Result<Option<KeyPayloa
     }
 }
 
-fn admit(subject: ClientIdentityV1, human_keys: Vec<HumanKeyV1>) -> ActionPayload {
-    let admitted = AdmitPayload { subject, human_keys, grant_optional: None };
+fn admit(subject: ClientIdentity, human_keys: Vec<EnrolledKey>) -> ActionPayload {
+    let admitted = AdmitPayload { subject, human_keys, grant: None };
     ActionPayload::SubjectChange(Box::new(SubjectPayload::Admit(Box::new(admitted))))
 }
 

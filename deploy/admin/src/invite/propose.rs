@@ -171,7 +171,7 @@ fn console_key(store: &Invitations, person: &SubjectId, rules: &InForce) -> Resu
     file::create_private_folder(path.parent().unwrap_or(&store.console))?;
     let open = || open_or_create_key(&path, None, "", &mut world::rng()).map(|it| it.public_key());
     let key = open()?;
-    if rules.subjects.iter().any(|it| it.public_key == key && it.revoked_at_optional.is_some()) {
+    if rules.subjects.iter().any(|it| it.public_key == key && it.revoked_at.is_some()) {
         std::fs::remove_file(&path).map_err(file::FileError::io("remove", &path))?;
         return Ok(open()?);
     }

@@ -13,7 +13,7 @@ use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::transport::HttpService;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_types::limits::DAY_MS;
-use redlatch_types::records::HumanKeyV1;
+use redlatch_types::records::EnrolledKey;
 use redlatch_types::{Canonical, Digest, SubjectId};
 use serde::{Deserialize, Serialize};
 
@@ -95,7 +95,7 @@ pub(super) fn id_of(secret: &str) -> String {
 
 /// The public keys of the newcomer who has used a link.
 pub(super) enum Claim {
-    Passkey(Box<HumanKeyV1>),
+    Passkey(Box<EnrolledKey>),
     Host(Box<Enrolment>),
 }
 
@@ -103,7 +103,7 @@ impl Claim {
     /// Parses the newcomer's keys. Refuses keys whose role or name differs from the invitation.
     fn read(invitation: &Invitation, bytes: &[u8]) -> Result<Claim, Failure> {
         let claim = if invitation.role == InvitedRole::Person {
-            let key = HumanKeyV1::from_canonical(bytes).ok();
+            let key = EnrolledKey::from_canonical(bytes).ok();
             key.filter(|it| it.subject_id.as_str() == invitation.name).map(|it| Claim::Passkey(Box::new(it)))
         } else {
             let party = serde_json::from_slice::<Box<Enrolment>>(bytes).ok();

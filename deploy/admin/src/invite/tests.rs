@@ -18,10 +18,10 @@ fn create(folder: &Path, role: InvitedRole, name: &str) -> (Invitation, String) 
     (invitation, secret_of(&link))
 }
 
-fn passkey(person: &str, seed: Digest) -> HumanKeyV1 {
-    HumanKeyV1 {
+fn passkey(person: &str, seed: Digest) -> EnrolledKey {
+    EnrolledKey {
         app_host_identity: Text::lossy(ORIGIN),
-        relying_party_optional: Some(Text::lossy("ops.example")),
+        relying_party: Some(Text::lossy("ops.example")),
         ..SoftAuthenticator::ed_dsa(seed.0, seed.0.to_vec(), 0).enrolled(person.parse().unwrap(), 0).unwrap()
     }
 }
@@ -114,7 +114,7 @@ fn a_new_person_needs_one_change_and_an_enrolled_one_gets_no_second_voice() {
     };
     let dora = admitted(next("dora", &rules));
     assert_eq!(Vec::from_iter(dora.subject.scopes.iter().map(Name::as_str)), ["organism", "shop"]);
-    assert_eq!((dora.human_keys.len(), dora.subject.person_optional), (1, None));
+    assert_eq!((dora.human_keys.len(), dora.subject.person), (1, None));
     assert!(next("operator", &rules).unwrap_err().text.contains("another party"));
     for named in [&["shop"][..], &["organism", "shop"]] {
         let repositories = named.iter().map(ToString::to_string).collect();

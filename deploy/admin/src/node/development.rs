@@ -19,7 +19,7 @@ use redlatch_base::{Role, setup};
 use redlatch_client::Failure;
 use redlatch_client::answer::NewNode;
 use redlatch_model::config::{ArchiveConfig, KeyFiles, Listen, NodeConfig};
-use redlatch_types::records::GenesisV1;
+use redlatch_types::records::Genesis;
 use redlatch_types::{Digest, Name, Refusal};
 
 use crate::Advised;
@@ -86,7 +86,7 @@ fn folder_of(folder: &Path) -> Result<PathBuf, Failure> {
     folder.canonicalize().map_err(|error| Failure::usage(format!("cannot find {}: {error}", folder.display())))
 }
 
-fn genesis(folder: &Path) -> Result<GenesisV1, Failure> {
+fn genesis(folder: &Path) -> Result<Genesis, Failure> {
     let genesis = setup::read_genesis(&folder.join("genesis.cbor"))?;
     Ok(genesis.record().clone())
 }
@@ -113,7 +113,7 @@ fn load(file: &Path) -> Result<NodeConfig, Failure> {
 }
 
 /// One more than the highest node number in the genesis and in the folder.
-fn next_number(genesis: &GenesisV1, node_files: &[PathBuf]) -> Result<u64, Failure> {
+fn next_number(genesis: &Genesis, node_files: &[PathBuf]) -> Result<u64, Failure> {
     let mut highest = genesis.roster.nodes.iter().map(|it| it.node_id.0).max();
     for file in node_files {
         highest = highest.max(Some(load(file)?.number));
@@ -132,7 +132,7 @@ struct CreatedNode {
 
 /// Creates the new node's keys, certificate and configuration. Copies all other settings from `template`, which is the
 /// configuration file of an existing node.
-fn make(folder: &Path, genesis: &GenesisV1, template: &Path, number: u64, name: &Name) -> Result<CreatedNode, Failure> {
+fn make(folder: &Path, genesis: &Genesis, template: &Path, number: u64, name: &Name) -> Result<CreatedNode, Failure> {
     let template = load(template)?;
     let node_folder = ProcessFolder::new(folder, &format!("nodes/{name}"));
     let authority = Authority::open(&folder.join("authority"))?;

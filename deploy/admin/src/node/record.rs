@@ -35,8 +35,8 @@ pub fn of(files: &NodeFiles) -> RosterNode {
         log_key: files.keys.log.public_key(),
         cosigner_key: files.keys.cosigner.public_key(),
         record_key: files.keys.record.public_key(),
-        admission_optional: None,
-        joining_optional: None,
+        admission: None,
+        joining: None,
     }
 }
 
@@ -82,8 +82,8 @@ fn parse(text: &str) -> Result<RosterNode, String> {
         log_key: key("log_key", &file_content.log_key)?,
         cosigner_key: key("cosigner_key", &file_content.cosigner_key)?,
         record_key: key("record_key", &file_content.record_key)?,
-        admission_optional: None,
-        joining_optional: None,
+        admission: None,
+        joining: None,
     })
 }
 
@@ -102,8 +102,8 @@ mod tests {
             log_key: key(1),
             cosigner_key: key(2),
             record_key: key(3),
-            admission_optional: None,
-            joining_optional: None,
+            admission: None,
+            joining: None,
         }
     }
 

@@ -30,10 +30,10 @@ use redlatch_types::checkpoint::Origin;
 use redlatch_types::event::Event;
 use redlatch_types::note::Note;
 use redlatch_types::policy::{Policy, RequiredSigners};
-use redlatch_types::records::{JournalHeadV1, RootActV1, RosterV1};
+use redlatch_types::records::{JournalHead, RootAct, Roster};
 use redlatch_types::{Digest, OrganismId, Signed};
 
-use super::findings::{FindingsV1, check_writable};
+use super::findings::{EvaluatorFindings, check_writable};
 use super::history::{earlier_acts, last_sentinel};
 use super::known::{Known, add_revocations, add_revoked_keys};
 use super::survivors::Answers;
@@ -122,7 +122,7 @@ pub(super) fn lock_backup(path: &Path, reporter: &Reporter) -> Result<(File, Sig
     let head = signed_head(&folder)?;
     check_writable(&folder)?;
     // Refuse damaged findings before the long work.
-    FindingsV1::read(&folder)?;
+    EvaluatorFindings::read(&folder)?;
     Ok((lock, head))
 }
 
@@ -177,7 +177,7 @@ impl Backup {
     }
 
     /// Size and root of the backup.
-    pub(super) fn head(&self) -> JournalHeadV1 {
+    pub(super) fn head(&self) -> JournalHead {
         self.replay.state().kept()
     }
 
@@ -188,7 +188,7 @@ impl Backup {
 
     /// The trust policies under which a signed head of `history` is accepted. There is one for each known roster: the
     /// backup's roster, those in `rosters`, and those in the leaves of `tail`.
-    fn policies(&self, history: u64, rosters: &[RosterV1], tail: &Tail) -> Vec<Policy> {
+    fn policies(&self, history: u64, rosters: &[Roster], tail: &Tail) -> Vec<Policy> {
         let mut origin = Origin { history, ..self.origin };
         for event in tail.events() {
             if let Event::RootActed(act, ..) = event {
@@ -250,11 +250,11 @@ impl Backup {
 
     /// The findings that earlier runs of `collect` have stored, and the tail that those runs have chosen. Both are
     /// empty if there was no earlier run, or if its findings are about an older history than the backup's.
-    fn earlier(&self) -> Result<(FindingsV1, Tail), Failure> {
+    fn earlier(&self) -> Result<(EvaluatorFindings, Tail), Failure> {
         let history = self.history();
         let head = self.head();
-        let empty = || (FindingsV1::new(history, head), Tail::default());
-        let Some(findings) = FindingsV1::read(&self.folder)? else {
+        let empty = || (EvaluatorFindings::new(history, head), Tail::default());
+        let Some(findings) = EvaluatorFindings::read(&self.folder)? else {
             return Ok(empty());
         };
         if findings.history < history {
@@ -285,9 +285,9 @@ impl Backup {
     /// Applies the earlier recoveries among `acts` that the tail does not have yet. Each one cuts the tail back to the
     /// leaves that the recovery kept, and appends the first leaves of its new history. Those first leaves follow from
     /// the act alone, so no survivor needs to have them.
-    fn with_recoveries(&self, mut tail: Tail, acts: &[Signed<RootActV1>]) -> Result<Tail, Failure> {
+    fn with_recoveries(&self, mut tail: Tail, acts: &[Signed<RootAct>]) -> Result<Tail, Failure> {
         for act in acts {
-            let recovery = act.record().recovery_optional.as_ref();
+            let recovery = act.record().recovery.as_ref();
             let last_history = tail.history().unwrap_or(self.history());
             let Some(recovery) = recovery.filter(|it| it.history > last_history) else {
                 continue;
@@ -312,7 +312,7 @@ impl Backup {
     ///
     /// # Errors
     /// [`Failure`] if two parties contradict each other, or if a file of `known` cannot be used.
-    pub(super) fn collect(&self, answers: Answers, rosters: &[RosterV1], known: &Known) -> Result<Collected, Failure> {
+    pub(super) fn collect(&self, answers: Answers, rosters: &[Roster], known: &Known) -> Result<Collected, Failure> {
         let (mut findings, earlier_tail) = self.earlier()?;
         known.add_acts(&mut findings)?;
         let tail = self.choose(earlier_tail, answers.tails)?;
@@ -321,7 +321,7 @@ impl Backup {
         let backup = self.head();
         let policies = self.policies(findings.history, rosters, &tail);
         let receipts = known.read_receipts(&policies)?;
-        let receipt_heads = receipts.iter().map(|(_, it)| JournalHeadV1 { size: it.size, root: it.root });
+        let receipt_heads = receipts.iter().map(|(_, it)| JournalHead { size: it.size, root: it.root });
         let heads = answers.heads.iter().filter_map(|head| accepted(head, &policies));
         // Use the earlier run's `last_seen` only if that run found lost leaves. Otherwise it is not a signed head, but
         // only the end of the leaves that the run kept.
@@ -336,7 +336,7 @@ impl Backup {
         let governance = self.replay.state().authority.governance.as_ref();
         findings.forget_acts(governance.map_or(0, |it| it.root_acts));
         let kept = state.kept();
-        let longest_head = heads.last_key_value().map(|(size, root)| JournalHeadV1 { size: *size, root: *root });
+        let longest_head = heads.last_key_value().map(|(size, root)| JournalHead { size: *size, root: *root });
         findings.kept = kept;
         findings.last_seen = longest_head.filter(|it| it.size > kept.size).unwrap_or(kept);
         let highest = state.highest_number().max(answers.highest);
@@ -390,7 +390,7 @@ impl Backup {
     ///
     /// # Errors
     /// [`Failure`] if nothing was collected for this backup, or if the backup has changed since.
-    pub(super) fn into_kept(self) -> Result<(State, FindingsV1), Failure> {
+    pub(super) fn into_kept(self) -> Result<(State, EvaluatorFindings), Failure> {
         let again = |text: &str| collect_again(&self.folder, text);
         let findings = collected(&self.folder)?;
         let size = self.head().size;
@@ -411,8 +411,8 @@ impl Backup {
 ///
 /// # Errors
 /// [`Failure`] if nothing was collected for it.
-pub(super) fn collected(folder: &TileFolder) -> Result<FindingsV1, Failure> {
-    let findings = FindingsV1::read(folder)?;
+pub(super) fn collected(folder: &TileFolder) -> Result<EvaluatorFindings, Failure> {
+    let findings = EvaluatorFindings::read(folder)?;
     let why = "the survivors were not asked yet for leaves that the backup lacks";
     findings.ok_or_else(|| collect_again(folder, why))
 }
@@ -423,13 +423,13 @@ fn collect_again(folder: &TileFolder, why: &str) -> Failure {
 }
 
 /// Size and root of a head, if one of the policies accepts its signatures.
-fn accepted(head: &Note, policies: &[Policy]) -> Option<JournalHeadV1> {
+fn accepted(head: &Note, policies: &[Policy]) -> Option<JournalHead> {
     let mut accepted = policies.iter().filter_map(|policy| policy.accept(head, RequiredSigners::Nodes).ok());
-    accepted.next().map(|it| JournalHeadV1 { size: it.checkpoint.size, root: it.checkpoint.root })
+    accepted.next().map(|it| JournalHead { size: it.checkpoint.size, root: it.checkpoint.root })
 }
 
 /// Maps the size of each signed head to its root. Fails if two heads of the same size have different roots.
-fn by_size(heads: impl Iterator<Item = JournalHeadV1>) -> Result<BTreeMap<u64, Digest>, Failure> {
+fn by_size(heads: impl Iterator<Item = JournalHead>) -> Result<BTreeMap<u64, Digest>, Failure> {
     let mut roots = BTreeMap::new();
     for head in heads {
         let earlier_root = roots.insert(head.size, head.root);

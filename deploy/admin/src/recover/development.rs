@@ -10,7 +10,7 @@ use redlatch_client::{Failure, Reporter};
 use redlatch_model::config::NodeConfig;
 use redlatch_terminal::Common;
 use redlatch_tiles::TileFolder;
-use redlatch_types::records::RootActV1;
+use redlatch_types::records::RootAct;
 use redlatch_types::{Envelope, Signed};
 
 use super::collect::{Backup, check_organism, lock_backup, open_store};
@@ -35,7 +35,7 @@ pub(crate) async fn sign_act(
     nodes: &[(String, NodeConfig)],
     reporter: &Reporter,
     confirm: impl FnOnce() -> Result<(), Failure>,
-) -> Result<Signed<RootActV1>, Failure> {
+) -> Result<Signed<RootAct>, Failure> {
     let (_lock, head) = lock_backup(backup, reporter)?;
     let client = Common::of_folder(folder).client("operator")?;
     let client = client.with_reporter(reporter.clone());

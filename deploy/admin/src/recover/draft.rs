@@ -22,11 +22,11 @@ use redlatch_journal::authority::Governance;
 use redlatch_model::view;
 use redlatch_tiles::TileFolder;
 use redlatch_types::limits::{EVIDENCE_LEVEL, REPLACEMENT_LEVEL, SERVICE_BUILDS_LEVEL, VOTERS_MIN};
-use redlatch_types::records::{Allowance, ClientIdentityV1, ReplacedPersonsV1, RootActV1, RosterNode, RosterV1, Seat};
+use redlatch_types::records::{Allowance, ClientIdentity, ReplacedPersons, RootAct, Roster, RosterNode, Seat};
 use redlatch_types::{Digest, Envelope, OutboxEpoch, PublicKey, RosterEpoch, Scope, Signed, SigningKey, SubjectId};
 
 use super::collect::{Backup, check_organism, collected};
-use super::findings::FindingsV1;
+use super::findings::EvaluatorFindings;
 use super::history::{earlier_acts, governance, last_number, no_genesis, recovery};
 use crate::Advised;
 use crate::node::record;
@@ -151,7 +151,7 @@ fn read_successors(operator: &Client, request: &Replacements, backup: &Path) -> 
 }
 
 /// The verifiers that did not answer `recover collect`, and that the act does not replace.
-fn missing_verifiers(roster: &RosterV1, findings: &FindingsV1, successors: &Successors) -> Vec<String> {
+fn missing_verifiers(roster: &Roster, findings: &EvaluatorFindings, successors: &Successors) -> Vec<String> {
     let names = roster.verifiers.iter().map(|it| it.verifier_id.to_string());
     let kept = names.filter(|name| successors.parties.iter().all(|it| it.name != *name));
     kept.filter(|name| findings.silent.contains(name)).map(|name| format!("verifier/{name}")).collect()
@@ -179,7 +179,7 @@ fn verifiers_advice(missing: &[String], feature_level: u64) -> Option<String> {
 /// unknown.
 pub(super) fn draft(
     state: &State,
-    findings: &FindingsV1,
+    findings: &EvaluatorFindings,
     changes: &Changes,
     nodes: &[(&str, RosterNode)],
     history: Option<u64>,
@@ -191,7 +191,7 @@ pub(super) fn draft(
 /// governance after the kept leaves.
 fn draft_with(
     state: &State,
-    findings: &FindingsV1,
+    findings: &EvaluatorFindings,
     changes: &Changes,
     nodes: &[(&str, RosterNode)],
     history: Option<u64>,
@@ -206,7 +206,7 @@ fn draft_with(
     for act in lost_acts {
         in_force.kernel = act.kernel.clone();
         in_force.roster = act.roster.clone();
-        persons = merged(persons, act.persons_optional.clone());
+        persons = merged(persons, act.persons.clone());
     }
     let persons = persons.map(|it| with_later_changes(it, kept, findings));
     let persons = persons.transpose()?;
@@ -218,8 +218,8 @@ fn draft_with(
     in_force.root_acts = last;
     in_force.roster.roster_epoch = RosterEpoch(last);
     let mut act = changes.for_recovery(&in_force, state.authority.clock.state_time)?;
-    act.persons_optional = merged(persons, act.persons_optional);
-    if let Some(persons) = &mut act.persons_optional {
+    act.persons = merged(persons, act.persons);
+    if let Some(persons) = &mut act.persons {
         let revoked = &findings.revoked_keys;
         persons.human_keys.retain(|key| !revoked.contains(&key.id()));
     }
@@ -228,14 +228,14 @@ fn draft_with(
     // If this act keeps the sentinel, a lost act may have replaced it. The old sentinel is then that of the kept
     // leaves.
     let old_sentinel = if sentinel_after == sentinel_before { kept.roster.sentinel.key } else { sentinel_before };
-    act.old_outbox_root_optional = (sentinel_after != kept.roster.sentinel.key).then(|| {
+    act.old_outbox_root = (sentinel_after != kept.roster.sentinel.key).then(|| {
         let (_, root) = outbox(state, kept, findings, &old_sentinel);
         root
     });
     let mut recovery = recovery(kept, findings, &acts, last);
     recovery.history = history.unwrap_or(recovery.history);
     (recovery.outbox_epoch, recovery.outbox_root) = outbox(state, kept, findings, &sentinel_after);
-    act.recovery_optional = Some(recovery);
+    act.recovery = Some(recovery);
     if successors.growth.is_some() {
         act.grow();
     }
@@ -245,14 +245,14 @@ fn draft_with(
 
 /// Updates `roster` from the newest roster in the findings, and replaces the lost `nodes`.
 fn recover_roster(
-    roster: &mut RosterV1,
+    roster: &mut Roster,
     kept: &Governance,
-    findings: &FindingsV1,
+    findings: &EvaluatorFindings,
     nodes: &[(&str, RosterNode)],
 ) -> Result<(), Failure> {
     // The leaf that removed a node or a verifier may be lost, but the removed party's keys must not return.
     let last_roster = findings.roster.as_ref();
-    let is_later = |it: &&RosterV1| it.roster_epoch > roster.roster_epoch;
+    let is_later = |it: &&Roster| it.roster_epoch > roster.roster_epoch;
     if let Some(last) = last_roster.filter(is_later) {
         roster.nodes.clone_from(&last.nodes);
         roster.verifiers.clone_from(&last.verifiers);
@@ -273,7 +273,12 @@ fn recover_roster(
 
 /// The number of the last known entry in this sentinel's outbox, and the outbox root after that entry. Both are zero if
 /// neither the kept leaves nor the findings know an entry.
-fn outbox(state: &State, kept: &Governance, findings: &FindingsV1, sentinel: &PublicKey) -> (OutboxEpoch, Digest) {
+fn outbox(
+    state: &State,
+    kept: &Governance,
+    findings: &EvaluatorFindings,
+    sentinel: &PublicKey,
+) -> (OutboxEpoch, Digest) {
     let journal = &state.authority.outbox;
     let latched = (journal.number, journal.root.unwrap_or(Digest::ZERO));
     let latched = (kept.roster.sentinel.key == *sentinel).then_some(latched);
@@ -287,13 +292,13 @@ fn outbox(state: &State, kept: &Governance, findings: &FindingsV1, sentinel: &Pu
 /// # Errors
 /// [`Failure`] if it is unknown which key of a person is the last one.
 fn with_later_changes(
-    mut persons: ReplacedPersonsV1,
+    mut persons: ReplacedPersons,
     kept: &Governance,
-    findings: &FindingsV1,
-) -> Result<ReplacedPersonsV1, Failure> {
+    findings: &EvaluatorFindings,
+) -> Result<ReplacedPersons, Failure> {
     let is_revoked = |name: &SubjectId| {
         let mut changed = findings.subjects.iter();
-        changed.any(|it| it.subject_id == *name && it.revoked_at_optional.is_some())
+        changed.any(|it| it.subject_id == *name && it.revoked_at.is_some())
     };
     persons.subjects.retain(|it| !is_revoked(&it.subject_id));
     persons.human_keys.retain(|it| !is_revoked(&it.subject_id));
@@ -304,7 +309,7 @@ fn with_later_changes(
     }
     // Leave out a person who is enrolled in the kept leaves, and whose record is in the findings. The recovery itself
     // applies that record.
-    let is_repeated = |it: &ClientIdentityV1| kept.enrolled(&it.subject_id).is_some() && findings.subjects.contains(it);
+    let is_repeated = |it: &ClientIdentity| kept.enrolled(&it.subject_id).is_some() && findings.subjects.contains(it);
     persons.subjects.retain(|it| !is_repeated(it));
     Ok(persons)
 }
@@ -319,10 +324,10 @@ fn with_later_changes(
 /// # Errors
 /// [`Failure`] if it is unknown which of two keys is the last one.
 fn later_record<'a>(
-    person: &ClientIdentityV1,
+    person: &ClientIdentity,
     kept: &Governance,
-    findings: &'a FindingsV1,
-) -> Result<Option<&'a ClientIdentityV1>, Failure> {
+    findings: &'a EvaluatorFindings,
+) -> Result<Option<&'a ClientIdentity>, Failure> {
     let name = &person.subject_id;
     let mut changed = findings.subjects.iter();
     let Some(changed) = changed.find(|it| it.subject_id == *name) else {
@@ -356,10 +361,10 @@ fn later_record<'a>(
 
 /// Combines the persons that two acts name. Only the later act's approval keys remain, because such an act revokes all
 /// earlier keys. A subject of the earlier act remains unless the later act names it too.
-fn merged(earlier: Option<ReplacedPersonsV1>, later: Option<ReplacedPersonsV1>) -> Option<ReplacedPersonsV1> {
+fn merged(earlier: Option<ReplacedPersons>, later: Option<ReplacedPersons>) -> Option<ReplacedPersons> {
     match (earlier, later) {
         (Some(earlier), Some(mut later)) => {
-            let is_only_in_earlier = |it: &ClientIdentityV1| {
+            let is_only_in_earlier = |it: &ClientIdentity| {
                 let mut subjects = later.subjects.iter();
                 subjects.all(|subject| subject.subject_id != it.subject_id)
             };
@@ -372,7 +377,7 @@ fn merged(earlier: Option<ReplacedPersonsV1>, later: Option<ReplacedPersonsV1>) 
 }
 
 /// Replaces the node `name` by `node`, with its keys, name and number. The new node is a voter if the old one was.
-fn replace_node(roster: &mut RosterV1, name: &str, node: &RosterNode) -> Result<(), Failure> {
+fn replace_node(roster: &mut Roster, name: &str, node: &RosterNode) -> Result<(), Failure> {
     let position = roster.nodes.iter().position(|it| it.name.as_str() == name);
     let Some(position) = position else {
         return Err(Failure::usage(format!("no node of the roster is named {name}")));
@@ -386,8 +391,8 @@ fn replace_node(roster: &mut RosterV1, name: &str, node: &RosterNode) -> Result<
     roster.nodes.push(RosterNode { seat: replaced.seat, ..node.clone() });
     roster.nodes.sort_by_key(|it| it.node_id);
     // A joining node may have been meant to replace the old node. Clear that note, because the old node is gone.
-    for joining in roster.nodes.iter_mut().filter_map(|it| it.joining_optional.as_mut()) {
-        joining.replaces_optional.take_if(|it| *it == replaced.node_id);
+    for joining in roster.nodes.iter_mut().filter_map(|it| it.joining.as_mut()) {
+        joining.replaces.take_if(|it| *it == replaced.node_id);
     }
     Ok(())
 }
@@ -395,7 +400,7 @@ fn replace_node(roster: &mut RosterV1, name: &str, node: &RosterNode) -> Result<
 /// Gives learners a vote until there are enough voters. A node that once lost its disk is a learner until its
 /// promotion, and no promotion can be decided without a majority. The vote is safe, because all nodes begin the new
 /// history with equal stores.
-fn restore_votes(roster: &mut RosterV1) {
+fn restore_votes(roster: &mut Roster) {
     let missing = VOTERS_MIN.saturating_sub(roster.voters().count());
     let nodes = roster.nodes.iter_mut();
     let learners = nodes.filter(|it| it.seat == Seat::Learner);
@@ -412,13 +417,13 @@ fn restore_votes(roster: &mut RosterV1) {
 pub(super) fn check(mut state: State, draft: &Draft) -> Result<(), Failure> {
     let key = SigningKey::from_seed(random().0);
     let mut act = draft.act.clone();
-    if let (Some(kept), Some(recovery)) = (&mut state.authority.governance, &mut act.recovery_optional) {
+    if let (Some(kept), Some(recovery)) = (&mut state.authority.governance, &mut act.recovery) {
         kept.kernel.pinned_external_root_key = key.public_key();
         act.previous_kernel_digest = kept.kernel.digest();
         recovery.earlier_acts.clear();
         recovery.root_acts = kept.root_acts;
     }
-    let signed = Envelope::seal(draft.scope, &key, &act).open::<RootActV1>();
+    let signed = Envelope::seal(draft.scope, &key, &act).open::<RootAct>();
     let signed = signed.map_err(|why| Failure::new(ExitCode::Error, why.to_string()))?;
     state.begin_history(&signed).map(drop).map_err(|refusal| {
         let text = format!("the nodes would refuse this act: {refusal}");
@@ -433,7 +438,7 @@ mod tests {
     use redlatch_journal::founding::on_one_server;
     use redlatch_journal::summary::root_act;
     use redlatch_types::command::RawCommand;
-    use redlatch_types::records::HumanKeyV1;
+    use redlatch_types::records::EnrolledKey;
     use redlatch_types::{Canonical, NodeId};
 
     use super::*;
@@ -441,7 +446,7 @@ mod tests {
     use redlatch_terminal::screen;
 
     /// The state of a new organism in `folder`, the key of its root, and findings without a loss.
-    fn new_organism(folder: &Path) -> (State, SigningKey, FindingsV1) {
+    fn new_organism(folder: &Path) -> (State, SigningKey, EvaluatorFindings) {
         let organism = folder.join("organism");
         init::make_for_tests(&organism);
         let genesis = setup::read_genesis(&organism.join("genesis.cbor")).expect("signed");
@@ -449,7 +454,7 @@ mod tests {
         let mut state = State::new();
         state.apply(EntryId::default(), &[command]);
         let root = keys::load_key(&organism.join("authority/root.key")).expect("a key");
-        let mut findings = FindingsV1::new(0, state.kept());
+        let mut findings = EvaluatorFindings::new(0, state.kept());
         findings.highest = state.highest_number();
         (state, root, findings)
     }
@@ -463,7 +468,7 @@ mod tests {
         state.authority.governance.expect("a governance")
     }
 
-    fn subject(state: &State, name: &str) -> ClientIdentityV1 {
+    fn subject(state: &State, name: &str) -> ClientIdentity {
         let governance = governance(state).expect("a genesis");
         governance.subjects[&name.parse().expect("a name")].clone()
     }
@@ -475,7 +480,7 @@ mod tests {
         let command = RawCommand::Bootstrap(Envelope::seal(genesis.scope(), &root, &genesis)).to_canonical();
         let mut state = State::new();
         state.apply(EntryId::default(), &[command]);
-        let mut findings = FindingsV1::new(0, state.kept());
+        let mut findings = EvaluatorFindings::new(0, state.kept());
         findings.highest = state.highest_number();
         let moving = samples::plan().parties.into_iter();
         let moving = moving.filter(|it| ["n2", "n3", "v2", "v3", "actuator"].contains(&it.name.as_str()));
@@ -492,7 +497,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let (state, root, mut findings) = new_organism(folder.path());
         findings.last_seen.size += 7;
-        findings.add_subject(ClientIdentityV1 { revoked_at_optional: Some(1), ..subject(&state, "agent") });
+        findings.add_subject(ClientIdentity { revoked_at: Some(1), ..subject(&state, "agent") });
         let changes = Changes::with_reason("n2 and n3 burnt");
         let draft = draft(&state, &findings, &changes, &[], None).expect("sound");
         let after = begin(&state, &draft, &root);
@@ -542,11 +547,11 @@ mod tests {
         let (state, _, mut findings) = new_organism(folder.path());
         let current = subject(&state, "agent");
         let with_key =
-            |key, created_at| ClientIdentityV1 { public_key: PublicKey([key; 32]), created_at, ..current.clone() };
-        let repeated = |findings: &FindingsV1| {
+            |key, created_at| ClientIdentity { public_key: PublicKey([key; 32]), created_at, ..current.clone() };
+        let repeated = |findings: &EvaluatorFindings| {
             let changes = Changes::with_reason("the nodes burnt");
             let draft = draft(&state, findings, &changes, &[], None).expect("sound");
-            draft.act.recovery_optional.expect("a recovery").subjects
+            draft.act.recovery.expect("a recovery").subjects
         };
         findings.add_subject(with_key(1, current.created_at - 1));
         assert!(repeated(&findings).is_empty(), "the kept key is newer");
@@ -562,27 +567,27 @@ mod tests {
         let governance = governance(&state).expect("a genesis");
         let rules = view::in_force(&state.authority).expect("a genesis");
         let rules = InForce::read(&rules).expect("the rules");
-        let person = |name: &str, key, created_at| ClientIdentityV1 {
+        let person = |name: &str, key, created_at| ClientIdentity {
             subject_id: name.parse().expect("a name"),
             public_key: PublicKey([key; 32]),
             created_at,
             ..subject(&state, "agent")
         };
         let stored = governance.human_keys.values().next().expect("a key");
-        let approval_key = |name: &str| HumanKeyV1 { subject_id: name.parse().expect("a name"), ..stored.key.clone() };
+        let approval_key = |name: &str| EnrolledKey { subject_id: name.parse().expect("a name"), ..stored.key.clone() };
         let lost = Changes::with_reason("new persons").for_recovery(&rules, 0);
         let mut lost = lost.expect("an act");
-        lost.persons_optional = Some(ReplacedPersonsV1 {
+        lost.persons = Some(ReplacedPersons {
             subjects: vec![person("stays", 1, 10), person("leaves", 2, 10), person("rotates", 3, 10)],
             human_keys: vec![approval_key("stays"), approval_key("leaves")],
         });
         findings.add_act(Envelope::seal(governance.scope(), &root, &lost));
-        findings.add_subject(ClientIdentityV1 { revoked_at_optional: Some(20), ..person("leaves", 2, 10) });
+        findings.add_subject(ClientIdentity { revoked_at: Some(20), ..person("leaves", 2, 10) });
         findings.add_subject(person("rotates", 4, 20));
         let changes = Changes::with_reason("the nodes burnt");
-        let drafted = |findings: &FindingsV1| {
+        let drafted = |findings: &EvaluatorFindings| {
             let draft = draft(&state, findings, &changes, &[], None)?;
-            Ok::<_, Failure>(draft.act.persons_optional.expect("persons"))
+            Ok::<_, Failure>(draft.act.persons.expect("persons"))
         };
         // The act may have come before or after the key that a receipt shows.
         let refused = drafted(&findings).expect_err("the last key is unknown");
@@ -660,15 +665,15 @@ mod tests {
         let mut lost = lost.expect("an act");
         lost.roster.sentinel.key = new;
         lost.kernel.sentinel_identity_binary_policy_digest = lost.roster.sentinel.pin_digest();
-        lost.old_outbox_root_optional = Some(old_end.1);
+        lost.old_outbox_root = Some(old_end.1);
         findings.add_act(Envelope::seal(kept.scope(), &root, &lost));
         findings.add_outbox(old, old_end);
-        let drafted = |findings: &FindingsV1| {
+        let drafted = |findings: &EvaluatorFindings| {
             let changes = Changes::with_reason("the nodes burnt");
             let draft = draft(&state, findings, &changes, &[], None).expect("sound");
             check(state.clone(), &draft).expect("sound");
-            assert_eq!(draft.act.old_outbox_root_optional, Some(old_end.1));
-            let recovery = draft.act.recovery_optional.expect("a recovery");
+            assert_eq!(draft.act.old_outbox_root, Some(old_end.1));
+            let recovery = draft.act.recovery.expect("a recovery");
             (recovery.outbox_epoch, recovery.outbox_root)
         };
         assert_eq!(drafted(&findings), (OutboxEpoch(0), Digest::ZERO));

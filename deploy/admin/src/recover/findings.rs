@@ -16,7 +16,7 @@ use redlatch_base::file::{self, Access};
 use redlatch_client::Failure;
 use redlatch_tiles::TileFolder;
 use redlatch_types::limits::RECOVERY_MARGIN_MAX;
-use redlatch_types::records::{ClientIdentityV1, JournalHeadV1, RecoveryV1, RootActV1, RosterV1};
+use redlatch_types::records::{ClientIdentity, JournalHead, JournalRecovery, RootAct, Roster};
 use redlatch_types::{Canonical, Digest, Envelope, HumanKeyId, OutboxEpoch, PublicKey, Signed, SubjectId};
 
 /// The file, in the folder of a backup. Beside it are the leaves of survivors.
@@ -30,13 +30,13 @@ const LAST_NUMBER_MIN: u64 = 1_000_000;
 /// What the survivors and people know about a journal that its nodes have lost.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub(crate) struct FindingsV1 {
+pub(crate) struct EvaluatorFindings {
     /// The leaves that the new history will keep: those of the backup, and then those of survivors.
     #[n(0)]
-    pub(crate) kept: JournalHeadV1,
+    pub(crate) kept: JournalHead,
     /// The last head that any party knows.
     #[n(1)]
-    pub(crate) last_seen: JournalHeadV1,
+    pub(crate) last_seen: JournalHead,
     /// The highest number that any party knows.
     #[n(2)]
     pub(crate) highest: u64,
@@ -51,7 +51,7 @@ pub(crate) struct FindingsV1 {
     /// The new records of subjects that were revoked or got a new key. The kept leaves may still have their old
     /// records.
     #[n(5)]
-    pub(crate) subjects: Vec<ClientIdentityV1>,
+    pub(crate) subjects: Vec<ClientIdentity>,
     /// Approval keys that were revoked.
     #[n(6)]
     pub(crate) revoked_keys: Vec<HumanKeyId>,
@@ -70,17 +70,17 @@ pub(crate) struct FindingsV1 {
     pub(crate) log_end: Option<(u64, u64)>,
     /// The last proven roster, even if its leaf is lost. `None` if no run of `recover collect` has seen a roster.
     #[n(11)]
-    pub(crate) roster: Option<RosterV1>,
+    pub(crate) roster: Option<Roster>,
     /// The values of `--last-key`: which client key a person had last, where receipts and acts leave that unclear.
     #[n(12)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
     pub(crate) last_keys: BTreeMap<SubjectId, PublicKey>,
 }
 
-impl FindingsV1 {
+impl EvaluatorFindings {
     /// Empty findings, which know only the kept leaves.
-    pub(super) fn new(history: u64, kept: JournalHeadV1) -> FindingsV1 {
-        FindingsV1 {
+    pub(super) fn new(history: u64, kept: JournalHead) -> EvaluatorFindings {
+        EvaluatorFindings {
             kept,
             last_seen: kept,
             highest: 0,
@@ -101,12 +101,12 @@ impl FindingsV1 {
     ///
     /// # Errors
     /// [`Failure`] if the file is damaged.
-    pub(super) fn read(folder: &TileFolder) -> Result<Option<FindingsV1>, Failure> {
+    pub(super) fn read(folder: &TileFolder) -> Result<Option<EvaluatorFindings>, Failure> {
         let path = path(folder);
         let Some(bytes) = file::read_if_exists(&path)? else {
             return Ok(None);
         };
-        let findings = FindingsV1::from_canonical(&bytes).map_err(|error| {
+        let findings = EvaluatorFindings::from_canonical(&bytes).map_err(|error| {
             let text = format!("{} is damaged: {error}", path.display());
             Failure::new(ExitCode::Error, text)
                 .hint("move it away, and run redlatch recover collect again with all its options")
@@ -138,7 +138,7 @@ impl FindingsV1 {
     /// No leaf raises a number by more than one, so the known leaves have reached at most `highest + lost()`. The result
     /// adds the margin that the journal requires, and is a round number: a power of ten, or a multiple of a billion.
     pub(super) fn last_number(&self, feature_level: u64) -> Option<u64> {
-        let lowest = RecoveryV1::last_number_min(self.highest.checked_add(self.lost())?, feature_level)?;
+        let lowest = JournalRecovery::last_number_min(self.highest.checked_add(self.lost())?, feature_level)?;
         let mut step = LAST_NUMBER_MIN;
         while step <= lowest && step < RECOVERY_MARGIN_MAX {
             step *= 10;
@@ -148,8 +148,8 @@ impl FindingsV1 {
 
     /// Adds a subject that was revoked or got a new key. A revocation is final. Otherwise the newer record of a subject
     /// wins.
-    pub(super) fn add_subject(&mut self, subject: ClientIdentityV1) {
-        let order = |it: &ClientIdentityV1| (it.revoked_at_optional.is_some(), it.created_at);
+    pub(super) fn add_subject(&mut self, subject: ClientIdentity) {
+        let order = |it: &ClientIdentity| (it.revoked_at.is_some(), it.created_at);
         let mut known = self.subjects.iter_mut();
         match known.find(|it| it.subject_id == subject.subject_id) {
             Some(known) if order(known) < order(&subject) => *known = subject,
@@ -172,7 +172,7 @@ impl FindingsV1 {
     }
 
     /// Records a proven roster, if it is later than the known one.
-    pub(super) fn add_roster(&mut self, roster: &RosterV1) {
+    pub(super) fn add_roster(&mut self, roster: &Roster) {
         let known = self.roster.as_ref().map(|it| it.roster_epoch);
         if known < Some(roster.roster_epoch) {
             self.roster = Some(roster.clone());
@@ -184,8 +184,8 @@ impl FindingsV1 {
         if self.acts.contains(&act) {
             return;
         }
-        let signed = act.open::<RootActV1>().ok();
-        let recovery = signed.and_then(|it| it.record().recovery_optional.clone());
+        let signed = act.open::<RootAct>().ok();
+        let recovery = signed.and_then(|it| it.record().recovery.clone());
         for earlier in recovery.map(|it| it.earlier_acts).unwrap_or_default() {
             self.add_act(earlier);
         }
@@ -193,17 +193,17 @@ impl FindingsV1 {
     }
 
     /// The acts of the root, in their order.
-    pub(super) fn signed_acts(&self) -> Vec<Signed<RootActV1>> {
+    pub(super) fn signed_acts(&self) -> Vec<Signed<RootAct>> {
         let acts = self.acts.iter();
-        let acts = acts.filter_map(|act| act.open::<RootActV1>().ok());
-        let mut acts: Vec<Signed<RootActV1>> = acts.collect();
+        let acts = acts.filter_map(|act| act.open::<RootAct>().ok());
+        let mut acts: Vec<Signed<RootAct>> = acts.collect();
         acts.sort_by_key(|act| act.record().number);
         acts
     }
 
     /// Forgets the acts up to this number, because the backup has them.
     pub(super) fn forget_acts(&mut self, last: u64) {
-        let number = |act: &Envelope| act.open::<RootActV1>().map(|it| it.record().number);
+        let number = |act: &Envelope| act.open::<RootAct>().map(|it| it.record().number);
         self.acts.retain(|act| number(act).is_ok_and(|number| number > last));
     }
 
@@ -243,12 +243,12 @@ mod tests {
     use super::*;
 
     /// A head with `size` leaves.
-    fn head(size: u64) -> JournalHeadV1 {
-        JournalHeadV1 { size, root: Digest::of(&size.to_be_bytes()) }
+    fn head(size: u64) -> JournalHead {
+        JournalHead { size, root: Digest::of(&size.to_be_bytes()) }
     }
 
-    fn subject(key: u8, created_at: u64, revoked: bool) -> ClientIdentityV1 {
-        ClientIdentityV1 {
+    fn subject(key: u8, created_at: u64, revoked: bool) -> ClientIdentity {
+        ClientIdentity {
             subject_id: "agent".parse().expect("a name"),
             actor_kind: ActorKind::Agent,
             public_key: PublicKey([key; 32]),
@@ -257,16 +257,16 @@ mod tests {
             scopes: Vec::new(),
             issuer: "agent".parse().expect("a name"),
             created_at,
-            revoked_at_optional: revoked.then_some(created_at),
-            person_optional: None,
-            admission_optional: None,
+            revoked_at: revoked.then_some(created_at),
+            person: None,
+            admission: None,
         }
     }
 
     #[test]
     fn numbers_go_on_far_above_everything_that_was_issued() {
         let last_number = |highest: u64, lost: u64| {
-            let mut findings = FindingsV1::new(0, head(5));
+            let mut findings = EvaluatorFindings::new(0, head(5));
             findings.highest = highest;
             findings.last_seen = head(5 + lost);
             findings.last_number(FIXED_MARGIN_LEVEL)
@@ -283,7 +283,7 @@ mod tests {
 
     #[test]
     fn a_revocation_is_final_and_a_newer_key_replaces_an_older_one() {
-        let mut findings = FindingsV1::new(0, head(5));
+        let mut findings = EvaluatorFindings::new(0, head(5));
         for next in [subject(1, 10, false), subject(2, 20, false), subject(3, 15, false)] {
             findings.add_subject(next);
         }
@@ -297,8 +297,8 @@ mod tests {
     fn findings_of_several_runs_add_up() {
         let place = tempfile::tempdir().expect("a folder");
         let folder = TileFolder::new(place.path());
-        assert_eq!(FindingsV1::read(&folder), Ok(None));
-        let mut findings = FindingsV1::new(2, head(5));
+        assert_eq!(EvaluatorFindings::read(&folder), Ok(None));
+        let mut findings = EvaluatorFindings::new(2, head(5));
         let names = |names: &[&str]| -> Vec<String> { names.iter().map(|it| (*it).to_owned()).collect() };
         findings.note_answers(&names(&["n1"]), &names(&["n2", "v1"]));
         findings.note_answers(&names(&["v1"]), &names(&["n3", "n2"]));
@@ -307,6 +307,6 @@ mod tests {
         findings.log_end = Some((4, 7));
         std::fs::create_dir(place.path().join("recovery")).expect("made");
         findings.store(&folder).expect("written");
-        assert_eq!(FindingsV1::read(&folder), Ok(Some(findings)));
+        assert_eq!(EvaluatorFindings::read(&folder), Ok(Some(findings)));
     }
 }

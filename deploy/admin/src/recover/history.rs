@@ -1,4 +1,4 @@
-//! Builds the `RecoveryV1`: the part of an act that says how a new history continues the old one. `recover collect` and
+//! Builds the `JournalRecovery`: the part of an act that says how a new history continues the old one. `recover collect` and
 //! `recover draft` share these functions.
 //!
 //! The *kept leaves* are the leaves that the new history keeps, and `state` is always the state after them. The
@@ -9,17 +9,17 @@ use redlatch_client::Failure;
 use redlatch_journal::State;
 use redlatch_journal::authority::Governance;
 use redlatch_types::limits::ADMISSION_LEVEL;
-use redlatch_types::records::{ClientIdentityV1, RecoveryV1, RootActV1};
+use redlatch_types::records::{ClientIdentity, JournalRecovery, RootAct};
 use redlatch_types::{Digest, OutboxEpoch, PublicKey, Signed};
 
-use super::findings::FindingsV1;
+use super::findings::EvaluatorFindings;
 
 /// The acts of the root that the backup lacks, in order. This includes an act whose leaf a surviving node still has:
 /// the proof of that leaf is lost, so readers of the journal need the signed act itself.
 ///
 /// # Errors
 /// [`Failure`] if the sequence of acts has a gap, or if the root did not sign one of the acts.
-pub(super) fn earlier_acts(state: &State, findings: &FindingsV1) -> Result<Vec<Signed<RootActV1>>, Failure> {
+pub(super) fn earlier_acts(state: &State, findings: &EvaluatorFindings) -> Result<Vec<Signed<RootAct>>, Failure> {
     let kept = governance(state)?;
     let acts = findings.signed_acts();
     let recovery = recovery(kept, findings, &acts, last_number(kept, findings)?);
@@ -36,7 +36,7 @@ pub(super) fn earlier_acts(state: &State, findings: &FindingsV1) -> Result<Vec<S
 ///
 /// # Errors
 /// [`Failure`] if the backup has no genesis.
-pub(super) fn last_sentinel(state: &State, acts: &[Signed<RootActV1>]) -> Result<PublicKey, Failure> {
+pub(super) fn last_sentinel(state: &State, acts: &[Signed<RootAct>]) -> Result<PublicKey, Failure> {
     let kept = &governance(state)?.roster;
     let last = acts.last().map_or(kept, |act| &act.record().roster);
     Ok(last.sentinel.key)
@@ -46,25 +46,25 @@ pub(super) fn last_sentinel(state: &State, acts: &[Signed<RootActV1>]) -> Result
 /// of the sentinel, so a caller that knows the outbox must fill it in.
 pub(super) fn recovery(
     kept: &Governance,
-    findings: &FindingsV1,
-    acts: &[Signed<RootActV1>],
+    findings: &EvaluatorFindings,
+    acts: &[Signed<RootAct>],
     last_number: u64,
-) -> RecoveryV1 {
+) -> JournalRecovery {
     // Take only the records that revoke or change an enrolled subject. An earlier run of `recover collect` may have
     // noted a record that is outdated, because a later run has kept more leaves.
-    let changes_something = |subject: &&ClientIdentityV1| {
+    let changes_something = |subject: &&ClientIdentity| {
         let enrolled = kept.enrolled(&subject.subject_id);
         enrolled.is_some_and(|enrolled| {
             let has_other_terms = kept.feature_level >= ADMISSION_LEVEL
-                && (subject.scopes != enrolled.scopes || subject.admission_optional != enrolled.admission_optional);
+                && (subject.scopes != enrolled.scopes || subject.admission != enrolled.admission);
             let differs = subject.public_key != enrolled.public_key || has_other_terms;
             let is_later_change = differs && subject.created_at >= enrolled.created_at;
-            subject.revoked_at_optional.is_some() || is_later_change
+            subject.revoked_at.is_some() || is_later_change
         })
     };
     let subjects = findings.subjects.iter().filter(changes_something);
     let last_act = acts.last().map_or(0, |act| act.record().number);
-    RecoveryV1 {
+    JournalRecovery {
         history: kept.history.saturating_add(1),
         kept: findings.kept,
         last_seen: findings.last_seen,
@@ -78,7 +78,7 @@ pub(super) fn recovery(
     }
 }
 
-pub(super) fn last_number(kept: &Governance, findings: &FindingsV1) -> Result<u64, Failure> {
+pub(super) fn last_number(kept: &Governance, findings: &EvaluatorFindings) -> Result<u64, Failure> {
     findings.last_number(kept.feature_level).ok_or_else(|| {
         let text = format!("a party knows the number {}, which leaves no room", findings.highest);
         Failure::new(ExitCode::Error, text)

@@ -17,10 +17,10 @@ use redlatch_tiles::original_text;
 use redlatch_types::event::Event;
 use redlatch_types::policy::{Policy, RequiredSigners};
 use redlatch_types::receipt::{Receipt, Verified, verify_for};
-use redlatch_types::records::{ClientIdentityV1, ReplacedPersonsV1};
+use redlatch_types::records::{ClientIdentity, ReplacedPersons};
 use redlatch_types::{Canonical, HumanKeyId, PublicKey, SubjectId};
 
-use super::findings::FindingsV1;
+use super::findings::EvaluatorFindings;
 use crate::root;
 
 /// What people know about lost leaves.
@@ -82,7 +82,7 @@ impl Known {
     ///
     /// # Errors
     /// [`Failure`] if a file is not an act.
-    pub(super) fn add_acts(&self, findings: &mut FindingsV1) -> Result<(), Failure> {
+    pub(super) fn add_acts(&self, findings: &mut EvaluatorFindings) -> Result<(), Failure> {
         for path in &self.acts {
             findings.add_act(root::read_act(path)?.envelope().clone());
         }
@@ -97,7 +97,7 @@ impl Known {
     /// `--last-key` names.
     pub(super) fn add_to(
         &self,
-        findings: &mut FindingsV1,
+        findings: &mut EvaluatorFindings,
         state: &State,
         receipts: Vec<(Event, Verified)>,
         reporter: &Reporter,
@@ -107,7 +107,7 @@ impl Known {
                 // This leaf is kept, so its receipt adds nothing.
                 _ if proven.index < findings.kept.size => {}
                 Event::SubjectChanged(subject) => findings.add_subject(*subject),
-                Event::HumanKeyChanged(key) if key.revoked_at_optional.is_some() => {
+                Event::HumanKeyChanged(key) if key.revoked_at.is_some() => {
                     findings.add_revoked_key(key.id());
                 }
                 Event::RootActed(_, _, act) => findings.add_act(act),
@@ -149,9 +149,9 @@ impl Known {
 
 /// The persons and keys that the acts in the findings have enrolled. The recovery enrols them again, so they can be
 /// revoked like those of the kept leaves.
-fn lost_persons(findings: &FindingsV1) -> Vec<ReplacedPersonsV1> {
+fn lost_persons(findings: &EvaluatorFindings) -> Vec<ReplacedPersons> {
     let acts = findings.signed_acts().into_iter();
-    let persons = acts.filter_map(|act| act.record().persons_optional.clone());
+    let persons = acts.filter_map(|act| act.record().persons.clone());
     persons.collect()
 }
 
@@ -161,7 +161,7 @@ fn lost_persons(findings: &FindingsV1) -> Vec<ReplacedPersonsV1> {
 /// A revocation permits nothing, so the word of one verifier is enough. A subject that was enrolled in the lost leaves
 /// is itself lost, and needs no revocation.
 pub(super) fn add_revocations(
-    findings: &mut FindingsV1,
+    findings: &mut EvaluatorFindings,
     state: &State,
     remembered: &BTreeMap<SubjectId, (u64, String)>,
     reporter: &Reporter,
@@ -172,7 +172,7 @@ pub(super) fn add_revocations(
     let persons = lost_persons(findings);
     let is_already_revoked = |name: &SubjectId| {
         let subject = governance.subjects.get(name);
-        subject.is_some_and(|it| it.revoked_at_optional.is_some())
+        subject.is_some_and(|it| it.revoked_at.is_some())
     };
     for (name, (at, verifier)) in remembered.iter().filter(|(name, _)| !is_already_revoked(name)) {
         // After an earlier recovery, people may have enrolled a lost name again. So a revocation does not apply to a
@@ -188,7 +188,7 @@ pub(super) fn add_revocations(
 /// Adds the approval keys that verifiers remember as revoked, if the recovery would otherwise put them in force.
 /// `remembered` maps each key to the name of the verifier.
 pub(super) fn add_revoked_keys(
-    findings: &mut FindingsV1,
+    findings: &mut EvaluatorFindings,
     state: &State,
     remembered: &BTreeMap<HumanKeyId, String>,
     reporter: &Reporter,
@@ -197,7 +197,7 @@ pub(super) fn add_revoked_keys(
     let kept = state.authority.governance.iter().flat_map(|it| it.human_keys.values());
     let lost = persons.iter().flat_map(|it| &it.human_keys);
     let keys = kept.map(|it| &it.key).chain(lost);
-    for key in keys.filter(|it| it.revoked_at_optional.is_none()) {
+    for key in keys.filter(|it| it.revoked_at.is_none()) {
         let id = key.id();
         let person = &key.subject_id;
         if let Some(verifier) = remembered.get(&id) {
@@ -211,15 +211,15 @@ pub(super) fn add_revoked_keys(
 /// first, and then `persons`, who come from lost acts of the root.
 fn revoked(
     governance: &Governance,
-    persons: &[ReplacedPersonsV1],
+    persons: &[ReplacedPersons],
     name: &SubjectId,
     now: u64,
-) -> Result<ClientIdentityV1, Failure> {
+) -> Result<ClientIdentity, Failure> {
     let mut lost = persons.iter().flat_map(|it| &it.subjects);
     let subject = governance.subjects.get(name);
     let subject = subject.or_else(|| lost.find(|it| it.subject_id == *name));
     let subject = subject.ok_or_else(|| unknown("subject", name))?;
-    Ok(ClientIdentityV1 { revoked_at_optional: Some(subject.revoked_at_optional.unwrap_or(now)), ..subject.clone() })
+    Ok(ClientIdentity { revoked_at: Some(subject.revoked_at.unwrap_or(now)), ..subject.clone() })
 }
 
 fn unknown(what: &str, name: &dyn std::fmt::Display) -> Failure {

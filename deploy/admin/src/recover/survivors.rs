@@ -18,7 +18,7 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_proto::v1::verifier_client::VerifierClient;
 use redlatch_types::note::Note;
-use redlatch_types::records::BootClaimV1;
+use redlatch_types::records::BootClaim;
 use redlatch_types::{Canonical, Digest, Envelope, HumanKeyId, OutboxEpoch, PublicKey, SubjectId};
 use tonic::{Response, Status};
 
@@ -125,7 +125,7 @@ impl Answers {
             };
             self.heads.extend(parsed_head(client.reporter(), name, &answer.head));
             let claim = Envelope::from_canonical(&answer.claim).ok();
-            let claim = claim.and_then(|claim| claim.open::<BootClaimV1>().ok());
+            let claim = claim.and_then(|claim| claim.open::<BootClaim>().ok());
             let highest_claimed = claim.map_or(0, |claim| {
                 let claim = claim.record();
                 claim.generation.max(claim.key_epoch.0)

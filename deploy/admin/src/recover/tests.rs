@@ -14,7 +14,7 @@ use redlatch_tiles::TileFolder;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
 use redlatch_types::in_force::RootInForce;
-use redlatch_types::records::{ClientIdentityV1, RecoveryV1, ReplacedPersonsV1, RootActV1};
+use redlatch_types::records::{ClientIdentity, JournalRecovery, ReplacedPersons, RootAct};
 use redlatch_types::{Canonical, SubjectId};
 
 use super::collect::Backup;
@@ -49,7 +49,7 @@ fn backup(folder: &TileFolder) -> Backup {
 }
 
 /// The act of the root that follows from what was collected. The nodes accept it.
-fn drafted(folder: &TileFolder) -> RootActV1 {
+fn drafted(folder: &TileFolder) -> RootAct {
     let (state, findings) = backup(folder).into_kept().expect("collected");
     let changes = Changes::with_reason("the nodes burnt");
     let draft = draft(&state, &findings, &changes, &[], None).expect("sound");
@@ -58,7 +58,7 @@ fn drafted(folder: &TileFolder) -> RootActV1 {
 }
 
 /// Collects the leaves of one survivor, and what people know. Returns the act that follows.
-fn collected(folder: &TileFolder, survivor: &[Vec<u8>], known: &Known) -> RootActV1 {
+fn collected(folder: &TileFolder, survivor: &[Vec<u8>], known: &Known) -> RootAct {
     let answers = Answers { tails: vec![Tail::applied(survivor.to_vec())], ..Answers::default() };
     let collected = backup(folder).collect(answers, &[], known);
     collected.expect("nothing contradicts the backup");
@@ -66,8 +66,8 @@ fn collected(folder: &TileFolder, survivor: &[Vec<u8>], known: &Known) -> RootAc
 }
 
 /// The recovery of an act, which must follow for a client that knows only the genesis.
-fn recovery(world: &World, act: RootActV1) -> RecoveryV1 {
-    let recovery = act.recovery_optional.expect("a recovery");
+fn recovery(world: &World, act: RootAct) -> JournalRecovery {
+    let recovery = act.recovery.expect("a recovery");
     let Some(Event::Bootstrapped(genesis, _)) = world.events.first() else {
         panic!("a journal must begin with its genesis")
     };
@@ -184,7 +184,7 @@ fn a_subject_that_a_verifier_remembers_as_revoked_does_not_return() {
         let collected = backup(&folder).collect(answers, &[], &Known::default());
         collected.expect("nothing contradicts the backup");
         let subjects = recovery(&world, drafted(&folder)).subjects.into_iter();
-        let names = subjects.map(|it| (it.subject_id, it.revoked_at_optional));
+        let names = subjects.map(|it| (it.subject_id, it.revoked_at));
         names.collect::<Vec<_>>()
     };
     let at = enrolled_at + 1;
@@ -199,10 +199,10 @@ fn a_person_of_a_lost_act_can_be_revoked() {
     let (place, folder) = saved(&world);
     let known_subjects = world.governance().subjects.into_values();
     let someone = known_subjects.last().expect("a subject");
-    let person = |name: &str| ClientIdentityV1 { subject_id: name.parse().expect("a name"), ..someone.clone() };
+    let person = |name: &str| ClientIdentity { subject_id: name.parse().expect("a name"), ..someone.clone() };
     let act = root_act(&world, |act| {
-        act.persons_optional =
-            Some(ReplacedPersonsV1 { subjects: vec![person("stays"), person("leaves")], human_keys: Vec::new() });
+        act.persons =
+            Some(ReplacedPersons { subjects: vec![person("stays"), person("leaves")], human_keys: Vec::new() });
     });
     let RawCommand::RootAct(signed) = sealed_root_act(&world, &act, ROOT) else {
         panic!("an act of the root must be sealed as one")
@@ -216,6 +216,6 @@ fn a_person_of_a_lost_act_can_be_revoked() {
     let (state, findings) = backup(&folder).into_kept().expect("collected");
     let changes = Changes::with_reason("the nodes burnt");
     let draft = draft(&state, &findings, &changes, &[], None).expect("sound");
-    let persons = draft.act.persons_optional.expect("persons");
+    let persons = draft.act.persons.expect("persons");
     assert_eq!(persons.subjects, [person("stays")]);
 }

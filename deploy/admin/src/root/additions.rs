@@ -14,7 +14,7 @@ use redlatch_base::file::{self, Access};
 use redlatch_client::Failure;
 use redlatch_terminal::pasted;
 use redlatch_types::pins::{any_build, any_policy};
-use redlatch_types::records::{AddedPinV1, PinnedParty, RosterV1};
+use redlatch_types::records::{AddedPin, PinnedParty, Roster};
 use redlatch_types::sentinel_rules::POLICY_BYTES_MAX;
 use redlatch_types::{Bytes, Digest, builds};
 
@@ -89,7 +89,7 @@ pub(super) enum Pin {
 /// A longer list of builds or a policy that allows more repositories, and its file.
 pub(super) struct Addition {
     pub(super) pin: Pin,
-    pub(super) added: AddedPinV1,
+    pub(super) added: AddedPin,
     pub(super) file: PathBuf,
 }
 
@@ -115,7 +115,7 @@ impl Additions {
     /// # Errors
     /// [`Failure`] if a file cannot be read, is not the one in force, or if the new text does more than add to the text
     /// in force.
-    pub(super) fn read(&self, roster: &RosterV1) -> Result<Vec<Addition>, Failure> {
+    pub(super) fn read(&self, roster: &Roster) -> Result<Vec<Addition>, Failure> {
         let sentinel = (&self.sentinel_builds_file, &self.add_sentinel_builds);
         let actuator = (&self.actuator_builds_file, &self.add_actuator_builds);
         // A file without builds, or builds without a file.
@@ -158,7 +158,7 @@ fn longer_policy(party: &PinnedParty, earlier: &Path, later: &Path) -> Result<Ad
         let text = format!("{} may apply any policy, so there is none to add to", party.name);
         return Err(Failure::usage(text).hint("pin a first policy with --sentinel-policy"));
     }
-    let added = AddedPinV1 {
+    let added = AddedPin {
         party: party.name.clone(),
         earlier: read_pinned(earlier, pinned, &format!("policy of {}", party.name))?,
         later: Bytes(file::read_file(later)?),
@@ -191,7 +191,7 @@ fn longer_list(party: &PinnedParty, path: &Path, new: &[Build]) -> Result<Additi
     for build in new {
         all.push(build.digest()?);
     }
-    let added = AddedPinV1 { party: name.clone(), earlier, later: Bytes(builds::print(all).into_bytes()) };
+    let added = AddedPin { party: name.clone(), earlier, later: Bytes(builds::print(all).into_bytes()) };
     if !added.only_adds_builds() {
         let most = builds::BUILDS_MAX;
         let text = format!("{shown} already has these builds, or would have more than {most}");

@@ -5,7 +5,7 @@ use clap::Args;
 use redlatch_client::Failure;
 use redlatch_client::in_force::InForce;
 use redlatch_journal::founding::needs_served_passkeys;
-use redlatch_types::records::{Allowance, HumanKeyV1, RootActV1, SafetyKernelV1};
+use redlatch_types::records::{Allowance, EnrolledKey, RootAct, SafetyKernel};
 
 /// The allowances that an act gives or removes.
 #[derive(Args, Default)]
@@ -26,16 +26,16 @@ impl Allowances {
     }
 
     /// Makes the act give and remove the named allowances.
-    pub(super) fn add_to(&self, act: &mut RootActV1, in_force: &InForce) -> Result<(), Failure> {
+    pub(super) fn add_to(&self, act: &mut RootAct, in_force: &InForce) -> Result<(), Failure> {
         self.apply(&mut act.kernel)?;
-        let passkeys = act.persons_optional.as_ref().map_or(&in_force.human_keys, |it| &it.human_keys);
+        let passkeys = act.persons.as_ref().map_or(&in_force.human_keys, |it| &it.human_keys);
         self.check_passkeys(passkeys, in_force.constitution.human_approvals_required)
     }
 
     /// Refuses to forbid served passkeys if too few persons could then approve the reset after the act. The early check
     /// saves a wasted trip to the root's machine.
-    fn check_passkeys(&self, keys: &[HumanKeyV1], approvals: u64) -> Result<(), Failure> {
-        let live = Vec::from_iter(keys.iter().filter(|it| it.revoked_at_optional.is_none()).cloned());
+    fn check_passkeys(&self, keys: &[EnrolledKey], approvals: u64) -> Result<(), Failure> {
+        let live = Vec::from_iter(keys.iter().filter(|it| it.revoked_at.is_none()).cloned());
         if self.forbid.contains(&Allowance::ServedPasskeys) && needs_served_passkeys(&live, approvals) {
             return Err(Failure::usage("without served passkeys, too few persons could reset the organism")
                 .hint("first let persons enrol passkeys for a local console"));
@@ -45,7 +45,7 @@ impl Allowances {
 
     /// Sets the named allowances in the kernel. Refuses an allowance that would not change, because the act would then
     /// freeze everything for nothing.
-    fn apply(&self, kernel: &mut SafetyKernelV1) -> Result<(), Failure> {
+    fn apply(&self, kernel: &mut SafetyKernel) -> Result<(), Failure> {
         if self.forbid.contains(&Allowance::AgentsAlone) && !kernel.is_one_server() {
             return Err(Failure::usage("on separate servers, persons choose whether agents act alone")
                 .hint("redlatch propose mode HUMAN_GATED"));
@@ -72,8 +72,8 @@ mod tests {
         let forbidding = Allowances { allow: Vec::new(), forbid: vec![Allowance::ServedPasskeys] };
         let local = redlatch_kit::human_key("anna", 80);
         let site = redlatch_types::records::Text::lossy("ci.example");
-        let served = HumanKeyV1 { relying_party_optional: Some(site), ..local.clone() };
-        let revoked = HumanKeyV1 { revoked_at_optional: Some(1), ..local.clone() };
+        let served = EnrolledKey { relying_party: Some(site), ..local.clone() };
+        let revoked = EnrolledKey { revoked_at: Some(1), ..local.clone() };
         assert!(forbidding.check_passkeys(&[served.clone(), revoked], 1).is_err());
         assert!(forbidding.check_passkeys(&[served, local], 1).is_ok());
     }

@@ -16,14 +16,14 @@ use redlatch_terminal::{pasted, proposal};
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::limits::{APPROVAL_LEVEL, FOUNDED_RULE_LEVEL, SCOPE_LEVEL};
 use redlatch_types::records::{
-    ActorKind, AttestationClass, ClientIdentityV1, HumanKeyV1, PinnedParty, ReplacedPersonsV1, RootActV1, RosterV1,
-    SafetyKernelV1, Text,
+    ActorKind, AttestationClass, ClientIdentity, EnrolledKey, PinnedParty, ReplacedPersons, RootAct, Roster,
+    SafetyKernel, Text,
 };
 use redlatch_types::{Canonical, Digest, OrganismId, PublicKey, Scope, VerifierId};
 use serde::{Deserialize, Serialize};
 
 use super::additions::{Addition, Additions, Pin};
-use crate::found::act_file::HostSetupV1;
+use crate::found::act_file::HostSetup;
 
 /// The changes in an act. Everything that is not named stays the same.
 #[derive(Args, Default)]
@@ -108,7 +108,7 @@ fn boot_policy(text: &str) -> Result<BootPolicy, String> {
 
 /// Checks a change of the boot policy from `alarm` to `refuse`. Fails if builds of this feature level would ignore the
 /// policy, or if a missing list of builds would make it refuse every build.
-fn check_boot_policy(in_force: &InForce, next: &SafetyKernelV1) -> Result<(), Failure> {
+fn check_boot_policy(in_force: &InForce, next: &SafetyKernel) -> Result<(), Failure> {
     if BootPolicy::of(next) == BootPolicy::Alarm || BootPolicy::of(&in_force.kernel) == BootPolicy::Refuse {
         return Ok(());
     }
@@ -143,7 +143,7 @@ impl Changes {
     /// # Errors
     /// [`Failure`] if the reason is empty, nothing changes, a verifier is not in the roster, or a person or key cannot
     /// be enrolled. Also if the act adds builds or repositories and changes anything else.
-    pub(super) fn act(&self, in_force: &InForce, additions: &[Addition], now: u64) -> Result<RootActV1, Failure> {
+    pub(super) fn act(&self, in_force: &InForce, additions: &[Addition], now: u64) -> Result<RootAct, Failure> {
         let (act, changes_nothing) = self.without_additions(in_force, now)?;
         if !additions.is_empty() {
             if !changes_nothing {
@@ -168,7 +168,7 @@ impl Changes {
     ///
     /// # Errors
     /// As from [`Changes::act`]. Also if the act adds builds or repositories.
-    pub(crate) fn for_recovery(&self, in_force: &InForce, now: u64) -> Result<RootActV1, Failure> {
+    pub(crate) fn for_recovery(&self, in_force: &InForce, now: u64) -> Result<RootAct, Failure> {
         if !self.additions.is_empty() {
             let text = "an act that replaces parties or begins a new history cannot add builds or repositories";
             return Err(Failure::usage(text)
@@ -179,7 +179,7 @@ impl Changes {
     }
 
     /// Returns the act with all changes except the additions, and `true` if that act changes nothing.
-    fn without_additions(&self, in_force: &InForce, now: u64) -> Result<(RootActV1, bool), Failure> {
+    fn without_additions(&self, in_force: &InForce, now: u64) -> Result<(RootAct, bool), Failure> {
         let reason = Text::new(&self.reason).map_err(|it| Failure::usage(format!("--reason: {it}")))?;
         if reason.as_str().trim().is_empty() {
             return Err(Failure::usage("--reason is empty: an act of the root says why"));
@@ -199,28 +199,28 @@ impl Changes {
         }
         check_boot_policy(in_force, &kernel)?;
         let persons = self.persons(in_force, now)?;
-        let at_current_epoch = RosterV1 { roster_epoch: in_force.roster.roster_epoch, ..roster.clone() };
+        let at_current_epoch = Roster { roster_epoch: in_force.roster.roster_epoch, ..roster.clone() };
         let changes_nothing = kernel == in_force.kernel && at_current_epoch == in_force.roster && persons.is_none();
         let replaces_sentinel = roster.sentinel.key != in_force.roster.sentinel.key;
-        let act = RootActV1 {
+        let act = RootAct {
             number: in_force.root_acts.saturating_add(1),
             previous_kernel_digest: in_force.kernel.digest(),
             kernel,
             roster,
             // A sentinel that has never raised a RED has an empty outbox, whose root is zero.
-            old_outbox_root_optional: replaces_sentinel.then(|| in_force.outbox_root.unwrap_or(Digest::ZERO)),
+            old_outbox_root: replaces_sentinel.then(|| in_force.outbox_root.unwrap_or(Digest::ZERO)),
             reason,
-            persons_optional: persons,
+            persons,
             added_builds: Vec::new(),
             added_policies: Vec::new(),
-            recovery_optional: None,
+            recovery: None,
         };
         Ok((act, changes_nothing))
     }
 
     /// Builds the act that only adds builds or repositories. A journal below `APPROVAL_LEVEL` does not know such acts.
     /// There, an ordinary act pins the new texts in place of the old ones, and freezes everything.
-    fn adding(&self, in_force: &InForce, additions: &[Addition], reason: Text) -> Result<RootActV1, Failure> {
+    fn adding(&self, in_force: &InForce, additions: &[Addition], reason: Text) -> Result<RootAct, Failure> {
         let mut added_builds = Vec::new();
         let mut added_policies = Vec::new();
         let (roster, kernel) = if in_force.feature_level >= APPROVAL_LEVEL {
@@ -252,22 +252,22 @@ impl Changes {
             let kernel = self.kernel(&in_force.kernel, &roster);
             (roster, kernel)
         };
-        Ok(RootActV1 {
+        Ok(RootAct {
             number: in_force.root_acts.saturating_add(1),
             previous_kernel_digest: in_force.kernel.digest(),
             kernel,
             roster,
-            old_outbox_root_optional: None,
+            old_outbox_root: None,
             reason,
-            persons_optional: None,
+            persons: None,
             added_builds,
             added_policies,
-            recovery_optional: None,
+            recovery: None,
         })
     }
 
     /// The new approval keys and client records of persons. `None` if the act changes no person.
-    fn persons(&self, in_force: &InForce, now: u64) -> Result<Option<ReplacedPersonsV1>, Failure> {
+    fn persons(&self, in_force: &InForce, now: u64) -> Result<Option<ReplacedPersons>, Failure> {
         let mut human_keys = Vec::new();
         for it in &self.person_keys {
             if let PersonKey::Record(path) = it {
@@ -275,16 +275,16 @@ impl Changes {
             }
         }
         let subjects = self.person_subjects.iter();
-        let subjects: Vec<ClientIdentityV1> = subjects.map(|it| person(it, in_force, now)).collect::<Result<_, _>>()?;
+        let subjects: Vec<ClientIdentity> = subjects.map(|it| person(it, in_force, now)).collect::<Result<_, _>>()?;
         if human_keys.is_empty() && !subjects.is_empty() {
             let text = "--person-subject needs --person-key FILE: the act revokes all approval keys";
             return Err(Failure::usage(text).hint(NEW_KEY));
         }
-        Ok((!human_keys.is_empty()).then_some(ReplacedPersonsV1 { subjects, human_keys }))
+        Ok((!human_keys.is_empty()).then_some(ReplacedPersons { subjects, human_keys }))
     }
 
     /// The next roster, with the keys and digests that the options name.
-    fn roster(&self, current: &RosterV1) -> Result<RosterV1, Failure> {
+    fn roster(&self, current: &Roster) -> Result<Roster, Failure> {
         let mut next = current.clone();
         next.roster_epoch = current.roster_epoch.next();
         let update =
@@ -310,10 +310,10 @@ impl Changes {
     }
 
     /// The kernel with these changes. Its pins are computed from the roster.
-    fn kernel(&self, current: &SafetyKernelV1, roster: &RosterV1) -> SafetyKernelV1 {
+    fn kernel(&self, current: &SafetyKernel, roster: &Roster) -> SafetyKernel {
         let builds = roster.verifiers.iter().map(|it| it.builds_digest);
         let builds: Vec<Digest> = builds.collect();
-        let mut next = SafetyKernelV1 {
+        let mut next = SafetyKernel {
             verifier_binary_digest: Digest::of(&builds.to_canonical()),
             sentinel_identity_binary_policy_digest: roster.sentinel.pin_digest(),
             safety_actuator_identity_binary_policy_digest: roster.actuator.pin_digest(),
@@ -339,7 +339,7 @@ impl Changes {
 const NEW_KEY: &str = "create a key for each person: redlatch authenticator --person NAME --out FILE";
 
 /// Reads the record of a new approval key. Refuses a known key, because the journal never accepts a key a second time.
-fn new_key(path: &Path, in_force: &InForce) -> Result<HumanKeyV1, Failure> {
+fn new_key(path: &Path, in_force: &InForce) -> Result<EnrolledKey, Failure> {
     let key = key_record(path)?;
     let mut known = in_force.human_keys.iter();
     if known.any(|it| it.credential_id == key.credential_id) {
@@ -350,7 +350,7 @@ fn new_key(path: &Path, in_force: &InForce) -> Result<HumanKeyV1, Failure> {
 }
 
 /// The record of a person's client.
-fn person(subject: &Subject, in_force: &InForce, now: u64) -> Result<ClientIdentityV1, Failure> {
+fn person(subject: &Subject, in_force: &InForce, now: u64) -> Result<ClientIdentity, Failure> {
     let mut subjects = in_force.subjects.iter();
     let current = subjects.find(|it| it.subject_id == subject.subject);
     let record = subject.record(current, now);
@@ -365,7 +365,7 @@ fn person(subject: &Subject, in_force: &InForce, now: u64) -> Result<ClientIdent
 }
 
 fn verifier<'a>(
-    roster: &'a mut RosterV1,
+    roster: &'a mut Roster,
     name: &VerifierId,
 ) -> Result<&'a mut redlatch_types::records::RosterVerifier, Failure> {
     let mut verifiers = roster.verifiers.iter_mut();
@@ -377,9 +377,9 @@ fn verifier<'a>(
 #[derive(Debug, PartialEq)]
 pub(crate) struct Draft {
     pub scope: Scope,
-    pub(crate) act: RootActV1,
+    pub(crate) act: RootAct,
     /// What the new hosts need for their installation. `None` unless the draft was made for replacing parties.
-    pub(crate) setup: Option<HostSetupV1>,
+    pub(crate) setup: Option<HostSetup>,
 }
 
 /// The content of the file.
@@ -425,14 +425,14 @@ impl Draft {
         let act = hex::decode(&draft_file.act).map_err(|error| format!("act: {error}"))?;
         let organism = draft_file.organism.parse();
         let epoch = draft_file.organism_epoch.parse();
-        let setup = |digits: String| HostSetupV1::from_canonical(&hex::decode(digits).ok()?).ok();
+        let setup = |digits: String| HostSetup::from_canonical(&hex::decode(digits).ok()?).ok();
         Ok(Draft {
             setup: draft_file.setup.map(|it| setup(it).ok_or("setup: it is damaged")).transpose()?,
             scope: Scope {
                 organism_id: OrganismId(organism.map_err(|_| "organism: not a digest")?),
                 organism_epoch: epoch.map_err(|_| "organism_epoch: not a number")?,
             },
-            act: RootActV1::from_canonical(&act).map_err(|error| format!("act: {error}"))?,
+            act: RootAct::from_canonical(&act).map_err(|error| format!("act: {error}"))?,
         })
     }
 }
@@ -483,7 +483,7 @@ mod tests {
         let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let requiring = |it| Changes { require_evidence_rule: Some(it), ..changes() };
         assert!(requiring(true).act(&rules, &[], 5).expect_err("no rule").text.contains("that is in force"));
-        rules.constitution.evidence_optional = Some(Box::new(redlatch_types::records::EvidenceRuleV1::new(Vec::new())));
+        rules.constitution.evidence = Some(Box::new(redlatch_types::records::EvidenceRequirements::new(Vec::new())));
         for is_required in [true, false] {
             rules.kernel = requiring(is_required).act(&rules, &[], 5).expect("an act").kernel;
             assert_eq!(rules.kernel.evidence_rule_required, is_required);
@@ -498,7 +498,7 @@ mod tests {
         let path = folder.path().join("new.toml");
         let key = authenticator::create(&path, person.clone(), &mut world::rng()).expect("made");
         let record = folder.path().join("new.key");
-        let store = |key: &HumanKeyV1| {
+        let store = |key: &EnrolledKey| {
             file::replace_file(&record, &key.to_canonical(), Access::Public).expect("written");
         };
         store(&key);
@@ -510,7 +510,7 @@ mod tests {
         assert!(refused.to_string().contains("--person-key FILE"));
         lost_client.person_keys = vec![PersonKey::Record(record.clone())];
         let act = lost_client.act(&rules, &[], 5).expect("an act");
-        let persons = act.persons_optional.expect("persons");
+        let persons = act.persons.expect("persons");
         assert_eq!(persons.human_keys, [key]);
         assert_eq!(persons.subjects[0].subject_id, person);
         assert_eq!(persons.subjects[0].actor_kind, ActorKind::Human);

@@ -17,12 +17,12 @@ use redlatch_client::{Client, ExitCode, Failure};
 use redlatch_link::founding::BUNDLE_FILE;
 use redlatch_types::event::Event;
 use redlatch_types::limits::REPLACEMENT_LEVEL;
-use redlatch_types::records::{AdmissionV1, JournalHeadV1, OrganismKind, RootActV1, RosterNode, RosterV1, Text};
+use redlatch_types::records::{JournalHead, OrganismKind, RootAct, Roster, RosterNode, Text, TlsAdmission};
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Bytes, Canonical, Envelope, FailureDomain};
 
 use crate::admit::repositories;
-use crate::found::act_file::{HostSetupV1, Pinned, is_seated};
+use crate::found::act_file::{HostSetup, Pinned, is_seated};
 use crate::found::bundle::Bundle;
 use crate::found::configs::port;
 use crate::found::enrolment::{self, Enrolment, PartyRole};
@@ -115,12 +115,12 @@ impl Successors {
     /// Adds the texts in this act, and in the earlier acts that a recovery contains. An act that adds builds or
     /// repositories contains the whole new text.
     pub(crate) fn learn_act(&mut self, envelope: &Envelope) {
-        let Ok(signed) = envelope.open::<RootActV1>() else {
+        let Ok(signed) = envelope.open::<RootAct>() else {
             return;
         };
         let act = signed.record();
         self.texts.extend(act.added_builds.iter().chain(&act.added_policies).map(|it| it.later.clone()));
-        for earlier in act.recovery_optional.iter().flat_map(|it| &it.earlier_acts) {
+        for earlier in act.recovery.iter().flat_map(|it| &it.earlier_acts) {
             self.learn_act(earlier);
         }
     }
@@ -132,9 +132,9 @@ impl Successors {
     /// [`Failure`] if the feature level is too low, or if an enrolment fits no seat.
     pub(crate) fn seat(
         &self,
-        act: &mut RootActV1,
-        before: &RosterV1,
-        kept: JournalHeadV1,
+        act: &mut RootAct,
+        before: &Roster,
+        kept: JournalHead,
         feature_level: u64,
     ) -> Result<(), Failure> {
         if feature_level < REPLACEMENT_LEVEL {
@@ -180,7 +180,7 @@ impl Successors {
 
     /// In a growth, sets each verifier's failure domain: a successor gets the domain of its enrolment, and a verifier
     /// that stays gets that of the first server. No other replacement changes a domain.
-    fn name_domains(&self, act: &mut RootActV1) -> Result<(), Failure> {
+    fn name_domains(&self, act: &mut RootAct) -> Result<(), Failure> {
         let Some(first_domain) = &self.growth else {
             return Ok(());
         };
@@ -196,7 +196,7 @@ impl Successors {
     }
 
     /// Collects what the new hosts need for their installation, besides the act. `roster` is the act's roster.
-    pub(crate) fn setup(&self, client: &Client, rules: &InForce, roster: &RosterV1) -> Result<HostSetupV1, Failure> {
+    pub(crate) fn setup(&self, client: &Client, rules: &InForce, roster: &Roster) -> Result<HostSetup, Failure> {
         let config = client.config();
         let has_left = |name: &str| {
             !roster.has_seat(name) && [&roster.sentinel, &roster.actuator].iter().all(|it| it.name.as_str() != name)
@@ -205,7 +205,7 @@ impl Successors {
         if self.growth.is_some() {
             growth::check_separate(roster, &addresses)?;
         }
-        Ok(HostSetupV1 {
+        Ok(HostSetup {
             genesis: setup::read_genesis(&config.genesis)?.envelope().clone(),
             authority: Bytes(file::read_file(&config.tls.authority)?),
             addresses,
@@ -217,7 +217,7 @@ impl Successors {
 
     /// Returns the pinned texts that the successors need. Refuses a new sentinel or actuator whose build is not pinned:
     /// it could not start, and a second act would be needed.
-    fn pinned_texts(&self, roster: &RosterV1) -> Result<Vec<Bytes>, Failure> {
+    fn pinned_texts(&self, roster: &Roster) -> Result<Vec<Bytes>, Failure> {
         let mut texts = Vec::new();
         for party in &self.parties {
             let pinned = Pinned::find(party.role, roster, &self.texts)?;
@@ -237,7 +237,7 @@ impl Successors {
 
     /// The surviving parties that would never learn of the act. They learn of it only from a node whose key they know.
     /// So the list is empty unless the act replaces every node.
-    pub(crate) fn cut_off(&self, roster: &RosterV1) -> Vec<String> {
+    pub(crate) fn cut_off(&self, roster: &Roster) -> Vec<String> {
         let survives = |party: &String| self.parties.iter().all(|it| it.party() != *party);
         if roster.nodes.iter().any(|it| survives(&format!("node/{}", it.name))) {
             return Vec::new();
@@ -249,7 +249,7 @@ impl Successors {
 
     /// Returns a warning for each new node and verifier whose build the boot policy will refuse. The warning says to
     /// list the build only after the act, because a change of the roster before the act would void the draft.
-    pub(crate) fn refused_builds(&self, act: &RootActV1) -> Vec<String> {
+    pub(crate) fn refused_builds(&self, act: &RootAct) -> Vec<String> {
         let warnings = self.parties.iter().filter_map(|it| it.refused_build_warning(&act.kernel, &act.roster.builds));
         warnings.map(|it| format!("{it} after this act is in force and persons have reset")).collect()
     }
@@ -261,7 +261,7 @@ impl Successors {
 
 /// Refuses an enrolment with a key that is in the roster. The successor starts with an empty disk, so it would not
 /// remember what that key has signed, and could sign twice.
-fn check_keys_are_new(party: &Enrolment, roster: &RosterV1) -> Result<(), Failure> {
+fn check_keys_are_new(party: &Enrolment, roster: &Roster) -> Result<(), Failure> {
     let nodes = roster.nodes.iter().flat_map(|it| [it.log_key, it.cosigner_key, it.record_key]);
     let verifiers = roster.verifiers.iter().flat_map(|it| [it.vote_key, it.witness_key]);
     let mut used = nodes.chain(verifiers).chain([roster.sentinel.key, roster.actuator.key]).map(|it| it.to_string());
@@ -272,19 +272,19 @@ fn check_keys_are_new(party: &Enrolment, roster: &RosterV1) -> Result<(), Failur
     Ok(())
 }
 
-fn seat_node(roster: &mut RosterV1, party: &Enrolment, number: u64) -> Result<(), Failure> {
+fn seat_node(roster: &mut Roster, party: &Enrolment, number: u64) -> Result<(), Failure> {
     let position = roster.nodes.iter().position(|it| it.name.as_str() == party.name).ok_or_else(|| no_seat(party))?;
     let old = roster.nodes.remove(position);
     let admission = admission(party, port::NODE_CLIENTS, Some(port::NODE_PEERS))?;
-    roster.nodes.push(RosterNode { admission_optional: Some(Box::new(admission)), ..genesis::node(party, number)? });
+    roster.nodes.push(RosterNode { admission: Some(Box::new(admission)), ..genesis::node(party, number)? });
     // A joining node may have been meant to replace the old node. Clear that note, because the old node is gone.
-    for joining in roster.nodes.iter_mut().filter_map(|it| it.joining_optional.as_mut()) {
-        joining.replaces_optional.take_if(|it| *it == old.node_id);
+    for joining in roster.nodes.iter_mut().filter_map(|it| it.joining.as_mut()) {
+        joining.replaces.take_if(|it| *it == old.node_id);
     }
     Ok(())
 }
 
-fn seat_verifier(roster: &mut RosterV1, party: &Enrolment) -> Result<(), Failure> {
+fn seat_verifier(roster: &mut Roster, party: &Enrolment) -> Result<(), Failure> {
     let mut seats = roster.verifiers.iter_mut();
     let seat = seats.find(|it| it.verifier_id.as_str() == party.name).ok_or_else(|| no_seat(party))?;
     let domain = seat.failure_domain.as_str();
@@ -294,15 +294,15 @@ fn seat_verifier(roster: &mut RosterV1, party: &Enrolment) -> Result<(), Failure
     }
     seat.vote_key = genesis::key(party, "vote")?;
     seat.witness_key = genesis::key(party, "witness")?;
-    seat.admission_optional = Some(Box::new(admission(party, port::VERIFIER, None)?));
+    seat.admission = Some(Box::new(admission(party, port::VERIFIER, None)?));
     Ok(())
 }
 
 /// The roster's record of a successor's TLS key and addresses. `peer_port` is the second port of a node or the
 /// actuator.
-fn admission(party: &Enrolment, port: u16, peer_port: Option<u16>) -> Result<AdmissionV1, Failure> {
+fn admission(party: &Enrolment, port: u16, peer_port: Option<u16>) -> Result<TlsAdmission, Failure> {
     let at = |port: u16| Text::lossy(&format!("{}:{}", party.address, party.port(port)));
-    Ok(AdmissionV1 {
+    Ok(TlsAdmission {
         tls_key: Bytes(certificates::public_key(party)?),
         expires_at: NO_END,
         enrolment: Bytes(party.to_json()),

@@ -14,7 +14,7 @@ use redlatch_client::propose::{Terms, await_change, propose_once};
 use redlatch_client::{Failure, Reporter};
 use redlatch_types::Digest;
 use redlatch_types::builds::BootPolicy;
-use redlatch_types::records::{ActionPayload, BuildsV1, RosterPayload};
+use redlatch_types::records::{ActionPayload, AllowedBuilds, RosterPayload};
 
 use super::settings::ServerSettings;
 use super::{host, units};
@@ -67,7 +67,7 @@ fn installed(program: &str) -> Result<Digest, Failure> {
 pub(super) fn longer_lists(
     rules: &InForce,
     installed: impl Fn(&str) -> Result<Digest, Failure>,
-) -> Result<Option<BuildsV1>, Failure> {
+) -> Result<Option<AllowedBuilds>, Failure> {
     if BootPolicy::of(&rules.kernel) == BootPolicy::Alarm {
         return Ok(None);
     }
@@ -80,7 +80,7 @@ pub(super) fn longer_lists(
     // An empty list of services allows every build. Keep it empty, because a first entry could refuse the services on
     // other hosts.
     let services: &[&str] = if listed.services.is_empty() { &[] } else { &["redlatch", "redlatch-runner"] };
-    let lists = BuildsV1 {
+    let lists = AllowedBuilds {
         nodes: longer(&listed.nodes, &["redlatch-node"])?,
         verifiers: longer(&listed.verifiers, &["redlatch-verifier"])?,
         services: longer(&listed.services, services)?,
@@ -88,7 +88,7 @@ pub(super) fn longer_lists(
     Ok(Some(lists).filter(|it| it != listed))
 }
 
-async fn ask_persons(lists: BuildsV1, settings: &ServerSettings, reporter: &Reporter) -> Result<(), Failure> {
+async fn ask_persons(lists: AllowedBuilds, settings: &ServerSettings, reporter: &Reporter) -> Result<(), Failure> {
     let listed = async {
         let client = host::operator().await?;
         let payload = ActionPayload::RosterChange(Box::new(RosterPayload::Builds(lists)));

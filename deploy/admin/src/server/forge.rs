@@ -13,7 +13,7 @@ use redlatch_base::file::{self, Access, FileError};
 use redlatch_client::git::Git;
 use redlatch_client::propose::{CHECK_SECONDS, Check, Protection};
 use redlatch_client::{Failure, Reporter};
-use redlatch_types::records::{CheckOptions, ForgeRulesV1, TestProtection};
+use redlatch_types::records::{CheckOptions, PullRequestRules, TestProtection};
 use tempfile::{NamedTempFile, TempDir};
 use zeroize::Zeroizing;
 
@@ -134,10 +134,10 @@ pub(super) fn rules(settings: &ServerSettings, check: Check, refs: Vec<String>) 
     Ok(RepositoryRules {
         check: check.record().map_err(Failure::usage)?,
         protection: protection.record().map_err(Failure::usage)?,
-        forge: ForgeRulesV1 {
+        forge: PullRequestRules {
             repository: settings.realm().parse().map_err(invalid)?,
             accounts: settings.accounts().map_err(Failure::usage)?,
-            others_optional: GUEST.parse().ok(),
+            others: GUEST.parse().ok(),
             approvals: 0,
         },
     })

@@ -8,7 +8,7 @@ use redlatch_client::propose::{CHECK_SECONDS, Check};
 use redlatch_types::Digest;
 use redlatch_types::builds::BootPolicy;
 use redlatch_types::pins::any_build;
-use redlatch_types::records::{Allowance, HumanKeyV1, ONE_SERVER_DOMAIN, Text};
+use redlatch_types::records::{Allowance, EnrolledKey, ONE_SERVER_DOMAIN, Text};
 
 use super::settings::ServerSettings;
 use super::{backup, builds, forge, founding, host, parties, root_key, units};
@@ -68,7 +68,7 @@ fn the_nodes_accept_a_genesis_with_all_rules_and_autonomy_only_on_request() {
         enrolment
     });
     let keys = [passkey("anna", 1), passkey("ben", 2)]
-        .map(|it| HumanKeyV1 { relying_party_optional: Some(Text::lossy("ci.example")), ..it });
+        .map(|it| EnrolledKey { relying_party: Some(Text::lossy("ci.example")), ..it });
     let enrolments = Vec::from_iter(enrolments);
     let check = Check {
         repository: settings.realm(),
@@ -92,7 +92,7 @@ fn the_nodes_accept_a_genesis_with_all_rules_and_autonomy_only_on_request() {
         assert_eq!([&roster.builds.nodes, &roster.builds.verifiers].map(Vec::len), [usize::from(refuses); 2]);
         assert_eq!([roster.sentinel.builds_digest, roster.actuator.builds_digest], [any_build(); 2]);
         assert_eq!(made.constitution.forges[0].accounts, settings.accounts().unwrap());
-        assert_eq!(made.constitution.evidence_optional.unwrap().runners.len(), 2);
+        assert_eq!(made.constitution.evidence.unwrap().runners.len(), 2);
     }
 }
 

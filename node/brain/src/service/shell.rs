@@ -18,7 +18,7 @@ use redlatch_service::build_alarm::BuildAlarm;
 use redlatch_service::diagnostics::{Condition, Diagnostics, Gauge, GaugeName, Readiness, keep_reporting};
 use redlatch_service::shell::{self, HostResources, Service, Settings};
 use redlatch_service::store::DataFolder;
-use redlatch_types::records::GenesisV1;
+use redlatch_types::records::Genesis;
 
 use super::backend::Disk;
 use super::config::BrainConfig;
@@ -92,7 +92,7 @@ impl Service for BrainService {
     const EXAMPLE_SETTING: &'static str = "workers=4";
 
     type Config = BrainConfig;
-    type Files = (GenesisV1, Credentials);
+    type Files = (Genesis, Credentials);
     type Process = Process;
 
     fn settings(config: &BrainConfig) -> Settings<'_> {

@@ -20,7 +20,7 @@ use redlatch_client::{Client, ExitCode, Failure, authenticator, escape};
 use redlatch_terminal::output::{self, Format, note};
 use redlatch_terminal::{Common, Done, screen};
 use redlatch_types::event::{Ground, GroundCause};
-use redlatch_types::records::{ActionPayload, OwnerChallengeV1, ResetPayload, SovereignActionIntentV1, Text};
+use redlatch_types::records::{ActionPayload, ApprovalChallenge, Intent, ResetPayload, Text};
 use redlatch_types::{EventId, IntentDigest, SubjectId};
 
 use crate::advice;
@@ -119,7 +119,7 @@ async fn client_and_intent(typed: &ShortId, yes: bool, common: &Common) -> Resul
 }
 
 /// If the intent is a guarded call or the promotion of a release, shows its inputs and the definition of its action.
-async fn show_call(client: &Client, intent: &SovereignActionIntentV1) {
+async fn show_call(client: &Client, intent: &Intent) {
     let Some(payload) = &call_of(intent) else {
         return;
     };
@@ -214,7 +214,7 @@ fn challenge_text(question: &Question, short_summary: Option<&str>) -> String {
 }
 
 /// Asks the person to type `approve` or `decline`.
-fn ask_for(word: &str, challenge: &OwnerChallengeV1) -> Result<bool, Failure> {
+fn ask_for(word: &str, challenge: &ApprovalChallenge) -> Result<bool, Failure> {
     let person = &challenge.approver_subject_id;
     screen::is_confirmed(&format!("type `{word}` to {word} as {person}"), word)
 }

@@ -10,7 +10,7 @@ use redlatch_client::mission::{New, parse_number};
 use redlatch_types::Digest;
 
 use crate::intent::IntentCommand;
-use crate::mission::MissionCommand;
+use crate::mission::MissionSubcommand;
 use crate::{Arguments, Command, command};
 
 const FILE: &str = "Cargo.toml";
@@ -94,7 +94,7 @@ fn digest_of_given(mut command: &clap::Command, mut matches: &ArgMatches) -> Dig
 async fn typed_digest(Arguments { common, command }: Arguments) -> Digest {
     let content = match command {
         Command::Intent { command: IntentCommand::Freeze(it) } => Freeze::from(it).content(),
-        Command::Mission { command: MissionCommand::New(it) } => New::from(it).content(),
+        Command::Mission { command: MissionSubcommand::New(it) } => New::from(it).content(),
         Command::Mission { command } => {
             let (_, act) = command.act().expect("an act of the agent");
             act.content(parse_number("m7").expect("a mission"))

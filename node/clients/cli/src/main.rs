@@ -211,7 +211,7 @@ enum Command {
     /// Work on missions, which advance only on proof.
     Mission {
         #[command(subcommand)]
-        command: mission::MissionCommand,
+        command: mission::MissionSubcommand,
     },
     /// Build, test, review and promote a release; verify one offline.
     Release {

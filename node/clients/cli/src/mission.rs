@@ -24,7 +24,7 @@ use redlatch_types::{EventId, MissionNumber, Name, SubjectId};
 use text::{changed_text, exported_text, list_text, next_text, report_text};
 
 #[derive(Subcommand)]
-pub(crate) enum MissionCommand {
+pub(crate) enum MissionSubcommand {
     /// Propose a mission, and say that its agent is ready.
     New(New),
     /// Confirm the scope of a mission as a person, with an authenticator.
@@ -274,15 +274,15 @@ pub(crate) struct Export {
     out: PathBuf,
 }
 
-pub(crate) async fn run(command: MissionCommand, common: &Common) -> Done {
+pub(crate) async fn run(command: MissionSubcommand, common: &Common) -> Done {
     let agent = || common.client("agent");
     match command {
-        MissionCommand::New(it) => common.print_answered(&agent()?.propose_mission(&it.into()).await?, changed_text),
-        MissionCommand::Confirm(it) => person::confirm(&it, common).await,
-        MissionCommand::Answer(it) => person::answer(&it, common).await,
+        MissionSubcommand::New(it) => common.print_answered(&agent()?.propose_mission(&it.into()).await?, changed_text),
+        MissionSubcommand::Confirm(it) => person::confirm(&it, common).await,
+        MissionSubcommand::Answer(it) => person::answer(&it, common).await,
         // If a person ends the mission, `ending` is `None`. An agent's `close` is an act, which the last arm handles.
-        MissionCommand::Close(it) if it.ending().is_none() => person::close(&it, common).await,
-        MissionCommand::Verify(it) => {
+        MissionSubcommand::Close(it) if it.ending().is_none() => person::close(&it, common).await,
+        MissionSubcommand::Verify(it) => {
             if let Some(log) = &it.log {
                 output::keep_apart(log);
             }
@@ -291,16 +291,16 @@ pub(crate) async fn run(command: MissionCommand, common: &Common) -> Done {
             let verified = client.verify_mission(&request, redlatch_compare::local_sandbox, DedicatedProcess).await?;
             common.print(&verified, changed_text)
         }
-        MissionCommand::Next { mission } => {
+        MissionSubcommand::Next { mission } => {
             let mut answer = agent()?.next_step(mission).await?;
             answer.command =
                 answer.command.map(|it| common.repeat_dir_in(&it, &["mission", "land", "release", "approve"]));
             common.print(&answer, next_text)
         }
-        MissionCommand::Watch { mission } => watch::run(mission, common).await,
-        MissionCommand::Show { mission } => common.print(&agent()?.mission(mission).await?, report_text),
-        MissionCommand::List => common.print(&agent()?.missions().await?, list_text),
-        MissionCommand::Export(Export { out }) => {
+        MissionSubcommand::Watch { mission } => watch::run(mission, common).await,
+        MissionSubcommand::Show { mission } => common.print(&agent()?.mission(mission).await?, report_text),
+        MissionSubcommand::List => common.print(&agent()?.missions().await?, list_text),
+        MissionSubcommand::Export(Export { out }) => {
             let client = common.client("operator")?;
             common.print(&client.export_missions(&out).await?, exported_text)
         }
@@ -312,11 +312,11 @@ pub(crate) async fn run(command: MissionCommand, common: &Common) -> Done {
     }
 }
 
-impl MissionCommand {
+impl MissionSubcommand {
     /// Converts a command of the mission's agent into its common options and its act. `None` for all other commands.
     pub(crate) fn act(self) -> Option<(AgentAct, Act)> {
         Some(match self {
-            MissionCommand::Claim(it) => {
+            MissionSubcommand::Claim(it) => {
                 let claim = mission::Claim {
                     commit: it.commit,
                     file: it.file,
@@ -326,7 +326,7 @@ impl MissionCommand {
                 };
                 (it.act, Act::Claim(claim))
             }
-            MissionCommand::Branch(it) => {
+            MissionSubcommand::Branch(it) => {
                 let branch = mission::Branch {
                     cause: it.cause,
                     kind: it.kind,
@@ -336,19 +336,19 @@ impl MissionCommand {
                 };
                 (it.act, Act::Branch(Box::new(branch)))
             }
-            MissionCommand::Resolve { act, branch, park } => {
+            MissionSubcommand::Resolve { act, branch, park } => {
                 (act, if park { Act::Park(branch) } else { Act::Enter(branch) })
             }
-            MissionCommand::Spend { act, amount, purpose } => (act, Act::Spend(amount, purpose)),
-            MissionCommand::Note { act, text } => (act, Act::Note(text)),
-            MissionCommand::CarryForward { act, notes } => (act, Act::CarryForward(notes)),
-            MissionCommand::Delegate(it) => {
+            MissionSubcommand::Spend { act, amount, purpose } => (act, Act::Spend(amount, purpose)),
+            MissionSubcommand::Note { act, text } => (act, Act::Note(text)),
+            MissionSubcommand::CarryForward { act, notes } => (act, Act::CarryForward(notes)),
+            MissionSubcommand::Delegate(it) => {
                 let part = mission::Delegation { work: it.work, paths: it.paths, to: it.to, attempts: it.attempts };
                 (it.act, Act::Delegate(part))
             }
-            MissionCommand::GiveUp { act, reason } => (act, Act::GiveUp(reason)),
-            MissionCommand::Assign { act, agent } => (act, Act::Assign(agent)),
-            MissionCommand::Close(it) => {
+            MissionSubcommand::GiveUp { act, reason } => (act, Act::GiveUp(reason)),
+            MissionSubcommand::Assign { act, agent } => (act, Act::Assign(agent)),
+            MissionSubcommand::Close(it) => {
                 let ending = it.ending()?;
                 (it.act, ending)
             }

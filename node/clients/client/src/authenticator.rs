@@ -14,7 +14,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access, Destination};
 use redlatch_base::world;
 use redlatch_journal::development::authenticator::{SoftAssertion, SoftAuthenticator};
-use redlatch_types::records::{HumanKeyV1, OrganismKind};
+use redlatch_types::records::{EnrolledKey, OrganismKind};
 use redlatch_types::{Canonical, Digest, SubjectId};
 use serde::{Deserialize, Serialize};
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
@@ -61,7 +61,7 @@ pub(crate) fn missing(kind: OrganismKind) -> Failure {
 }
 
 /// Creates an authenticator in a new file. Returns the public record for its enrolment.
-pub fn create(file: &Path, person: SubjectId, rng: &mut impl RngCore) -> Result<HumanKeyV1, Failure> {
+pub fn create(file: &Path, person: SubjectId, rng: &mut impl RngCore) -> Result<EnrolledKey, Failure> {
     let mut credential_id = vec![0; CREDENTIAL_ID_LEN];
     rng.fill_bytes(&mut credential_id);
     // Almost every 256-bit value is a valid P-256 scalar. Generate another value in the rare other case.

@@ -13,7 +13,7 @@ use std::time::Duration;
 use redlatch_base::exit::ExitCode;
 use redlatch_gate::push::{LOG_BYTES_MAX, LOGS};
 use redlatch_types::event::Event;
-use redlatch_types::records::{GateReceiptV1, LandingNote, candidate_digest};
+use redlatch_types::records::{GateReceipt, LandingNote, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name};
 
 use crate::answer::{CheckLog, CheckTry, CommitChecks, Decimal};
@@ -70,8 +70,8 @@ impl Client {
 
         let mut tries: Vec<CheckTry> = Vec::new();
         let mut add_try =
-            |check: String, state: String, runner: String, receipt: Option<GateReceiptV1>, ms: Option<u64>| {
-                let plain = receipt.iter().flat_map(GateReceiptV1::plain_findings).map(str::to_owned);
+            |check: String, state: String, runner: String, receipt: Option<GateReceipt>, ms: Option<u64>| {
+                let plain = receipt.iter().flat_map(GateReceipt::plain_findings).map(str::to_owned);
                 let reasons = receipt.iter().flat_map(reasons_for_persons).map(|it| it.to_string());
                 tries.push(CheckTry {
                     number: Decimal(tries.iter().filter(|it| it.check == check).count() as u64 + 1),
@@ -109,7 +109,7 @@ impl Client {
         let checked = client.search_back(size, |event| {
             let Event::CheckRequested(job, _) = event else { return None };
             let land = &job.request.land;
-            let mut commits = job.requested_optional.iter().map(|it| &it.head).chain([&land.new]);
+            let mut commits = job.requested.iter().map(|it| &it.head).chain([&land.new]);
             let is_for_named_commit = commits.any(|it| hex::encode(&it.0) == named.commit);
             (is_for_named_commit && land.resource.repository.as_str() == named.repository)
                 .then(|| hex::encode(&land.new.0))
@@ -173,7 +173,7 @@ impl Client {
 }
 
 /// The end of the hint for a failed check, if the failure has used up a try. Only then does its receipt name a tree.
-pub(crate) fn later_pass(receipt: &GateReceiptV1) -> &'static str {
+pub(crate) fn later_pass(receipt: &GateReceipt) -> &'static str {
     if receipt.evidence_refs.is_empty() { "" } else { "; persons decide a later pass of the same files" }
 }
 
@@ -192,15 +192,15 @@ pub fn running_time(ms: u64) -> String {
 
 /// Decodes a runner's receipt from the bytes of an envelope. `None` if the bytes are malformed, or the signature is
 /// invalid.
-pub(crate) fn receipt_in(bytes: &[u8]) -> Option<GateReceiptV1> {
-    let signed = Envelope::from_canonical(bytes).ok()?.open::<GateReceiptV1>().ok()?;
+pub(crate) fn receipt_in(bytes: &[u8]) -> Option<GateReceipt> {
+    let signed = Envelope::from_canonical(bytes).ok()?.open::<GateReceipt>().ok()?;
     Some(signed.record().clone())
 }
 
 /// The reasons in this receipt why persons must decide the landing, even if the check has passed: the commit redefines
 /// the check, weakens its tests, or changes guarded files.
-pub(crate) fn reasons_for_persons(receipt: &GateReceiptV1) -> impl Iterator<Item = LandingNote> {
-    let redefinition = receipt.redefinition().filter(|_| receipt.check_optional.is_some());
+pub(crate) fn reasons_for_persons(receipt: &GateReceipt) -> impl Iterator<Item = LandingNote> {
+    let redefinition = receipt.redefinition().filter(|_| receipt.check.is_some());
     redefinition.into_iter().chain(receipt.weakenings()).chain(receipt.guarded())
 }
 

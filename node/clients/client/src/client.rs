@@ -27,7 +27,7 @@ use redlatch_link::nodes::{CallError, Member, Nodes, Retry, Submitted};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Reply;
 use redlatch_types::limits::INTENT_TTL_MS_MAX;
-use redlatch_types::records::{ClientIdentityV1, GenesisV1, Ingress, RosterNode, SovereignActionIntentV1, StatusV1};
+use redlatch_types::records::{ClientIdentity, Genesis, Ingress, Intent, NodeStatement, RosterNode};
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Canonical, Digest, EventId, NodeId, Refusal, Scope, Signed, SigningKey};
 
@@ -76,7 +76,7 @@ pub struct Client {
     /// The nodes of the roster, for questions that this crate has no call for.
     pub nodes: Nodes,
     /// The root-signed beginning of the organism.
-    pub genesis: Arc<GenesisV1>,
+    pub genesis: Arc<Genesis>,
     config: Arc<ClientConfig>,
     dialer: Dialer,
     /// The rosters from the genesis to the newest proven one.
@@ -167,7 +167,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the stored rosters or an address cannot be used.
-    pub fn of_files(config: ClientConfig, genesis: GenesisV1, credentials: Credentials) -> Result<Client, Failure> {
+    pub fn of_files(config: ClientConfig, genesis: Genesis, credentials: Credentials) -> Result<Client, Failure> {
         let dialer = Dialer::new(credentials);
         let rosters = crate::rosters::read(&config.state, &genesis)?;
         Ok(Client {
@@ -404,7 +404,7 @@ impl Client {
             return true;
         }
         self.dialer.identity().role == Role::Operator
-            && self.rosters.roster().verifiers.iter().all(|it| it.admission_optional.is_some())
+            && self.rosters.roster().verifiers.iter().all(|it| it.admission.is_some())
     }
 
     /// A link to a verifier, not connected yet.
@@ -421,7 +421,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the actuator blocks the intent, does not permit it `within` this time, or is not configured.
-    pub(crate) async fn permits(&self, intent: &SovereignActionIntentV1, within: Duration) -> Result<(), Failure> {
+    pub(crate) async fn permits(&self, intent: &Intent, within: Duration) -> Result<(), Failure> {
         let line = HoldLine::new(&self.dialer, self.rosters.roster(), &self.config.actuator)
             .map_err(|what| Failure::usage(format!("`actuator`: {what}")))?;
         Ok(line.permits(intent, within).await?)
@@ -536,10 +536,10 @@ impl Client {
         Ok((self.signer_among(&in_force.subjects)?, in_force))
     }
 
-    fn signer_among(&self, subjects: &[ClientIdentityV1]) -> Result<Signer, Failure> {
+    fn signer_among(&self, subjects: &[ClientIdentity]) -> Result<Signer, Failure> {
         let key = self.key()?;
         let public = key.public_key();
-        let enrolled = subjects.iter().find(|it| it.public_key == public && it.revoked_at_optional.is_none());
+        let enrolled = subjects.iter().find(|it| it.public_key == public && it.revoked_at.is_none());
         let subject = enrolled.cloned().ok_or_else(|| {
             let path = self.config.signing_key.display();
             let revoked = subjects.iter().find(|it| it.public_key == public);
@@ -569,7 +569,7 @@ impl Client {
     }
 
     /// Fetches a fresh signed status from any node of the current history.
-    pub async fn signed_status(&self) -> Result<Signed<StatusV1>, CallError> {
+    pub async fn signed_status(&self) -> Result<Signed<NodeStatement>, CallError> {
         let history = self.history();
         self.ask(async |time_left| self.nodes.fetch_status_since(history, random(), time_left).await).await
     }

@@ -5,7 +5,7 @@
 
 use redlatch_types::Canonical;
 use redlatch_types::event::{Authorized, Basis, ChainPlace, Event, Ground};
-use redlatch_types::records::{AbortReason, CallV1, EffectOutcomeV1, EvidenceActV1, RedScope};
+use redlatch_types::records::{AbortReason, EffectOutcome, EvidenceAct, GuardedCall, RedScope};
 use redlatch_types::time::rfc3339;
 use serde_json::Value;
 
@@ -33,7 +33,7 @@ pub fn event_view(event: &Event) -> EventView {
         Event::Frozen(digest, at, intent, _) => {
             let land = intent.payload.land();
             let heads = intent.payload.swap();
-            let executor = intent.executor_subject_id_optional.as_ref();
+            let executor = intent.executor_subject_id.as_ref();
             EventView::Frozen {
                 intent: digest.to_string(),
                 frozen_at: rfc3339(*at),
@@ -49,7 +49,7 @@ pub fn event_view(event: &Event) -> EventView {
                 call: intent.payload.call().map(|it| call_text(&it.call)),
                 event_id: intent.idempotency_key.to_string(),
                 expires_at: rfc3339(intent.expires_at),
-                request: intent.request_optional.as_ref().map(|it| it.request_id.to_string()),
+                request: intent.request.as_ref().map(|it| it.request_id.to_string()),
                 asker: intent.asker().map(ToString::to_string),
                 review: intent.approved_review().map(|it| it.intent_digest.to_string()),
             }
@@ -115,14 +115,14 @@ pub fn event_view(event: &Event) -> EventView {
             effect_key: key.to_string(),
         },
         Event::EffectReported(id, outcome, head, signed) => {
-            let record = EffectOutcomeV1::from_canonical(&signed.body.0).ok();
-            let result = record.as_ref().and_then(|it| it.result_optional.as_ref());
+            let record = EffectOutcome::from_canonical(&signed.body.0).ok();
+            let result = record.as_ref().and_then(|it| it.result.as_ref());
             EventView::EffectReported {
                 transaction: id.to_string(),
                 outcome: outcome.to_string(),
                 head: hex::encode(&head.0),
                 detail: record.as_ref().map(|it| it.detail.to_string()).unwrap_or_default(),
-                exit_code: result.and_then(|it| it.exit_code_optional?.try_into().ok()),
+                exit_code: result.and_then(|it| it.exit_code?.try_into().ok()),
                 output_digest: result.map(|it| it.output_digest.to_string()),
             }
         }
@@ -170,14 +170,13 @@ pub fn event_view(event: &Event) -> EventView {
             grant: grant.id().to_string(),
             replaces: replaced.as_ref().map(ToString::to_string),
         },
-        Event::SubjectChanged(subject) => EventView::SubjectChanged {
-            subject: subject.subject_id.to_string(),
-            revoked: subject.revoked_at_optional.is_some(),
-        },
+        Event::SubjectChanged(subject) => {
+            EventView::SubjectChanged { subject: subject.subject_id.to_string(), revoked: subject.revoked_at.is_some() }
+        }
         Event::HumanKeyChanged(key) => EventView::HumanKeyChanged {
             key: key.id().to_string(),
             subject: key.subject_id.to_string(),
-            revoked: key.revoked_at_optional.is_some(),
+            revoked: key.revoked_at.is_some(),
         },
         Event::RosterChanged(roster) => EventView::RosterChanged { roster_epoch: roster.roster_epoch.0.into() },
         Event::NodeRejoined(roster, _) => EventView::NodeRejoined { roster_epoch: roster.roster_epoch.0.into() },
@@ -266,30 +265,30 @@ fn decision(body: &Authorized) -> EventView {
 }
 
 /// A guarded call as `ACTION@DIGEST`, followed by `NAME="VALUE"` for each argument and `NAME@DIGEST` for each input.
-fn call_text(call: &CallV1) -> String {
+fn call_text(call: &GuardedCall) -> String {
     let arguments = call.arguments.iter().map(|it| format!(" {}={:?}", it.name, it.value.as_str()));
     let inputs = call.inputs.iter().map(|it| format!(" {}@{}", it.name, it.digest));
     format!("{}@{}{}", call.action, call.definition_digest, String::from_iter(arguments.chain(inputs)))
 }
 
 /// Returns the fields `about` and `detail` of an evidence event: what the act concerns, and what it says.
-fn evidence_words(act: &EvidenceActV1) -> (String, String) {
+fn evidence_words(act: &EvidenceAct) -> (String, String) {
     match act {
-        EvidenceActV1::Request(it) => (it.subject_id.to_string(), it.role.to_string()),
-        EvidenceActV1::Measure(it) => {
+        EvidenceAct::Request(it) => (it.subject_id.to_string(), it.role.to_string()),
+        EvidenceAct::Measure(it) => {
             let parts = it.counts.iter().map(|it| format!("cases {}, errors {}", it.cases, it.errors));
             (it.cohort.subject_id.to_string(), Vec::from_iter(parts).join("; "))
         }
-        EvidenceActV1::MarkWrong(intent, _, reason) => (intent.to_string(), reason.to_string()),
-        EvidenceActV1::Seal(intent, seal) => (intent.to_string(), seal.to_string()),
-        EvidenceActV1::Reveal(intent, it, _) => (intent.to_string(), it.verdict.to_string()),
-        EvidenceActV1::Gate(mission, it) => {
+        EvidenceAct::MarkWrong(intent, _, reason) => (intent.to_string(), reason.to_string()),
+        EvidenceAct::Seal(intent, seal) => (intent.to_string(), seal.to_string()),
+        EvidenceAct::Reveal(intent, it, _) => (intent.to_string(), it.verdict.to_string()),
+        EvidenceAct::Gate(mission, it) => {
             (mission.id().to_string(), format!("{} {}", it.gate_id, it.verdict_and_findings.verdict))
         }
-        EvidenceActV1::Review(mission, _, it) => (mission.id().to_string(), it.verdict.to_string()),
-        EvidenceActV1::OrderBuild(it) => (it.digest().to_string(), format!("{} {}", it.terms.name, it.version)),
-        EvidenceActV1::Build(it) => (it.order().digest().to_string(), format!("manifest {}", it.digest())),
-        EvidenceActV1::FailBuild(order, reason, _) => (order.to_string(), reason.to_string()),
+        EvidenceAct::Review(mission, _, it) => (mission.id().to_string(), it.verdict.to_string()),
+        EvidenceAct::OrderBuild(it) => (it.digest().to_string(), format!("{} {}", it.terms.name, it.version)),
+        EvidenceAct::Build(it) => (it.order().digest().to_string(), format!("manifest {}", it.digest())),
+        EvidenceAct::FailBuild(order, reason, _) => (order.to_string(), reason.to_string()),
     }
 }
 

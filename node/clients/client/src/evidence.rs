@@ -13,7 +13,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::evidence::Measuring;
 use redlatch_proto::v1;
 use redlatch_types::limits::DAY_MS;
-use redlatch_types::records::{ActionPayload, CohortV1, EvidenceActV1, EvidenceRuleV1, GrantPayload, Text};
+use redlatch_types::records::{ActionPayload, Cohort, EvidenceAct, EvidenceRequirements, GrantPayload, Text};
 use redlatch_types::{Canonical, Refusal};
 
 use crate::client::request::Request;
@@ -31,7 +31,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] with the journal's refusal, or if no node answers.
-    pub async fn record_evidence(&self, act: &EvidenceActV1) -> Result<(), Failure> {
+    pub async fn record_evidence(&self, act: &EvidenceAct) -> Result<(), Failure> {
         let (signer, _) = self.signer().await?;
         let request = Request::unrepeatable();
         let command = |stamp: &_| signer.evidence(stamp, &request, act);
@@ -67,9 +67,9 @@ impl Client {
         if let Some(lack) = rules.evidence_rule().and_then(|it| lack_of_runners(&rules, it)) {
             return Err(refused(Refusal::NotMeasured).hint(lack));
         }
-        for cohort in decode_all::<CohortV1>(&found.cohorts).map_err(unreadable)? {
+        for cohort in decode_all::<Cohort>(&found.cohorts).map_err(unreadable)? {
             self.reporter().notice(format!("two runners measure {}", cohort.subject_id));
-            self.record_evidence(&EvidenceActV1::Request(cohort)).await?;
+            self.record_evidence(&EvidenceAct::Request(cohort)).await?;
             self.restart_deadline();
         }
         let until = Monotonic::now().plus(self.deadline() * MEASURE_DEADLINES);
@@ -89,9 +89,8 @@ impl Client {
 }
 
 /// Returns a hint if no measurement can succeed, because the rule's runners belong to fewer than two persons.
-pub(crate) fn lack_of_runners(rules: &InForce, rule: &EvidenceRuleV1) -> Option<String> {
-    let listed =
-        rules.subjects.iter().filter(|it| rule.runners.contains(&it.subject_id) && it.revoked_at_optional.is_none());
+pub(crate) fn lack_of_runners(rules: &InForce, rule: &EvidenceRequirements) -> Option<String> {
+    let listed = rules.subjects.iter().filter(|it| rule.runners.contains(&it.subject_id) && it.revoked_at.is_none());
     let persons = BTreeSet::from_iter(listed.map(|it| it.person())).len();
     (persons < 2).then(|| format!("a measurement needs two runners of different persons, and the rule has {persons}: admit one, then run redlatch propose evidence again"))
 }

@@ -17,9 +17,9 @@ use redlatch_types::HumanKeyId;
 use redlatch_types::event::Ground;
 use redlatch_types::limits::{ADMISSION_LEVEL, LATEST_LEVEL, TEAM_LEVEL, WORK_LEVEL};
 use redlatch_types::records::{
-    ActionClass, ActionPayload, ActorKind, Allowance, AuthorityVariant, AutonomyEpochV1, AutonomyGrantV1,
-    ClientIdentityV1, ConstitutionV1, EvidenceRuleV1, GenesisV1, HumanKeyV1, Ingress, KeyPayload, ORGANISM_REALM,
-    OwnerRule, RepositoryV1, ResetPayload, RosterV1, SafetyKernelV1, SafetyState,
+    ActionClass, ActionPayload, ActorKind, AddedRepository, Allowance, AuthorityVariant, AutonomyGrant, ClientIdentity,
+    Constitution, EnrolledKey, EpochRecord, EvidenceRequirements, Genesis, Ingress, KeyPayload, ORGANISM_REALM,
+    OwnerRule, ResetPayload, Roster, SafetyKernel, SafetyState,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest, GrantId, KeyEpoch, Name, NotCanonical, Refusal, SubjectId};
@@ -30,19 +30,19 @@ use crate::failure::Failure;
 #[derive(Clone, Debug)]
 pub struct InForce {
     /// What only the root can change.
-    pub kernel: SafetyKernelV1,
+    pub kernel: SafetyKernel,
     /// What persons can amend.
-    pub constitution: ConstitutionV1,
+    pub constitution: Constitution,
     /// Nodes, verifiers, sentinel and actuator.
-    pub roster: RosterV1,
+    pub roster: Roster,
     /// The mode, and the epochs in force.
-    pub epoch: AutonomyEpochV1,
+    pub epoch: EpochRecord,
     /// Enrolled subjects, also revoked ones.
-    pub subjects: Vec<ClientIdentityV1>,
+    pub subjects: Vec<ClientIdentity>,
     /// Grants, each with the number of actions committed under it.
-    pub grants: Vec<(AutonomyGrantV1, u64)>,
+    pub grants: Vec<(AutonomyGrant, u64)>,
     /// Keys of persons, also revoked ones.
-    pub human_keys: Vec<HumanKeyV1>,
+    pub human_keys: Vec<EnrolledKey>,
     /// The stops in force, each with the scopes that it freezes.
     pub grounds: Vec<Ground>,
     /// The version of the journal's rules that applies.
@@ -56,7 +56,7 @@ pub struct InForce {
     /// The canaries that still limit their grants.
     pub canaries: BTreeMap<GrantId, Canary>,
     /// The repositories that persons have added.
-    pub repositories: Vec<RepositoryV1>,
+    pub repositories: Vec<AddedRepository>,
     /// The repositories whose gates are relays.
     pub relayed: BTreeSet<String>,
     /// Whether persons have yet to accept or refuse `propose safe-defaults`.
@@ -75,15 +75,15 @@ impl InForce {
         let outbox_root = outbox_root.transpose().map_err(unreadable)?.map(Digest);
         let read = || -> Result<InForce, NotCanonical> {
             let grants = answer.grants.iter().map(|it| {
-                let grant = AutonomyGrantV1::from_canonical(&it.grant)?;
+                let grant = AutonomyGrant::from_canonical(&it.grant)?;
                 Ok((grant, it.committed))
             });
             let used_today = answer.grants.iter().filter(|it| it.committed_today > 0);
             let used_today =
-                used_today.map(|it| Ok((AutonomyGrantV1::from_canonical(&it.grant)?.id(), it.committed_today)));
+                used_today.map(|it| Ok((AutonomyGrant::from_canonical(&it.grant)?.id(), it.committed_today)));
             let canaries = answer.grants.iter().filter_map(|it| Some((&it.grant, it.canary.as_ref()?)));
             let canaries = canaries.map(|(grant, canary)| {
-                Ok((AutonomyGrantV1::from_canonical(grant)?.id(), Canary::from_canonical(canary)?))
+                Ok((AutonomyGrant::from_canonical(grant)?.id(), Canary::from_canonical(canary)?))
             });
             Ok(InForce {
                 canaries: canaries.collect::<Result<_, NotCanonical>>()?,
@@ -92,10 +92,10 @@ impl InForce {
                 relayed: answer.relayed_repositories.iter().cloned().collect(),
                 persons_review_is_due: answer.persons_review_is_due,
                 root_review_is_due: answer.root_review_is_due,
-                kernel: SafetyKernelV1::from_canonical(&answer.kernel)?,
-                constitution: ConstitutionV1::from_canonical(&answer.constitution)?,
-                roster: RosterV1::from_canonical(&answer.roster)?,
-                epoch: AutonomyEpochV1::from_canonical(&answer.epoch)?,
+                kernel: SafetyKernel::from_canonical(&answer.kernel)?,
+                constitution: Constitution::from_canonical(&answer.constitution)?,
+                roster: Roster::from_canonical(&answer.roster)?,
+                epoch: EpochRecord::from_canonical(&answer.epoch)?,
                 subjects: decode_all(&answer.subjects)?,
                 grants: grants.collect::<Result<_, NotCanonical>>()?,
                 human_keys: decode_all(&answer.human_keys)?,
@@ -115,9 +115,9 @@ impl InForce {
     }
 
     /// The rules that a genesis puts into force. `None` if it activates no mode.
-    pub fn of_genesis(genesis: GenesisV1) -> Option<InForce> {
+    pub fn of_genesis(genesis: Genesis) -> Option<InForce> {
         let last = genesis.activations.last()?;
-        let epoch = AutonomyEpochV1 {
+        let epoch = EpochRecord {
             autonomy_epoch: last.activated_autonomy_epoch,
             active_mode: last.activated_mode,
             activation_receipt_id: last.id(),
@@ -153,9 +153,8 @@ impl InForce {
     /// The owner rules that only the root can open again, once `revoked` is revoked. A new passkey of an owner needs the
     /// approvals of the rule's owners, and in these rules too few of them have a passkey.
     pub fn closed_owner_rules(&self, revoked: Option<HumanKeyId>) -> Vec<OwnerRule> {
-        let is_enrolled = |person: &&SubjectId| {
-            self.subjects.iter().any(|it| it.subject_id == **person && it.revoked_at_optional.is_none())
-        };
+        let is_enrolled =
+            |person: &&SubjectId| self.subjects.iter().any(|it| it.subject_id == **person && it.revoked_at.is_none());
         let has_key = |person: &&SubjectId| {
             self.human_keys.iter().any(|it| it.subject_id == **person && self.is_usable(it) && Some(it.id()) != revoked)
         };
@@ -183,15 +182,15 @@ impl InForce {
     }
 
     /// Whether a person's approval or decline counts at present if it is signed with this key.
-    pub fn is_usable(&self, key: &HumanKeyV1) -> bool {
+    pub fn is_usable(&self, key: &EnrolledKey) -> bool {
         let classes = &self.kernel.human_attestation_classes;
-        key.revoked_at_optional.is_none()
+        key.revoked_at.is_none()
             && self.constitution.relying_party_of(key).is_some()
             && classes.contains(&key.attestation_class)
     }
 
     /// Whether the key is usable, and may decide this class of actions.
-    pub fn may_decide(&self, key: &HumanKeyV1, class: ActionClass) -> bool {
+    pub fn may_decide(&self, key: &EnrolledKey, class: ActionClass) -> bool {
         self.is_usable(key) && self.constitution.lets_decide(key, class, &self.kernel, self.feature_level)
     }
 
@@ -213,7 +212,7 @@ impl InForce {
     ///
     /// Returns `None` if only persons may decide the action, or if no grant applies. Persons then decide, where the
     /// mode lets them.
-    pub fn grant(&self, subject: &SubjectId, payload: &ActionPayload, now: u64) -> Option<&AutonomyGrantV1> {
+    pub fn grant(&self, subject: &SubjectId, payload: &ActionPayload, now: u64) -> Option<&AutonomyGrant> {
         if payload.needs_persons()
             || self.constitution.reserves(payload)
             || self.constitution.gets_other_checks_by(payload)
@@ -238,7 +237,7 @@ impl InForce {
 
     /// Whether a grant allows another action at state time `now`: it has not expired, and neither its budget nor its
     /// canary is used up.
-    pub(crate) fn allows_more(&self, grant: &AutonomyGrantV1, now: u64) -> bool {
+    pub(crate) fn allows_more(&self, grant: &AutonomyGrant, now: u64) -> bool {
         let used = self.grants.iter().find(|(it, _)| it == grant).map_or(0, |(_, committed)| *committed);
         let today = self.committed_today.get(&grant.id()).copied();
         now < grant.expires_at
@@ -247,7 +246,7 @@ impl InForce {
     }
 
     /// If the grant's canary allows no action at state time `now`, returns the reason.
-    pub(crate) fn canary_pause(&self, grant: &AutonomyGrantV1, now: u64) -> Option<String> {
+    pub(crate) fn canary_pause(&self, grant: &AutonomyGrant, now: u64) -> Option<String> {
         let canary = self.canaries.get(&grant.id()).filter(|it| it.left(now) == 0)?;
         Some(match canary.ends_at {
             Some(end) => format!("the canary is used up until {}", rfc3339(end)),
@@ -256,8 +255,8 @@ impl InForce {
     }
 
     /// The evidence rule of the constitution.
-    pub fn evidence_rule(&self) -> Option<&EvidenceRuleV1> {
-        self.constitution.evidence_optional.as_deref()
+    pub fn evidence_rule(&self) -> Option<&EvidenceRequirements> {
+        self.constitution.evidence.as_deref()
     }
 
     /// Whether the organism is *held*: its feature level is too low for daily work, so it can only be stopped, governed
@@ -295,7 +294,7 @@ impl InForce {
     }
 
     /// Whether a grant covers the action's mode, class, tier, risk and resource. The journal checks the same.
-    fn reaches(&self, grant: &AutonomyGrantV1, payload: &ActionPayload, action: &Classification) -> bool {
+    fn reaches(&self, grant: &AutonomyGrant, payload: &ActionPayload, action: &Classification) -> bool {
         let resource = payload.resource();
         let mut scopes = grant.resource_environment_scope.iter();
         grant.mode == self.epoch.active_mode
@@ -332,8 +331,7 @@ impl InForce {
 
     /// The realms that have a git gate or an effector.
     pub(crate) fn gated_realms(&self) -> BTreeSet<&Name> {
-        let gates =
-            self.subjects.iter().filter(|it| it.actor_kind == ActorKind::Gate && it.revoked_at_optional.is_none());
+        let gates = self.subjects.iter().filter(|it| it.actor_kind == ActorKind::Gate && it.revoked_at.is_none());
         gates.flat_map(|it| &it.scopes).collect()
     }
 
@@ -359,9 +357,7 @@ impl InForce {
     /// [`Failure`] if there is none, or more than one.
     pub(crate) fn only_gate(&self, realm: &Name) -> Result<SubjectId, Failure> {
         let mut gates = self.subjects.iter().filter(|subject| {
-            subject.actor_kind == ActorKind::Gate
-                && subject.revoked_at_optional.is_none()
-                && subject.scopes.contains(realm)
+            subject.actor_kind == ActorKind::Gate && subject.revoked_at.is_none() && subject.scopes.contains(realm)
         });
         match (gates.next(), gates.next()) {
             (Some(gate), None) => Ok(gate.subject_id.clone()),
@@ -375,8 +371,8 @@ impl InForce {
     /// The subjects whose grants need a restoration after this reset: those that it lowers, and those that are lowered
     /// already. So the answer is the same before and after the reset.
     pub fn subjects_to_restore(&self, reset: &ResetPayload) -> BTreeSet<&str> {
-        let needs_restoration = |it: &&AutonomyGrantV1| {
-            let is_lowered = it.restorable_tier_optional.is_some();
+        let needs_restoration = |it: &&AutonomyGrant| {
+            let is_lowered = it.restorable_tier.is_some();
             self.feature_level >= ADMISSION_LEVEL && (is_lowered || reset_lowers(self.grounds.iter(), reset, it))
         };
         let grants = self.grants.iter().map(|(it, _)| it);
@@ -396,7 +392,7 @@ impl InForce {
 ///
 /// If a repository in `added` has this URL, its name is looked up. Otherwise the last part of the URL is taken as the
 /// name.
-pub(crate) fn repository_at<'a>(url: &str, added: &[RepositoryV1], names: &'a [Name]) -> Option<&'a Name> {
+pub(crate) fn repository_at<'a>(url: &str, added: &[AddedRepository], names: &'a [Name]) -> Option<&'a Name> {
     let plain = |url: &str| url.trim_end_matches('/').trim_end_matches(".git").to_owned();
     let url = plain(url);
     let name = match added.iter().find(|it| plain(it.url.as_str()) == url) {
@@ -478,7 +474,7 @@ mod tests {
     #[test]
     fn finds_the_name_of_a_repository_from_its_url() {
         let names: Vec<Name> = ["demo", "web"].iter().map(|it| it.parse().expect("a name")).collect();
-        let added = [RepositoryV1 { name: names[1].clone(), url: Text::lossy("https://git.example/site/demo.git") }];
+        let added = [AddedRepository { name: names[1].clone(), url: Text::lossy("https://git.example/site/demo.git") }];
         let found = |url| repository_at(url, &added, &names).map(Name::as_str);
         assert_eq!(found("https://git.example/site/demo/"), Some("web"));
         assert_eq!(found("git@git.example:Demo.git"), Some("demo"));

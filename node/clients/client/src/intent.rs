@@ -24,7 +24,7 @@ use redlatch_link::spelling::ref_name_flaw;
 use redlatch_types::event::Accepted;
 use redlatch_types::limits::{INTENT_TTL_MS_MAX, PROOF_TEST_EVERY_MS};
 use redlatch_types::records::{
-    ActionPayload, AutonomyGrantV1, GitRef, GrantPayload, LandPayload, ProposalV1, RollbackPlan, Text, WithdrawalV1,
+    ActionPayload, ActionProposal, AutonomyGrant, GitRef, GrantPayload, LandPayload, RollbackPlan, Text, Withdrawal,
 };
 use redlatch_types::{Bytes, EventId, IntentDigest, Name, SubjectId};
 
@@ -125,7 +125,7 @@ async fn freeze(client: &Client, arguments: &Freeze) -> Result<answer::Submitted
 pub(crate) async fn submit(
     client: &Client,
     signer: &Signer,
-    mut proposal: ProposalV1,
+    mut proposal: ActionProposal,
     request: &Request,
     ttl_s: u64,
 ) -> Result<Submitted, Failure> {
@@ -163,7 +163,7 @@ async fn withdraw(
     let content = Content::of("intent withdraw").text("intent", intent);
     let digest = content.unless("reason", reason, NOT_WANTED).digest()?;
     let (request, earlier_outcome) = client.request(&signer, event_id, digest).await?;
-    let withdrawal = WithdrawalV1 { intent_digest: intent, reason: Text::lossy(reason) };
+    let withdrawal = Withdrawal { intent_digest: intent, reason: Text::lossy(reason) };
     let submitted = match earlier_outcome {
         Some(outcome) => outcome,
         None => {
@@ -236,7 +236,7 @@ pub fn proposal(
     payload: ActionPayload,
     executor: Option<SubjectId>,
     now: u64,
-) -> Result<ProposalV1, Failure> {
+) -> Result<ActionProposal, Failure> {
     let class = payload.class();
     let grant = in_force.grant(&signer.subject.subject_id, &payload, now);
     let realm = Name::new(payload.resource().realm()).map_err(|error| Failure::usage(error.to_string()))?;
@@ -254,14 +254,14 @@ pub fn proposal(
     let (expected_boundary_version, expected_contract_version) = in_force.constitution.versions_for(&payload);
     // `submit` sets the real expiry time.
     let expires_at = 0;
-    Ok(ProposalV1 {
-        applicable_grant_id: grant.map(AutonomyGrantV1::id),
-        executor_subject_id_optional: executor,
-        promotion_target_subject_id_optional: promoted(&payload),
+    Ok(ActionProposal {
+        applicable_grant_id: grant.map(AutonomyGrant::id),
+        executor_subject_id: executor,
+        promotion_target_subject_id: promoted(&payload),
         expected_boundary_version,
         expected_contract_version,
         ingress: signer.ingress,
-        ..ProposalV1::new(realm, payload, rollback, expires_at, EFFECT_DEADLINE_MS)
+        ..ActionProposal::new(realm, payload, rollback, expires_at, EFFECT_DEADLINE_MS)
     })
 }
 

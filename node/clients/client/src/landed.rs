@@ -6,7 +6,7 @@
 mod contents;
 
 use redlatch_types::Bytes;
-use redlatch_types::records::{GitRef, RollbackOrderV1};
+use redlatch_types::records::{GitRef, RollbackOrder};
 
 use crate::client::Client;
 use crate::failure::Failure;
@@ -53,7 +53,7 @@ impl Git {
         let later = format!("{}..{}", hex::encode(&commit.0), hex::encode(&head.0));
         let messages = self.run(&["log", "-z", "--format=%B", "--basic-regexp", "--grep=^Undo ", &later, "--"])?;
         for (before_landing, undone_tip) in
-            String::from_utf8_lossy(&messages).split('\0').filter_map(RollbackOrderV1::reverted_by)
+            String::from_utf8_lossy(&messages).split('\0').filter_map(RollbackOrder::reverted_by)
         {
             // The revert affects `commit` if the undone landing has brought it. It also does if `commit` lies between
             // the landing and its revert, because such a commit has the undone files too.
@@ -97,7 +97,7 @@ mod tests {
             Bytes(git.named_commit("HEAD").expect("a commit").0.bytes().to_vec())
         };
         let [old, inner, new] = ["good", "bad", "worse"].map(commit);
-        let order = RollbackOrderV1 {
+        let order = RollbackOrder {
             transaction_id: TransactionId(Digest::ZERO),
             marker: MarkerNumber(2),
             latch_epoch: LatchNumber(1),

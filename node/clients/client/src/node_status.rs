@@ -164,7 +164,7 @@ fn is_current(status: &ClusterResponse, history: u64) -> bool {
 fn moved_address<'a>(client: &'a Client, name: &str) -> Option<&'a str> {
     let roster = client.rosters().roster();
     let node = roster.nodes.iter().find(|it| it.name.as_str() == name).filter(|_| roster.replacement().is_some())?;
-    Some(node.admission_optional.as_ref()?.address.as_str())
+    Some(node.admission.as_ref()?.address.as_str())
 }
 
 fn node_answer(name: &str, address: &str, answer: &Result<ClusterResponse, CallError>) -> Node {

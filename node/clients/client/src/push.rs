@@ -6,7 +6,7 @@
 use redlatch_base::exit::ExitCode;
 use redlatch_gate::push::{CANDIDATES, INTENT_OPTION, candidate_option};
 use redlatch_gate::{GateError, Refused};
-use redlatch_types::records::CandidatePushV1;
+use redlatch_types::records::CandidatePush;
 use redlatch_types::{Bytes, Digest, IntentDigest, Scope};
 
 use crate::client::Signer;
@@ -80,7 +80,7 @@ impl Stored {
 /// a statement that `signer` has signed.
 pub(crate) fn store(git: &Git, remote: &Remote, refs: &[Stored], (signer, scope): Seal<'_>) -> Result<(), Failure> {
     let update = |it: &Stored| {
-        let statement = CandidatePushV1 { repository: remote.name.clone(), object: Bytes(it.object.bytes().to_vec()) };
+        let statement = CandidatePush { repository: remote.name.clone(), object: Bytes(it.object.bytes().to_vec()) };
         (candidate_option(&signer.seal(scope, &statement)), it.object.clone(), it.reference.clone())
     };
     let Err(failure) = push(git, &remote.address, &refs.iter().map(update).collect::<Vec<_>>()) else {

@@ -18,7 +18,7 @@ use minicbor::{Decode, Encode};
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_types::receipt::Receipt;
-use redlatch_types::records::GenesisV1;
+use redlatch_types::records::Genesis;
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Bytes, Canonical, OrganismId};
 
@@ -30,7 +30,7 @@ const LOCK: &str = "rosters.lock";
 /// The content of the file.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-struct StoredRostersV1 {
+struct StoredRosters {
     /// The organism to which the rosters belong.
     #[n(0)]
     organism: OrganismId,
@@ -46,7 +46,7 @@ struct StoredRostersV1 {
 ///
 /// # Errors
 /// [`Failure`] if the file is damaged, belongs to another journal, or contains an invalid link.
-pub fn read(folder: &Path, genesis: &GenesisV1) -> Result<RosterChain, Failure> {
+pub fn read(folder: &Path, genesis: &Genesis) -> Result<RosterChain, Failure> {
     let path = folder.join(FILE);
     let unusable = |what: &str| {
         let text = format!("{} must not be used: {what}", path.display());
@@ -58,7 +58,7 @@ pub fn read(folder: &Path, genesis: &GenesisV1) -> Result<RosterChain, Failure> 
     let Some(bytes) = file::read_if_exists(&path)? else {
         return Ok(roster_chain);
     };
-    let stored = StoredRostersV1::from_canonical(&bytes).map_err(|error| unusable(&error.to_string()))?;
+    let stored = StoredRosters::from_canonical(&bytes).map_err(|error| unusable(&error.to_string()))?;
     if (stored.organism, stored.history) != (genesis.organism_id(), 0) {
         return Err(unusable("it belongs to another journal"));
     }
@@ -75,7 +75,7 @@ pub fn read(folder: &Path, genesis: &GenesisV1) -> Result<RosterChain, Failure> 
 ///
 /// # Errors
 /// [`Failure`] if the file cannot be written, or if it has a conflicting history.
-pub fn keep(folder: &Path, genesis: &GenesisV1, roster_chain: &RosterChain) -> Result<(), Failure> {
+pub fn keep(folder: &Path, genesis: &Genesis, roster_chain: &RosterChain) -> Result<(), Failure> {
     file::create_private_folder(folder)?;
     let _held = lock(&folder.join(LOCK))?;
     let mut stored = read(folder, genesis)?;
@@ -92,7 +92,7 @@ pub fn keep(folder: &Path, genesis: &GenesisV1, roster_chain: &RosterChain) -> R
         return Ok(());
     }
     let links = stored.links().iter();
-    let record = StoredRostersV1 {
+    let record = StoredRosters {
         organism: genesis.organism_id(),
         history: 0,
         links: links.map(|it| Bytes(it.to_string().into_bytes())).collect(),

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use redlatch_journal::summary::TrialVerdict;
 use redlatch_types::limits::COVERAGE_LEVEL;
-use redlatch_types::records::CheckV1;
+use redlatch_types::records::CheckRule;
 use serde::{Deserialize, Serialize};
 
 use crate::failure::Failure;
@@ -52,14 +52,14 @@ enum Verdict {
 
 impl Trial {
     /// Names a check, whatever a trial has found about its ability to fail.
-    pub fn digest_of(check: &CheckV1) -> String {
+    pub fn digest_of(check: &CheckRule) -> String {
         let mut check = check.clone();
         check.terms.cannot_fail = false;
         check.digest().to_string()
     }
 
     /// Whether the trial has run exactly this check.
-    pub fn is_of(&self, check: &CheckV1) -> bool {
+    pub fn is_of(&self, check: &CheckRule) -> bool {
         self.check == Trial::digest_of(check)
     }
 
@@ -78,7 +78,7 @@ impl Trial {
     ///
     /// # Errors
     /// [`Failure`] if the trial has run a different definition of the check.
-    pub fn verdict_on(&self, check: &CheckV1) -> Result<TrialVerdict, Failure> {
+    pub fn verdict_on(&self, check: &CheckRule) -> Result<TrialVerdict, Failure> {
         if !self.is_of(check) {
             return Err(Failure::usage("the rules have changed during the trial; repeat the command"));
         }

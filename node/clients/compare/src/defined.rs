@@ -11,7 +11,7 @@ use redlatch_client::Failure;
 use redlatch_client::answer::{Fate, Prediction, Reason, ReasonCause};
 use redlatch_client::git::ObjectId;
 use redlatch_types::Canonical;
-use redlatch_types::records::CheckV1;
+use redlatch_types::records::CheckRule;
 use toml::{Table, Value};
 
 use crate::commits::Repository;
@@ -63,14 +63,14 @@ async fn run_checks(
     secrets: &[PathBuf],
     [base, head]: [&ObjectId; 2],
 ) -> Result<Prediction, Failure> {
-    let checks = Vec::<CheckV1>::from_canonical(&file::read_file(definitions)?);
+    let checks = Vec::<CheckRule>::from_canonical(&file::read_file(definitions)?);
     let checks = checks.map_err(|it| Failure::usage(format!("--definitions: {it}")))?;
     let mut predictions = Vec::new();
     let mut is_tested = false;
     for check in checks {
         // The commands decide which toolchains the sandbox shows.
         let command = check.command.to_string();
-        let setup = check.terms.setup_optional.as_ref().map(ToString::to_string).unwrap_or_default();
+        let setup = check.terms.setup.as_ref().map(ToString::to_string).unwrap_or_default();
         let mut predictor = Predictor::new(repository, Some(command.as_str()), Some(setup.as_str()))?;
         predictor.are_in_force = true;
         let mut first = predictor.check_of(base)?;

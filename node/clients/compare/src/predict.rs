@@ -77,7 +77,7 @@ impl<'a> Predictor<'a> {
 
     /// Prints the commands and where they come from, unless the previous commit had the same.
     fn describe(&mut self, first: &FirstCheck) {
-        let setup = first.check.terms.setup_optional.iter();
+        let setup = first.check.terms.setup.iter();
         let setup = setup.map(|it| format!("setup, with access only to the hosts that it uses on the base: {it}"));
         let check = format!("check, without the network: {}", first.check.command);
         let lines = Vec::from_iter(first.notes.iter().cloned().chain(setup).chain([check]));
@@ -98,7 +98,7 @@ impl<'a> Predictor<'a> {
             commit: head.to_string(),
             subject: self.repository.subject(head)?,
             verdict: Fate::of(&end.reasons),
-            setup: first.check.terms.setup_optional.as_ref().map(ToString::to_string).unwrap_or_default(),
+            setup: first.check.terms.setup.as_ref().map(ToString::to_string).unwrap_or_default(),
             check: first.check.command.to_string(),
             findings: end.findings,
             reasons: end.reasons,

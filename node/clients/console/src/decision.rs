@@ -157,7 +157,7 @@ async fn send_answer(
         let until = Monotonic::now().plus(SEND_TIMEOUT);
         let recorded = person.send(&question, &answer, key, assertion, until);
         match recorded.await {
-            Ok(recorded) => Ok(outcome(&answer, recorded, question.intent.request_optional.is_some())),
+            Ok(recorded) => Ok(outcome(&answer, recorded, question.intent.request.is_some())),
             Err(failure) => Err(explain(&client, digest, failure).await),
         }
     }))

@@ -32,7 +32,7 @@ use redlatch_journal::IndexKey;
 use redlatch_proto::v1;
 use redlatch_terminal::Common;
 use redlatch_types::event::{Event, Ground, GroundCause};
-use redlatch_types::records::{ActionClass, AuthorityVariant, AutonomyGrantV1};
+use redlatch_types::records::{ActionClass, AuthorityVariant, AutonomyGrant};
 use redlatch_types::{Canonical, Digest, IntentDigest};
 use tokio::sync::watch::{self, Receiver, Sender};
 
@@ -76,7 +76,7 @@ pub(crate) struct LiveView {
     /// The landing requests. `None` if no leader has listed them.
     pub(crate) queue: Option<Arc<Queue>>,
     /// The grants that need a renewal, each with its number of committed actions.
-    pub(crate) running_out: Vec<(AutonomyGrantV1, u64)>,
+    pub(crate) running_out: Vec<(AutonomyGrant, u64)>,
     /// Time and commit of the intents that wait for persons, by digest.
     pub(crate) waiting: BTreeMap<Vec<u8>, Action>,
     /// The rules and parties. `None` until a node has answered.

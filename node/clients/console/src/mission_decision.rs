@@ -20,7 +20,7 @@ use redlatch_client::mission::facts::MissionFacts;
 use redlatch_client::mission::question::{self, Reading, current_branch};
 use redlatch_client::{Client, Failure};
 use redlatch_journal::development::authenticator::SoftAssertion;
-use redlatch_types::records::{MissionAnswerV1, MissionDecision, MissionDisposition, Text};
+use redlatch_types::records::{MissionAnswer, MissionDecision, MissionDisposition, Text};
 use redlatch_types::{ChallengeId, Digest, MissionId, MissionNumber};
 use serde_json::json;
 
@@ -92,7 +92,7 @@ async fn unsigned_answer(
     client: &Client,
     id: &str,
     click: &Click,
-) -> Result<(MissionAnswerV1, Digest, MissionFacts), Failure> {
+) -> Result<(MissionAnswer, Digest, MissionFacts), Failure> {
     let mission = MissionFacts::fetch(client, number(id)?).await?;
     click.check_text(read(&mission)?.binding_text(&mission).as_bytes())?;
     let decision = match &mission.state.closing {

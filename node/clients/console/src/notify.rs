@@ -35,7 +35,7 @@ use redlatch_model::view;
 use redlatch_proto::v1;
 use redlatch_terminal::output::{self, note};
 use redlatch_types::limits::DAY_MS;
-use redlatch_types::records::AutonomyGrantV1;
+use redlatch_types::records::AutonomyGrant;
 use redlatch_types::{Digest, MissionNumber};
 use serde::Serialize;
 use sha2::Sha256;
@@ -343,7 +343,7 @@ fn garden_body(garden: &RepositoryGarden, origin: &str) -> Vec<u8> {
     body("repository.stale", chat_text(&format!("{repository} has {counts}"), &data.link), data)
 }
 
-fn grant_body(grant: &AutonomyGrantV1, committed: u64, origin: &str) -> Vec<u8> {
+fn grant_body(grant: &AutonomyGrant, committed: u64, origin: &str) -> Vec<u8> {
     let data = EndingGrant {
         grant: grant.id().to_string(),
         subject: grant.subject_id.as_str(),

@@ -310,7 +310,7 @@ fn status(failure: &Failure) -> StatusCode {
 /// answer, any choice would stop everything, so there is no other.
 fn stop_button(context: &ConsoleContext, view: &LiveView) -> Html {
     let subjects = view.rules.iter().filter(|_| view.is_current()).flat_map(|it| &it.subjects);
-    let agents = subjects.filter(|it| it.actor_kind == ActorKind::Agent && it.revoked_at_optional.is_none());
+    let agents = subjects.filter(|it| it.actor_kind == ActorKind::Agent && it.revoked_at.is_none());
     let is_unambiguous = |name: &str| context.client().is_ok_and(|it| it.other_meanings_of(name).is_empty());
     let missions = view.missions.iter().filter(|_| view.is_current()).flatten();
     html! {

@@ -11,13 +11,13 @@ use redlatch_client::Failure;
 use redlatch_client::approve::person::Person;
 use redlatch_journal::development::authenticator::SoftAssertion;
 use redlatch_types::Digest;
-use redlatch_types::records::{Allowance, AttestationClass, ConstitutionV1, HumanKeyV1};
+use redlatch_types::records::{Allowance, AttestationClass, Constitution, EnrolledKey};
 use serde_json::Value;
 
 use crate::ceremony::signature_options;
 
 /// The options with which the browser asks one of these passkeys to sign `challenge`.
-pub(super) fn options(challenge: &Digest, rp_id: &str, keys: &[&HumanKeyV1]) -> Value {
+pub(super) fn options(challenge: &Digest, rp_id: &str, keys: &[&EnrolledKey]) -> Value {
     signature_options(challenge, rp_id, keys.iter().map(|key| &*key.credential_id.0))
 }
 
@@ -28,9 +28,9 @@ pub(super) fn options(challenge: &Digest, rp_id: &str, keys: &[&HumanKeyV1]) -> 
 /// [`Failure`] if there are none, with what to do instead.
 pub(super) fn usable<'a>(
     person: &'a Person<'_>,
-    keys: &[&'a HumanKeyV1],
+    keys: &[&'a EnrolledKey],
     origin: &str,
-) -> Result<(&'a str, Vec<&'a HumanKeyV1>), Failure> {
+) -> Result<(&'a str, Vec<&'a EnrolledKey>), Failure> {
     let name = person.name();
     let constitution = &person.in_force().constitution;
     if let Some(found) = of_origin(keys, constitution, origin) {
@@ -39,7 +39,7 @@ pub(super) fn usable<'a>(
     // No key works here, so find the most helpful explanation. The person may have a passkey of this served console,
     // which decides only daily work unless the root allows more.
     let is_served_here =
-        |key: &&HumanKeyV1| constitution.is_served(key) && relying_party(key, constitution, origin).is_some();
+        |key: &&EnrolledKey| constitution.is_served(key) && relying_party(key, constitution, origin).is_some();
     if !person.in_force().kernel.allows(Allowance::ServedPasskeys) && person.usable_keys().iter().any(is_served_here) {
         let text =
             format!("the root has not allowed a passkey of {origin} to decide more than landings, calls and missions");
@@ -71,9 +71,9 @@ pub(super) fn usable<'a>(
 /// [`Failure`] if the signing key is not among `keys`.
 pub(super) fn signer<'a>(
     person: &Person<'_>,
-    keys: &[&'a HumanKeyV1],
+    keys: &[&'a EnrolledKey],
     assertion: &SoftAssertion,
-) -> Result<&'a HumanKeyV1, Failure> {
+) -> Result<&'a EnrolledKey, Failure> {
     let mut keys = keys.iter().copied();
     let key = keys.find(|key| key.credential_id.0 == assertion.credential_id);
     key.ok_or_else(|| {
@@ -82,24 +82,24 @@ pub(super) fn signer<'a>(
     })
 }
 
-fn is_passkey(key: &HumanKeyV1) -> bool {
+fn is_passkey(key: &EnrolledKey) -> bool {
     key.attestation_class != AttestationClass::Software
 }
 
 /// The relying party of the first passkey that works at this origin, and all working passkeys of that party. A browser
 /// signs for only one relying party at a time. `None` if no passkey works here.
 fn of_origin<'a>(
-    keys: &[&'a HumanKeyV1],
-    constitution: &'a ConstitutionV1,
+    keys: &[&'a EnrolledKey],
+    constitution: &'a Constitution,
     origin: &str,
-) -> Option<(&'a str, Vec<&'a HumanKeyV1>)> {
+) -> Option<(&'a str, Vec<&'a EnrolledKey>)> {
     let rp_id = keys.iter().find_map(|key| relying_party(key, constitution, origin))?;
-    let is_of_party = |key: &&'a HumanKeyV1| relying_party(key, constitution, origin) == Some(rp_id);
+    let is_of_party = |key: &&'a EnrolledKey| relying_party(key, constitution, origin) == Some(rp_id);
     Some((rp_id, keys.iter().copied().filter(is_of_party).collect()))
 }
 
 /// The key's relying party. `None` unless the key is a passkey that works at this origin.
-pub(super) fn relying_party<'a>(key: &HumanKeyV1, constitution: &'a ConstitutionV1, origin: &str) -> Option<&'a str> {
+pub(super) fn relying_party<'a>(key: &EnrolledKey, constitution: &'a Constitution, origin: &str) -> Option<&'a str> {
     let (rp_id, origins) = constitution.relying_party_of(key)?;
     let works_here = is_passkey(key) && origins.iter().any(|it| it.as_str() == origin);
     works_here.then(|| rp_id.as_str())
@@ -108,7 +108,7 @@ pub(super) fn relying_party<'a>(key: &HumanKeyV1, constitution: &'a Constitution
 #[cfg(test)]
 mod tests {
     use redlatch_types::Bytes;
-    use redlatch_types::records::{RelyingPartyV1, Text};
+    use redlatch_types::records::{PasskeySite, Text};
     use serde_json::json;
 
     use super::*;
@@ -120,11 +120,11 @@ mod tests {
     }
 
     /// A passkey with this id for a relying party.
-    fn passkey(like: &HumanKeyV1, id: u8, rp_id: &str) -> HumanKeyV1 {
-        HumanKeyV1 {
+    fn passkey(like: &EnrolledKey, id: u8, rp_id: &str) -> EnrolledKey {
+        EnrolledKey {
             credential_id: Bytes(vec![id; 3]),
             attestation_class: AttestationClass::Platform,
-            relying_party_optional: Some(text(rp_id)),
+            relying_party: Some(text(rp_id)),
             ..like.clone()
         }
     }
@@ -134,17 +134,17 @@ mod tests {
         let rules = redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let mut constitution = rules.constitution;
         constitution.relying_parties = vec![
-            RelyingPartyV1 { rp_id: text("ops.example"), origins: vec![text("https://ops.example")] },
-            RelyingPartyV1 { rp_id: text("here"), origins: vec![text(HERE)] },
+            PasskeySite { rp_id: text("ops.example"), origins: vec![text("https://ops.example")] },
+            PasskeySite { rp_id: text("here"), origins: vec![text(HERE)] },
         ];
         let file = &rules.human_keys[0];
         let keys = [
             passkey(file, 1, "ops.example"),
             passkey(file, 0xfb, "here"),
             passkey(file, 3, "here"),
-            HumanKeyV1 { attestation_class: AttestationClass::Software, ..passkey(file, 4, "here") },
+            EnrolledKey { attestation_class: AttestationClass::Software, ..passkey(file, 4, "here") },
         ];
-        let keys: Vec<&HumanKeyV1> = keys.iter().collect();
+        let keys: Vec<&EnrolledKey> = keys.iter().collect();
         let (rp_id, usable) = of_origin(&keys, &constitution, HERE).expect("two passkeys");
         let options = options(&Digest([0xff; 32]), rp_id, &usable);
         let expected = json!({

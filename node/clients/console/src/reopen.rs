@@ -99,7 +99,7 @@ pub(crate) fn other_approvers<'a>(
     rules: &'a InForce,
     class: ActionClass,
 ) -> Option<BTreeSet<&'a str>> {
-    let enrolled = rules.subjects.iter().filter(|it| it.revoked_at_optional.is_none());
+    let enrolled = rules.subjects.iter().filter(|it| it.revoked_at.is_none());
     let in_scope = enrolled.filter(|it| rules.answers_in(it.subject_id.as_str(), ORGANISM_REALM));
     let able = in_scope.filter(|person| {
         rules.human_keys.iter().any(|key| key.subject_id == person.subject_id && rules.may_decide(key, class))
@@ -173,7 +173,7 @@ fn reset(form: &Form, rules: &InForce) -> Result<ActionPayload, Failure> {
 /// The grants that a reset has lowered, each with its earlier tier.
 pub(crate) fn lowered(rules: &InForce) -> impl Iterator<Item = RestoredGrant> {
     rules.grants.iter().filter_map(|(it, _)| {
-        let tier = it.restorable_tier_optional.filter(|tier| *tier > it.max_tier)?;
+        let tier = it.restorable_tier.filter(|tier| *tier > it.max_tier)?;
         Some(RestoredGrant { grant_id: it.id(), subject_id: it.subject_id.clone(), tier })
     })
 }

@@ -158,7 +158,7 @@ fn check_client_key(context: &ConsoleContext, person: &SubjectId, file: &Path) -
     let key = keys::load_key(file).ok().map(|it| it.public_key());
     let view = context.live();
     let mut subjects = view.rules.iter().flat_map(|it| &it.subjects);
-    if subjects.any(|it| Some(it.public_key) == key && it.person() == person && it.revoked_at_optional.is_none()) {
+    if subjects.any(|it| Some(it.public_key) == key && it.person() == person && it.revoked_at.is_none()) {
         return Ok(());
     }
     Err(Failure::new(ExitCode::Refused, format!("the console has no enrolled client key of {person}"))

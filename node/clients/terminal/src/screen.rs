@@ -24,7 +24,7 @@ use std::os::fd::AsFd;
 use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_client::{Failure, escape};
-use redlatch_types::records::{ActionPayload, HumanKeyV1, KeyPayload, RootActV1, SovereignActionIntentV1};
+use redlatch_types::records::{ActionPayload, EnrolledKey, Intent, KeyPayload, RootAct};
 use rustix::termios::tcgetwinsize;
 
 /// The names of the deciding facts: those that matter most for the decision. The screen shows them first, in this
@@ -45,8 +45,8 @@ const FRAME: &str = "  | ";
 type Fact<'a> = (&'a str, &'a str);
 
 /// The screen for the approval of an intent. `summary` is the signed text, or an amendment's short form of it.
-pub fn approval(summary: &str, intent: &SovereignActionIntentV1, approver: &str) -> String {
-    let executor = intent.executor_subject_id_optional.as_ref();
+pub fn approval(summary: &str, intent: &Intent, approver: &str) -> String {
+    let executor = intent.executor_subject_id.as_ref();
     let executor = executor.map_or("the executor", |it| it.as_str());
     let consequence = consequence(&intent.payload, executor);
     let key = new_key(&intent.payload).map(|key| ("new key", key.location()));
@@ -81,7 +81,7 @@ fn request(proposer: &str, payload: &ActionPayload) -> String {
 }
 
 /// The screen for the signature of an act of the root. `summary` lists its terms.
-pub fn root_act(summary: &str, act: &RootActV1, key: &str) -> String {
+pub fn root_act(summary: &str, act: &RootAct, key: &str) -> String {
     let effects = [effect(act)];
     let author = "the author of the draft";
     let columns = columns(io::stderr());
@@ -89,8 +89,8 @@ pub fn root_act(summary: &str, act: &RootActV1, key: &str) -> String {
 }
 
 /// What an act of the root does, and when.
-fn effect(act: &RootActV1) -> Fact<'static> {
-    if act.recovery_optional.is_some() {
+fn effect(act: &RootAct) -> Fact<'static> {
+    if act.recovery.is_some() {
         let effect = "this begins a new history: every node host must be restored with this act, everything is stopped \
                       until persons reset it, and all unused permissions are void";
         return ("once the nodes are restored", effect);
@@ -157,7 +157,7 @@ pub fn is_confirmed(question: &str, word: &str) -> Result<bool, Failure> {
 }
 
 /// The approval key that an action enrols.
-fn new_key(payload: &ActionPayload) -> Option<&HumanKeyV1> {
+fn new_key(payload: &ActionPayload) -> Option<&EnrolledKey> {
     let ActionPayload::KeyChange(change) = payload else {
         return None;
     };
@@ -346,7 +346,7 @@ mod tests {
         let revoke = KeyPayload::Revoke(key.id());
         let shown = |change| {
             let payload = ActionPayload::KeyChange(Box::new(change));
-            new_key(&payload).map(HumanKeyV1::location)
+            new_key(&payload).map(EnrolledKey::location)
         };
         assert_eq!(shown(KeyPayload::Enrol(key)), Some("file"));
         assert_eq!(shown(revoke), None);

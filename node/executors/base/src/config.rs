@@ -25,7 +25,7 @@ use redlatch_link::nodes::{self, Nodes};
 use redlatch_service::store::{DataFolder, RedbStore};
 use redlatch_terminal::output::note;
 use redlatch_types::checkpoint::{Origin, Stage};
-use redlatch_types::records::{ActorKind, ClientIdentityV1, GenesisV1};
+use redlatch_types::records::{ActorKind, ClientIdentity, Genesis};
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Digest, Name, OrganismId, SigningKey, SubjectId};
 
@@ -46,7 +46,7 @@ pub struct LoadedGate {
     /// The gate's TLS certificate.
     pub credentials: Credentials,
     /// The configured genesis.
-    genesis: GenesisV1,
+    genesis: Genesis,
     /// The subjects stored in the state folder.
     subjects: Subjects,
     /// Folder for the gate's state.
@@ -62,7 +62,7 @@ pub struct LoadedGate {
 /// Stores rosters in the gate's state folder. Prints messages to standard error.
 struct GateHost {
     state: PathBuf,
-    genesis: GenesisV1,
+    genesis: Genesis,
 }
 
 impl Host for GateHost {
@@ -105,11 +105,11 @@ impl LoadedGate {
     /// # Errors
     /// [`GateError::Unavailable`] if no majority answers. [`GateError::Failed`] if the answer cannot be stored, or if
     /// this gate is revoked.
-    pub async fn subjects(&mut self) -> Result<Vec<ClientIdentityV1>, GateError> {
+    pub async fn subjects(&mut self) -> Result<Vec<ClientIdentity>, GateError> {
         let agreed = self.gate.subjects().await?.subjects;
         self.subjects = subjects::keep(&self.state, &self.genesis, agreed.values())?;
         self.check_own_subject()?;
-        let is_live = |it: &ClientIdentityV1| !self.subjects.is_revoked(&it.subject_id);
+        let is_live = |it: &ClientIdentity| !self.subjects.is_revoked(&it.subject_id);
         Ok(agreed.into_values().filter(is_live).collect())
     }
 
@@ -282,7 +282,7 @@ pub fn file_digests(path: &Path) -> Result<Vec<Option<Digest>>, Failure> {
 /// Follows the roster before the gate starts, and stores it.
 async fn follow_rosters(
     config: &GateConfig,
-    genesis: &GenesisV1,
+    genesis: &Genesis,
     dialer: &Dialer,
     rosters: &mut RosterChain,
 ) -> Result<(), Failure> {
@@ -304,7 +304,7 @@ fn no_known_roster(failure: Failure) -> Failure {
 /// Asks the nodes for the current subjects. Needed if this gate was enrolled or got a new key after the genesis.
 async fn learn_subjects(
     config: &GateConfig,
-    genesis: &GenesisV1,
+    genesis: &Genesis,
     dialer: &Dialer,
     rosters: &mut RosterChain,
 ) -> Result<Subjects, Failure> {

@@ -15,7 +15,7 @@ use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_types::Name;
 use redlatch_types::limits::MOVED_REFS_MAX;
 use redlatch_types::records::LandPayload;
-use redlatch_types::records::RosterV1;
+use redlatch_types::records::Roster;
 
 /// Timeout for the sentinel's answer.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -37,7 +37,7 @@ impl Sentinel {
     pub(super) fn new(
         dialer: &Dialer,
         address: &str,
-        roster: &RosterV1,
+        roster: &Roster,
         repository: &Name,
     ) -> Result<Option<Sentinel>, Failure> {
         if address.is_empty() {

@@ -15,7 +15,7 @@ use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::file;
 use redlatch_client::rosters;
 use redlatch_gate::rules::subjects::Subjects;
-use redlatch_types::records::{ClientIdentityV1, GenesisV1};
+use redlatch_types::records::{ClientIdentity, Genesis};
 use redlatch_types::{Canonical, OrganismId};
 
 /// Name of the file in the state folder.
@@ -26,20 +26,20 @@ const LOCK: &str = "subjects.lock";
 /// The content of the file.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-struct StoredSubjectsV1 {
+struct StoredSubjects {
     /// The organism to which the subjects belong.
     #[n(0)]
     organism: OrganismId,
     /// Subjects that differ from the genesis, sorted by name.
     #[n(1)]
-    subjects: Vec<ClientIdentityV1>,
+    subjects: Vec<ClientIdentity>,
 }
 
 /// Reads the stored subjects. Without a file, these are the subjects of the genesis.
 ///
 /// # Errors
 /// [`Failure`] if the file is damaged or belongs to another organism.
-pub(super) fn read(folder: &Path, genesis: &GenesisV1) -> Result<Subjects, Failure> {
+pub(super) fn read(folder: &Path, genesis: &Genesis) -> Result<Subjects, Failure> {
     let path = folder.join(FILE);
     let mut subjects = Subjects::founding(&genesis.subjects);
     let Some(bytes) = file::read_if_exists(&path)? else {
@@ -50,7 +50,7 @@ pub(super) fn read(folder: &Path, genesis: &GenesisV1) -> Result<Subjects, Failu
         Failure::new(ExitCode::Error, text)
             .hint("move the file away; the executor then asks the nodes again, and needs answers from a majority")
     };
-    let stored = StoredSubjectsV1::from_canonical(&bytes).map_err(|error| unusable(&error.to_string()))?;
+    let stored = StoredSubjects::from_canonical(&bytes).map_err(|error| unusable(&error.to_string()))?;
     if stored.organism != genesis.organism_id() {
         return Err(unusable("it belongs to another organism"));
     }
@@ -64,8 +64,8 @@ pub(super) fn read(folder: &Path, genesis: &GenesisV1) -> Result<Subjects, Failu
 /// [`Failure`] if the file cannot be read or written.
 pub(super) fn keep<'a>(
     folder: &Path,
-    genesis: &GenesisV1,
-    agreed: impl IntoIterator<Item = &'a ClientIdentityV1>,
+    genesis: &Genesis,
+    agreed: impl IntoIterator<Item = &'a ClientIdentity>,
 ) -> Result<Subjects, Failure> {
     file::create_private_folder(folder)?;
     let _held = rosters::lock(&folder.join(LOCK))?;
@@ -75,7 +75,7 @@ pub(super) fn keep<'a>(
         return Ok(subjects);
     }
     let changed = subjects.all().filter(|it| !genesis.subjects.contains(it));
-    let record = StoredSubjectsV1 { organism: genesis.organism_id(), subjects: changed.cloned().collect() };
+    let record = StoredSubjects { organism: genesis.organism_id(), subjects: changed.cloned().collect() };
     rosters::write(&folder.join(FILE), &record.to_canonical())?;
     Ok(subjects)
 }

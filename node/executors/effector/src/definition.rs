@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use redlatch_link::json;
 use redlatch_types::IntentDigest;
 use redlatch_types::limits::{CALL_INPUT_BYTES_MAX, CALL_MEMORY_SECONDS_MAX, CALL_PARAMETERS_MAX};
-use redlatch_types::records::{CALLS, CallV1, RELEASES, RepeatRule, Text, is_parameter_name};
+use redlatch_types::records::{CALLS, GuardedCall, RELEASES, RepeatRule, Text, is_parameter_name};
 use serde::{Deserialize, Deserializer, Serialize, de};
 use serde_json::{Map, Value};
 
@@ -368,7 +368,7 @@ impl Definition {
 
     /// Checks a frozen call on the resource `path` against this definition. The checks before the proposal are not
     /// enough, because the proposer may have built the call without asking this effector.
-    pub(crate) fn check_call(&self, path: &str, call: &CallV1) -> Result<(), String> {
+    pub(crate) fn check_call(&self, path: &str, call: &GuardedCall) -> Result<(), String> {
         // The path `releases/NAME/CHANNEL` is a release's channel. The journal permits no ordinary call on a channel,
         // so this is a promotion. Its arguments come from the release's manifest, and need no check here.
         if self.release().is_some() && path.rsplit_once('/').is_some_and(|(it, _)| it == self.resource) {
@@ -396,7 +396,7 @@ impl Definition {
     }
 
     /// Returns the arguments of a checked call as the members of the JSON object that the MCP tool gets.
-    pub(crate) fn members(&self, call: &CallV1) -> Map<String, Value> {
+    pub(crate) fn members(&self, call: &GuardedCall) -> Map<String, Value> {
         let member = |(name, it): (&String, &Argument)| Some((name.clone(), it.read(call.argument(name)?)?));
         self.arguments.iter().filter_map(member).collect()
     }
@@ -405,7 +405,7 @@ impl Definition {
 #[cfg(test)]
 mod tests {
     use redlatch_types::Digest;
-    use redlatch_types::records::{CallArgumentV1, CallInputV1};
+    use redlatch_types::records::{CallArgument, CallInput};
 
     use super::*;
 
@@ -447,9 +447,9 @@ mod tests {
 
     #[test]
     fn refuses_a_frozen_call_that_the_effector_would_not_have_staged() {
-        let argument = |(name, value)| CallArgumentV1 { name: Text::lossy(name), value: Text::lossy(value) };
-        let input = CallInputV1 { name: Text::lossy("package"), digest: Digest::ZERO, bytes: 10 };
-        let call = CallV1::new(
+        let argument = |(name, value)| CallArgument { name: Text::lossy(name), value: Text::lossy(value) };
+        let input = CallInput { name: Text::lossy("package"), digest: Digest::ZERO, bytes: 10 };
+        let call = GuardedCall::new(
             "publish".parse().unwrap(),
             Digest::ZERO,
             [("tag", "next"), ("version", "1")].map(argument).into(),
@@ -465,7 +465,7 @@ mod tests {
             assert!(promoter.check_call(path, &call).is_err(), "{path}");
         }
         assert!(publish.check_call("releases/app/stable", &call).is_err());
-        let changes: [fn(&mut CallV1); 4] = [
+        let changes: [fn(&mut GuardedCall); 4] = [
             |it| it.arguments[1].value = Text::lossy("--force"),
             |it| drop(it.arguments.remove(0)),
             |it| it.inputs[0].bytes = 11,
@@ -484,9 +484,13 @@ mod tests {
             within_seconds,
             identified_by: names.iter().map(ToString::to_string).collect(),
         };
-        let argument = |name| CallArgumentV1 { name: Text::lossy(name), value: Text::lossy("7") };
-        let call =
-            CallV1::new("refund".parse().unwrap(), Digest::ZERO, ["note", "order"].map(argument).into(), Vec::new());
+        let argument = |name| CallArgument { name: Text::lossy(name), value: Text::lossy("7") };
+        let call = GuardedCall::new(
+            "refund".parse().unwrap(),
+            Digest::ZERO,
+            ["note", "order"].map(argument).into(),
+            Vec::new(),
+        );
         let rules = [
             once(7_200, &["order"]),
             once(1, &["order"]),

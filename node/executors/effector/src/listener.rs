@@ -17,9 +17,11 @@ use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::artifacts_server::ArtifactsServer;
 use redlatch_proto::v1::effector_server::{Effector, EffectorServer};
-use redlatch_types::in_force::AdmittedV1;
+use redlatch_types::in_force::AdmittedSubject;
 use redlatch_types::limits::{CALL_INPUT_BYTES_MAX, COMMAND_BYTES_MAX};
-use redlatch_types::records::{ActorKind, CallArgumentV1, CallInputV1, CallV1, ClientIdentityV1, ManifestV1, Text};
+use redlatch_types::records::{
+    ActorKind, CallArgument, CallInput, CandidateManifest, ClientIdentity, GuardedCall, Text,
+};
 use redlatch_types::{Canonical, Digest, IntentDigest, Name, SubjectId};
 use tonic::{Request, Response, Status};
 
@@ -31,7 +33,7 @@ use crate::programs::Host;
 const SUBJECTS_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// The enrolled subjects, and when a majority of the nodes has listed them.
-type Listed = Option<(Vec<ClientIdentityV1>, Monotonic)>;
+type Listed = Option<(Vec<ClientIdentity>, Monotonic)>;
 
 #[derive(Clone)]
 pub(crate) struct Listener {
@@ -39,7 +41,7 @@ pub(crate) struct Listener {
     realm: Name,
     subjects: Arc<RwLock<Listed>>,
     /// The manifest of the latest candidate of each release in this realm.
-    candidates: Arc<RwLock<Vec<ManifestV1>>>,
+    candidates: Arc<RwLock<Vec<CandidateManifest>>>,
     /// The runners that may send files, because a build waits for them.
     builders: Arc<RwLock<Vec<SubjectId>>>,
 }
@@ -50,7 +52,7 @@ fn invalid(text: impl Into<String>) -> Status {
     NoAnswer::Invalid.status(text)
 }
 
-fn is_person_or_operator(subject: &ClientIdentityV1) -> bool {
+fn is_person_or_operator(subject: &ClientIdentity) -> bool {
     matches!(subject.actor_kind, ActorKind::Human | ActorKind::Operator)
 }
 
@@ -67,13 +69,13 @@ impl Listener {
     }
 
     /// Replaces the list of enrolled subjects. Both the TLS handshake and the check of each request use that list.
-    pub(crate) fn learn(&self, subjects: Vec<ClientIdentityV1>, credentials: &Credentials) {
-        credentials.directory().learn_subjects(AdmittedV1::of_all(&subjects));
+    pub(crate) fn learn(&self, subjects: Vec<ClientIdentity>, credentials: &Credentials) {
+        credentials.directory().learn_subjects(AdmittedSubject::of_all(&subjects));
         *self.subjects.write().unwrap_or_else(PoisonError::into_inner) = Some((subjects, Monotonic::now()));
     }
 
     /// Returns the subject that has sent the request. Refuses a runner, and a subject without this realm as a scope.
-    fn caller<T>(&self, request: &Request<T>) -> Result<ClientIdentityV1, Status> {
+    fn caller<T>(&self, request: &Request<T>) -> Result<ClientIdentity, Status> {
         self.caller_or(request, |_| false)
     }
 
@@ -82,7 +84,7 @@ impl Listener {
         &self,
         request: &Request<T>,
         is_guest: impl Fn(&SubjectId) -> bool,
-    ) -> Result<ClientIdentityV1, Status> {
+    ) -> Result<ClientIdentity, Status> {
         let peer = caller(request)?;
         let listed = self.subjects.read().unwrap_or_else(PoisonError::into_inner);
         let Some((subjects, _)) = listed.as_ref().filter(|(_, at)| at.elapsed() < SUBJECTS_AGE_MAX) else {
@@ -118,11 +120,11 @@ impl Host {
     /// input with `kept_by`, looks up the file that the earlier call has left.
     fn stage_inputs(
         &self,
-        caller: &ClientIdentityV1,
+        caller: &ClientIdentity,
         definition: &Definition,
         values: &BTreeMap<String, Text>,
         mut files: Vec<v1::NamedFile>,
-    ) -> Result<Vec<CallInputV1>, Status> {
+    ) -> Result<Vec<CallInput>, Status> {
         let expected = Vec::from_iter(
             definition.inputs.iter().filter(|(_, it)| it.kept_by.is_none()).map(|(name, _)| name.as_str()),
         );
@@ -146,13 +148,13 @@ impl Host {
                 Some(_) => Digest::of(&content),
                 None => self.folder.stage(&caller.subject_id, &content).map_err(|it| NoAnswer::Limit.status(it))?,
             };
-            inputs.push(CallInputV1 { name: Text::lossy(name), digest, bytes: content.len() as u64 });
+            inputs.push(CallInput { name: Text::lossy(name), digest, bytes: content.len() as u64 });
         }
         Ok(inputs)
     }
 
     /// Checks a call's arguments and stores its inputs. Returns the call as the agent must propose it.
-    fn stage(&self, caller: &ClientIdentityV1, request: v1::StageRequest) -> Result<v1::StageResponse, Status> {
+    fn stage(&self, caller: &ClientIdentity, request: v1::StageRequest) -> Result<v1::StageResponse, Status> {
         let (name, action) = self.action(&request.action)?;
         let definition = &action.definition;
         let given = &request.arguments;
@@ -161,9 +163,9 @@ impl Host {
         }
         let values = definition.values(given.iter().map(|it| (it.name.as_str(), it.text.as_str()))).map_err(invalid)?;
         let inputs = self.stage_inputs(caller, definition, &values, request.inputs)?;
-        let arguments = values.into_iter().map(|(name, value)| CallArgumentV1 { name: Text::lossy(&name), value });
-        let call = CallV1::new(name, action.digest(), arguments.collect(), inputs);
-        let call = CallV1 { repeat_rule: definition.repeat_rule(), ..call };
+        let arguments = values.into_iter().map(|(name, value)| CallArgument { name: Text::lossy(&name), value });
+        let call = GuardedCall::new(name, action.digest(), arguments.collect(), inputs);
+        let call = GuardedCall { repeat_rule: definition.repeat_rule(), ..call };
         Ok(v1::StageResponse { call: call.to_canonical(), path: definition.resource.clone() })
     }
 }

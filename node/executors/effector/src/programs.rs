@@ -18,7 +18,7 @@ use redlatch_client::environment;
 use redlatch_gate::effector::{Ending, Job, Programs};
 use redlatch_terminal::output::note;
 use redlatch_types::Digest;
-use redlatch_types::records::{CallResultV1, OutcomeKind};
+use redlatch_types::records::{CallExit, OutcomeKind};
 use serde_json::{Map, Value};
 use tempfile::TempDir;
 use tokio::process::Command;
@@ -340,8 +340,8 @@ impl Programs for Host {
                 workplace.home.display()
             ));
         }
-        let result = CallResultV1 {
-            exit_code_optional: observed.exit_code.and_then(|it| it.try_into().ok()),
+        let result = CallExit {
+            exit_code: observed.exit_code.and_then(|it| it.try_into().ok()),
             output_digest: Digest::of(observed.output.as_bytes()),
         };
         Ending { result: Some(result), ..ending }

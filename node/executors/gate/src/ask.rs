@@ -22,8 +22,7 @@ use redlatch_types::event::{Accepted, Event};
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::records::{
-    CommitMarkerV1, EffectOutcomeV1, OutcomeKind, PositiveAuthorityTransactionV1, SovereignActionIntentV1, StatusV1,
-    Text,
+    CommitMarker, EffectOutcome, Intent, NodeStatement, OutcomeKind, PositiveTransaction, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, NodeId, Refusal, Scope, Signed, TransactionId};
 
@@ -56,15 +55,12 @@ impl Gate {
 
     /// Fetches the intent of a committed landing that has no outcome yet, and checks its proof. Returns the intent and
     /// its permit, or `None` if the landing has another executor.
-    pub(crate) async fn own_landing(
-        &self,
-        landing: &OpenLanding,
-    ) -> Result<Option<(Box<SovereignActionIntentV1>, Permit)>, GateError> {
+    pub(crate) async fn own_landing(&self, landing: &OpenLanding) -> Result<Option<(Box<Intent>, Permit)>, GateError> {
         let digest = landing.intent_digest[..].try_into().map_err(|_| Refusal::UnknownIntent)?;
         let digest = IntentDigest(Digest(digest));
         let intent = self.frozen(digest).await?;
         let land = intent.payload.land().ok_or(Refused::IntentMismatch)?;
-        if intent.executor_subject_id_optional.as_ref() != Some(&self.identity().subject) {
+        if intent.executor_subject_id.as_ref() != Some(&self.identity().subject) {
             return Ok(None);
         }
         let wanted = Move { reference: land.resource.reference.clone(), old: land.old.clone(), new: land.new.clone() };
@@ -74,21 +70,21 @@ impl Gate {
 
     /// Fetches the commit marker that the nodes list for an intent, and verifies its receipt. Returns the marker with
     /// the origin of the journal that contains it. The caller must check that the marker belongs to the intent.
-    pub(crate) async fn marker_of(&self, asked: IntentDigest) -> Result<(Origin, CommitMarkerV1), GateError> {
+    pub(crate) async fn marker_of(&self, asked: IntentDigest) -> Result<(Origin, CommitMarker), GateError> {
         // Leaves (entries of the journal) come without proof. The digest proves the intent, and the receipt proves the
         // commit marker.
         let authorized = self.leaf(IndexKey::Authorized(asked)).await?;
         let Some(Event::Authorized(authorized)) = authorized else {
             return Err(Refused::NotCommitted.into());
         };
-        let id = PositiveAuthorityTransactionV1::id_of(&authorized.capability_id);
+        let id = PositiveTransaction::id_of(&authorized.capability_id);
         let (origin, marker) = self.marker(id).await?;
         check_history(marker.marker, self.parts.rosters.first_number())?;
         Ok((origin, marker))
     }
 
     /// Fetches an intent, without checking it. [`bind`] later compares the intent with its digest.
-    pub(crate) async fn frozen(&self, digest: IntentDigest) -> Result<Box<SovereignActionIntentV1>, GateError> {
+    pub(crate) async fn frozen(&self, digest: IntentDigest) -> Result<Box<Intent>, GateError> {
         match self.leaf(IndexKey::Frozen(digest)).await? {
             Some(Event::Frozen(_, _, intent, _)) => Ok(intent),
             _ => Err(Refusal::UnknownIntent.into()),
@@ -96,7 +92,7 @@ impl Gate {
     }
 
     /// Fetches the commit marker of a transaction, and its proof under this gate's trust policy.
-    async fn marker(&self, id: TransactionId) -> Result<(Origin, CommitMarkerV1), GateError> {
+    async fn marker(&self, id: TransactionId) -> Result<(Origin, CommitMarker), GateError> {
         if self.leaf(IndexKey::Committed(id)).await?.is_none() {
             return Err(Refused::NotCommitted.into());
         }
@@ -190,14 +186,14 @@ impl Gate {
         head: Vec<u8>,
         detail: &str,
     ) -> Result<Result<Accepted, Refusal>, GateError> {
-        let record = EffectOutcomeV1 {
+        let record = EffectOutcome {
             transaction_id: open.claim.transaction_id,
             marker: open.claim.marker,
             claim_digest: Digest::of(&open.claim.to_canonical()),
             outcome,
             observed_head: Bytes(head),
             detail: Text::lossy(detail),
-            result_optional: None,
+            result: None,
         };
         let envelope = Envelope::seal(self.scope_of(open), &self.parts.key, &record);
         self.submit(RawCommand::ReportOutcome(envelope)).await
@@ -317,7 +313,7 @@ impl Gate {
         id: NodeId,
         nonce: Digest,
         intent: IntentDigest,
-    ) -> (NodeId, Result<Signed<StatusV1>, CallError>) {
+    ) -> (NodeId, Result<Signed<NodeStatement>, CallError>) {
         let status = self.roster_view.nodes.status(name, nonce, Some(intent), self.parts.bounds.freshness);
         (id, status.await)
     }

@@ -24,7 +24,7 @@ use redlatch_proto::v1;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
 use redlatch_types::records::{
-    CallPayload, CallResultV1, EffectClaimV1, EffectOutcomeV1, ManifestV1, OutcomeKind, SovereignActionIntentV1, Text,
+    CallExit, CallPayload, CandidateManifest, EffectClaim, EffectOutcome, Intent, OutcomeKind, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, Refusal, SubjectId};
 
@@ -72,7 +72,7 @@ pub struct Ending {
     pub detail: Text,
     /// The program's exit code, and the digest of its output. `None` if the effector has not seen the program end.
     #[n(2)]
-    pub result: Option<CallResultV1>,
+    pub result: Option<CallExit>,
 }
 
 impl Ending {
@@ -126,7 +126,7 @@ pub(crate) struct OpenCall {
     #[n(0)]
     pub(crate) job: Job,
     #[n(1)]
-    claim: EffectClaimV1,
+    claim: EffectClaim,
     #[n(2)]
     stage: Stage,
 }
@@ -172,7 +172,7 @@ pub async fn open_calls(gate: &Gate, state: &GateState<impl Store>) -> Result<Op
 
 /// Returns the manifest of each release's latest candidate. The word of one node is enough, because no promotion
 /// depends on this list.
-pub async fn candidates(gate: &Gate) -> Result<Vec<ManifestV1>, GateError> {
+pub async fn candidates(gate: &Gate) -> Result<Vec<CandidateManifest>, GateError> {
     let request = v1::EvidenceRequest { with_candidates: true, ..Default::default() };
     let answer = gate.roster_view.nodes.evidence(request, gate.bounds().deadline).await?;
     let read = answer.candidates.iter().map(|it| Candidate::from_canonical(it).map(|it| it.manifest));
@@ -308,14 +308,14 @@ async fn permit_start(
 }
 
 /// Asks whether the actuator holds the call. Needs no node.
-async fn ask_actuator(gate: &Gate, intent: &SovereignActionIntentV1) -> Result<(), GateError> {
+async fn ask_actuator(gate: &Gate, intent: &Intent) -> Result<(), GateError> {
     let line = gate.roster_view.hold_line.as_ref();
     let line = line.ok_or_else(|| GateError::Unavailable("hold_line_missing: no actuator is configured".into()))?;
     line.permits(intent, gate.bounds().hold_line_freshness).await
 }
 
 /// Waits until a stop covers the call, or until the actuator has given no permitting answer for `SILENCE_MAX`.
-async fn wait_for_stop(gate: &Gate, intent: &SovereignActionIntentV1) {
+async fn wait_for_stop(gate: &Gate, intent: &Intent) {
     let mut permitted = Monotonic::now();
     while permitted.elapsed() < SILENCE_MAX {
         world::sleep(STOP_POLL_INTERVAL).await;
@@ -340,14 +340,14 @@ async fn report(gate: &Gate, state: &GateState<impl Store>, open: OpenCall, endi
         OutcomeKind::OutcomeUnknown => Bytes::default(),
     };
     let what = format!("{} of intent {intent}: {outcome}: {detail}", payload.call.action);
-    let record = EffectOutcomeV1 {
+    let record = EffectOutcome {
         transaction_id: open.claim.transaction_id,
         marker: open.claim.marker,
         claim_digest: Digest::of(&open.claim.to_canonical()),
         outcome,
         observed_head,
         detail,
-        result_optional: result,
+        result,
     };
     match gate.submit_outcome(&record).await? {
         Ok(_) => gate.notify(&what),

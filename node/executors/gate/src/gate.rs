@@ -12,7 +12,7 @@ use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::transport::Dialer;
 use redlatch_link::nodes::Nodes;
 use redlatch_types::policy::Policy;
-use redlatch_types::records::RosterV1;
+use redlatch_types::records::Roster;
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{NodeId, SigningKey};
 
@@ -182,7 +182,7 @@ impl Gate {
     }
 
     /// The latest roster that the gate knows.
-    pub fn roster(&self) -> &RosterV1 {
+    pub fn roster(&self) -> &Roster {
         self.parts.rosters.roster()
     }
 

@@ -30,7 +30,7 @@ use redlatch_proto::v1::hold_line_client::HoldLineClient;
 use redlatch_types::event::{Basis, Event};
 use redlatch_types::mandate::covers;
 use redlatch_types::reach::Reach;
-use redlatch_types::records::{BaseV1, PermitBeatV1, RedScope, RosterV1, SentinelLine, SovereignActionIntentV1};
+use redlatch_types::records::{BaseBranch, Intent, PermitBeat, RedScope, Roster, SentinelLine};
 use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, OrganismId, PublicKey, Refusal, SubjectId};
 
 use crate::ask::nonce;
@@ -53,7 +53,7 @@ impl HoldLine {
     ///
     /// # Errors
     /// A sentence about the invalid address.
-    pub fn new(dialer: &Dialer, roster: &RosterV1, address: &str) -> Result<HoldLine, String> {
+    pub fn new(dialer: &Dialer, roster: &Roster, address: &str) -> Result<HoldLine, String> {
         let actuator = &roster.actuator;
         let organism = dialer.identity().organism;
         let peer =
@@ -68,13 +68,13 @@ impl HoldLine {
     /// # Errors
     /// [`GateError::Refused`] if a hold covers the intent. [`GateError::Unavailable`] if the
     /// actuator sends no permitting answer `within` that time.
-    pub async fn permits(&self, intent: &SovereignActionIntentV1, within: Duration) -> Result<(), GateError> {
+    pub async fn permits(&self, intent: &Intent, within: Duration) -> Result<(), GateError> {
         let beat = self.beat(within).await?;
         judge(&beat, |scope| covers(scope, intent))
     }
 
     /// Asks the actuator for a permit beat with a fresh nonce.
-    async fn beat(&self, within: Duration) -> Result<PermitBeatV1, GateError> {
+    async fn beat(&self, within: Duration) -> Result<PermitBeat, GateError> {
         let nonce = nonce();
         let request = v1::PermitRequest { nonce: nonce.0.to_vec() };
         let channel = self.link.channel();
@@ -92,12 +92,12 @@ impl HoldLine {
 
 /// Decodes a permit beat. Returns `None` unless the actuator of this organism signed it for this
 /// nonce.
-fn verified_beat(key: &PublicKey, organism: &OrganismId, bytes: &[u8], nonce: Digest) -> Option<PermitBeatV1> {
+fn verified_beat(key: &PublicKey, organism: &OrganismId, bytes: &[u8], nonce: Digest) -> Option<PermitBeat> {
     let envelope = Envelope::from_canonical(bytes).ok()?;
     if envelope.key != *key || envelope.scope.organism_id != *organism {
         return None;
     }
-    let signed = envelope.open::<PermitBeatV1>().ok()?;
+    let signed = envelope.open::<PermitBeat>().ok()?;
     (signed.record().nonce == nonce).then(|| signed.record().clone())
 }
 
@@ -177,7 +177,7 @@ impl Gate {
             Some(Event::Frozen(_, _, intent, _)) if intent.digest() == permit.intent => intent,
             _ => return Err(Refusal::UnknownIntent.into()),
         };
-        if let Some(base) = &intent.base_optional {
+        if let Some(base) = &intent.base {
             self.check_base(base).await?;
         }
         let asked = Monotonic::now();
@@ -206,7 +206,7 @@ impl Gate {
 
     /// Refuses a landing that creates a branch if its `base`, the branch with which it was compared, is not protected.
     /// The gate checks this, because below feature level 10 the journal accepts such a base.
-    async fn check_base(&self, base: &BaseV1) -> Result<(), GateError> {
+    async fn check_base(&self, base: &BaseBranch) -> Result<(), GateError> {
         let protections = self.protections().await?;
         if protections.iter().all(|it| it.covers(base.reference.as_str())) {
             Ok(())
@@ -235,7 +235,7 @@ fn covers_any_landing(scope: &RedScope, intent: IntentDigest, gate: &SubjectId) 
 }
 
 /// Refuses a push if the actuator holds a scope that covers it, or does not hear the sentinel.
-fn judge(beat: &PermitBeatV1, covers_push: impl Fn(&RedScope) -> bool) -> Result<(), GateError> {
+fn judge(beat: &PermitBeat, covers_push: impl Fn(&RedScope) -> bool) -> Result<(), GateError> {
     if beat.held.iter().any(covers_push) {
         return Err(Refused::Held.into());
     }
@@ -255,14 +255,14 @@ mod tests {
     use super::*;
     use crate::rules::binding::tests::intent;
 
-    fn beat(held: Vec<RedScope>, sentinel: SentinelLine) -> PermitBeatV1 {
-        PermitBeatV1 { nonce: Digest::of(b"nonce"), held, sentinel, seen_outbox_epoch: OutboxEpoch(0) }
+    fn beat(held: Vec<RedScope>, sentinel: SentinelLine) -> PermitBeat {
+        PermitBeat { nonce: Digest::of(b"nonce"), held, sentinel, seen_outbox_epoch: OutboxEpoch(0) }
     }
 
     #[test]
     fn permits_only_if_the_sentinel_beats_and_nothing_in_scope_is_held() {
         let other = RedScope::ActionClass(ActionClass::ReleasePromote);
-        let about_intent = |beat: &PermitBeatV1| judge(beat, |scope| covers(scope, &intent()));
+        let about_intent = |beat: &PermitBeat| judge(beat, |scope| covers(scope, &intent()));
         let permits = beat(vec![other], SentinelLine::Beating);
         assert!(about_intent(&permits).is_ok());
         for scope in

@@ -456,7 +456,7 @@ pub(crate) fn is_about_the_gate(refused: &Refused) -> bool {
 mod tests {
     use std::cell::RefCell;
 
-    use redlatch_types::records::{RollbackOrderV1, Text};
+    use redlatch_types::records::{RollbackOrder, Text};
 
     use super::*;
     use crate::state::tests::open_claim;
@@ -469,7 +469,7 @@ mod tests {
             Ok(self.0.borrow().clone())
         }
 
-        fn swap(&self, _: &RollbackOrderV1) -> Result<(), GateError> {
+        fn swap(&self, _: &RollbackOrder) -> Result<(), GateError> {
             Ok(())
         }
 

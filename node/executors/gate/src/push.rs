@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use redlatch_types::records::{ActorKind, ClientIdentityV1};
+use redlatch_types::records::{ActorKind, ClientIdentity};
 use redlatch_types::{Canonical, Envelope, Name, PublicKey};
 
 /// Refs of candidate commits.
@@ -19,7 +19,7 @@ pub const BRANCHES: &str = "refs/heads/";
 /// Push option that names the intent.
 pub const INTENT_OPTION: &str = "redlatch-intent=";
 
-/// Push option with the client's signed [`redlatch_types::records::CandidatePushV1`].
+/// Push option with the client's signed [`redlatch_types::records::CandidatePush`].
 pub const CANDIDATE_OPTION: &str = "redlatch-candidate=";
 
 /// Largest evidence file in bytes. Verifiers fetch no larger files.
@@ -40,15 +40,15 @@ pub fn is_like_an_id(name: &str) -> bool {
 
 /// The enrolled subject with this key, if it is not revoked, is one of `kinds`, and may use the repository.
 pub fn enrolled<'a>(
-    subjects: &'a [ClientIdentityV1],
+    subjects: &'a [ClientIdentity],
     key: &PublicKey,
     kinds: &[ActorKind],
     repository: &Name,
-) -> Option<&'a ClientIdentityV1> {
+) -> Option<&'a ClientIdentity> {
     subjects.iter().find(|subject| {
         subject.public_key == *key
             && kinds.contains(&subject.actor_kind)
-            && subject.revoked_at_optional.is_none()
+            && subject.revoked_at.is_none()
             && subject.scopes.contains(repository)
     })
 }

@@ -19,7 +19,7 @@ use futures::future::{Either, select};
 use redlatch_base::key_value::Store;
 use redlatch_base::world;
 use redlatch_proto::v1;
-use redlatch_types::records::{RollbackOrderV1, RollbackPlan, SovereignActionIntentV1, Text};
+use redlatch_types::records::{Intent, RollbackOrder, RollbackPlan, Text};
 use redlatch_types::{Bytes, Refusal};
 
 use crate::gate::Gate;
@@ -88,10 +88,10 @@ pub trait Forge {
     fn has_same_files(&self, one: &[u8], other: &[u8]) -> Result<bool, GateError>;
 
     /// Undoes a landing by adding a commit with the files of `order.old`, if the ref has the files of `order.new`.
-    fn revert(&self, order: &RollbackOrderV1) -> Result<(), GateError>;
+    fn revert(&self, order: &RollbackOrder) -> Result<(), GateError>;
 
     /// Why the candidate must not land, such as a closed pull request. `None` if it may.
-    fn objection(&self, intent: &SovereignActionIntentV1) -> impl Future<Output = Result<Option<String>, GateError>>;
+    fn objection(&self, intent: &Intent) -> impl Future<Output = Result<Option<String>, GateError>>;
 
     /// Moves the ref and its fence together, or neither.
     fn push(&self, wanted: &Move, from: &Fence, marker: u64) -> impl Future<Output = Result<(), PushFailure>>;
@@ -130,7 +130,7 @@ impl<F: Forge> Repository for Fenced<'_, F> {
         self.0.head(reference)
     }
 
-    fn swap(&self, order: &RollbackOrderV1) -> Result<(), GateError> {
+    fn swap(&self, order: &RollbackOrder) -> Result<(), GateError> {
         self.0.revert(order)
     }
 

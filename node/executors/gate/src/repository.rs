@@ -2,7 +2,7 @@
 //!
 //! The hooks implement it for a local repository, and `relay.rs` implements it for a forge.
 
-use redlatch_types::records::{RollbackOrderV1, RollbackPlan, Text};
+use redlatch_types::records::{RollbackOrder, RollbackPlan, Text};
 
 use crate::refusal::GateError;
 use crate::rules::settle::Pusher;
@@ -22,7 +22,7 @@ pub trait Repository {
     ///
     /// # Errors
     /// [`GateError`] if the ref is still at the landed commit, but cannot be moved.
-    fn swap(&self, order: &RollbackOrderV1) -> Result<(), GateError>;
+    fn swap(&self, order: &RollbackOrder) -> Result<(), GateError>;
 
     /// Whether a push that was let through may still move this ref. The caller has the gate's state
     /// open, so the gate lets no other push through meanwhile.

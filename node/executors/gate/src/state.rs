@@ -9,7 +9,7 @@ use std::time::Duration;
 use minicbor::{Decode, Encode};
 use redlatch_base::key_value::{Store, StoreError, Table};
 use redlatch_base::world::{self, Monotonic};
-use redlatch_types::records::{EffectClaimV1, Text};
+use redlatch_types::records::{EffectClaim, Text};
 use redlatch_types::{Bytes, Canonical, IntentDigest, MarkerNumber, ResourceId, Scope, TransactionId};
 
 use crate::effector::OpenCall;
@@ -72,7 +72,7 @@ pub(crate) struct OpenClaim {
     pub(crate) intent: IntentDigest,
     /// The submitted claim.
     #[n(1)]
-    pub(crate) claim: EffectClaimV1,
+    pub(crate) claim: EffectClaim,
     /// Organism epoch of the claim's signature.
     #[n(2)]
     pub(crate) organism_epoch: u64,
@@ -275,7 +275,7 @@ pub(crate) mod tests {
     pub(crate) fn open_claim(marker: u64) -> OpenClaim {
         OpenClaim {
             intent: IntentDigest(Digest::ZERO),
-            claim: EffectClaimV1 {
+            claim: EffectClaim {
                 transaction_id: TransactionId(Digest::of(&marker.to_be_bytes())),
                 marker: MarkerNumber(marker),
                 resource_id: ResourceId(Digest::ZERO),

@@ -13,9 +13,7 @@ use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::{MOVED_REFS_MAX, RESOURCES_MAX};
-use redlatch_types::records::{
-    ConstitutionV1, GateReportV1, GitRef, LandPayload, ProtectionV1, Text, candidate_digest,
-};
+use redlatch_types::records::{Constitution, GateReport, GitRef, LandPayload, RefProtection, Text, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name, Refusal};
 
 use crate::gate::Gate;
@@ -38,17 +36,17 @@ pub struct Survey {
     /// All refs.
     pub refs: Refs,
     /// The protection, as one node shows it.
-    pub protection: ProtectionV1,
+    pub protection: RefProtection,
     /// The protected refs that are not at their head in the journal, by name.
     pub moved: Vec<LandPayload>,
     /// The gate's previous report, if the journal has one.
-    last: Option<GateReportV1>,
+    last: Option<GateReport>,
 }
 
 impl Survey {
     /// Adds the moved refs to a report. A report has room for only `MOVED_REFS_MAX` refs. The nodes tell people if a
     /// report is full.
-    fn fill(&self, report: &mut GateReportV1) {
+    fn fill(&self, report: &mut GateReport) {
         report.moved = self.moved.iter().take(MOVED_REFS_MAX).cloned().collect();
     }
 }
@@ -91,13 +89,13 @@ impl Gate {
     ///
     /// # Errors
     /// [`GateError::Unavailable`] if no majority answers.
-    pub async fn protections(&self) -> Result<Vec<ProtectionV1>, GateError> {
+    pub async fn protections(&self) -> Result<Vec<RefProtection>, GateError> {
         let view = &self.roster_view;
         let within = self.bounds().freshness;
         let questions = view.voters.keys().map(async |name| {
             let shown = view.nodes.governance_of(name, within).await?.constitution;
             let constitution =
-                ConstitutionV1::from_canonical(&shown).map_err(|it| CallError::Unavailable(it.to_string()))?;
+                Constitution::from_canonical(&shown).map_err(|it| CallError::Unavailable(it.to_string()))?;
             Ok(constitution.protection_of(&self.identity().repository))
         });
         let shown = answers(questions, self.roster().majority(), within).await;
@@ -113,11 +111,11 @@ impl Gate {
         let (before, _) = self.heads().await?;
         let refs = list()?;
         let (after, page) = self.heads().await?;
-        let protection = ProtectionV1::from_canonical(&page.protection);
+        let protection = RefProtection::from_canonical(&page.protection);
         let protection = protection.map_err(|_| Refusal::FeatureLevel)?;
         Ok(Survey {
             moved: moved(&protection, &before, &refs, &after),
-            last: GateReportV1::from_canonical(&page.report).ok(),
+            last: GateReport::from_canonical(&page.report).ok(),
             refs,
             protection,
         })
@@ -131,21 +129,21 @@ impl Gate {
     pub async fn report_survey(
         &self,
         survey: &Survey,
-        describe: impl FnOnce(&mut GateReportV1),
+        describe: impl FnOnce(&mut GateReport),
     ) -> Result<(), GateError> {
-        let mut report = GateReportV1::first(self.identity().repository.clone());
+        let mut report = GateReport::first(self.identity().repository.clone());
         describe(&mut report);
         survey.fill(&mut report);
         self.replace_report(survey.last.as_ref(), report).await
     }
 
     /// Submits `report` as the successor of `last`, unless both have the same content.
-    async fn replace_report(&self, last: Option<&GateReportV1>, mut report: GateReportV1) -> Result<(), GateError> {
-        let in_journal = last.cloned().unwrap_or(GateReportV1::first(report.repository.clone()));
+    async fn replace_report(&self, last: Option<&GateReport>, mut report: GateReport) -> Result<(), GateError> {
+        let in_journal = last.cloned().unwrap_or(GateReport::first(report.repository.clone()));
         // Give both reports the same `previous_digest` first, so that only their content is compared.
         report.previous_digest = in_journal.previous_digest;
         if report != in_journal {
-            report.previous_digest = last.map_or(Digest::ZERO, GateReportV1::digest);
+            report.previous_digest = last.map_or(Digest::ZERO, GateReport::digest);
             let envelope = Envelope::seal(self.scope().await?, &self.parts.key, &report);
             self.submit(RawCommand::ReportGate(envelope)).await??;
         }
@@ -159,16 +157,16 @@ impl Gate {
         if work.protection.is_empty() {
             return Ok(());
         }
-        let last = GateReportV1::from_canonical(&work.report).ok();
-        let first = || GateReportV1::first(self.identity().repository.clone());
-        let report = GateReportV1 { unknown: Text::lossy(reason), ..last.clone().unwrap_or_else(first) };
+        let last = GateReport::from_canonical(&work.report).ok();
+        let first = || GateReport::first(self.identity().repository.clone());
+        let report = GateReport { unknown: Text::lossy(reason), ..last.clone().unwrap_or_else(first) };
         self.replace_report(last.as_ref(), report).await
     }
 }
 
 /// Returns the protected refs that are not at their head. Skips a ref whose head has changed between `before` and
 /// `after`, because the gate itself may have moved that ref while `refs` was read.
-fn moved(protection: &ProtectionV1, before: &Heads, refs: &Refs, after: &Heads) -> Vec<LandPayload> {
+fn moved(protection: &RefProtection, before: &Heads, refs: &Refs, after: &Heads) -> Vec<LandPayload> {
     let differs = |it: &&v1::RefHead| refs.get(&it.reference).map_or(&[][..], Vec::as_slice) != it.head;
     let moved = after
         .values()
@@ -221,7 +219,7 @@ mod tests {
 
     #[test]
     fn a_ref_has_moved_only_if_it_is_protected_and_no_landing_came_between() {
-        let protection = ProtectionV1 {
+        let protection = RefProtection {
             repository: "demo".parse().expect("a name"),
             ref_prefixes: vec![Text::lossy("refs/heads/p")],
             allows_submodules: false,
@@ -239,7 +237,7 @@ mod tests {
         let refs = refs.map(|(name, id)| (format!("refs/heads/{name}"), vec![id])).into();
         let by_name = |all: &[v1::RefHead]| Heads::from_iter(all.iter().map(|it| (it.reference.clone(), it.clone())));
         let found = moved(&protection, &by_name(&before), &refs, &by_name(&after));
-        let mut report = GateReportV1::first(protection.repository.clone());
+        let mut report = GateReport::first(protection.repository.clone());
         let cut = Survey { refs, protection, moved: vec![found[0].clone(); MOVED_REFS_MAX + 1], last: None };
         cut.fill(&mut report);
         assert_eq!(report.moved.len(), MOVED_REFS_MAX);

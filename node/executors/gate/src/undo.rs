@@ -16,7 +16,7 @@ use redlatch_base::key_value::Store;
 use redlatch_link::nodes::OpenRollback;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::records::{EffectOutcomeV1, OutcomeKind, RollbackOrderV1, RollbackPlan, Text};
+use redlatch_types::records::{EffectOutcome, OutcomeKind, RollbackOrder, RollbackPlan, Text};
 use redlatch_types::{Bytes, Envelope, Refusal};
 
 use crate::gate::Gate;
@@ -66,7 +66,7 @@ impl Gate {
     }
 
     /// Checks the receipt of a rollback order. Returns the number of the history that contains the order.
-    async fn history_of(&self, order: &RollbackOrderV1) -> Result<u64, GateError> {
+    async fn history_of(&self, order: &RollbackOrder) -> Result<u64, GateError> {
         let unproven = Refused::OrderNotProven;
         let proven = self.proven(order.transaction_id, &unproven).await?;
         let is_ours = proven.origin().organism == self.parts.identity.organism;
@@ -80,27 +80,24 @@ impl Gate {
     /// answer.
     pub(crate) async fn answer(
         &self,
-        order: &RollbackOrderV1,
+        order: &RollbackOrder,
         (outcome, head): (OutcomeKind, Vec<u8>),
         detail: &str,
     ) -> Result<Result<Accepted, Refusal>, GateError> {
-        self.submit_outcome(&EffectOutcomeV1 {
+        self.submit_outcome(&EffectOutcome {
             transaction_id: order.transaction_id,
             marker: order.marker,
             claim_digest: order.digest(),
             outcome,
             detail: Text::lossy(detail),
             observed_head: Bytes(head),
-            result_optional: None,
+            result: None,
         })
         .await
     }
 
     /// Signs an outcome for the current organism epoch, and submits it.
-    pub(crate) async fn submit_outcome(
-        &self,
-        record: &EffectOutcomeV1,
-    ) -> Result<Result<Accepted, Refusal>, GateError> {
+    pub(crate) async fn submit_outcome(&self, record: &EffectOutcome) -> Result<Result<Accepted, Refusal>, GateError> {
         let envelope = Envelope::seal(self.scope().await?, &self.parts.key, record);
         self.submit(RawCommand::ReportOutcome(envelope)).await
     }
@@ -124,7 +121,7 @@ fn last_reported(rollback: &OpenRollback) -> Option<RollbackStep> {
 
 /// Returns the next step and the current object id of the ref. For a symbolic ref, the step is to
 /// report an unknown outcome, which leaves the ref to people.
-fn inspect(repository: &impl Repository, order: &RollbackOrderV1) -> Result<(RollbackStep, Vec<u8>), GateError> {
+fn inspect(repository: &impl Repository, order: &RollbackOrder) -> Result<(RollbackStep, Vec<u8>), GateError> {
     let Some(git) = order.resource.git_ref() else {
         return Err(Refused::IntentMismatch.into());
     };
@@ -139,7 +136,7 @@ fn inspect(repository: &impl Repository, order: &RollbackOrderV1) -> Result<(Rol
 
 /// Like `rollback_step`, with two additions. For a revert, commits with the same files count as equal.
 /// And a rollback fails if this repository cannot carry out the order's plan.
-fn next_step(repository: &impl Repository, order: &RollbackOrderV1, head: &[u8]) -> Result<RollbackStep, GateError> {
+fn next_step(repository: &impl Repository, order: &RollbackOrder, head: &[u8]) -> Result<RollbackStep, GateError> {
     let mut head = head;
     // A revert adds a new commit. So after a later landing was reverted, the head is not this landing's
     // commit, but has its files. Treat such a head as the order's commit that has the same files.
@@ -171,7 +168,7 @@ pub(crate) async fn undo_all(
 ) -> Result<usize, GateError> {
     // Skip refs that have an open claim: the claim's push may still move them.
     let claims = state.claims()?;
-    let busy = |order: &RollbackOrderV1| {
+    let busy = |order: &RollbackOrder| {
         let resource = order.resource.id();
         claims.iter().any(|it| it.claim.resource_id == resource)
     };

@@ -26,7 +26,7 @@ use redlatch_gate::hold_line::PossibleHolds;
 use redlatch_gate::push::{BRANCHES, EVIDENCE_BYTES_MAX, LOG_BYTES_MAX};
 use redlatch_gate::{Gate, GateError, PendingWork, Refused, ask_again, reconcile, settle_unstored};
 use redlatch_terminal::output::note;
-use redlatch_types::records::{ClientIdentityV1, TAGS};
+use redlatch_types::records::{ClientIdentity, TAGS};
 use redlatch_types::{IntentDigest, Refusal};
 
 use super::closed::Verdict;
@@ -105,7 +105,7 @@ async fn judge(
     repository: &Repository,
     request: Push,
     possible_holds: &PossibleHolds,
-    subjects: &mut Option<Vec<ClientIdentityV1>>,
+    subjects: &mut Option<Vec<ClientIdentity>>,
 ) -> Result<(), GateError> {
     if !matches!(request, Push::Landing(..)) {
         senders::check(configured, &request, subjects).await?;

@@ -26,7 +26,7 @@ use redlatch_gate::state::PusherId;
 use redlatch_gate::survey::Refs;
 use redlatch_gate::{Gate, GateError, Refused};
 use redlatch_types::Digest;
-use redlatch_types::records::{RollbackOrderV1, Text};
+use redlatch_types::records::{RollbackOrder, Text};
 
 use super::update::Landing;
 use super::{installed, pass, pusher};
@@ -340,7 +340,7 @@ impl redlatch_gate::Repository for Repository {
         Ok(Vec::new())
     }
 
-    fn swap(&self, order: &RollbackOrderV1) -> Result<(), GateError> {
+    fn swap(&self, order: &RollbackOrder) -> Result<(), GateError> {
         let Some(git) = order.resource.git_ref() else {
             return Err(Refused::IntentMismatch.into());
         };

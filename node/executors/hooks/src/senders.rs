@@ -24,7 +24,7 @@ use redlatch_gate::push::enrolled;
 use redlatch_gate::{GateError, Refused};
 use redlatch_terminal::output::note;
 use redlatch_types::Digest;
-use redlatch_types::records::{ActorKind, CandidatePushV1, ClientIdentityV1};
+use redlatch_types::records::{ActorKind, CandidatePush, ClientIdentity};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
 
@@ -56,7 +56,7 @@ pub(super) type KeptGate = (LoadedGate, Vec<Option<Digest>>);
 pub(super) async fn check(
     configured: &mut LoadedGate,
     request: &Push,
-    subjects: &mut Option<Vec<ClientIdentityV1>>,
+    subjects: &mut Option<Vec<ClientIdentity>>,
 ) -> Result<(), GateError> {
     let (object, client, senders) = match request {
         Push::Candidate(commit, client) => (commit, client, &CANDIDATE_SENDERS[..]),
@@ -65,14 +65,14 @@ pub(super) async fn check(
         Push::Landing(..) => return Err(Refused::ClientNotEnrolled.into()),
     };
     let identity = configured.gate.identity().clone();
-    let signed = client.open::<CandidatePushV1>().map_err(|_| Refused::ClientNotEnrolled)?;
+    let signed = client.open::<CandidatePush>().map_err(|_| Refused::ClientNotEnrolled)?;
     let record = signed.record();
     let is_about_this_push = signed.scope().organism_id == identity.organism
         && record.repository == identity.repository
         && record.object.0 == object.bytes();
     // A revocation is final, so refuse a subject that is known as revoked without asking the nodes.
     let stored_subject = configured.stored_subjects().holder(signed.key());
-    let is_revoked = stored_subject.is_some_and(|it| it.revoked_at_optional.is_some());
+    let is_revoked = stored_subject.is_some_and(|it| it.revoked_at.is_some());
     if !is_about_this_push || is_revoked {
         return Err(Refused::ClientNotEnrolled.into());
     }

@@ -13,8 +13,8 @@ use redlatch_client::git::{ObjectFormat, ObjectId};
 use redlatch_gate::Refused;
 use redlatch_gate::push::{BRANCHES, CANDIDATE_OPTION, CANDIDATES, EVIDENCE, INTENT_OPTION, LOGS, is_like_an_id};
 use redlatch_gate::rules::binding::Move;
-use redlatch_types::records::CandidatePushV1;
-use redlatch_types::records::ProtectionV1;
+use redlatch_types::records::CandidatePush;
+use redlatch_types::records::RefProtection;
 use redlatch_types::records::TAGS;
 use redlatch_types::records::Text;
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest};
@@ -102,7 +102,7 @@ pub(crate) fn requests(updates: Vec<Update>, options: &[String]) -> Result<Vec<P
     // refs that exist already. The signatures are not checked here: the hook checks them later.
     let object_of = |option: &String| {
         let envelope = signed_sender(None, std::slice::from_ref(option)).ok()?;
-        Some(CandidatePushV1::from_canonical(&envelope.body.0).ok()?.object.0)
+        Some(CandidatePush::from_canonical(&envelope.body.0).ok()?.object.0)
     };
     let statements: BTreeMap<Vec<u8>, &String> =
         statements.into_iter().filter_map(|it| Some((object_of(it)?, it))).collect();
@@ -164,7 +164,7 @@ fn classify(mut updates: Vec<Update>, options: &[String]) -> Result<Push, Refuse
 
 /// Whether a push changes only refs that none of these protections covers. A ref whose name looks like an object id is
 /// never free.
-pub(crate) fn is_free(updates: &[Update], protections: &[ProtectionV1]) -> bool {
+pub(crate) fn is_free(updates: &[Update], protections: &[RefProtection]) -> bool {
     let is_free = |name: &str| !name.split('/').any(is_like_an_id) && protections.iter().all(|it| !it.covers(name));
     !updates.is_empty() && !protections.is_empty() && updates.iter().all(|it| is_free(it.reference.as_str()))
 }
@@ -194,7 +194,7 @@ fn option<'a>(options: &'a [String], name: &str) -> Result<Option<&'a str>, Refu
 #[cfg(test)]
 mod tests {
     use redlatch_gate::push::candidate_option;
-    use redlatch_types::records::CandidatePushV1;
+    use redlatch_types::records::CandidatePush;
     use redlatch_types::{OrganismId, Scope, SigningKey};
 
     use super::*;
@@ -214,7 +214,7 @@ mod tests {
 
     fn signed() -> String {
         let scope = Scope { organism_id: OrganismId(Digest::ZERO), organism_epoch: 1 };
-        let record = CandidatePushV1 { repository: "repo".parse().unwrap(), object: Bytes(vec![0xaa; 20]) };
+        let record = CandidatePush { repository: "repo".parse().unwrap(), object: Bytes(vec![0xaa; 20]) };
         candidate_option(&Envelope::seal(scope, &SigningKey::from_seed([1; 32]), &record))
     }
 

@@ -31,7 +31,7 @@ use redlatch_gate::survey::{Refs, Survey};
 use redlatch_terminal::output::note;
 use redlatch_terminal::screen;
 use redlatch_types::records::LandPayload;
-use redlatch_types::records::{FENCES, ProtectionV1, Text};
+use redlatch_types::records::{FENCES, RefProtection, Text};
 use serde_json::Value;
 
 use crate::forge::rules::{self, Changes};
@@ -179,7 +179,7 @@ struct Connection<'a> {
     config: ForgeConfig,
     /// The settings of a gate that is connected already.
     previous: Option<ForgeConfig>,
-    protection: ProtectionV1,
+    protection: RefProtection,
     log: UndoLog,
 }
 
@@ -315,7 +315,7 @@ impl Connection<'_> {
 async fn protect(
     config: &mut ForgeConfig,
     admin: &Api,
-    protection: &ProtectionV1,
+    protection: &RefProtection,
     log: &mut UndoLog,
     is_connected: bool,
 ) -> Result<(), Failure> {
@@ -407,7 +407,7 @@ fn save(config: &ForgeConfig, gate: &Path) -> Result<(), Failure> {
 }
 
 /// The text that tells the user what the command will change.
-fn plan(config: &ForgeConfig, protection: &ProtectionV1, changes: &Changes, adds_key: bool) -> String {
+fn plan(config: &ForgeConfig, protection: &RefProtection, changes: &Changes, adds_key: bool) -> String {
     let pusher = match (config.app_id, config.has_deploy_key()) {
         (0, false) => format!("the account {}", redlatch_client::escape::value(&config.account)),
         (0, true) => "the relay's deploy key".to_owned(),

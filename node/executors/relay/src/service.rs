@@ -38,7 +38,7 @@ use redlatch_gate::survey::{Refs, UnusedRefs};
 use redlatch_gate::{GateError, PendingWork};
 use redlatch_service::diagnostics::{CertificateStatus, Diagnostics, Gauge, GaugeName, Probe, Probes};
 use redlatch_terminal::output::note;
-use redlatch_types::records::{ForgeRulesV1, LandPayload};
+use redlatch_types::records::{LandPayload, PullRequestRules};
 use tokio::runtime::Handle;
 
 use crate::connect;
@@ -398,7 +398,7 @@ impl RepositoryContext {
         relay(&mut loaded.gate, &store, &state).await
     }
 
-    async fn forge_rules(&self, loaded: &LoadedGate) -> Option<ForgeRulesV1> {
+    async fn forge_rules(&self, loaded: &LoadedGate) -> Option<PullRequestRules> {
         let in_force = config::client(&self.config).ok()?.for_call().await.ok()?.in_force().await.ok()?;
         Some(in_force.constitution.forge_rules_of(&loaded.gate.identity().repository))
     }

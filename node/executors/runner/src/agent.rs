@@ -35,7 +35,7 @@ use redlatch_client::{Client, ExitCode, Failure};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;
-use redlatch_types::records::{AccessV1, DutyKind, RunActV1};
+use redlatch_types::records::{DutyKind, RunAct, StepAccess};
 use redlatch_types::{Digest, MissionNumber};
 
 use permit::Permit;
@@ -72,7 +72,7 @@ impl Agent {
 
     /// The permit for a mission's program. The count of tokens starts again each time the journal has asked a founder
     /// what to do about an exhausted limit.
-    fn permit(&self, assignment: &Arc<Assignment>, access: &AccessV1) -> Result<Permit, Failure> {
+    fn permit(&self, assignment: &Arc<Assignment>, access: &StepAccess) -> Result<Permit, Failure> {
         let period = format!("{}-{}", assignment.facts.number.id(), assignment.budget_question_head());
         self.provider.permit(assignment, access, self.allowance(&period)?)
     }
@@ -110,7 +110,7 @@ impl Agent {
             DutyKind::Choose => Box::pin(self.choose(assignment)),
             DutyKind::Claim => Box::pin(assignment.claim()),
             DutyKind::Complete => Box::pin(assignment.complete()),
-            DutyKind::TakeOver => Box::pin(assignment.report(RunActV1::TakeOver(assignment.facts.state.agent.clone()))),
+            DutyKind::TakeOver => Box::pin(assignment.report(RunAct::TakeOver(assignment.facts.state.agent.clone()))),
         };
         let Err(failure) = served.await else {
             return Ok(());

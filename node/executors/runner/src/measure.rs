@@ -105,7 +105,7 @@ impl Measuring {
     }
 
     fn is_listed_in(&self, rules: &InForce) -> bool {
-        let rule = rules.constitution.evidence_optional.as_deref();
+        let rule = rules.constitution.evidence.as_deref();
         rule.is_some_and(|rule| rule.runners.iter().any(|it| it.as_str() == self.runner))
     }
 

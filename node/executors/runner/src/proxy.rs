@@ -46,7 +46,7 @@ use hyper_util::rt::TokioIo;
 use redlatch_base::Ignore;
 use redlatch_base::world;
 use redlatch_types::endpoint::Endpoint;
-use redlatch_types::records::TrafficV1;
+use redlatch_types::records::HostTraffic;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
@@ -96,7 +96,7 @@ impl Proxy {
     }
 
     /// The hosts that the program has asked for so far.
-    pub(crate) fn traffic(&self) -> TrafficV1 {
+    pub(crate) fn traffic(&self) -> HostTraffic {
         self.meter.traffic()
     }
 

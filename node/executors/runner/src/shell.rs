@@ -27,7 +27,7 @@ use redlatch_service::build_alarm::BuildAlarm;
 use redlatch_service::diagnostics::{Condition, Diagnostics};
 use redlatch_service::shell::{HostResources, Service, Settings};
 use redlatch_service::store::DataFolder;
-use redlatch_types::records::GenesisV1;
+use redlatch_types::records::Genesis;
 
 /// Most jobs at a time.
 const SLOTS_MAX: usize = 256;
@@ -67,7 +67,7 @@ struct Runner;
 
 /// What the runner has read and checked before it starts.
 struct Files {
-    genesis: GenesisV1,
+    genesis: Genesis,
     credentials: Credentials,
     provider: Option<ProviderSetup>,
 }

@@ -12,7 +12,7 @@ use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::file;
 use redlatch_client::trial::{self, Request};
 use redlatch_types::Canonical;
-use redlatch_types::records::{CheckV1, ProtectionV1};
+use redlatch_types::records::{CheckRule, RefProtection};
 
 /// Converts a failure of the client library into the failure type of the services.
 pub(super) fn of_client(failure: redlatch_client::Failure) -> Failure {
@@ -26,8 +26,8 @@ fn failed(error: impl ToString) -> Failure {
 /// Runs the trial that a file asks for, and prints its result as JSON.
 pub(super) fn run(request: &Path) -> Result<(), Failure> {
     let request: Request<SandboxConfig> = serde_json::from_slice(&file::read_file(request)?).map_err(failed)?;
-    let check = CheckV1::from_canonical(&request.check).map_err(failed)?;
-    let protection = ProtectionV1::from_canonical(&request.protection).map_err(failed)?;
+    let check = CheckRule::from_canonical(&request.check).map_err(failed)?;
+    let protection = RefProtection::from_canonical(&request.protection).map_err(failed)?;
     let sandbox = Bubblewrap::new(request.sandbox, &[&request.folder], &request.folder)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(failed)?;
     let trial = runtime.block_on(trial::run(&check, protection, &request.repo, &sandbox)).map_err(of_client)?;

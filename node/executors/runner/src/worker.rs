@@ -132,7 +132,7 @@ impl ClientWorker {
 
     /// Creates the progress of a check, and registers it for `progress_of`.
     fn new_progress(&self, key: Vec<u8>, proven: &ProvenJob) -> Arc<Progress> {
-        let progress = Arc::new(Progress::new(proven.job.check.terms.setup_optional.is_some()));
+        let progress = Arc::new(Progress::new(proven.job.check.terms.setup.is_some()));
         let mut all = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|_, it| it.strong_count() > 0);
         all.insert(key, Arc::downgrade(&progress));
@@ -153,7 +153,7 @@ impl ClientWorker {
         proven.cached_commit = Self::cached_commit(&self.passed(), proven.cache_key());
         proven.recent = self.recent.clone();
         let check = &proven.job.check;
-        let ci = check.terms.ci_optional.as_ref().and(self.config.ci.get(check.repository.as_str()));
+        let ci = check.terms.ci.as_ref().and(self.config.ci.get(check.repository.as_str()));
         proven.ci = ci.map(|it| it.open()).transpose().map_err(|it| Failure::new(it.code, it.text))?;
         let run = async {
             // Wait for a running early fetch of this repository, so that the same history is not fetched twice.
@@ -255,8 +255,7 @@ impl ClientWorker {
     /// The repositories for which this runner is enrolled, each with its path or URL.
     fn repositories(&self, rules: &InForce) -> Vec<(Name, String)> {
         let name = &self.client.credentials().identity().name;
-        let enrolments =
-            rules.subjects.iter().filter(|it| it.subject_id.as_str() == name && it.revoked_at_optional.is_none());
+        let enrolments = rules.subjects.iter().filter(|it| it.subject_id.as_str() == name && it.revoked_at.is_none());
         let with_address = |it: &Name| Some((it.clone(), probes::address_of(&self.client, rules, it)?));
         enrolments.flat_map(|it| &it.scopes).filter_map(with_address).collect()
     }

@@ -16,8 +16,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use redlatch_types::in_force::AdmittedV1;
-use redlatch_types::records::{AdmissionV1, ReplacementV1, RosterV1};
+use redlatch_types::in_force::AdmittedSubject;
+use redlatch_types::records::{Replacement, Roster, TlsAdmission};
 use redlatch_types::{Canonical, SubjectId};
 use tokio::sync::Notify;
 
@@ -49,27 +49,27 @@ pub struct Directory {
 
 #[derive(Debug, Default)]
 struct Known {
-    roster: Option<Arc<RosterV1>>,
+    roster: Option<Arc<Roster>>,
     /// The latest replacement in that roster.
-    replacement: Option<ReplacementV1>,
-    subjects: BTreeMap<String, AdmittedV1>,
+    replacement: Option<Replacement>,
+    subjects: BTreeMap<String, AdmittedSubject>,
     /// Whether a gate, runner or brain that has an admission may use only the admitted key.
     pins_services: bool,
 }
 
 impl Known {
     /// The admissions of all seats of a role, by name.
-    fn seats(&self, role: Role) -> impl Iterator<Item = (&str, &AdmissionV1)> {
+    fn seats(&self, role: Role) -> impl Iterator<Item = (&str, &TlsAdmission)> {
         let roster = self.roster.iter();
         let nodes = roster.clone().flat_map(|it| &it.nodes);
-        let nodes = nodes.map(|it| (Role::Node, it.name.as_str(), it.admission_optional.as_deref()));
+        let nodes = nodes.map(|it| (Role::Node, it.name.as_str(), it.admission.as_deref()));
         let verifiers = roster.clone().flat_map(|it| &it.verifiers);
-        let verifiers = verifiers.map(|it| (Role::Verifier, it.verifier_id.as_str(), it.admission_optional.as_deref()));
+        let verifiers = verifiers.map(|it| (Role::Verifier, it.verifier_id.as_str(), it.admission.as_deref()));
         // The admissions of sentinel and actuator are in the replacement, so they exist only after one.
         let sentinel_and_actuator = roster.zip(&self.replacement).flat_map(|(roster, it)| {
             [
-                (Role::Sentinel, roster.sentinel.name.as_str(), it.sentinel_optional.as_ref()),
-                (Role::Actuator, roster.actuator.name.as_str(), it.actuator_optional.as_ref()),
+                (Role::Sentinel, roster.sentinel.name.as_str(), it.sentinel.as_ref()),
+                (Role::Actuator, roster.actuator.name.as_str(), it.actuator.as_ref()),
             ]
         });
         let seats =
@@ -77,7 +77,7 @@ impl Known {
         seats.filter_map(|(_, name, admission)| Some((name, admission?)))
     }
 
-    fn seat(&self, peer: &PeerIdentity) -> Option<&AdmissionV1> {
+    fn seat(&self, peer: &PeerIdentity) -> Option<&TlsAdmission> {
         self.seats(peer.role).find(|(name, _)| *name == peer.name).map(|(_, admission)| admission)
     }
 
@@ -104,7 +104,7 @@ impl Directory {
         if !path.as_os_str().is_empty() {
             let what = "roster";
             let bytes = file::read_file(path).map_err(|source| TransportError::File { what, source })?;
-            let roster = RosterV1::from_canonical(&bytes);
+            let roster = Roster::from_canonical(&bytes);
             directory.learn_roster(&roster.map_err(|_| TransportError::NotARoster { path: path.clone() })?);
         }
         Ok(directory)
@@ -112,7 +112,7 @@ impl Directory {
 
     /// Adopts the admissions of a roster, if that roster is newer than the known one. Forgets the parties that have
     /// left.
-    pub fn learn_roster(&self, roster: &RosterV1) {
+    pub fn learn_roster(&self, roster: &Roster) {
         let mut known = self.write();
         if known.roster.as_ref().is_none_or(|it| it.roster_epoch < roster.roster_epoch) {
             known.roster = Some(Arc::new(roster.clone()));
@@ -123,7 +123,7 @@ impl Directory {
     }
 
     /// Replaces the admitted subjects.
-    pub fn learn_subjects<'a>(&self, subjects: impl Iterator<Item = (&'a SubjectId, AdmittedV1)>) {
+    pub fn learn_subjects<'a>(&self, subjects: impl Iterator<Item = (&'a SubjectId, AdmittedSubject)>) {
         let subjects = subjects.map(|(id, it)| (id.to_string(), it)).collect();
         self.write().subjects = subjects;
         self.changed.notify_waiters();
@@ -171,7 +171,7 @@ impl Directory {
     }
 
     /// The latest known roster.
-    pub fn roster(&self) -> Option<Arc<RosterV1>> {
+    pub fn roster(&self) -> Option<Arc<Roster>> {
         self.read().roster.clone()
     }
 

@@ -4,7 +4,7 @@ use redlatch_base::Role;
 use redlatch_base::transport::{Dialer, Limits, Listener};
 use redlatch_fakes::certificates::{Authority, Files, key, leaf, peer, pin, uri};
 use redlatch_types::SubjectId;
-use redlatch_types::in_force::AdmittedV1;
+use redlatch_types::in_force::AdmittedSubject;
 use redlatch_types::records::ActorKind;
 
 use crate::service::{TestServer, any_free_port, is_identified_as};
@@ -24,13 +24,18 @@ async fn accepts_a_self_signed_certificate_only_as_it_is_admitted() {
     let client = files.load();
     let pin_of = |key| pin(key).parse().expect("a digest");
     let end = client.validity().expires_at_ms;
-    let admitted =
-        AdmittedV1 { position: 1, kind: ActorKind::Agent, pin: pin_of(&own_key), expires_at: end, is_revoked: false };
+    let admitted = AdmittedSubject {
+        position: 1,
+        kind: ActorKind::Agent,
+        pin: pin_of(&own_key),
+        expires_at: end,
+        is_revoked: false,
+    };
     for (name, admission, is_accepted) in [
         ("zoe", admitted, false),
-        ("sam", AdmittedV1 { pin: pin_of(&node_key), ..admitted }, false),
-        ("sam", AdmittedV1 { kind: ActorKind::Runner, ..admitted }, false),
-        ("sam", AdmittedV1 { expires_at: end - 1, ..admitted }, false),
+        ("sam", AdmittedSubject { pin: pin_of(&node_key), ..admitted }, false),
+        ("sam", AdmittedSubject { kind: ActorKind::Runner, ..admitted }, false),
+        ("sam", AdmittedSubject { expires_at: end - 1, ..admitted }, false),
         ("sam", admitted, true),
     ] {
         let name: SubjectId = name.parse().expect("a name");

@@ -6,39 +6,39 @@ use rcgen::{KeyPair, PublicKeyData};
 use redlatch_base::Role;
 use redlatch_base::transport::{Dialer, Limits, Link, Listener};
 use redlatch_fakes::certificates::{Authority, Files, key, peer, pin};
-use redlatch_types::in_force::AdmittedV1;
+use redlatch_types::in_force::AdmittedSubject;
 use redlatch_types::records::{
-    ActorKind, AdmissionV1, BuildsV1, JournalHeadV1, PinnedParty, ReplacementV1, RosterV1, Text,
+    ActorKind, AllowedBuilds, JournalHead, PinnedParty, Replacement, Roster, Text, TlsAdmission,
 };
 use redlatch_types::{Bytes, Digest, PublicKey, RosterEpoch, SubjectId};
 
 use crate::service::{TestServer, any_free_port, is_identified_as};
 
 /// A roster in which the root has replaced the sentinel.
-fn roster_with_sentinel(name: &str, tls_key: &KeyPair, address: &str) -> RosterV1 {
+fn roster_with_sentinel(name: &str, tls_key: &KeyPair, address: &str) -> Roster {
     let party =
         |name: &str| PinnedParty::new(name.parse().expect("a name"), PublicKey([0; 32]), Digest::ZERO, Digest::ZERO);
-    let mut roster = RosterV1 {
+    let mut roster = Roster {
         roster_epoch: RosterEpoch(2),
         nodes: Vec::new(),
         verifiers: Vec::new(),
         sentinel: party(name),
         actuator: party("a"),
-        builds: BuildsV1::default(),
+        builds: AllowedBuilds::default(),
     };
-    let admission = AdmissionV1 {
+    let admission = TlsAdmission {
         tls_key: Bytes(tls_key.subject_public_key_info()),
         expires_at: u64::MAX,
         enrolment: Bytes(Vec::new()),
         address: Text::lossy(address),
         peer_address: Text::default(),
     };
-    roster.set_replacement(&ReplacementV1 {
+    roster.set_replacement(&Replacement {
         roster_epoch: RosterEpoch(2),
-        kept: JournalHeadV1 { size: 0, root: Digest::ZERO },
+        kept: JournalHead { size: 0, root: Digest::ZERO },
         parties: Vec::new(),
-        sentinel_optional: Some(admission),
-        actuator_optional: None,
+        sentinel: Some(admission),
+        actuator: None,
     });
     roster
 }
@@ -99,8 +99,13 @@ async fn a_node_that_pins_services_refuses_the_old_certificate_of_a_runner() {
     let old = Files::of(&root, &peer(Role::Runner, "ci")).pinned("node/n1", pin(&node_key)).load();
     let link = Dialer::new(old).channel(&running.address.to_string(), &node).expect("an address");
     let name: SubjectId = "ci".parse().expect("a name");
-    let new =
-        AdmittedV1 { position: 1, kind: ActorKind::Runner, pin: Digest::ZERO, expires_at: u64::MAX, is_revoked: false };
+    let new = AdmittedSubject {
+        position: 1,
+        kind: ActorKind::Runner,
+        pin: Digest::ZERO,
+        expires_at: u64::MAX,
+        is_revoked: false,
+    };
     server.directory().learn_subjects([(&name, new)].into_iter());
     assert!(answers(&link).await);
     server.directory().pin_services();

@@ -13,7 +13,7 @@ use std::time::Duration;
 use rand_core::RngCore;
 use redlatch_base::world;
 use redlatch_types::Digest;
-use redlatch_types::records::RosterV1;
+use redlatch_types::records::Roster;
 
 use super::{Follower, SyncState, Wanted};
 
@@ -27,7 +27,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(300);
 /// trying.
 pub async fn catch_up_and_check(
     follower: &mut Follower,
-    is_named: impl Fn(&RosterV1) -> bool,
+    is_named: impl Fn(&Roster) -> bool,
     rng: &mut impl RngCore,
 ) -> bool {
     loop {

@@ -24,8 +24,8 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use redlatch_base::world::Monotonic;
-use redlatch_types::in_force::InForceV1;
-use redlatch_types::records::{RosterV1, StatusV1};
+use redlatch_types::in_force::GovernanceInForce;
+use redlatch_types::records::{NodeStatement, Roster};
 use redlatch_types::{AutonomyEpoch, ConstitutionEpoch, Digest, KeyEpoch, LatchNumber, RosterEpoch};
 
 use super::{Follower, TURN_MIN};
@@ -57,7 +57,7 @@ pub struct ReadPoint {
 impl ReadPoint {
     /// Returns the position from which to read again if the majority has later governance than `known`, because then a
     /// node has left something out. `None` if `known` is up to date.
-    pub fn missing_from(&self, known: &InForceV1) -> Option<u64> {
+    pub fn missing_from(&self, known: &GovernanceInForce) -> Option<u64> {
         let key = known.quorum_key.as_ref().map(|it| it.epoch);
         let has_later_change = self.roster_epoch > known.roster.roster_epoch
             || self.constitution_epoch > known.constitution.constitution_epoch
@@ -177,7 +177,7 @@ struct Answers {
 }
 
 /// Asks every voter for a fresh signed status until a majority has answered. Only statuses of this history count.
-async fn ask_voters(nodes: &Nodes, roster: &RosterV1, history: u64, nonce: Digest, deadline: Duration) -> Answers {
+async fn ask_voters(nodes: &Nodes, roster: &Roster, history: u64, nonce: Digest, deadline: Duration) -> Answers {
     let mut requested: FuturesUnordered<_> =
         roster.voters().map(|voter| nodes.status(voter.name.as_str(), nonce, None, deadline)).collect();
     let mut statuses = Vec::new();
@@ -208,13 +208,13 @@ async fn ask_voters(nodes: &Nodes, roster: &RosterV1, history: u64, nonce: Diges
     Answers { read_point: Err(failure), show_later_history }
 }
 
-fn majority_read_point(statuses: &[StatusV1], roster: &RosterV1) -> ReadPoint {
+fn majority_read_point(statuses: &[NodeStatement], roster: &Roster) -> ReadPoint {
     let mut times: Vec<u64> = statuses.iter().map(|it| it.state_time).collect();
     times.sort_unstable_by(|a, b| b.cmp(a));
     // At most `faulty_max` voters are faulty. So skip that many of the highest times: an honest voter has reached the
     // next.
     let faulty_max = roster.voters().count().saturating_sub(1) / 2;
-    let highest = |of: fn(&StatusV1) -> u64| statuses.iter().map(of).max().unwrap_or(0);
+    let highest = |of: fn(&NodeStatement) -> u64| statuses.iter().map(of).max().unwrap_or(0);
     ReadPoint {
         size: highest(|it| it.tree_size),
         latches: LatchNumber(highest(|it| it.latch_epoch.0)),

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use redlatch_base::world::{self, Monotonic};
 use redlatch_types::event::Event;
-use redlatch_types::in_force::{InForceV1, VouchedLeaves};
+use redlatch_types::in_force::{GovernanceInForce, VouchedLeaves};
 use redlatch_types::policy::Policy;
 use redlatch_types::receipt::Receipt;
 use redlatch_types::{Canonical, RosterEpoch};
@@ -51,7 +51,7 @@ pub(super) struct ReplacementSearch {
 struct Search {
     nodes: Nodes,
     /// The reader's governance when the search began.
-    known: InForceV1,
+    known: GovernanceInForce,
     leaves: VouchedLeaves,
     rounds_left: u32,
     /// Whether a roster among the leaves has the keys of the reader's policy.
@@ -114,7 +114,7 @@ impl Follower {
             .then(|| Box::new(Search { nodes, known, leaves, rounds_left, has_passed_policy: false }))
     }
 
-    fn finish_search(&mut self, in_force: InForceV1, search: &Search) {
+    fn finish_search(&mut self, in_force: GovernanceInForce, search: &Search) {
         if let Err(error) = self.trust.take_vouched(in_force, search.has_passed_policy) {
             tracing::error!(%error, "cannot apply the changes that the root has kept");
             return;
@@ -130,7 +130,7 @@ impl Follower {
 /// Finds the last act after the roster of `known` that replaces parties, and prepares the check of its kept leaves.
 /// The act is unproven. `None` if there is no such act, if a link is malformed, or if a recovery has ended this
 /// history.
-async fn latest_act(nodes: &Nodes, known: &InForceV1) -> Option<VouchedLeaves> {
+async fn latest_act(nodes: &Nodes, known: &GovernanceInForce) -> Option<VouchedLeaves> {
     let mut latest = None;
     let mut epoch = known.roster.roster_epoch.next();
     while let Ok(link) = nodes.roster_link(epoch, CALL_DEADLINE).await {
@@ -145,7 +145,7 @@ async fn latest_act(nodes: &Nodes, known: &InForceV1) -> Option<VouchedLeaves> {
 }
 
 /// Reads on from the search's position up to the kept head. Returns the governance that the kept leaves lead to.
-async fn read_leaves(search: &mut Search, policy: &Policy) -> Result<InForceV1, CallError> {
+async fn read_leaves(search: &mut Search, policy: &Policy) -> Result<GovernanceInForce, CallError> {
     let Search { nodes, leaves, has_passed_policy, .. } = search;
     let unavailable = |text: &str| CallError::Unavailable(text.to_owned());
     let follow = false;

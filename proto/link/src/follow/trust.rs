@@ -19,29 +19,29 @@
 
 use minicbor::{Decode, Encode};
 use redlatch_types::event::Event;
-use redlatch_types::in_force::{Applied, HistoryStartV1, InForceV1, KeptLeaves, NewHistory, NotApplied};
+use redlatch_types::in_force::{Applied, GovernanceInForce, HistoryStart, KeptLeaves, NewHistory, NotApplied};
 use redlatch_types::policy::{Policy, PolicyError};
 use redlatch_types::proven::{NotProven, ProvenEvent};
 use redlatch_types::receipt::Receipt;
-use redlatch_types::records::GenesisV1;
+use redlatch_types::records::Genesis;
 use redlatch_types::{Canonical, Scope};
 
 /// The part of the trust that a follower stores.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct TrustV1 {
+pub struct StoredTrust {
     /// The governance in force.
     #[n(0)]
-    pub in_force: InForceV1,
+    pub in_force: GovernanceInForce,
     /// Whether the configured policy belongs to a later roster than `in_force`.
     #[n(1)]
     pub is_ahead: bool,
     /// How the present history of the journal began. `None` in the first history.
     #[n(2)]
-    pub history_start: Option<HistoryStartV1>,
+    pub history_start: Option<HistoryStart>,
 }
 
-impl TrustV1 {
+impl StoredTrust {
     fn history(&self) -> u64 {
         let start = self.history_start.as_ref();
         start.map_or(0, |it| it.recovery.history)
@@ -51,10 +51,10 @@ impl TrustV1 {
 /// The governance in force, and the policy that receipts must meet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Trust {
-    stored: TrustV1,
+    stored: StoredTrust,
     policy: Policy,
     /// The governance of the genesis.
-    genesis: InForceV1,
+    genesis: GovernanceInForce,
 }
 
 /// Why a proven event does not change the trust.
@@ -73,9 +73,9 @@ impl Trust {
     ///
     /// # Errors
     /// [`PolicyError`] if no policy can be made from the stored roster.
-    pub fn resume(configured: Policy, genesis: &GenesisV1, stored: Option<TrustV1>) -> Result<Trust, PolicyError> {
-        let genesis_in_force = InForceV1::of_genesis(genesis);
-        let mut stored = stored.unwrap_or_else(|| TrustV1 {
+    pub fn resume(configured: Policy, genesis: &Genesis, stored: Option<StoredTrust>) -> Result<Trust, PolicyError> {
+        let genesis_in_force = GovernanceInForce::of_genesis(genesis);
+        let mut stored = stored.unwrap_or_else(|| StoredTrust {
             in_force: genesis_in_force.clone(),
             is_ahead: !configured.has_keys_of(&genesis.roster),
             history_start: None,
@@ -99,7 +99,7 @@ impl Trust {
     }
 
     /// The governance in force.
-    pub fn in_force(&self) -> &InForceV1 {
+    pub fn in_force(&self) -> &GovernanceInForce {
         &self.stored.in_force
     }
 
@@ -114,7 +114,7 @@ impl Trust {
     }
 
     /// How that history began. `None` in the first history.
-    pub fn history_start(&self) -> Option<&HistoryStartV1> {
+    pub fn history_start(&self) -> Option<&HistoryStart> {
         self.stored.history_start.as_ref()
     }
 
@@ -135,14 +135,14 @@ impl Trust {
         let is_ahead = self.stored.is_ahead && *self.policy.origin() == origin && !self.policy.has_keys_of(roster);
         let policy = if is_ahead { self.policy.clone() } else { self.policy.for_roster(&origin, roster)? };
         Ok(Trust {
-            stored: TrustV1 { in_force: begun.in_force, is_ahead, history_start: Some(begun.start) },
+            stored: StoredTrust { in_force: begun.in_force, is_ahead, history_start: Some(begun.start) },
             policy,
             genesis: self.genesis.clone(),
         })
     }
 
     /// The state to store.
-    pub fn kept(&self) -> &TrustV1 {
+    pub fn kept(&self) -> &StoredTrust {
         &self.stored
     }
 
@@ -180,7 +180,7 @@ impl Trust {
 
     /// Replaces the governance with `next`, which the root's signature proves. A configured policy that is ahead stays
     /// in use, unless `has_passed_policy` says that the leaves up to `next` have already reached the policy's roster.
-    pub(super) fn take_vouched(&mut self, next: InForceV1, has_passed_policy: bool) -> Result<(), PolicyError> {
+    pub(super) fn take_vouched(&mut self, next: GovernanceInForce, has_passed_policy: bool) -> Result<(), PolicyError> {
         let is_ahead = self.stored.is_ahead && !has_passed_policy;
         if !is_ahead && !self.policy.has_keys_of(&next.roster) {
             self.policy = self.policy.with_roster(&next.roster)?;

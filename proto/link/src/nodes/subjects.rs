@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use redlatch_proto::v1;
-use redlatch_types::records::ClientIdentityV1;
+use redlatch_types::records::ClientIdentity;
 use redlatch_types::{Canonical, Digest, NotCanonical};
 
 use super::call::call;
@@ -16,10 +16,10 @@ impl Nodes {
     ///
     /// # Errors
     /// [`CallError`]; [`CallError::Misbehaved`] for bytes that are not a subject.
-    pub async fn subjects(&self, node: &str, deadline: Duration) -> Result<Vec<ClientIdentityV1>, CallError> {
+    pub async fn subjects(&self, node: &str, deadline: Duration) -> Result<Vec<ClientIdentity>, CallError> {
         let peer = self.peer(node)?;
         let shown = self.governance_of(node, deadline).await?.subjects;
-        let subjects = shown.iter().map(|it| ClientIdentityV1::from_canonical(it)).collect::<Result<_, NotCanonical>>();
+        let subjects = shown.iter().map(|it| ClientIdentity::from_canonical(it)).collect::<Result<_, NotCanonical>>();
         subjects.map_err(|fault| misbehaved(peer, &fault))
     }
 

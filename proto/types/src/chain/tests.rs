@@ -9,7 +9,7 @@ use crate::merkle::definition::{path, root};
 use crate::merkle::leaf_hash;
 use crate::policy::fixtures::Organism;
 use crate::receipt::TlogProof;
-use crate::records::{PinnedParty, RecoveryV1, RootActV1, RosterNode, RosterVerifier, Seat, Text};
+use crate::records::{JournalRecovery, PinnedParty, RootAct, RosterNode, RosterVerifier, Seat, Text};
 use crate::sign::{Envelope, Scope, SigningKey};
 
 /// Seed of the first root key.
@@ -22,7 +22,7 @@ fn name(text: &str) -> Name {
 }
 
 /// A roster with these voters, by number. The organism has nodes 1 to 4.
-pub(crate) fn roster(organism: &Organism, epoch: u64, voters: &[usize]) -> RosterV1 {
+pub(crate) fn roster(organism: &Organism, epoch: u64, voters: &[usize]) -> Roster {
     let node = |number: &usize| RosterNode {
         node_id: NodeId(*number as u64),
         name: name(&format!("node-{number}")),
@@ -30,8 +30,8 @@ pub(crate) fn roster(organism: &Organism, epoch: u64, voters: &[usize]) -> Roste
         log_key: organism.logs[number - 1].public_key(),
         cosigner_key: organism.nodes[number - 1].public_key(),
         record_key: SigningKey::from_seed([90 + u8::try_from(*number).expect("small"); 32]).public_key(),
-        admission_optional: None,
-        joining_optional: None,
+        admission: None,
+        joining: None,
     };
     let verifier = |(index, key): (usize, &SigningKey)| RosterVerifier {
         verifier_id: VerifierId(name(&format!("verifier-{}", index + 1))),
@@ -41,11 +41,11 @@ pub(crate) fn roster(organism: &Organism, epoch: u64, voters: &[usize]) -> Roste
         witness_key: key.public_key(),
         builds_digest: Digest::ZERO,
         policy_digest: Digest::ZERO,
-        admission_optional: None,
+        admission: None,
     };
     let party =
         PinnedParty::new(name("party"), SigningKey::from_seed([80; 32]).public_key(), Digest::ZERO, Digest::ZERO);
-    RosterV1 {
+    Roster {
         roster_epoch: RosterEpoch(epoch),
         nodes: voters.iter().map(node).collect(),
         verifiers: organism.witnesses.iter().enumerate().map(verifier).collect(),
@@ -55,7 +55,7 @@ pub(crate) fn roster(organism: &Organism, epoch: u64, voters: &[usize]) -> Roste
     }
 }
 
-pub(crate) fn trust(organism: &Organism, roster: RosterV1) -> TrustedRoster {
+pub(crate) fn trust(organism: &Organism, roster: Roster) -> TrustedRoster {
     let root = RootInForce {
         scope: scope(organism, 1),
         key: SigningKey::from_seed(ROOT).public_key(),
@@ -79,7 +79,7 @@ pub(crate) fn link(organism: &Organism, event: &Event, nodes: &[usize], witnesse
     Receipt { leaf, proof: TlogProof { index: 1, hashes: path(1, &hashes), head } }
 }
 
-pub(crate) fn changed(roster: RosterV1) -> Event {
+pub(crate) fn changed(roster: Roster) -> Event {
     Event::RosterChanged(Box::new(roster))
 }
 
@@ -131,26 +131,26 @@ fn a_production_policy_also_requires_the_witnesses() {
 }
 
 /// The root's first act. It names nodes 1, 3 and 4 and a new root key.
-fn act(organism: &Organism) -> RootActV1 {
-    RootActV1 {
+fn act(organism: &Organism) -> RootAct {
+    RootAct {
         number: 1,
         previous_kernel_digest: kernel().digest(),
-        kernel: crate::records::SafetyKernelV1 {
+        kernel: crate::records::SafetyKernel {
             pinned_external_root_key: SigningKey::from_seed(SUCCESSOR).public_key(),
             ..kernel()
         },
         roster: roster(organism, 2, &[1, 3, 4]),
-        old_outbox_root_optional: None,
+        old_outbox_root: None,
         reason: Text::default(),
-        persons_optional: None,
+        persons: None,
         added_builds: Vec::new(),
         added_policies: Vec::new(),
-        recovery_optional: None,
+        recovery: None,
     }
 }
 
 /// The leaf of an act that `signer` has signed.
-fn acted(scope: Scope, signer: [u8; 32], act: &RootActV1) -> Event {
+fn acted(scope: Scope, signer: [u8; 32], act: &RootAct) -> Event {
     let envelope = Envelope::seal(scope, &SigningKey::from_seed(signer), act);
     let ground = crate::event::Ground {
         number: crate::GroundNumber(1),
@@ -167,11 +167,11 @@ fn only_a_replacement_by_the_root_leads_past_lost_witnesses() {
     let mut chain = RosterChain::from(trust(&organism, roster(&organism, 1, &[1, 2, 3])));
     let before = roster(&organism, 2, &[1, 2, 3, 4]);
     let unwitnessed = link(&organism, &changed(before.clone()), &[0, 1], &[]);
-    let plain = RootActV1 { roster: roster(&organism, 3, &[1, 3, 4]), ..act(&organism) };
+    let plain = RootAct { roster: roster(&organism, 3, &[1, 3, 4]), ..act(&organism) };
     let mut replacing = plain.clone();
     replacing.roster.verifiers[0].witness_key = SigningKey::from_seed([201; 32]).public_key();
     replacing.roster.verifiers[1].witness_key = SigningKey::from_seed([202; 32]).public_key();
-    replacing.name_replacement(&before, crate::records::JournalHeadV1 { size: 1, root: Digest::ZERO }, None, None);
+    replacing.name_replacement(&before, crate::records::JournalHead { size: 1, root: Digest::ZERO }, None, None);
     for (signer, act, nodes, reached) in [
         (ROOT, &plain, [0, 2], 1),
         (SUCCESSOR, &replacing, [0, 2], 1),
@@ -207,7 +207,7 @@ fn follows_an_act_of_the_root_to_its_successor() {
     let again = second.follow(&again, RequiredSigners::Quorum);
     assert!(matches!(again, Err(BadLink::NotTheRoot)), "the old root key must no longer count");
     // The next act of the new root must follow: next number, kernel, roster and organism epoch.
-    let next = RootActV1 {
+    let next = RootAct {
         number: 2,
         previous_kernel_digest: act.kernel.digest(),
         roster: roster(&organism, 3, &[1, 2, 3]),
@@ -222,7 +222,7 @@ fn follows_an_act_of_the_root_to_its_successor() {
 fn rejects_an_act_of_the_root_out_of_order() {
     let organism = Organism::new(Stage::Development, 4, 0);
     let first = trust(&organism, roster(&organism, 1, &[1, 2, 3]));
-    let changes: [fn(&mut RootActV1); 4] = [
+    let changes: [fn(&mut RootAct); 4] = [
         |it| it.number = 2,
         |it| it.number = 0,
         |it| it.previous_kernel_digest = Digest::of(b"another"),
@@ -278,9 +278,9 @@ pub(crate) fn recovered(organism: &Organism) -> Organism {
 }
 
 /// A recovery into history 1. It names nodes 1, 3 and 4.
-fn recovery(organism: &Organism) -> RootActV1 {
-    let kept = crate::records::JournalHeadV1 { size: 1, root: Digest::ZERO };
-    let recovery = RecoveryV1 {
+fn recovery(organism: &Organism) -> RootAct {
+    let kept = crate::records::JournalHead { size: 1, root: Digest::ZERO };
+    let recovery = JournalRecovery {
         history: 1,
         kept,
         last_seen: kept,
@@ -292,11 +292,11 @@ fn recovery(organism: &Organism) -> RootActV1 {
         subjects: Vec::new(),
         revoked_keys: Vec::new(),
     };
-    RootActV1 {
+    RootAct {
         number: LAST + 1,
         kernel: kernel(),
         roster: roster(organism, LAST + 1, &[1, 3, 4]),
-        recovery_optional: Some(recovery),
+        recovery: Some(recovery),
         ..act(organism)
     }
 }
@@ -345,7 +345,7 @@ fn a_policy_for_separate_servers_refuses_a_receipt_of_one_server() {
 fn follows_the_growth_and_never_back() {
     let small = Organism::new(Stage::OneServer, 4, 4);
     let grown = Organism::new(Stage::Grown(1), 4, 4);
-    let signed_in = |organism: &Organism, act: &RootActV1| {
+    let signed_in = |organism: &Organism, act: &RootAct| {
         link(&recovered(organism), &acted(scope(organism, LAST), ROOT, act), &[0, 2], &[0, 1, 2])
     };
     let mut act = recovery(&small);
@@ -373,7 +373,7 @@ fn a_second_recovery_leads_past_the_first_one() {
     let mut act = recovery(&organism);
     act.number = last + 1;
     act.roster.roster_epoch = RosterEpoch(last + 1);
-    if let Some(it) = &mut act.recovery_optional {
+    if let Some(it) = &mut act.recovery {
         it.history = 2;
         it.last_number = last;
         it.root_acts = LAST + 1;
@@ -397,7 +397,7 @@ fn a_second_recovery_leads_past_the_first_one() {
 #[test]
 fn rejects_a_recovery_that_does_not_follow() {
     let organism = Organism::new(Stage::Development, 4, 0);
-    let follow = |epoch, signer, act: &RootActV1, in_epoch| {
+    let follow = |epoch, signer, act: &RootAct, in_epoch| {
         let earlier = trust(&organism, roster(&organism, epoch, &[1, 2, 3]));
         let event = acted(scope(&organism, in_epoch), signer, act);
         let link = link(&recovered(&organism), &event, &[0, 2], &[]);
@@ -413,7 +413,7 @@ fn rejects_a_recovery_that_does_not_follow() {
         assert!(matches!(refused, Some(BadLink::NotTheNextAct)), "{refused:?}");
     }
     let mut same_history = act.clone();
-    if let Some(it) = &mut same_history.recovery_optional {
+    if let Some(it) = &mut same_history.recovery {
         it.history = 0;
     }
     let refused = follow(1, ROOT, &same_history, LAST);
@@ -435,7 +435,7 @@ fn a_root_key_stays_replaced_if_its_act_was_lost() {
     let mut act = recovery(&organism);
     act.previous_kernel_digest = replaced.kernel.digest();
     act.kernel = replaced.kernel.clone();
-    if let Some(it) = &mut act.recovery_optional {
+    if let Some(it) = &mut act.recovery {
         it.root_acts = 1;
         it.earlier_acts = vec![envelope];
     }
@@ -444,7 +444,7 @@ fn a_root_key_stays_replaced_if_its_act_was_lost() {
     let second = first
         .follow(&link(&organism, &lost, &[0, 2], &[]), RequiredSigners::Quorum)
         .expect("an act of the first root must be accepted");
-    let follow = |earlier: &TrustedRoster, signer, act: &RootActV1| {
+    let follow = |earlier: &TrustedRoster, signer, act: &RootAct| {
         let event = acted(scope(&organism, LAST), signer, act);
         let link = link(&recovered(&organism), &event, &[0, 2], &[]);
         earlier.follow(&link, RequiredSigners::Quorum)
@@ -461,8 +461,8 @@ fn a_root_key_stays_replaced_if_its_act_was_lost() {
     assert!(matches!(refused, Err(BadLink::NotTheNextAct)));
 }
 
-fn kernel() -> crate::records::SafetyKernelV1 {
-    crate::records::SafetyKernelV1 {
+fn kernel() -> crate::records::SafetyKernel {
+    crate::records::SafetyKernel {
         kernel_id: name("kernel").into(),
         verifier_binary_digest: Digest::ZERO,
         canonicalization_version: 1,

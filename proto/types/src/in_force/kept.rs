@@ -19,23 +19,23 @@ use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 
-use super::{InForceV1, NotApplied, RootInForce};
+use super::{GovernanceInForce, NotApplied, RootInForce};
 use crate::bytes::PublicKey;
 use crate::codec::Canonical;
 use crate::event::Event;
 use crate::ids::LatchNumber;
 use crate::merkle::leaf_hash;
-use crate::records::{RecoveryV1, RootActV1};
+use crate::records::{JournalRecovery, RootAct};
 use crate::sign::Envelope;
 use crate::tree::Frontier;
 
 /// How the journal's present history began.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct HistoryStartV1 {
+pub struct HistoryStart {
     /// The recovery. Its lists of lost acts, subjects and keys are left out.
     #[n(0)]
-    pub recovery: RecoveryV1,
+    pub recovery: JournalRecovery,
     /// Key of the sentinel to whose outbox the recovery refers.
     #[n(1)]
     pub sentinel: PublicKey,
@@ -45,7 +45,7 @@ pub struct HistoryStartV1 {
     pub latch_gaps: BTreeMap<LatchNumber, LatchNumber>,
 }
 
-impl HistoryStartV1 {
+impl HistoryStart {
     /// Position of the act that began the history. The leaves before it are those of the earlier
     /// history.
     pub fn position(&self) -> u64 {
@@ -68,9 +68,9 @@ impl HistoryStartV1 {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewHistory {
     /// How it began.
-    pub start: HistoryStartV1,
+    pub start: HistoryStart,
     /// The governance after the act that began it.
-    pub in_force: InForceV1,
+    pub in_force: GovernanceInForce,
 }
 
 /// All leaves of a journal from the genesis on. They are not proven until an act of the root names
@@ -79,7 +79,7 @@ pub struct NewHistory {
 pub struct KeptLeaves {
     tree: Frontier,
     /// The governance that follows from these leaves.
-    in_force: InForceV1,
+    in_force: GovernanceInForce,
     last_latch: LatchNumber,
     latch_gaps: BTreeMap<LatchNumber, LatchNumber>,
     /// The state of the offline root that this process has proven. Newer acts in the leaves must continue from this
@@ -93,7 +93,7 @@ pub struct KeptLeaves {
 impl KeptLeaves {
     /// Starts before the first leaf, with the governance of the genesis. `known` is the governance that this process
     /// has proven before.
-    pub fn new(genesis: InForceV1, known: &InForceV1) -> KeptLeaves {
+    pub fn new(genesis: GovernanceInForce, known: &GovernanceInForce) -> KeptLeaves {
         KeptLeaves {
             tree: Frontier::new(),
             in_force: genesis,
@@ -125,7 +125,7 @@ impl KeptLeaves {
         if let Some(acted @ Event::RootActed(act, _, envelope)) = &event {
             self.follow_root(act, envelope)?;
             self.in_force.apply(acted, self.size())?;
-            if let Some(recovery) = &act.recovery_optional {
+            if let Some(recovery) = &act.recovery {
                 new_history = Some(Box::new(self.begin(act, recovery)));
             }
         } else if let Some(event) = &event {
@@ -137,8 +137,8 @@ impl KeptLeaves {
 
     /// Checks that a recovery keeps exactly the leaves read so far. Then checks that the act continues `known_root`,
     /// and advances `known_root` past it. That second step is skipped for an act that this process has proven already.
-    fn follow_root(&mut self, act: &RootActV1, envelope: &Envelope) -> Result<(), NotApplied> {
-        let recovery = act.recovery_optional.as_ref();
+    fn follow_root(&mut self, act: &RootAct, envelope: &Envelope) -> Result<(), NotApplied> {
+        let recovery = act.recovery.as_ref();
         let head = (self.size(), self.tree.root());
         let keeps_leaves_so_far = recovery.is_none_or(|it| (it.kept.size, it.kept.root) == head);
         if !keeps_leaves_so_far {
@@ -155,13 +155,13 @@ impl KeptLeaves {
     }
 
     /// Records the gap that the recovery leaves in the latch numbers, and returns the history that it begins.
-    fn begin(&mut self, act: &RootActV1, recovery: &RecoveryV1) -> NewHistory {
+    fn begin(&mut self, act: &RootAct, recovery: &JournalRecovery) -> NewHistory {
         let last_number = LatchNumber(recovery.last_number);
         self.latch_gaps.insert(self.last_latch, last_number);
         self.last_latch = last_number;
         NewHistory {
-            start: HistoryStartV1 {
-                recovery: RecoveryV1 {
+            start: HistoryStart {
+                recovery: JournalRecovery {
                     earlier_acts: Vec::new(),
                     subjects: Vec::new(),
                     revoked_keys: Vec::new(),

@@ -8,35 +8,35 @@
 //! But the act states a *kept head*: the size and Merkle root of the leaves that it keeps. So the root's signature
 //! *vouches* for those leaves, and the reader takes the earlier changes from them.
 
-use super::{InForceV1, NotApplied};
+use super::{GovernanceInForce, NotApplied};
 use crate::codec::Canonical;
 use crate::event::Event;
 use crate::ids::RosterEpoch;
 use crate::merkle::leaf_hash;
-use crate::records::{JournalHeadV1, RootActV1, RosterV1};
+use crate::records::{JournalHead, RootAct, Roster};
 use crate::sign::Envelope;
 use crate::tree::Frontier;
 
 /// The leaves below the kept head of an act that replaces parties. They are unproven until all of them have been read.
 #[derive(Debug, Clone)]
 pub struct VouchedLeaves {
-    act: RootActV1,
+    act: RootAct,
     envelope: Envelope,
-    kept: JournalHeadV1,
+    kept: JournalHead,
     tree: Frontier,
-    in_force: InForceV1,
+    in_force: GovernanceInForce,
 }
 
 impl VouchedLeaves {
     /// Starts before the first leaf. `known` is the governance that the reader has proven. Returns `None` unless
     /// `event` is an act of the root that replaces parties.
-    pub fn new(event: &Event, known: &InForceV1) -> Option<VouchedLeaves> {
+    pub fn new(event: &Event, known: &GovernanceInForce) -> Option<VouchedLeaves> {
         let Event::RootActed(act, _, envelope) = event else {
             return None;
         };
         Some(VouchedLeaves {
             kept: act.replacement()?.kept,
-            act: RootActV1::clone(act),
+            act: RootAct::clone(act),
             envelope: envelope.clone(),
             tree: Frontier::new(),
             in_force: known.clone(),
@@ -49,7 +49,7 @@ impl VouchedLeaves {
     }
 
     /// The roster after the leaves so far. It is unproven.
-    pub fn roster(&self) -> &RosterV1 {
+    pub fn roster(&self) -> &Roster {
         &self.in_force.roster
     }
 
@@ -64,9 +64,9 @@ impl VouchedLeaves {
     /// # Errors
     /// [`NotApplied`] if the root in force has not signed these leaves, or if they contain a recovery that the reader
     /// has not applied yet.
-    pub fn take(&mut self, leaf: &[u8]) -> Result<Option<InForceV1>, NotApplied> {
+    pub fn take(&mut self, leaf: &[u8]) -> Result<Option<GovernanceInForce>, NotApplied> {
         let position = self.size();
-        if let Some(event) = Event::from_canonical(leaf).ok().filter(InForceV1::needs_order) {
+        if let Some(event) = Event::from_canonical(leaf).ok().filter(GovernanceInForce::needs_order) {
             if event.recovery().is_some() && !self.in_force.has_applied(&event, position) {
                 return Err(NotApplied::OutOfOrder);
             }

@@ -18,17 +18,17 @@ use std::fmt;
 
 use minicbor::{Decode, Encode};
 
-use super::admission::AdmissionV1;
+use super::admission::TlsAdmission;
 use super::base::{ActionClass, Mode, Text, Tier};
 use super::block::BlockPayload;
 use super::bundled::{AdmitPayload, RenewalPayload, RepositoryPayload, RestorationPayload};
 use super::call::CallPayload;
 use super::effect::OutcomeKind;
-use super::evidence::EvidenceRuleV1;
-use super::genesis::ClientIdentityV1;
-use super::governance::{AutonomyGrantV1, ConstitutionV1, ResourceScope};
-use super::human::HumanKeyV1;
-use super::roster::{BuildsV1, RosterNode, RosterVerifier};
+use super::evidence::EvidenceRequirements;
+use super::genesis::ClientIdentity;
+use super::governance::{AutonomyGrant, Constitution, ResourceScope};
+use super::human::EnrolledKey;
+use super::roster::{AllowedBuilds, RosterNode, RosterVerifier};
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::ids::{GrantId, GroundNumber, HumanKeyId, Name, NodeId, ResourceId, SubjectId, TransactionId};
@@ -93,7 +93,7 @@ pub enum ActionPayload {
     BlockChange(#[n(0)] Box<BlockPayload>),
     /// Set or remove the evidence rule of the constitution.
     #[n(18)]
-    EvidenceChange(#[n(0)] Option<Box<EvidenceRuleV1>>),
+    EvidenceChange(#[n(0)] Option<Box<EvidenceRequirements>>),
 }
 
 /// Payload of `land`: moves one ref from `old` to `new`.
@@ -134,7 +134,7 @@ pub struct SwapPayload {
 pub struct AmendPayload {
     /// The new constitution. It names its predecessor and has the next epoch.
     #[n(0)]
-    pub constitution: ConstitutionV1,
+    pub constitution: Constitution,
 }
 
 /// Payload of `mode_activate`.
@@ -182,11 +182,11 @@ pub enum GrantPayload {
 pub struct PromotionPayload {
     /// The new grant.
     #[n(0)]
-    pub grant: AutonomyGrantV1,
+    pub grant: AutonomyGrant,
     /// The grant that it replaces. That grant must be one tier lower, and for the same subject,
     /// actions, risks and resources. `None` for a first grant, which is at most A1.
     #[n(1)]
-    pub replaces_optional: Option<GrantId>,
+    pub replaces: Option<GrantId>,
     /// Digest of the data that justifies the promotion. The data must be for the same action,
     /// risk and resource.
     #[n(2)]
@@ -210,10 +210,10 @@ pub enum RosterPayload {
     Remove(#[n(0)] NodeId),
     /// A node gets a new admission.
     #[n(4)]
-    Readmit(#[n(0)] NodeId, #[n(1)] Box<AdmissionV1>),
+    Readmit(#[n(0)] NodeId, #[n(1)] Box<TlsAdmission>),
     /// Replace the lists of builds that nodes and verifiers may run.
     #[n(5)]
-    Builds(#[n(0)] BuildsV1),
+    Builds(#[n(0)] AllowedBuilds),
 }
 
 /// Payload of `reset_frozen`.
@@ -248,10 +248,10 @@ pub struct ResolvePayload {
 pub enum SubjectPayload {
     /// Enrol a subject.
     #[n(1)]
-    Enrol(#[n(0)] ClientIdentityV1),
+    Enrol(#[n(0)] ClientIdentity),
     /// Replace an enrolled subject's key and other fields.
     #[n(2)]
-    Rotate(#[n(0)] ClientIdentityV1),
+    Rotate(#[n(0)] ClientIdentity),
     /// Revoke a subject permanently.
     #[n(3)]
     Revoke(#[n(0)] SubjectId),
@@ -266,7 +266,7 @@ pub enum SubjectPayload {
     Rescope(#[n(0)] SubjectId, #[n(1)] Vec<Name>),
     /// Give a subject a new admission. Nothing else changes.
     #[n(7)]
-    Readmit(#[n(0)] SubjectId, #[n(1)] Box<AdmissionV1>),
+    Readmit(#[n(0)] SubjectId, #[n(1)] Box<TlsAdmission>),
 }
 
 /// Payload of `key_change`.
@@ -274,10 +274,10 @@ pub enum SubjectPayload {
 pub enum KeyPayload {
     /// Enrol a person's key.
     #[n(1)]
-    Enrol(#[n(0)] HumanKeyV1),
+    Enrol(#[n(0)] EnrolledKey),
     /// Replace a key of the same person.
     #[n(2)]
-    Rotate(#[n(0)] HumanKeyId, #[n(1)] HumanKeyV1),
+    Rotate(#[n(0)] HumanKeyId, #[n(1)] EnrolledKey),
     /// Revoke a key permanently.
     #[n(3)]
     Revoke(#[n(0)] HumanKeyId),

@@ -13,7 +13,7 @@ use crate::ids::{Name, NodeId};
 /// or verifier, and that record gives the party's role and name.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct AdmissionV1 {
+pub struct TlsAdmission {
     /// The public TLS key: SubjectPublicKeyInfo in DER.
     #[n(0)]
     pub tls_key: Bytes,
@@ -32,7 +32,7 @@ pub struct AdmissionV1 {
     pub peer_address: Text,
 }
 
-impl AdmissionV1 {
+impl TlsAdmission {
     /// SHA-256 of the TLS key, as in `[tls.pins]`.
     pub fn pin(&self) -> Digest {
         Digest::of(&self.tls_key.0)
@@ -65,16 +65,16 @@ pub fn fingerprint(digest: &Digest) -> String {
 /// caught up, and may then replace another node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct JoiningV1 {
+pub struct NodeJoining {
     /// The node that leaves once the new node is a voter.
     #[n(0)]
-    pub replaces_optional: Option<NodeId>,
+    pub replaces: Option<NodeId>,
 }
 
 /// A repository that persons have added.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct RepositoryV1 {
+pub struct AddedRepository {
     /// Its name in scopes and grants.
     #[n(0)]
     pub name: Name,

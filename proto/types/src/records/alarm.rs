@@ -13,7 +13,7 @@ use crate::note::Note;
 /// sender that has restarted builds the same record again from the same heads.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct HeadsContradictV1 {
+pub struct ForkReport {
     /// A signed head: the text of a C2SP note.
     #[n(0)]
     pub first: Bytes,
@@ -22,12 +22,12 @@ pub struct HeadsContradictV1 {
     pub second: Bytes,
 }
 
-impl HeadsContradictV1 {
+impl ForkReport {
     /// The alarm about two heads. The order of the arguments does not matter.
-    pub fn of(one: &Note, other: &Note) -> HeadsContradictV1 {
+    pub fn of(one: &Note, other: &Note) -> ForkReport {
         let mut notes = [one, other].map(|note| note.to_string().into_bytes());
         notes.sort();
         let [first, second] = notes.map(Bytes);
-        HeadsContradictV1 { first, second }
+        ForkReport { first, second }
     }
 }

@@ -1,7 +1,7 @@
 //! The blind ballot, in which four verifiers vote on an intent, and the quorum's key.
 //!
 //! A vote is an ordinary signed record, but the verifier withholds its body at first. It sends a
-//! [`SealedVoteV1`] with the body's digest (the *seal*) and the signature. The body contains 32
+//! [`SealedVote`] with the body's digest (the *seal*) and the signature. The body contains 32
 //! random bytes, the salt, so no one can guess the verdict from the digest. The verifier opens its
 //! vote only after the list of seals (the *sheet*) is fixed. So no verifier sees another vote
 //! before its own.
@@ -30,7 +30,7 @@ words! {
 /// each intent.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct VoteV1 {
+pub struct VerifierVote {
     /// The intent.
     #[n(0)]
     pub intent_digest: IntentDigest,
@@ -57,7 +57,7 @@ pub struct VoteV1 {
 /// A vote without its body.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct SealedVoteV1 {
+pub struct SealedVote {
     /// Scope of the signature: organism and epoch.
     #[n(0)]
     pub scope: Scope,
@@ -67,7 +67,7 @@ pub struct SealedVoteV1 {
     /// The voter.
     #[n(2)]
     pub verifier_id: VerifierId,
-    /// SHA-256 of the canonical [`VoteV1`].
+    /// SHA-256 of the canonical [`VerifierVote`].
     #[n(3)]
     pub seal: Digest,
     /// Signature over the vote.
@@ -75,10 +75,10 @@ pub struct SealedVoteV1 {
     pub signature: Signature,
 }
 
-impl SealedVoteV1 {
+impl SealedVote {
     /// Seals a signed vote: keeps everything except the body.
-    pub fn of(vote: &Envelope, verifier_id: VerifierId) -> SealedVoteV1 {
-        SealedVoteV1 { scope: vote.scope, key: vote.key, verifier_id, seal: vote.digest(), signature: vote.signature }
+    pub fn of(vote: &Envelope, verifier_id: VerifierId) -> SealedVote {
+        SealedVote { scope: vote.scope, key: vote.key, verifier_id, seal: vote.digest(), signature: vote.signature }
     }
 }
 
@@ -97,7 +97,7 @@ pub struct SealLine {
 /// The seal list: the fixed set of seals of one ballot. Only votes on this list ever count.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct SealSheetV1 {
+pub struct SealList {
     /// The intent.
     #[n(0)]
     pub intent_digest: IntentDigest,
@@ -106,7 +106,7 @@ pub struct SealSheetV1 {
     pub seals: Vec<SealLine>,
 }
 
-impl SealSheetV1 {
+impl SealList {
     /// The list's digest. Equal seals give an equal digest.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
@@ -155,7 +155,7 @@ pub struct CountedVote {
 /// all four confirm the same result.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct KeyConfirmationV1 {
+pub struct KeyConfirmation {
     /// The verifier.
     #[n(0)]
     pub verifier_id: VerifierId,

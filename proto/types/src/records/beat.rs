@@ -6,7 +6,7 @@ use std::fmt;
 use minicbor::{Decode, Encode};
 
 use super::base::words;
-use super::intent::SovereignActionIntentV1;
+use super::intent::Intent;
 use super::red::RedScope;
 use crate::bytes::Digest;
 use crate::ids::OutboxEpoch;
@@ -17,7 +17,7 @@ use crate::mandate::covers;
 /// the sentinel's disk was rolled back.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct SentinelBeatV1 {
+pub struct SentinelBeat {
     /// Number of the beat. Starts at 1 and rises within a writer generation.
     #[n(0)]
     pub sequence: u64,
@@ -51,7 +51,7 @@ words! {
 /// monotonic clock, from the moment when it sent the nonce.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct PermitBeatV1 {
+pub struct PermitBeat {
     /// The gate's nonce.
     #[n(0)]
     pub nonce: Digest,
@@ -66,10 +66,10 @@ pub struct PermitBeatV1 {
     pub seen_outbox_epoch: OutboxEpoch,
 }
 
-impl PermitBeatV1 {
+impl PermitBeat {
     /// Whether an executor may act on `intent`: the sentinel beats, and the actuator holds no scope
     /// that covers the intent.
-    pub fn permits(&self, intent: &SovereignActionIntentV1) -> bool {
+    pub fn permits(&self, intent: &Intent) -> bool {
         self.sentinel == SentinelLine::Beating && !self.held.iter().any(|s| covers(s, intent))
     }
 }

@@ -4,13 +4,13 @@
 use minicbor::{Decode, Encode};
 
 use super::base::{AuthorityVariant, Mode};
-use super::intent::SovereignActionIntentV1;
+use super::intent::Intent;
 use crate::bytes::Digest;
 use crate::ids::{AutonomyEpoch, ConstitutionEpoch, IntentDigest, SubjectId};
 
 /// Binds a record to its intent. Only [`CommonBindingSet::of`] creates the set, from the frozen
 /// intent. Checks compare the whole set, so no later record can replace a field.
-/// [`SovereignActionIntentV1`] explains the fields.
+/// [`Intent`] explains the fields.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct CommonBindingSet {
@@ -37,10 +37,10 @@ pub struct CommonBindingSet {
     pub proposer_subject_id: SubjectId,
     /// The subject that carries out the action.
     #[n(7)]
-    pub executor_subject_id_optional: Option<SubjectId>,
+    pub executor_subject_id: Option<SubjectId>,
     /// Digest of the grant, if the caller uses the grant of another subject.
     #[n(8)]
-    pub delegation_grant_digest_optional: Option<Digest>,
+    pub delegation_grant_digest: Option<Digest>,
     /// The authority that must decide.
     #[n(9)]
     pub required_authority_variant: AuthorityVariant,
@@ -61,7 +61,7 @@ pub struct CommonBindingSet {
     pub risk_scope_digest: Digest,
     /// Digest of exactly what will be landed, promoted or put into force.
     #[n(15)]
-    pub candidate_digest_optional: Option<Digest>,
+    pub candidate_digest: Option<Digest>,
     /// Digest of the constitution at the freeze.
     #[n(16)]
     pub constitution_digest: Digest,
@@ -87,7 +87,7 @@ pub struct CommonBindingSet {
 
 impl CommonBindingSet {
     /// The binding set of `intent`, whose digest is `digest`.
-    pub fn of(intent: &SovereignActionIntentV1, digest: IntentDigest) -> CommonBindingSet {
+    pub fn of(intent: &Intent, digest: IntentDigest) -> CommonBindingSet {
         CommonBindingSet {
             intent_digest: digest,
             intent_core_ref: digest,
@@ -96,15 +96,15 @@ impl CommonBindingSet {
             decision_subject_id: intent.decision_subject_id.clone(),
             caller_subject_id: intent.caller_subject_id.clone(),
             proposer_subject_id: intent.proposer_subject_id.clone(),
-            executor_subject_id_optional: intent.executor_subject_id_optional.clone(),
-            delegation_grant_digest_optional: intent.delegation_grant_digest_optional,
+            executor_subject_id: intent.executor_subject_id.clone(),
+            delegation_grant_digest: intent.delegation_grant_digest,
             required_authority_variant: intent.required_authority_variant,
             action_policy_registry_digest: intent.action_policy_registry_digest,
             classifier_decision_digest: intent.classifier_decision_digest,
             active_mode: intent.active_mode,
             autonomy_activation_receipt_id: intent.autonomy_activation_receipt_id,
             risk_scope_digest: intent.risk_scope_digest,
-            candidate_digest_optional: intent.candidate_digest_optional,
+            candidate_digest: intent.candidate_digest,
             constitution_digest: intent.constitution_digest,
             constitution_epoch: intent.constitution_epoch,
             autonomy_epoch: intent.autonomy_epoch,

@@ -5,16 +5,16 @@
 //! block.
 //!
 //! ```text
-//!   persons ──BlockV1──▶ constitution ──▶ runner ──BlockScopeV1──▶ journal ──BlockReceiptV1──▶ intent, marker
+//!   persons ──RepositoryBlock──▶ constitution ──▶ runner ──BlockScope──▶ journal ──BlockReceipt──▶ intent, marker
 //! ```
 
 use minicbor::{Decode, Encode};
 
 use super::action::{ActionPayload, GitRef};
 use super::base::{RiskClass, Text};
-use super::check::{CheckV1, path_matcher};
-use super::client::ProposalV1;
-use super::governance::ConstitutionV1;
+use super::check::{CheckRule, path_matcher};
+use super::client::ActionProposal;
+use super::governance::Constitution;
 use crate::bytes::Digest;
 use crate::codec::Canonical;
 use crate::ids::Name;
@@ -27,7 +27,7 @@ pub const FIRST_VERSIONS: (u64, u64) = (1, 1);
 /// A named part of a repository. An archived block has no paths and no checks, and keeps its versions.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct BlockV1 {
+pub struct RepositoryBlock {
     /// Name of the block, unique in the repository.
     #[n(0)]
     pub name: Name,
@@ -40,7 +40,7 @@ pub struct BlockV1 {
     pub paths: Vec<Text>,
     /// The contract: the checks that the block adds.
     #[n(3)]
-    pub checks: Vec<CheckV1>,
+    pub checks: Vec<CheckRule>,
     /// Begins at 1, and rises with each change of `branch` or `paths`.
     #[n(4)]
     pub boundary_version: u64,
@@ -50,7 +50,7 @@ pub struct BlockV1 {
     /// If `high`, a case that touches the block counts as a high-risk case for the evidence rule. It changes neither
     /// the risk of a landing nor who decides it.
     #[n(6)]
-    pub risk_optional: Option<RiskClass>,
+    pub risk: Option<RiskClass>,
 }
 
 /// Changes one block of the constitution. Persons decide it in every mode.
@@ -58,7 +58,7 @@ pub struct BlockV1 {
 pub enum BlockPayload {
     /// Add a block, or replace the block of this name. It must have the next versions.
     #[n(1)]
-    Ratify(#[n(0)] BlockV1),
+    Ratify(#[n(0)] RepositoryBlock),
     /// Archive a block. Contains its repository and its name.
     #[n(2)]
     Archive(#[n(0)] Name, #[n(1)] Name),
@@ -67,7 +67,7 @@ pub enum BlockPayload {
 /// What a runner signs about one block in a candidate. Verifiers compute it again.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct BlockScopeV1 {
+pub struct BlockScope {
     /// Name of the block.
     #[n(0)]
     pub name: Name,
@@ -88,10 +88,10 @@ pub struct BlockScopeV1 {
 /// What a landing has shown about one block. Only the journal composes it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct BlockReceiptV1 {
+pub struct BlockReceipt {
     /// The block in the candidate.
     #[n(0)]
-    pub scope: BlockScopeV1,
+    pub scope: BlockScope,
     /// Each passed check of the block, with the digest of its gate receipt. A waived check is missing.
     #[n(1)]
     pub checks: Vec<(Name, Digest)>,
@@ -120,14 +120,14 @@ pub enum BadBlock {
     Size,
 }
 
-impl BlockV1 {
+impl RepositoryBlock {
     /// Whether persons have archived the block.
     pub fn is_archived(&self) -> bool {
         self.paths.is_empty()
     }
 
     /// The checks that the block adds to a landing on this ref.
-    pub fn checks_of<'a>(&'a self, branch: &'a GitRef) -> impl Iterator<Item = &'a CheckV1> {
+    pub fn checks_of<'a>(&'a self, branch: &'a GitRef) -> impl Iterator<Item = &'a CheckRule> {
         self.checks.iter().filter(|it| it.covers(branch))
     }
 
@@ -137,7 +137,7 @@ impl BlockV1 {
     }
 
     /// Whether `scope` is about this block, and names the block's present versions.
-    pub fn has_scope(&self, scope: &BlockScopeV1) -> bool {
+    pub fn has_scope(&self, scope: &BlockScope) -> bool {
         self.name == scope.name
             && self.boundary_version == scope.boundary_version
             && self.contract_version == scope.contract_version
@@ -145,14 +145,14 @@ impl BlockV1 {
 
     /// Computes the block's scope in a candidate commit. `changed` lists the paths that differ from the base, and
     /// `listing` is the output of `git ls-tree -r -z` for the candidate.
-    pub fn resolve(&self, changed: &[String], listing: &str) -> BlockScopeV1 {
+    pub fn resolve(&self, changed: &[String], listing: &str) -> BlockScope {
         let is_member = self.matcher();
         let changed = || changed.iter().map(String::as_str);
         let entries = listing.split_inclusive('\0');
         let members: String = entries
             .filter(|it| it.split_once('\t').is_some_and(|(_, path)| is_member(path.trim_end_matches('\0'))))
             .collect();
-        BlockScopeV1 {
+        BlockScope {
             resolution_hash: Digest::of_parts(&[b"redlatch/v1/block-resolution\0", members.as_bytes()]),
             is_touched: changed().any(is_member) || self.checks.iter().any(|it| it.first_defining(changed()).is_some()),
             // This supplies the block's name and versions.
@@ -162,9 +162,9 @@ impl BlockV1 {
 
     /// Picks this block's scope from the scopes that runners have `signed`, and prefers a scope that says "touched". If
     /// no runner has signed a scope for the block's present versions, the block counts as touched.
-    pub fn scope_in(&self, signed: &[BlockScopeV1]) -> BlockScopeV1 {
+    pub fn scope_in(&self, signed: &[BlockScope]) -> BlockScope {
         let of_this_block = signed.iter().filter(|it| self.has_scope(it));
-        of_this_block.max_by_key(|it| it.is_touched).cloned().unwrap_or_else(|| BlockScopeV1 {
+        of_this_block.max_by_key(|it| it.is_touched).cloned().unwrap_or_else(|| BlockScope {
             name: self.name.clone(),
             boundary_version: self.boundary_version,
             contract_version: self.contract_version,
@@ -178,35 +178,35 @@ impl BlockV1 {
     }
 }
 
-impl ConstitutionV1 {
+impl Constitution {
     /// The block of this name. It may be archived.
-    pub fn block(&self, repository: &Name, name: &Name) -> Option<&BlockV1> {
+    pub fn block(&self, repository: &Name, name: &Name) -> Option<&RepositoryBlock> {
         self.blocks.iter().find(|it| it.is_named(repository, name))
     }
 
     /// The blocks that can add a check to a landing on this ref.
-    pub fn blocks_of<'a>(&'a self, branch: &'a GitRef) -> impl Iterator<Item = &'a BlockV1> {
+    pub fn blocks_of<'a>(&'a self, branch: &'a GitRef) -> impl Iterator<Item = &'a RepositoryBlock> {
         self.blocks.iter().filter(|block| block.checks.iter().any(|check| check.covers(branch)))
     }
 
     /// The blocks whose checks a landing needs. `signed` has the scopes that runners have signed in the receipts of the
     /// checks that every landing needs.
-    pub fn touched_blocks<'a>(&'a self, branch: &'a GitRef, signed: &[BlockScopeV1]) -> Vec<&'a BlockV1> {
+    pub fn touched_blocks<'a>(&'a self, branch: &'a GitRef, signed: &[BlockScope]) -> Vec<&'a RepositoryBlock> {
         self.blocks_of(branch).filter(|it| it.scope_in(signed).is_touched).collect()
     }
 
     /// The blocks of a repository that are not archived. Each receipt of a named check has a scope for each of them.
-    pub fn ratified_blocks<'a>(&'a self, repository: &'a Name) -> impl Iterator<Item = &'a BlockV1> {
+    pub fn ratified_blocks<'a>(&'a self, repository: &'a Name) -> impl Iterator<Item = &'a RepositoryBlock> {
         self.blocks.iter().filter(|it| it.branch.repository == *repository && !it.is_archived())
     }
 
     /// All named checks, including those of blocks.
-    pub fn all_checks(&self) -> impl Iterator<Item = &CheckV1> {
+    pub fn all_checks(&self) -> impl Iterator<Item = &CheckRule> {
         self.checks.iter().chain(self.blocks.iter().flat_map(|it| &it.checks))
     }
 
     /// The checks that a landing on this ref needs if it touches every block.
-    pub fn possible_checks_of<'a>(&'a self, branch: &'a GitRef) -> impl Iterator<Item = &'a CheckV1> {
+    pub fn possible_checks_of<'a>(&'a self, branch: &'a GitRef) -> impl Iterator<Item = &'a CheckRule> {
         self.all_checks().filter(|it| it.covers(branch))
     }
 
@@ -227,10 +227,10 @@ impl ConstitutionV1 {
 
     /// Returns `block` with the versions that its ratification must state. A version rises by one if its part differs
     /// from the block in force. A new block gets 1 for both.
-    pub fn with_next_versions(&self, block: BlockV1) -> BlockV1 {
+    pub fn with_next_versions(&self, block: RepositoryBlock) -> RepositoryBlock {
         let old = self.block(&block.branch.repository, &block.name);
         let next = |version: u64, has_changed: bool| version.saturating_add(has_changed.into());
-        BlockV1 {
+        RepositoryBlock {
             boundary_version: old
                 .map_or(1, |it| next(it.boundary_version, it.paths != block.paths || it.branch != block.branch)),
             contract_version: old.map_or(1, |it| next(it.contract_version, it.checks != block.checks)),
@@ -239,12 +239,12 @@ impl ConstitutionV1 {
     }
 
     /// The next constitution, with one block changed. The caller must validate the block's checks.
-    pub fn after_block_change(&self, change: &BlockPayload) -> Result<ConstitutionV1, BadBlock> {
+    pub fn after_block_change(&self, change: &BlockPayload) -> Result<Constitution, BadBlock> {
         let block = match change {
             BlockPayload::Ratify(block) => self.check_ratification(block).map(|()| block.clone())?,
             BlockPayload::Archive(repository, name) => {
                 let old = self.block(repository, name).filter(|it| !it.is_archived()).ok_or(BadBlock::Unknown)?;
-                self.with_next_versions(BlockV1 { paths: Vec::new(), checks: Vec::new(), ..old.clone() })
+                self.with_next_versions(RepositoryBlock { paths: Vec::new(), checks: Vec::new(), ..old.clone() })
             }
         };
         let mut next = self.successor();
@@ -254,7 +254,7 @@ impl ConstitutionV1 {
         (next.blocks.to_canonical().len() <= BLOCKS_BYTES_MAX).then_some(next).ok_or(BadBlock::Size)
     }
 
-    fn check_ratification(&self, block: &BlockV1) -> Result<(), BadBlock> {
+    fn check_ratification(&self, block: &RepositoryBlock) -> Result<(), BadBlock> {
         let are_patterns = block.paths.iter().all(|it| Pattern::new(it.as_str()).is_ok());
         if !are_patterns || !(1..=CHECK_LISTED_MAX).contains(&block.paths.len()) {
             Err(BadBlock::Paths)
@@ -270,7 +270,7 @@ impl ConstitutionV1 {
     }
 }
 
-impl ProposalV1 {
+impl ActionProposal {
     /// Returns the block id that the causal envelope of a landing states: a digest of the repository's name and both
     /// expected versions. Returns `None` for other actions, and if the proposal expects a repository that never had a
     /// block.

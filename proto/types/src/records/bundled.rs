@@ -9,11 +9,11 @@ use minicbor::{Decode, Encode};
 use super::action::{
     ActionPayload, AmendPayload, GrantPayload, KeyPayload, PromotionPayload, RosterPayload, SubjectPayload,
 };
-use super::admission::RepositoryV1;
+use super::admission::AddedRepository;
 use super::base::Tier;
-use super::genesis::ClientIdentityV1;
-use super::governance::ConstitutionV1;
-use super::human::HumanKeyV1;
+use super::genesis::ClientIdentity;
+use super::governance::Constitution;
+use super::human::EnrolledKey;
 use crate::bytes::Digest;
 use crate::ids::{GrantId, SubjectId};
 
@@ -23,13 +23,13 @@ use crate::ids::{GrantId, SubjectId};
 pub struct AdmitPayload {
     /// The subject.
     #[n(0)]
-    pub subject: ClientIdentityV1,
+    pub subject: ClientIdentity,
     /// Its approval keys, if it is a person.
     #[n(1)]
-    pub human_keys: Vec<HumanKeyV1>,
+    pub human_keys: Vec<EnrolledKey>,
     /// Its first grant, which is at most A1.
     #[n(2)]
-    pub grant_optional: Option<PromotionPayload>,
+    pub grant: Option<PromotionPayload>,
 }
 
 /// Adds a repository.
@@ -38,17 +38,17 @@ pub struct AdmitPayload {
 pub struct RepositoryPayload {
     /// The repository.
     #[n(0)]
-    pub repository: RepositoryV1,
+    pub repository: AddedRepository,
     /// The new gate that protects it.
     #[n(1)]
-    pub gate: ClientIdentityV1,
+    pub gate: ClientIdentity,
     /// Enrolled subjects that may act on it from now on, ascending.
     #[n(2)]
     pub subjects: Vec<SubjectId>,
     /// The next constitution, from feature level 10 on. It only adds the first rules of this repository: its protected
     /// refs, its checks and its approval of changes.
     #[n(3)]
-    pub constitution_optional: Option<Box<ConstitutionV1>>,
+    pub constitution: Option<Box<Constitution>>,
 }
 
 /// Renews a grant. Its tier, actions, risks and resources stay.
@@ -66,7 +66,7 @@ pub struct RenewalPayload {
     pub budget: u64,
     /// How many of those actions it may commit on one day.
     #[n(3)]
-    pub daily_budget_optional: Option<u64>,
+    pub daily_budget: Option<u64>,
     /// The grant's new expiry.
     #[n(4)]
     pub expires_at: u64,
@@ -116,15 +116,15 @@ impl SubjectPayload {
     /// that the proposer cannot alter them.
     pub fn record<'a>(
         &self,
-        enrolled: impl FnOnce(&SubjectId) -> Option<&'a ClientIdentityV1>,
-    ) -> Option<ClientIdentityV1> {
+        enrolled: impl FnOnce(&SubjectId) -> Option<&'a ClientIdentity>,
+    ) -> Option<ClientIdentity> {
         Some(match self {
             SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) => it.clone(),
             SubjectPayload::Admit(it) => it.subject.clone(),
             SubjectPayload::AddRepository(it) => it.gate.clone(),
-            SubjectPayload::Rescope(id, scopes) => ClientIdentityV1 { scopes: scopes.clone(), ..enrolled(id)?.clone() },
+            SubjectPayload::Rescope(id, scopes) => ClientIdentity { scopes: scopes.clone(), ..enrolled(id)?.clone() },
             SubjectPayload::Readmit(id, admission) => {
-                ClientIdentityV1 { admission_optional: Some(admission.clone()), ..enrolled(id)?.clone() }
+                ClientIdentity { admission: Some(admission.clone()), ..enrolled(id)?.clone() }
             }
             SubjectPayload::Revoke(_) => return None,
         })
@@ -143,11 +143,11 @@ impl ActionPayload {
     }
 
     /// The next constitution, if the action adds a repository together with its rules.
-    pub fn bundled_constitution(&self) -> Option<&ConstitutionV1> {
+    pub fn bundled_constitution(&self) -> Option<&Constitution> {
         if let ActionPayload::SubjectChange(change) = self
             && let SubjectPayload::AddRepository(added) = &**change
         {
-            return added.constitution_optional.as_deref();
+            return added.constitution.as_deref();
         }
         None
     }
@@ -162,7 +162,7 @@ impl ActionPayload {
             return Vec::new();
         };
         let keys = admit.human_keys.iter().cloned().map(KeyPayload::Enrol);
-        let grants = admit.grant_optional.iter().cloned().map(GrantPayload::Promote);
+        let grants = admit.grant.iter().cloned().map(GrantPayload::Promote);
         let keys = keys.map(|it| ActionPayload::KeyChange(Box::new(it)));
         keys.chain(grants.map(|it| ActionPayload::GrantChange(Box::new(it)))).collect()
     }
@@ -173,7 +173,7 @@ impl ActionPayload {
     /// The target of an ordinary promotion is not listed, because the intent names it in a field of its own.
     pub fn beneficiaries(&self) -> Vec<&SubjectId> {
         if let Some(admit) = self.admit() {
-            let has_grant = admit.grant_optional.is_some();
+            let has_grant = admit.grant.is_some();
             let person = has_grant.then(|| admit.subject.person());
             return person.into_iter().chain([&admit.subject.subject_id]).collect();
         }
@@ -196,7 +196,7 @@ impl ActionPayload {
                 matches!(**change, GrantPayload::Renew(_) | GrantPayload::Restore(_))
             }
             ActionPayload::SubjectChange(change) => match &**change {
-                SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) => it.admission_optional.is_some(),
+                SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) => it.admission.is_some(),
                 SubjectPayload::Admit(_)
                 | SubjectPayload::AddRepository(_)
                 | SubjectPayload::Rescope(..)
@@ -204,11 +204,11 @@ impl ActionPayload {
                 SubjectPayload::Revoke(_) => false,
             },
             ActionPayload::RosterChange(change) => match &**change {
-                RosterPayload::Join(it) => it.admission_optional.is_some() || it.joining_optional.is_some(),
+                RosterPayload::Join(it) => it.admission.is_some() || it.joining.is_some(),
                 RosterPayload::Readmit(..) | RosterPayload::Builds(_) => true,
                 RosterPayload::Promote(_) | RosterPayload::Remove(_) => false,
             },
-            ActionPayload::VerifierSetChange(seats) => seats.iter().any(|it| it.admission_optional.is_some()),
+            ActionPayload::VerifierSetChange(seats) => seats.iter().any(|it| it.admission.is_some()),
             ActionPayload::AdoptHead(_) | ActionPayload::BlockChange(_) | ActionPayload::EvidenceChange(_) => true,
             ActionPayload::Land(_)
             | ActionPayload::ReleasePromote(_)

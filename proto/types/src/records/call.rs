@@ -3,9 +3,9 @@
 use minicbor::{Decode, Encode};
 
 use super::action::{ActionPayload, ExternalResource, SwapPayload};
-use super::admission::RepositoryV1;
+use super::admission::AddedRepository;
 use super::base::Text;
-use super::governance::ConstitutionV1;
+use super::governance::Constitution;
 use super::repeats::RepeatRule;
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
@@ -21,15 +21,15 @@ pub const CALLS: &str = "calls/";
 
 /// One call of an effector's action.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct CallV1 {
+pub struct GuardedCall {
     /// The action's name at the effector.
     pub action: Name,
     /// Digest of the action's definition.
     pub definition_digest: Digest,
     /// The arguments, ascending by name.
-    pub arguments: Vec<CallArgumentV1>,
+    pub arguments: Vec<CallArgument>,
     /// The input files, ascending by name.
-    pub inputs: Vec<CallInputV1>,
+    pub inputs: Vec<CallInput>,
     /// A copy of the definition's rule about repeats. Only the effector can compare it with the definition.
     pub repeat_rule: RepeatRule,
     /// Whether the proposer asks for a second run.
@@ -39,7 +39,7 @@ pub struct CallV1 {
 /// An argument of a call. The journal keeps it for ever.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct CallArgumentV1 {
+pub struct CallArgument {
     /// Its name in the definition.
     #[n(0)]
     pub name: Text,
@@ -51,7 +51,7 @@ pub struct CallArgumentV1 {
 /// An input file of a call. Only the effector has its content.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct CallInputV1 {
+pub struct CallInput {
     /// Its name in the definition.
     #[n(0)]
     pub name: Text,
@@ -72,16 +72,16 @@ pub struct CallPayload {
     pub swap: SwapPayload,
     /// The call.
     #[n(1)]
-    pub call: CallV1,
+    pub call: GuardedCall,
 }
 
 /// The result of the program that a call has run.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct CallResultV1 {
+pub struct CallExit {
     /// Its exit code. `None` if a signal ended the program, or if the call ran a tool of an MCP server.
     #[n(0)]
-    pub exit_code_optional: Option<u64>,
+    pub exit_code: Option<u64>,
     /// SHA-256 of its output, as the proposer gets it.
     #[n(1)]
     pub output_digest: Digest,
@@ -93,15 +93,15 @@ pub fn is_parameter_name(name: &str) -> bool {
     name.starts_with(|it: char| it.is_ascii_alphabetic()) && name.len() <= 64 && name.bytes().all(is_allowed)
 }
 
-impl CallV1 {
+impl GuardedCall {
     /// A first call that states no rule about repeats.
     pub fn new(
         action: Name,
         definition_digest: Digest,
-        arguments: Vec<CallArgumentV1>,
-        inputs: Vec<CallInputV1>,
-    ) -> CallV1 {
-        CallV1 { action, definition_digest, arguments, inputs, repeat_rule: RepeatRule::Unstated, is_again: false }
+        arguments: Vec<CallArgument>,
+        inputs: Vec<CallInput>,
+    ) -> GuardedCall {
+        GuardedCall { action, definition_digest, arguments, inputs, repeat_rule: RepeatRule::Unstated, is_again: false }
     }
 
     /// Whether the arguments and the inputs have valid names, in strictly ascending order, and the rule about repeats
@@ -132,7 +132,7 @@ impl CallV1 {
 
 impl CallPayload {
     /// Builds the payload of `call` on a resource whose present head is `old`.
-    pub fn new(resource: ExternalResource, old: Bytes, call: CallV1) -> CallPayload {
+    pub fn new(resource: ExternalResource, old: Bytes, call: GuardedCall) -> CallPayload {
         let new = call.head_after(&old);
         CallPayload { swap: SwapPayload { resource, old, new }, call }
     }
@@ -156,7 +156,7 @@ impl ActionPayload {
     }
 }
 
-impl ConstitutionV1 {
+impl Constitution {
     /// Whether the constitution reserves this external effect for persons, so that they decide it whatever a grant
     /// says.
     /// A landing is never reserved: named checks and protected refs govern it instead.
@@ -168,7 +168,7 @@ impl ConstitutionV1 {
     }
 }
 
-impl RepositoryV1 {
+impl AddedRepository {
     /// `host:port` of the effector, if this record describes an effector's realm and not a git repository.
     pub fn effector_address(&self) -> Option<&str> {
         self.url.as_str().strip_prefix(EFFECTOR_SCHEME)

@@ -2,22 +2,22 @@
 //! receipt.
 //!
 //! ```text
-//!   constitution ──CheckV1──▶ agent ──CheckRequestV1──▶ journal ──CheckJobV1──▶ runner ──GateReceiptV1──▶ journal
+//!   constitution ──CheckRule──▶ agent ──CheckRequest──▶ journal ──CheckAssignment──▶ runner ──GateReceipt──▶ journal
 //! ```
 
 use minicbor::{Decode, Encode};
 
 use super::action::{GitRef, LandPayload};
 use super::base::Text;
-use super::block::{BlockScopeV1, BlockV1};
+use super::block::{BlockScope, RepositoryBlock};
 use super::check_options::{CheckOptions, TestProtection};
-use super::forge_ci::ForgeCiV1;
-use super::gate::GateReceiptV1;
-use super::notes::CheckNotesV1;
-use super::old_tests::OldTestsV1;
-use super::queue::RequestedV1;
-use super::refs::PullRequestV1;
-use super::usage::TrafficV1;
+use super::forge_ci::ForgeCi;
+use super::gate::GateReceipt;
+use super::notes::CheckNotes;
+use super::old_tests::OldTests;
+use super::queue::RequestedLanding;
+use super::refs::PullRequestLink;
+use super::usage::HostTraffic;
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::ids::{EventId, Name, SubjectId};
@@ -27,7 +27,7 @@ use crate::stored::hosts;
 
 /// A check that every landing on some refs must pass. It is a part of the constitution.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct CheckV1 {
+pub struct CheckRule {
     /// The repository.
     pub repository: Name,
     /// Name of the check, unique in the repository.
@@ -46,16 +46,16 @@ pub struct CheckV1 {
     /// Its protection, its tries and its kind of checkout.
     pub options: CheckOptions,
     /// Its setup and its tests.
-    pub terms: CheckTermsV1,
+    pub terms: CheckTerms,
 }
 
 /// What a check needs besides the files of the commit, and which of these files are its tests.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct CheckTermsV1 {
+pub struct CheckTerms {
     /// The command that installs the dependencies. It runs before the check.
     #[n(0)]
-    pub setup_optional: Option<Text>,
+    pub setup: Option<Text>,
     /// Patterns of the files that the setup reads. Runners cache the setup's result under the digests of these files.
     #[n(1)]
     pub dependency_paths: Vec<Text>,
@@ -70,7 +70,7 @@ pub struct CheckTermsV1 {
     pub needs_lfs: bool,
     /// The result of the forge's CI that counts in place of a command.
     #[n(5)]
-    pub ci_optional: Option<Box<ForgeCiV1>>,
+    pub ci: Option<Box<ForgeCi>>,
     /// The hosts that the command may reach through the runner's proxy. Not encoded if empty. From feature level 11 on, a
     /// host that is longer than a name takes several entries `TAG/NUMBER/PART`.
     #[n(6)]
@@ -91,10 +91,10 @@ pub struct CheckTermsV1 {
     pub cannot_fail: bool,
 }
 
-impl CheckTermsV1 {
+impl CheckTerms {
     /// Whether there are no terms.
     pub fn is_empty(&self) -> bool {
-        *self == CheckTermsV1::default()
+        *self == CheckTerms::default()
     }
 
     /// Whether the command or the setup lists a host.
@@ -109,7 +109,7 @@ impl CheckTermsV1 {
 
     /// Whether a runner's result may report this network traffic. The terms must list hosts, the report must not be
     /// empty, and every contacted host must be listed. The number of refused hosts is limited.
-    pub fn permits(&self, traffic: &TrafficV1) -> bool {
+    pub fn permits(&self, traffic: &HostTraffic) -> bool {
         self.has_hosts()
             && !traffic.is_empty()
             && traffic.refused.len() <= CHECK_HOSTS_MAX
@@ -126,7 +126,7 @@ pub enum BadCheck {
     /// `command`.
     #[error("its command is empty")]
     Command,
-    /// `setup_optional`.
+    /// `setup`.
     #[error("its setup is empty")]
     Setup,
     /// `time_limit_seconds`.
@@ -141,22 +141,22 @@ pub enum BadCheck {
          `.` or `..` parts"
     )]
     Paths,
-    /// The name or the id in `ci_optional`.
+    /// The name or the id in `ci`.
     #[error("its CI needs a name of up to 200 bytes and an id above 0, or a workflow's file name such as test.yml")]
     CiName,
-    /// The id in `ci_optional`.
+    /// The id in `ci`.
     #[error("every workflow can write results with this id, so name the workflow instead")]
     SharedCi,
-    /// A command, a setup, hosts or LFS content, together with `ci_optional`. These need a runner's sandbox.
+    /// A command, a setup, hosts or LFS content, together with `ci`. These need a runner's sandbox.
     #[error("the forge's CI runs it, so it cannot have its own command, setup, hosts or LFS content")]
     CiCommand,
-    /// `defining_paths`, together with `ci_optional`.
+    /// `defining_paths`, together with `ci`.
     #[error("its paths must name each workflow folder of the forge")]
     CiPaths,
     /// `hosts` or `setup_hosts`.
     #[error("its command and its setup can each list {CHECK_HOSTS_MAX} hosts, such as example.org or example.org:8443")]
     Hosts,
-    /// `setup_hosts`, without `setup_optional`.
+    /// `setup_hosts`, without `setup`.
     #[error("it lists hosts for a setup, but has no setup")]
     SetupHosts,
     /// `options`.
@@ -166,7 +166,7 @@ pub enum BadCheck {
     Options,
 }
 
-impl CheckV1 {
+impl CheckRule {
     /// Digest of the definition. A runner's receipt states it.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
@@ -197,7 +197,7 @@ impl CheckV1 {
             Err(BadCheck::Refs)
         } else if is_blank(&self.command) {
             Err(BadCheck::Command)
-        } else if terms.setup_optional.as_ref().is_some_and(is_blank) {
+        } else if terms.setup.as_ref().is_some_and(is_blank) {
             Err(BadCheck::Setup)
         } else if !(1..=CHECK_SECONDS_MAX).contains(&self.time_limit_seconds) {
             Err(BadCheck::TimeLimit)
@@ -213,10 +213,10 @@ impl CheckV1 {
             Err(BadCheck::Options)
         } else if !are_hosts(&terms.hosts) || !are_hosts(&terms.setup_hosts) {
             Err(BadCheck::Hosts)
-        } else if terms.setup_optional.is_none() && !terms.setup_hosts.is_empty() {
+        } else if terms.setup.is_none() && !terms.setup_hosts.is_empty() {
             Err(BadCheck::SetupHosts)
         } else {
-            terms.ci_optional.as_ref().map_or(Ok(()), |it| it.validate(self))
+            terms.ci.as_ref().map_or(Ok(()), |it| it.validate(self))
         }
     }
 
@@ -225,8 +225,7 @@ impl CheckV1 {
     fn has_valid_options(&self) -> bool {
         let CheckOptions { protection, tries, allows_overlay } = self.options;
         let needs_sandbox = protection != TestProtection::Paths || allows_overlay;
-        tries.is_none_or(|it| (1..=CHECK_TRIES_MAX).contains(&it))
-            && (!needs_sandbox || self.terms.ci_optional.is_none())
+        tries.is_none_or(|it| (1..=CHECK_TRIES_MAX).contains(&it)) && (!needs_sandbox || self.terms.ci.is_none())
     }
 }
 
@@ -260,7 +259,7 @@ pub fn path_matcher(patterns: &[Text]) -> impl Fn(&str) -> bool + use<> {
 /// The protected branch from which a new branch starts, and the head of that protected branch.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct BaseV1 {
+pub struct BaseBranch {
     /// Full name of the branch.
     #[n(0)]
     pub reference: Text,
@@ -272,7 +271,7 @@ pub struct BaseV1 {
 impl LandPayload {
     /// The commit with which the candidate is compared: the head of `base` if a new branch starts there, and otherwise
     /// the ref's old head. Empty for a new ref without a base.
-    pub fn base_commit<'a>(&'a self, base: Option<&'a BaseV1>) -> &'a Bytes {
+    pub fn base_commit<'a>(&'a self, base: Option<&'a BaseBranch>) -> &'a Bytes {
         base.map_or(&self.old, |it| &it.head)
     }
 }
@@ -280,25 +279,25 @@ impl LandPayload {
 /// A proposer asks the runners for one check of a landing.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct CheckRequestV1 {
+pub struct CheckRequest {
     /// The landing.
     #[n(0)]
     pub land: LandPayload,
     /// If the landing creates a branch: the protected branch from which it starts.
     #[n(1)]
-    pub base_optional: Option<BaseV1>,
+    pub base: Option<BaseBranch>,
     /// Digest of the check's definition.
     #[n(2)]
     pub definition_digest: Digest,
     /// The pull request that a landing is for.
     #[n(3)]
-    pub pull_request_optional: Option<PullRequestV1>,
+    pub pull_request: Option<PullRequestLink>,
 }
 
-impl CheckRequestV1 {
+impl CheckRequest {
     /// The commit with which the candidate is compared.
     pub fn base_commit(&self) -> &Bytes {
-        self.land.base_commit(self.base_optional.as_ref())
+        self.land.base_commit(self.base.as_ref())
     }
 
     /// Id of the job. All requests for one check of one commit on one base have the same id.
@@ -314,29 +313,29 @@ fn job_id(candidate: &Digest, base: &Bytes, definition: &Digest) -> Digest {
 /// A request that the journal has accepted, with all that a runner needs.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct CheckJobV1 {
+pub struct CheckAssignment {
     /// The request.
     #[n(0)]
-    pub request: CheckRequestV1,
+    pub request: CheckRequest,
     /// The definition that it names.
     #[n(1)]
-    pub check: CheckV1,
+    pub check: CheckRule,
     /// Path or URL of the repository, if persons have added it.
     #[n(2)]
-    pub url_optional: Option<Text>,
+    pub url: Option<Text>,
     /// The ratified blocks of the repository. Not encoded if empty.
     #[n(3)]
     #[cbor(skip_if = "Vec::is_empty")]
-    pub blocks: Vec<BlockV1>,
+    pub blocks: Vec<RepositoryBlock>,
     /// The landing request for which a gate has built the commit.
     #[n(4)]
-    pub requested_optional: Option<RequestedV1>,
+    pub requested: Option<RequestedLanding>,
 }
 
 /// The part of a receipt that is about a named check.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct CheckedV1 {
+pub struct CheckReport {
     /// Digest of the check's definition.
     #[n(0)]
     pub definition_digest: Digest,
@@ -352,25 +351,25 @@ pub struct CheckedV1 {
     /// The scope of each block of the job, in the job's order. Not encoded if empty.
     #[n(4)]
     #[cbor(skip_if = "Vec::is_empty")]
-    pub blocks: Vec<BlockScopeV1>,
+    pub blocks: Vec<BlockScope>,
     /// What the runner has found about the base's tests. Present if the check has passed, and the candidate changes a
     /// file that can contain tests.
     #[n(5)]
-    pub old_tests_optional: Option<Box<OldTestsV1>>,
+    pub old_tests: Option<Box<OldTests>>,
     /// The contacted and the refused hosts. Present if a command or a setup of the job has asked the runner's proxy for
     /// a host.
     #[n(6)]
-    pub traffic_optional: Option<Box<TrafficV1>>,
+    pub traffic: Option<Box<HostTraffic>>,
     /// The runner's notes. Required from feature level 12 on, and refused below it. There the receipt's findings have
     /// them: a weakening begins with `weakened: `, and a redefinition ends with `, so persons decide after a pass`.
     #[n(7)]
-    pub notes_optional: Option<CheckNotesV1>,
+    pub notes: Option<CheckNotes>,
 }
 
-impl GateReceiptV1 {
+impl GateReceipt {
     /// Id of the job that the receipt answers. `None` unless it is about a named check.
     pub fn job_id(&self) -> Option<Digest> {
-        let checked = self.check_optional.as_ref()?;
+        let checked = self.check.as_ref()?;
         Some(job_id(&self.release_candidate_digest, &checked.base_commit, &checked.definition_digest))
     }
 }
@@ -379,8 +378,8 @@ impl GateReceiptV1 {
 mod tests {
     use super::*;
 
-    fn check(paths: &[&str]) -> CheckV1 {
-        CheckV1 {
+    fn check(paths: &[&str]) -> CheckRule {
+        CheckRule {
             repository: "demo".parse().expect("a name"),
             name: "test".parse().expect("a name"),
             ref_prefixes: vec![Text::lossy("refs/heads/main")],
@@ -389,7 +388,7 @@ mod tests {
             runners: vec!["runner".parse().expect("a name")],
             defining_paths: paths.iter().map(|it| Text::lossy(it)).collect(),
             options: CheckOptions::NONE,
-            terms: CheckTermsV1::default(),
+            terms: CheckTerms::default(),
         }
     }
 
@@ -405,34 +404,34 @@ mod tests {
     #[test]
     fn refuses_a_check_by_ci_that_the_forge_cannot_prove() {
         let fault = |ci, path, command| {
-            let mut check = CheckV1 { command: Text::lossy(command), ..check(&[path]) };
-            check.terms.ci_optional = Some(Box::new(ci));
+            let mut check = CheckRule { command: Text::lossy(command), ..check(&[path]) };
+            check.terms.ci = Some(Box::new(ci));
             check.validate().err()
         };
         let (name, folder) = (|| Text::lossy("test.yml"), ".github/workflows");
         for (ci, path, expected) in [
-            (ForgeCiV1::GithubWorkflow(name()), folder, None),
-            (ForgeCiV1::GithubWorkflow(name()), ".github/workflows/test.yml", Some(BadCheck::CiPaths)),
-            (ForgeCiV1::GiteaStatus(name(), 7), folder, Some(BadCheck::CiPaths)),
-            (ForgeCiV1::GithubWorkflow(Text::lossy("../a.yml")), folder, Some(BadCheck::CiName)),
-            (ForgeCiV1::GithubStatus(name(), 0), folder, Some(BadCheck::CiName)),
-            (ForgeCiV1::GithubStatus(name(), 41_898_282), folder, Some(BadCheck::SharedCi)),
-            (ForgeCiV1::GithubCheckRun(name(), 15_368), folder, Some(BadCheck::SharedCi)),
+            (ForgeCi::GithubWorkflow(name()), folder, None),
+            (ForgeCi::GithubWorkflow(name()), ".github/workflows/test.yml", Some(BadCheck::CiPaths)),
+            (ForgeCi::GiteaStatus(name(), 7), folder, Some(BadCheck::CiPaths)),
+            (ForgeCi::GithubWorkflow(Text::lossy("../a.yml")), folder, Some(BadCheck::CiName)),
+            (ForgeCi::GithubStatus(name(), 0), folder, Some(BadCheck::CiName)),
+            (ForgeCi::GithubStatus(name(), 41_898_282), folder, Some(BadCheck::SharedCi)),
+            (ForgeCi::GithubCheckRun(name(), 15_368), folder, Some(BadCheck::SharedCi)),
         ] {
-            assert_eq!(fault(ci, path, ForgeCiV1::COMMAND), expected);
+            assert_eq!(fault(ci, path, ForgeCi::COMMAND), expected);
         }
-        assert_eq!(fault(ForgeCiV1::GithubWorkflow(name()), folder, "true"), Some(BadCheck::CiCommand));
+        assert_eq!(fault(ForgeCi::GithubWorkflow(name()), folder, "true"), Some(BadCheck::CiCommand));
     }
 
     #[test]
     fn refuses_hosts_that_no_proxy_could_use() {
         let hosts = |name, count| vec![Name::new(name).expect("a name"); count];
-        let ci = Some(Box::new(ForgeCiV1::GithubWorkflow(Text::lossy("test.yml"))));
+        let ci = Some(Box::new(ForgeCi::GithubWorkflow(Text::lossy("test.yml"))));
         let long = |count| {
             let typed = (1..=count).map(|port| format!("{}:{port}", "a".repeat(253)));
             crate::endpoint::parse_all(&Vec::from_iter(typed)).expect("hosts")
         };
-        for (hosts, setup_hosts, ci_optional, expected) in [
+        for (hosts, setup_hosts, ci, expected) in [
             (long(CHECK_HOSTS_MAX), vec![], None, None),
             (long(CHECK_HOSTS_MAX + 1), vec![], None, Some(BadCheck::Hosts)),
             (long(1)[1..].to_vec(), vec![], None, Some(BadCheck::Hosts)),
@@ -442,15 +441,15 @@ mod tests {
             (vec![], hosts("a", 1), None, Some(BadCheck::SetupHosts)),
             (hosts("a", 1), vec![], ci, Some(BadCheck::CiCommand)),
         ] {
-            let terms = CheckTermsV1 { hosts, setup_hosts, ci_optional, ..CheckTermsV1::default() };
-            let check = CheckV1 { terms, command: Text::lossy(ForgeCiV1::COMMAND), ..check(&[]) };
+            let terms = CheckTerms { hosts, setup_hosts, ci, ..CheckTerms::default() };
+            let check = CheckRule { terms, command: Text::lossy(ForgeCi::COMMAND), ..check(&[]) };
             assert_eq!(check.validate().err(), expected);
         }
     }
 
     #[test]
     fn refuses_each_invalid_field() {
-        let fault = |change: fn(&mut CheckV1)| {
+        let fault = |change: fn(&mut CheckRule)| {
             let mut check = check(&[]);
             change(&mut check);
             check.validate().err()
@@ -460,13 +459,13 @@ mod tests {
         assert_eq!(fault(|it| it.command = Text::lossy(" ")), Some(BadCheck::Command));
         assert_eq!(fault(|it| it.time_limit_seconds = 0), Some(BadCheck::TimeLimit));
         assert_eq!(fault(|it| it.runners.clear()), Some(BadCheck::Runners));
-        assert_eq!(fault(|it| it.terms.setup_optional = Some(Text::lossy(""))), Some(BadCheck::Setup));
+        assert_eq!(fault(|it| it.terms.setup = Some(Text::lossy(""))), Some(BadCheck::Setup));
         assert_eq!(fault(|it| it.terms.test_paths = vec![Text::lossy("/tests")]), Some(BadCheck::Paths));
         assert_eq!(fault(|it| it.defining_paths = vec![Text::lossy("./a")]), Some(BadCheck::Paths));
         assert_eq!(fault(|it| it.options.tries = Some(CHECK_TRIES_MAX + 1)), Some(BadCheck::Options));
-        let overlay_in_ci = |it: &mut CheckV1| {
+        let overlay_in_ci = |it: &mut CheckRule| {
             it.options.allows_overlay = true;
-            it.terms.ci_optional = Some(Box::new(ForgeCiV1::GithubWorkflow(Text::lossy("test.yml"))));
+            it.terms.ci = Some(Box::new(ForgeCi::GithubWorkflow(Text::lossy("test.yml"))));
         };
         assert_eq!(fault(overlay_in_ci), Some(BadCheck::Options));
     }

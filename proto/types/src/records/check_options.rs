@@ -6,7 +6,7 @@ use std::fmt;
 use minicbor::{Decode, Encode};
 
 use super::base::words;
-use super::check::CheckV1;
+use super::check::CheckRule;
 
 words! {
     /// How a check notices that a landing weakens its tests. Each value includes the lower ones.
@@ -62,7 +62,7 @@ impl TestProtection {
     }
 }
 
-impl CheckV1 {
+impl CheckRule {
     /// Whether the check needs feature level 11.
     pub fn is_of_team_level(&self) -> bool {
         self.options != CheckOptions::NONE || self.terms.has_long_hosts()

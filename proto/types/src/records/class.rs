@@ -9,8 +9,8 @@ use std::fmt;
 use minicbor::{Decode, Encode};
 
 use super::base::words;
-use super::governance::SafetyKernelV1;
-use super::root::RootActV1;
+use super::governance::SafetyKernel;
+use super::root::RootAct;
 use super::roster::RosterVerifier;
 use crate::limits::{FAILURE_DOMAINS_MIN, GROUP_SIGNERS};
 use crate::stored::KernelName;
@@ -38,7 +38,7 @@ words! {
     }
 }
 
-impl SafetyKernelV1 {
+impl SafetyKernel {
     /// The organism's class under this kernel.
     pub fn class(&self) -> OrganismClass {
         if self.is_one_server() { OrganismClass::OneServer } else { OrganismClass::SeparateServers }
@@ -103,11 +103,11 @@ impl SafetyKernelV1 {
     }
 }
 
-impl RootActV1 {
+impl RootAct {
     /// Changes the act's kernel so that this recovery moves the organism from one server to separate servers. The
     /// allowances stay. Does nothing if the act is not a recovery.
     pub fn grow(&mut self) {
-        let Some(recovery) = &self.recovery_optional else {
+        let Some(recovery) = &self.recovery else {
             return;
         };
         let allowances = self.kernel.allowances();

@@ -8,7 +8,7 @@ use minicbor::{Decode, Encode};
 
 use super::base::{ActionClass, RiskClass};
 use super::binding::CommonBindingSet;
-use super::governance::{ConstitutionV1, ResourceScope};
+use super::governance::{Constitution, ResourceScope};
 use super::owners::OwnerRule;
 use crate::bytes::{Digest, PublicKey};
 use crate::codec::Canonical;
@@ -18,19 +18,19 @@ use crate::ids::Name;
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum PolicyEntry {
     /// What a policy may decide alone.
-    Clause(PolicyClauseV1),
+    Clause(PolicyClause),
     /// Who must approve.
     Owners(OwnerRule),
 }
 
-impl ConstitutionV1 {
+impl Constitution {
     /// The clauses of the policy, in their order.
-    pub fn policy_clauses(&self) -> impl Iterator<Item = &PolicyClauseV1> {
+    pub fn policy_clauses(&self) -> impl Iterator<Item = &PolicyClause> {
         self.policy.iter().filter_map(PolicyEntry::clause)
     }
 
     /// Replaces the clauses of the policy. The owner rules stay, and follow them.
-    pub fn set_policy_clauses(&mut self, clauses: Vec<PolicyClauseV1>) {
+    pub fn set_policy_clauses(&mut self, clauses: Vec<PolicyClause>) {
         self.policy.retain(|it| it.clause().is_none());
         self.policy.splice(..0, clauses.into_iter().map(PolicyEntry::Clause));
     }
@@ -38,7 +38,7 @@ impl ConstitutionV1 {
 
 impl PolicyEntry {
     /// The clause, if the entry is one.
-    pub fn clause(&self) -> Option<&PolicyClauseV1> {
+    pub fn clause(&self) -> Option<&PolicyClause> {
         match self {
             PolicyEntry::Clause(clause) => Some(clause),
             PolicyEntry::Owners(_) => None,
@@ -49,7 +49,7 @@ impl PolicyEntry {
 /// One policy clause. If any of its lists is empty, the clause allows nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct PolicyClauseV1 {
+pub struct PolicyClause {
     /// The clause's name.
     #[n(0)]
     pub clause_id: Name,
@@ -75,7 +75,7 @@ pub struct PolicyClauseV1 {
 /// The policy's decision. Every replica builds it from the clauses and the receipts.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct PolicyDecisionV1 {
+pub struct PolicyDecision {
     /// The common binding set.
     #[n(0)]
     pub binding: CommonBindingSet,
@@ -96,7 +96,7 @@ pub struct PolicyDecisionV1 {
     pub proof_receipts_digest: Digest,
     /// Digest of the sentinel's GREEN.
     #[n(6)]
-    pub sentinel_verdict_digest_optional: Option<Digest>,
+    pub sentinel_verdict_digest: Option<Digest>,
     /// Digest of evidence, rollout and rollback. Equals the intent's.
     #[n(7)]
     pub metric_evidence_rollout_rollback_digest: Digest,
@@ -105,8 +105,8 @@ pub struct PolicyDecisionV1 {
     pub expires_at: u64,
 }
 
-impl PolicyDecisionV1 {
-    /// The digest that the [`super::AuthorityDecisionV1`] names.
+impl PolicyDecision {
+    /// The digest that the [`super::AuthorityDecision`] names.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
     }

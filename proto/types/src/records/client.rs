@@ -6,8 +6,8 @@ use minicbor::{Decode, Encode};
 use super::action::{ActionPayload, RollbackPlan};
 use super::base::{ActorKind, Ingress, Text};
 use super::block::FIRST_VERSIONS;
-use super::check::BaseV1;
-use super::refs::PullRequestV1;
+use super::check::BaseBranch;
+use super::refs::PullRequestLink;
 use crate::bytes::Digest;
 use crate::ids::{CapabilityId, EventId, GrantId, IntentDigest, MissionId, Name, SubjectId};
 
@@ -17,7 +17,7 @@ use crate::ids::{CapabilityId, EventId, GrantId, IntentDigest, MissionId, Name, 
 /// organism is in that envelope's scope.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct CausalEnvelopeV1 {
+pub struct CommandHeader {
     /// Id of the command, unique for this actor. A repeat with the same id has no further effect.
     #[n(0)]
     pub event_id: EventId,
@@ -32,16 +32,16 @@ pub struct CausalEnvelopeV1 {
     pub issuer: SubjectId,
     /// The mission that the event belongs to.
     #[n(4)]
-    pub mission_id_optional: Option<MissionId>,
+    pub mission_id: Option<MissionId>,
     /// Version of the resource that the command is based on.
     #[n(5)]
-    pub store_version_optional: Option<u64>,
+    pub store_version: Option<u64>,
     /// Digest of the target that the command acts on.
     #[n(6)]
-    pub target_digest_optional: Option<Digest>,
+    pub target_digest: Option<Digest>,
     /// Event that caused this one.
     #[n(7)]
-    pub causation_id_optional: Option<EventId>,
+    pub causation_id: Option<EventId>,
     /// The first event of the flow that the command belongs to.
     #[n(8)]
     pub correlation_id: EventId,
@@ -57,27 +57,27 @@ pub struct CausalEnvelopeV1 {
     pub expires_at: u64,
     /// Capability used. A client must not set it. PREPARE names the capability.
     #[n(12)]
-    pub capability_id_optional: Option<CapabilityId>,
+    pub capability_id: Option<CapabilityId>,
     /// Mission head that the event was based on. Must not be set, because the journal has nothing to compare it with.
     #[n(13)]
-    pub mission_head_id_optional: Option<Digest>,
+    pub mission_head_id: Option<Digest>,
     /// The delegation, as in the payload.
     #[n(14)]
-    pub delegation_id_optional: Option<Digest>,
+    pub delegation_id: Option<Digest>,
     /// For a landing: a digest of the repository and of its blocks' expected versions. Absent if both versions are 1.
     #[n(15)]
-    pub block_id_optional: Option<Digest>,
+    pub block_id: Option<Digest>,
     /// The receipt that the event is about. Must not be set, because no command acts on a receipt
     /// yet.
     #[n(16)]
-    pub receipt_id_optional: Option<Digest>,
+    pub receipt_id: Option<Digest>,
     /// The presence or session that the event is about. Must not be set, because the journal keeps
     /// none.
     #[n(17)]
-    pub presence_id_optional: Option<Digest>,
+    pub presence_id: Option<Digest>,
 }
 
-impl CausalEnvelopeV1 {
+impl CommandHeader {
     /// The envelope of a payload that the actor itself issues. The event starts a new flow, and all
     /// optional references are unset.
     pub fn new(
@@ -87,26 +87,26 @@ impl CausalEnvelopeV1 {
         payload: &[u8],
         issued_at: u64,
         expires_at: u64,
-    ) -> CausalEnvelopeV1 {
-        CausalEnvelopeV1 {
+    ) -> CommandHeader {
+        CommandHeader {
             event_id,
             issuer: actor_id.clone(),
             actor_id,
             actor_kind,
-            mission_id_optional: None,
-            store_version_optional: None,
-            target_digest_optional: None,
-            causation_id_optional: None,
+            mission_id: None,
+            store_version: None,
+            target_digest: None,
+            causation_id: None,
             correlation_id: event_id,
             payload_digest: Digest::of(payload),
             issued_at,
             expires_at,
-            capability_id_optional: None,
-            mission_head_id_optional: None,
-            delegation_id_optional: None,
-            block_id_optional: None,
-            receipt_id_optional: None,
-            presence_id_optional: None,
+            capability_id: None,
+            mission_head_id: None,
+            delegation_id: None,
+            block_id: None,
+            receipt_id: None,
+            presence_id: None,
         }
     }
 }
@@ -115,7 +115,7 @@ impl CausalEnvelopeV1 {
 /// so that the client cannot lie about them, and freezes the result as an intent.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ProposalV1 {
+pub struct ActionProposal {
     /// A label that tells people who the action is meant for.
     #[n(0)]
     pub audience: Name,
@@ -128,17 +128,17 @@ pub struct ProposalV1 {
     /// The subject that carries out the action. For `land` it is the repository's gate. `None` for
     /// a change inside the journal.
     #[n(3)]
-    pub executor_subject_id_optional: Option<SubjectId>,
+    pub executor_subject_id: Option<SubjectId>,
     /// Digest of the grant, if the caller uses the grant of another subject.
     #[n(4)]
-    pub delegation_grant_digest_optional: Option<Digest>,
+    pub delegation_grant_digest: Option<Digest>,
     /// The subject that gets a new grant, if the action is a promotion.
     #[n(5)]
-    pub promotion_target_subject_id_optional: Option<SubjectId>,
+    pub promotion_target_subject_id: Option<SubjectId>,
     /// Version of the resource that the proposer has seen.
     #[n(6)]
     pub expected_store_version: u64,
-    /// The boundary version that the proposer has seen: [`super::ConstitutionV1::versions_for`].
+    /// The boundary version that the proposer has seen: [`super::Constitution::versions_for`].
     #[n(7)]
     pub expected_boundary_version: u64,
     /// The contract version that the proposer has seen.
@@ -158,16 +158,16 @@ pub struct ProposalV1 {
     pub effect_deadline_ms: u64,
     /// The mission that the proposal belongs to.
     #[n(13)]
-    pub mission_id_optional: Option<MissionId>,
+    pub mission_id: Option<MissionId>,
     /// How the request arrived.
     #[n(14)]
     pub ingress: Ingress,
     /// `true` asks persons to decide the landing if no grant covers it.
     #[n(15)]
-    pub asks_persons_optional: Option<bool>,
+    pub asks_persons: Option<bool>,
     /// If a landing creates a branch: the protected branch from which it starts.
     #[n(16)]
-    pub base_optional: Option<BaseV1>,
+    pub base: Option<BaseBranch>,
     /// The named checks that the proposer asks to skip, ascending. Persons then decide the landing. Not encoded if
     /// empty.
     #[n(17)]
@@ -175,14 +175,14 @@ pub struct ProposalV1 {
     pub waived_checks: Vec<Name>,
     /// The pull request that a landing is for.
     #[n(18)]
-    pub pull_request_optional: Option<PullRequestV1>,
+    pub pull_request: Option<PullRequestLink>,
     /// The commits and trees that a landing adds to the branch. If the list is missing and a landing in this repository
     /// was declined before, persons decide.
     #[n(19)]
-    pub contents_optional: Option<Box<super::ContentsV1>>,
+    pub contents: Option<Box<super::LandingContents>>,
 }
 
-impl ProposalV1 {
+impl ActionProposal {
     /// Builds a proposal with defaults for all other fields. It comes from the command line, expects version 0 of its
     /// resource and no blocks, and names no grant, executor or evidence.
     pub fn new(
@@ -191,14 +191,14 @@ impl ProposalV1 {
         rollback: RollbackPlan,
         expires_at: u64,
         effect_deadline_ms: u64,
-    ) -> ProposalV1 {
-        ProposalV1 {
+    ) -> ActionProposal {
+        ActionProposal {
             audience,
             payload,
             applicable_grant_id: None,
-            executor_subject_id_optional: None,
-            delegation_grant_digest_optional: None,
-            promotion_target_subject_id_optional: None,
+            executor_subject_id: None,
+            delegation_grant_digest: None,
+            promotion_target_subject_id: None,
             expected_store_version: 0,
             expected_boundary_version: FIRST_VERSIONS.0,
             expected_contract_version: FIRST_VERSIONS.1,
@@ -206,13 +206,13 @@ impl ProposalV1 {
             rollback,
             expires_at,
             effect_deadline_ms,
-            mission_id_optional: None,
+            mission_id: None,
             ingress: Ingress::Cli,
-            asks_persons_optional: None,
-            base_optional: None,
+            asks_persons: None,
+            base: None,
             waived_checks: Vec::new(),
-            pull_request_optional: None,
-            contents_optional: None,
+            pull_request: None,
+            contents: None,
         }
     }
 }
@@ -220,7 +220,7 @@ impl ProposalV1 {
 /// The proposer withdraws an intent or transaction that is not committed yet.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct WithdrawalV1 {
+pub struct Withdrawal {
     /// The intent.
     #[n(0)]
     pub intent_digest: IntentDigest,

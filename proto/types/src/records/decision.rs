@@ -14,7 +14,7 @@ use crate::ids::{CapabilityId, EventId, GrantId, IntentDigest, KeyEpoch, Name, R
 /// own state and the votes.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct AgentQuorumDecisionV1 {
+pub struct QuorumDecision {
     /// The common binding set.
     #[n(0)]
     pub binding: CommonBindingSet,
@@ -78,7 +78,7 @@ pub struct AgentQuorumDecisionV1 {
 /// Built by the journal.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct AuthorityDecisionV1 {
+pub struct AuthorityDecision {
     /// The common binding set.
     #[n(0)]
     pub binding: CommonBindingSet,
@@ -90,16 +90,16 @@ pub struct AuthorityDecisionV1 {
     pub decision_digest: Digest,
     /// Grant that the intent uses.
     #[n(3)]
-    pub grant_id_optional: Option<GrantId>,
+    pub grant_id: Option<GrantId>,
     /// Tier at which the decision is valid.
     #[n(4)]
-    pub effective_tier_optional: Option<Tier>,
+    pub effective_tier: Option<Tier>,
     /// The subject that gets a new grant, if the action is a promotion.
     #[n(5)]
-    pub promotion_subject_optional: Option<SubjectId>,
+    pub promotion_subject: Option<SubjectId>,
     /// Digest of the sentinel's verdict.
     #[n(6)]
-    pub sentinel_verdict_digest_optional: Option<Digest>,
+    pub sentinel_verdict_digest: Option<Digest>,
     /// Digest of metrics, evidence, rollout and rollback.
     #[n(7)]
     pub metric_evidence_rollout_rollback_digest: Digest,
@@ -111,7 +111,7 @@ pub struct AuthorityDecisionV1 {
     pub expires_at: u64,
 }
 
-impl AuthorityDecisionV1 {
+impl AuthorityDecision {
     /// The digest that capability and transaction name.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
@@ -122,7 +122,7 @@ impl AuthorityDecisionV1 {
 /// from the final decision.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct AutonomyCapabilityV1 {
+pub struct AutonomyCapability {
     /// The common binding set.
     #[n(0)]
     pub binding: CommonBindingSet,
@@ -137,7 +137,7 @@ pub struct AutonomyCapabilityV1 {
     pub effective_tier: Tier,
     /// The subject that gets a new grant, if the action is a promotion.
     #[n(4)]
-    pub promotion_target_subject_id_optional: Option<SubjectId>,
+    pub promotion_target_subject_id: Option<SubjectId>,
     /// A label that tells people who the action is meant for.
     #[n(5)]
     pub audience: Name,
@@ -152,7 +152,7 @@ pub struct AutonomyCapabilityV1 {
     pub applicable_grant_digest: Option<Digest>,
     /// Digest of the sentinel's verdict.
     #[n(9)]
-    pub sentinel_verdict_digest_optional: Option<Digest>,
+    pub sentinel_verdict_digest: Option<Digest>,
     /// Single-use value.
     #[n(10)]
     pub nonce: Digest,
@@ -174,7 +174,7 @@ pub struct AutonomyCapabilityV1 {
     pub capability_kind: AuthorityVariant,
 }
 
-impl AutonomyCapabilityV1 {
+impl AutonomyCapability {
     /// The nonce of the capability that is issued from this decision.
     pub fn nonce_of(authority_decision_digest: &Digest) -> Digest {
         Digest::of_parts(&[b"redlatch/v1/capability-nonce\0", &authority_decision_digest.0])

@@ -16,17 +16,17 @@ use crate::limits::{CHANGED_FILES_MAX, CHANGED_LINES_MAX};
 /// compares the list with the repository before it moves a ref without persons.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ContentsV1 {
+pub struct LandingContents {
     /// The tree of the candidate.
     #[n(0)]
     pub tree: Bytes,
     /// What else the landing brings. `None` if the proposer cannot list all new ancestors.
     #[n(1)]
-    pub listing_optional: Option<Listing>,
+    pub listing: Option<Listing>,
     /// The commit that the proposer has rebased to make the candidate. If the landing is declined, that commit counts
     /// as declined too.
     #[n(2)]
-    pub rebased_from_optional: Option<Bytes>,
+    pub rebased_from: Option<Bytes>,
 }
 
 /// The history and the changes that a landing brings.
@@ -35,57 +35,57 @@ pub struct Listing {
     /// The candidate's ancestors that are new to the branch: each commit and then its tree, the newest commit first.
     pub ancestors: Vec<Bytes>,
     /// The owner rules that the landing touches. [`PathRules::listed_in`] reads them.
-    pub touched_rules_optional: Option<Bytes>,
+    pub touched_rules: Option<Bytes>,
     /// The changed lines, or their bytes if they are malformed or too many.
-    pub lines_optional: Option<Result<ChangedLinesV1, Bytes>>,
+    pub lines: Option<Result<ChangedLines, Bytes>>,
 }
 
-impl ContentsV1 {
+impl LandingContents {
     /// The most ancestors that a proposal lists. Each ancestor takes two ids: its commit and its tree.
     pub const ANCESTORS_MAX: usize = 256;
 
     /// Contents that list only these ancestors, or nothing if the ancestors are unknown.
-    pub fn new(tree: Bytes, ancestors: Option<Vec<Bytes>>) -> ContentsV1 {
-        let listing_optional = ancestors.map(|ancestors| Listing { ancestors, ..Listing::default() });
-        ContentsV1 { tree, listing_optional, rebased_from_optional: None }
+    pub fn new(tree: Bytes, ancestors: Option<Vec<Bytes>>) -> LandingContents {
+        let listing = ancestors.map(|ancestors| Listing { ancestors, ..Listing::default() });
+        LandingContents { tree, listing, rebased_from: None }
     }
 
     /// Whether these stated contents have the same tree as `actual`, and list all its ancestors. Returns `false` if
     /// either side lacks the list of ancestors.
-    pub fn covers(&self, actual: &ContentsV1) -> bool {
+    pub fn covers(&self, actual: &LandingContents) -> bool {
         let lists = self.ancestors().zip(actual.ancestors());
         self.tree == actual.tree && lists.is_some_and(|(stated, actual)| actual.iter().all(|it| stated.contains(it)))
     }
 
     /// The listed ancestors.
     pub fn ancestors(&self) -> Option<&[Bytes]> {
-        Some(&self.listing_optional.as_ref()?.ancestors)
+        Some(&self.listing.as_ref()?.ancestors)
     }
 
     /// The listed owner rules.
     pub fn touched_rules(&self) -> Option<&Bytes> {
-        self.listing_optional.as_ref()?.touched_rules_optional.as_ref()
+        self.listing.as_ref()?.touched_rules.as_ref()
     }
 
     /// The listed lines.
-    pub fn lines(&self) -> Option<&ChangedLinesV1> {
-        self.listing_optional.as_ref()?.lines_optional.as_ref()?.as_ref().ok()
+    pub fn lines(&self) -> Option<&ChangedLines> {
+        self.listing.as_ref()?.lines.as_ref()?.as_ref().ok()
     }
 
     /// Lists the owner rules that the `changed` paths touch. Does nothing if the ancestors are unknown.
     #[must_use]
-    pub fn with_owned(mut self, rules: &PathRules, changed: &[String]) -> ContentsV1 {
-        if let Some(listing) = &mut self.listing_optional {
-            listing.touched_rules_optional = Some(Bytes(rules.list(changed)));
+    pub fn with_owned(mut self, rules: &PathRules, changed: &[String]) -> LandingContents {
+        if let Some(listing) = &mut self.listing {
+            listing.touched_rules = Some(Bytes(rules.list(changed)));
         }
         self
     }
 
     /// Lists the changed lines. Does nothing if the ancestors are unknown.
     #[must_use]
-    pub fn with_lines(mut self, lines: Option<&ChangedLinesV1>) -> ContentsV1 {
-        if let Some(listing) = &mut self.listing_optional {
-            listing.lines_optional = lines.cloned().map(Ok);
+    pub fn with_lines(mut self, lines: Option<&ChangedLines>) -> LandingContents {
+        if let Some(listing) = &mut self.listing {
+            listing.lines = lines.cloned().map(Ok);
         }
         self
     }
@@ -94,16 +94,16 @@ impl ContentsV1 {
 /// Fingerprints of the lines that a landing adds and removes. Unlike ids, they survive a rebase and a cherry-pick.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ChangedLinesV1 {
+pub struct ChangedLines {
     /// The changed files, in git's order.
     #[n(0)]
-    pub files: Vec<FileLinesV1>,
+    pub files: Vec<FileLines>,
 }
 
 /// The changed lines of one file. A fingerprint is the first four bytes of a SHA-256 digest.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct FileLinesV1 {
+pub struct FileLines {
     /// Fingerprint of the path.
     #[n(0)]
     pub path: u32,
@@ -115,7 +115,7 @@ pub struct FileLinesV1 {
     pub removed: Vec<u32>,
 }
 
-impl ChangedLinesV1 {
+impl ChangedLines {
     /// The number of added and removed lines.
     pub fn count(&self) -> usize {
         self.files.iter().map(|it| it.added.len() + it.removed.len()).sum()
@@ -160,7 +160,7 @@ words! {
 /// A person's decline of a landing.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct DeclinerV1 {
+pub struct LandingDecline {
     /// The person. For undone work it is `sentinel`.
     #[n(0)]
     pub person: SubjectId,
@@ -172,13 +172,13 @@ pub struct DeclinerV1 {
 /// Why an earlier decline sends a landing to persons.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct EarlierDeclineV1 {
+pub struct EarlierDecline {
     /// How the landing relates to the refused work.
     #[n(0)]
     pub relation: DeclineRelation,
     /// The decline. `None` if it is so old that the state keeps only a fingerprint of it.
     #[n(1)]
-    pub decliner_optional: Option<DeclinerV1>,
+    pub decliner: Option<LandingDecline>,
 }
 
 const UNLISTED: &str = "this repository has refused work, and this landing cannot be compared with it: the landing is \
@@ -190,26 +190,26 @@ const UNREAD: &str = "this landing may be a copy of refused work whose lines are
 const NOT_UNDONE: &str = "but the branch still has that work. This landing closes the order: approve it only if it \
                           reverts that work, or if you want to keep that work";
 
-impl EarlierDeclineV1 {
+impl EarlierDecline {
     /// If a stop has ordered the rollback of an intent and the branch still has that work, returns that intent. Once
     /// this landing takes effect, it closes the rollback order.
     pub fn closed_rollback(&self) -> Option<IntentDigest> {
-        let decliner = self.decliner_optional.as_ref().filter(|_| self.relation == DeclineRelation::NotUndone);
+        let decliner = self.decliner.as_ref().filter(|_| self.relation == DeclineRelation::NotUndone);
         decliner.map(|it| it.intent_digest)
     }
 }
 
 /// Persons sign this sentence as a part of an intent's text, so it must never change.
-impl fmt::Display for EarlierDeclineV1 {
+impl fmt::Display for EarlierDecline {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what = match (self.relation, &self.decliner_optional) {
+        let what = match (self.relation, &self.decliner) {
             (DeclineRelation::Commit, _) => "this commit",
             (DeclineRelation::Tree, _) => "a commit with the same files",
             (DeclineRelation::Ancestor, _) => "work that an earlier commit of this landing contains",
             (DeclineRelation::Step, _) => "an earlier attempt at this step",
             (DeclineRelation::Unknown, _) => "a landing in this repository",
             (DeclineRelation::Lines, _) => "a change with mostly the same lines",
-            (DeclineRelation::Removed, Some(DeclinerV1 { person, intent_digest: id })) => {
+            (DeclineRelation::Removed, Some(LandingDecline { person, intent_digest: id })) => {
                 return write!(f, "{person} has taken work of this landing out of the queue (request {id})");
             }
             (DeclineRelation::Undone, Some(it)) => {
@@ -225,7 +225,7 @@ impl fmt::Display for EarlierDeclineV1 {
             (DeclineRelation::Forgotten, _) => return f.write_str(FORGOTTEN),
             (DeclineRelation::Unread, _) => return f.write_str(UNREAD),
         };
-        match &self.decliner_optional {
+        match &self.decliner {
             Some(it) => write!(f, "{} has declined {what} (intent {})", it.person, it.intent_digest)?,
             None => write!(f, "a person has probably declined {what} long ago")?,
         }

@@ -6,7 +6,7 @@ use std::fmt;
 use minicbor::{Decode, Encode};
 
 use super::base::{Text, words};
-use super::call::CallResultV1;
+use super::call::CallExit;
 use crate::bytes::{Bytes, Digest};
 use crate::ids::{MarkerNumber, ResourceId, TransactionId};
 
@@ -14,7 +14,7 @@ use crate::ids::{MarkerNumber, ResourceId, TransactionId};
 /// the executor.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct EffectClaimV1 {
+pub struct EffectClaim {
     /// The transaction.
     #[n(0)]
     pub transaction_id: TransactionId,
@@ -45,7 +45,7 @@ words! {
 /// effect.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct EffectOutcomeV1 {
+pub struct EffectOutcome {
     /// The transaction.
     #[n(0)]
     pub transaction_id: TransactionId,
@@ -66,5 +66,5 @@ pub struct EffectOutcomeV1 {
     pub detail: Text,
     /// For a call: the result of its program, if the effector has seen the program end.
     #[n(6)]
-    pub result_optional: Option<CallResultV1>,
+    pub result: Option<CallExit>,
 }

@@ -5,8 +5,8 @@
 //! reach.
 //!
 //! ```text
-//!   persons ──EvidenceRuleV1──▶ constitution
-//!   proposer ──CohortV1──▶ journal ──▶ two runners ──MeasurementV1──▶ journal ──MeasuredV1──▶ intent
+//!   persons ──EvidenceRequirements──▶ constitution
+//!   proposer ──Cohort──▶ journal ──▶ two runners ──CohortMeasurement──▶ journal ──FrozenEvidence──▶ intent
 //! ```
 
 use std::fmt;
@@ -14,12 +14,12 @@ use std::fmt;
 use minicbor::{Decode, Encode};
 
 use super::base::{ActionClass, AuthorityVariant, RiskClass, Text, words};
-use super::gate::GateReceiptV1;
-use super::governance::{AutonomyGrantV1, ResourceScope};
-use super::intent::SovereignActionIntentV1;
-use super::release::{BadRelease, BuildOrderV1, ManifestV1, ReleaseTermsV1};
-use super::root::JournalHeadV1;
-use super::run::ReviewV1;
+use super::gate::GateReceipt;
+use super::governance::{AutonomyGrant, ResourceScope};
+use super::intent::Intent;
+use super::release::{BadRelease, BuildOrder, CandidateManifest, ReleaseTerms};
+use super::root::JournalHead;
+use super::run::ReviewAnswer;
 use super::step_terms::{ensure, is_set};
 use crate::bytes::Digest;
 use crate::codec::Canonical;
@@ -45,7 +45,7 @@ words! {
 /// The numbers that a subject must reach. After any change of these numbers, the counting of cases starts again.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct MetricSpecV1 {
+pub struct RequiredMetrics {
     /// Fewest cases.
     #[n(0)]
     pub cases_min: u64,
@@ -70,16 +70,16 @@ pub struct MetricSpecV1 {
 /// The evidence that grants, modes and releases need. Only persons change it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct EvidenceRuleV1 {
+pub struct EvidenceRequirements {
     /// The runners that measure. A measurement needs two runners that belong to different persons.
     #[n(0)]
     pub runners: Vec<SubjectId>,
     /// What an agent must reach.
     #[n(1)]
-    pub agent_spec: MetricSpecV1,
+    pub agent_spec: RequiredMetrics,
     /// What a reviewer must reach.
     #[n(2)]
-    pub reviewer_spec: MetricSpecV1,
+    pub reviewer_spec: RequiredMetrics,
     /// The reviewers that are measured.
     #[n(3)]
     pub reviewers: Vec<SubjectId>,
@@ -97,16 +97,16 @@ pub struct EvidenceRuleV1 {
     pub mode_delay_seconds: u64,
     /// The release whose latest candidate must have passed its gates and its review before a mode rises.
     #[n(8)]
-    pub mode_release_optional: Option<Name>,
+    pub mode_release: Option<Name>,
     /// The releases that can be promoted, ascending by name.
     #[n(9)]
-    pub releases: Vec<ReleaseTermsV1>,
+    pub releases: Vec<ReleaseTerms>,
 }
 
 /// The subject, actions, risks and resources that a measurement is about.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct CohortV1 {
+pub struct Cohort {
     /// The measured subject.
     #[n(0)]
     pub subject_id: SubjectId,
@@ -127,7 +127,7 @@ pub struct CohortV1 {
 /// The cases of one action on one set of resources. Each commit counts once.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct CaseCountsV1 {
+pub struct CaseCounts {
     /// All cases.
     #[n(0)]
     pub cases: u64,
@@ -154,10 +154,10 @@ pub struct CaseCountsV1 {
 /// What a runner has counted in the journal. The counts depend only on the leaves before the request to measure.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct MeasurementV1 {
+pub struct CohortMeasurement {
     /// What was measured.
     #[n(0)]
-    pub cohort: CohortV1,
+    pub cohort: Cohort,
     /// Digest of the spec.
     #[n(1)]
     pub spec_digest: Digest,
@@ -170,10 +170,10 @@ pub struct MeasurementV1 {
     pub first_leaf: u64,
     /// Size and root of the journal before the request.
     #[n(4)]
-    pub end: JournalHeadV1,
-    /// The counts for each of [`CohortV1::parts`].
+    pub end: JournalHead,
+    /// The counts for each of [`Cohort::parts`].
     #[n(5)]
-    pub counts: Vec<CaseCountsV1>,
+    pub counts: Vec<CaseCounts>,
     /// State time at which the measurement expires.
     #[n(6)]
     pub expires_at: u64,
@@ -182,29 +182,29 @@ pub struct MeasurementV1 {
 /// The evidence of an intent, as the journal found it at the freeze.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct MeasuredV1 {
+pub struct FrozenEvidence {
     /// Whether the constitution has an evidence rule.
     #[n(0)]
     pub has_rule: bool,
     /// The measurements on which two runners agree.
     #[n(1)]
-    pub measurements: Vec<MeasurementV1>,
+    pub measurements: Vec<CohortMeasurement>,
     /// The candidate that has passed its required gates and its review.
     #[n(2)]
-    pub manifest_optional: Option<ManifestV1>,
+    pub manifest: Option<CandidateManifest>,
 }
 
 /// A client's command about evidence. No act permits anything by itself.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode, strum::IntoStaticStr)]
 #[cfg_attr(test, derive(strum::VariantNames))]
 #[strum(serialize_all = "snake_case")]
-pub enum EvidenceActV1 {
+pub enum EvidenceAct {
     /// Ask the runners to measure, up to the leaf of this command.
     #[n(1)]
-    Request(#[n(0)] CohortV1),
+    Request(#[n(0)] Cohort),
     /// A runner answers the last request.
     #[n(2)]
-    Measure(#[n(0)] Box<MeasurementV1>),
+    Measure(#[n(0)] Box<CohortMeasurement>),
     /// A person says that this action of this agent was wrong, and why.
     #[n(3)]
     MarkWrong(#[n(0)] IntentDigest, #[n(1)] SubjectId, #[n(2)] Text),
@@ -214,19 +214,19 @@ pub enum EvidenceActV1 {
     Seal(#[n(0)] IntentDigest, #[n(1)] Digest),
     /// After the decision, the reviewer reveals the sealed verdict and the seal's salt.
     #[n(5)]
-    Reveal(#[n(0)] IntentDigest, #[n(1)] ReviewV1, #[n(2)] Digest),
+    Reveal(#[n(0)] IntentDigest, #[n(1)] ReviewAnswer, #[n(2)] Digest),
     /// A runner reports the result of a gate of this mission's release.
     #[n(6)]
-    Gate(#[n(0)] MissionNumber, #[n(1)] Box<GateReceiptV1>),
+    Gate(#[n(0)] MissionNumber, #[n(1)] Box<GateReceipt>),
     /// A reviewer has judged this mission's release, whose manifest has this digest.
     #[n(7)]
-    Review(#[n(0)] MissionNumber, #[n(1)] Digest, #[n(2)] ReviewV1),
+    Review(#[n(0)] MissionNumber, #[n(1)] Digest, #[n(2)] ReviewAnswer),
     /// Ask the runners to build a candidate. This replaces the caller's earlier order for that release.
     #[n(8)]
-    OrderBuild(#[n(0)] Box<BuildOrderV1>),
+    OrderBuild(#[n(0)] Box<BuildOrder>),
     /// A runner has built the artifacts of this manifest, which also names the provenance.
     #[n(9)]
-    Build(#[n(0)] Box<ManifestV1>),
+    Build(#[n(0)] Box<CandidateManifest>),
     /// A runner has failed to build this order, or its build has produced different bytes. Contains the reason and the
     /// digest of the log.
     #[n(10)]
@@ -253,7 +253,7 @@ pub enum BadRule {
     /// `canary_actions`.
     #[error("the canary must allow at least 1 action")]
     Canary,
-    /// `releases` or `mode_release_optional`.
+    /// `releases` or `mode_release`.
     #[error("it can list {RELEASES_MAX} releases, ascending by name, and the release for modes must be among them")]
     Releases,
     /// One of `releases`.
@@ -261,9 +261,9 @@ pub enum BadRule {
     Release(#[from] BadRelease),
 }
 
-impl MetricSpecV1 {
+impl RequiredMetrics {
     /// The default for agents.
-    pub const AGENT: MetricSpecV1 = MetricSpecV1 {
+    pub const AGENT: RequiredMetrics = RequiredMetrics {
         cases_min: 60,
         approvals_min: 60,
         high_risk_min: 0,
@@ -272,7 +272,8 @@ impl MetricSpecV1 {
         valid_seconds: 7 * DAY_SECONDS,
     };
     /// The default for reviewers.
-    pub const REVIEWER: MetricSpecV1 = MetricSpecV1 { cases_min: 200, high_risk_min: 30, ..MetricSpecV1::AGENT };
+    pub const REVIEWER: RequiredMetrics =
+        RequiredMetrics { cases_min: 200, high_risk_min: 30, ..RequiredMetrics::AGENT };
 
     /// The digest that measurements name.
     pub fn digest(&self) -> Digest {
@@ -285,25 +286,25 @@ impl MetricSpecV1 {
     }
 }
 
-impl EvidenceRuleV1 {
+impl EvidenceRequirements {
     /// The default rule, with these measuring runners.
-    pub fn new(runners: Vec<SubjectId>) -> EvidenceRuleV1 {
-        EvidenceRuleV1 {
+    pub fn new(runners: Vec<SubjectId>) -> EvidenceRequirements {
+        EvidenceRequirements {
             runners,
-            agent_spec: MetricSpecV1::AGENT,
-            reviewer_spec: MetricSpecV1::REVIEWER,
+            agent_spec: RequiredMetrics::AGENT,
+            reviewer_spec: RequiredMetrics::REVIEWER,
             reviewers: Vec::new(),
             hides_verdicts: false,
             canary_actions: 5,
             canary_seconds: DAY_SECONDS,
             mode_delay_seconds: DAY_SECONDS,
-            mode_release_optional: None,
+            mode_release: None,
             releases: Vec::new(),
         }
     }
 
     /// The spec for a role.
-    pub fn spec(&self, role: CaseRole) -> &MetricSpecV1 {
+    pub fn spec(&self, role: CaseRole) -> &RequiredMetrics {
         match role {
             CaseRole::Agent => &self.agent_spec,
             CaseRole::Reviewer => &self.reviewer_spec,
@@ -334,16 +335,16 @@ impl EvidenceRuleV1 {
         let is_listed = |name: &Name| self.releases.iter().any(|it| it.name == *name);
         let are_releases_valid = self.releases.len() <= RELEASES_MAX
             && self.releases.is_sorted_by(|a, b| a.name < b.name)
-            && self.mode_release_optional.iter().all(is_listed);
+            && self.mode_release.iter().all(is_listed);
         ensure(are_releases_valid, BadRule::Releases)?;
-        Ok(self.releases.iter().try_for_each(ReleaseTermsV1::validate)?)
+        Ok(self.releases.iter().try_for_each(ReleaseTerms::validate)?)
     }
 }
 
-impl CohortV1 {
+impl Cohort {
     /// The cohort of a grant. A cohort has neither a tier nor a mode, so the same cases count for every tier and mode.
-    pub fn of_grant(grant: &AutonomyGrantV1) -> CohortV1 {
-        CohortV1 {
+    pub fn of_grant(grant: &AutonomyGrant) -> Cohort {
+        Cohort {
             subject_id: grant.subject_id.clone(),
             role: CaseRole::Agent,
             action_classes: grant.action_classes.clone(),
@@ -353,9 +354,9 @@ impl CohortV1 {
     }
 
     /// All landings in one repository. Reviewers are measured in these cohorts.
-    pub fn of_landings(subject: &SubjectId, role: CaseRole, repository: &Name) -> CohortV1 {
+    pub fn of_landings(subject: &SubjectId, role: CaseRole, repository: &Name) -> Cohort {
         let refs = ResourceScope { repository: repository.clone(), ref_prefix: Text::lossy("refs/") };
-        CohortV1 {
+        Cohort {
             subject_id: subject.clone(),
             role,
             action_classes: vec![ActionClass::Land],
@@ -376,7 +377,7 @@ impl CohortV1 {
     }
 }
 
-impl CaseCountsV1 {
+impl CaseCounts {
     /// The denominator of the error rate. A reviewer can only err by approving.
     pub fn trials(&self, role: CaseRole) -> u64 {
         match role {
@@ -386,18 +387,18 @@ impl CaseCountsV1 {
     }
 }
 
-impl EvidenceActV1 {
+impl EvidenceAct {
     /// A short, stable name for lists and logs.
     pub fn word(&self) -> &'static str {
         self.into()
     }
 }
 
-impl SovereignActionIntentV1 {
+impl Intent {
     /// The manifest of the release candidate that the action promotes, or `None` if it promotes none. At the freeze,
     /// the journal has checked that the candidate passed its gates and its review.
-    pub fn promoted_manifest(&self) -> Option<&ManifestV1> {
-        let manifest = self.measured_optional.as_ref()?.manifest_optional.as_ref();
+    pub fn promoted_manifest(&self) -> Option<&CandidateManifest> {
+        let manifest = self.measured.as_ref()?.manifest.as_ref();
         manifest.filter(|_| self.action == ActionClass::ReleasePromote)
     }
 
@@ -432,6 +433,6 @@ mod tests {
             "build",
             "fail_build",
         ];
-        assert_eq!(EvidenceActV1::VARIANTS, words);
+        assert_eq!(EvidenceAct::VARIANTS, words);
     }
 }

@@ -15,7 +15,7 @@ use crate::ids::{IntentDigest, KeyEpoch, Name, VerifierId};
 /// The result of one evaluator.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct FindingV1 {
+pub struct EvaluatorFinding {
     /// Name of the evaluator.
     #[n(0)]
     pub evaluator: Name,
@@ -35,7 +35,7 @@ pub struct FindingV1 {
 /// The results of all evaluators of one verifier for one intent.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct FindingsV1 {
+pub struct EvaluatorFindings {
     /// The intent.
     #[n(0)]
     pub intent_digest: IntentDigest,
@@ -44,10 +44,10 @@ pub struct FindingsV1 {
     pub verifier_id: VerifierId,
     /// One finding for each evaluator, in the order in which they ran.
     #[n(2)]
-    pub findings: Vec<FindingV1>,
+    pub findings: Vec<EvaluatorFinding>,
 }
 
-impl FindingsV1 {
+impl EvaluatorFindings {
     /// The digest that the vote names.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
@@ -56,7 +56,7 @@ impl FindingsV1 {
     /// The vote's verdict. It is APPROVE only if there is at least one evaluator and all of them
     /// approve.
     pub fn verdict(&self) -> VoteVerdict {
-        let approve = |finding: &FindingV1| finding.verdict == VoteVerdict::Approve;
+        let approve = |finding: &EvaluatorFinding| finding.verdict == VoteVerdict::Approve;
         if !self.findings.is_empty() && self.findings.iter().all(approve) {
             VoteVerdict::Approve
         } else {
@@ -69,7 +69,7 @@ impl FindingsV1 {
 /// number, so they notice if the verifier's disk was rolled back. Signed with the vote key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct BootClaimV1 {
+pub struct BootClaim {
     /// The verifier.
     #[n(0)]
     pub verifier_id: VerifierId,
@@ -88,13 +88,13 @@ pub struct BootClaimV1 {
 mod tests {
     use super::*;
 
-    fn findings(verdicts: &[VoteVerdict]) -> FindingsV1 {
-        FindingsV1 {
+    fn findings(verdicts: &[VoteVerdict]) -> EvaluatorFindings {
+        EvaluatorFindings {
             intent_digest: IntentDigest(Digest::of(b"intent")),
             verifier_id: "va".parse().unwrap(),
             findings: verdicts
                 .iter()
-                .map(|verdict| FindingV1 {
+                .map(|verdict| EvaluatorFinding {
                     evaluator: "git".parse().unwrap(),
                     verdict: *verdict,
                     sentences: vec![Text::lossy("checked")],
@@ -110,7 +110,7 @@ mod tests {
         assert_eq!(findings(&[]).verdict(), Reject);
         assert_eq!(findings(&[Approve, Approve]).verdict(), Approve);
         assert_eq!(findings(&[Approve, Reject]).verdict(), Reject);
-        let read = FindingsV1::from_canonical(&findings(&[Approve]).to_canonical());
+        let read = EvaluatorFindings::from_canonical(&findings(&[Approve]).to_canonical());
         assert_eq!(read.unwrap().digest(), findings(&[Approve]).digest());
     }
 }

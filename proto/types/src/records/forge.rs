@@ -7,9 +7,9 @@ use std::fmt;
 use minicbor::{Decode, Encode};
 
 use super::base::Text;
-use super::governance::ConstitutionV1;
-use super::intent::SovereignActionIntentV1;
-use super::queue::{LandingMethod, RequestedV1};
+use super::governance::Constitution;
+use super::intent::Intent;
+use super::queue::{LandingMethod, RequestedLanding};
 use crate::bytes::Digest;
 use crate::ids::{Name, SubjectId};
 use crate::limits::{FORGE_ACCOUNTS_MAX, FORGE_APPROVALS_MAX};
@@ -17,7 +17,7 @@ use crate::limits::{FORGE_ACCOUNTS_MAX, FORGE_APPROVALS_MAX};
 /// The rules for the pull requests of one repository. They are a part of the constitution.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ForgeRulesV1 {
+pub struct PullRequestRules {
     /// The repository.
     #[n(0)]
     pub repository: Name,
@@ -26,13 +26,13 @@ pub struct ForgeRulesV1 {
     pub accounts: Vec<(u64, SubjectId)>,
     /// The subject that is used for all other accounts with write access. Persons decide these landings.
     #[n(2)]
-    pub others_optional: Option<SubjectId>,
+    pub others: Option<SubjectId>,
     /// How many approvals a pull request needs on the forge, in addition to redlatch's own decision.
     #[n(3)]
     pub approvals: u32,
 }
 
-impl ForgeRulesV1 {
+impl PullRequestRules {
     /// Whether the rules are within their limits, and name each account once.
     pub fn is_valid(&self) -> bool {
         self.accounts.len() <= FORGE_ACCOUNTS_MAX
@@ -45,19 +45,19 @@ impl ForgeRulesV1 {
     pub fn subject_of(&self, account_id: u64) -> Option<(&SubjectId, bool)> {
         match self.accounts.iter().find(|(id, _)| *id == account_id) {
             Some((_, subject)) => Some((subject, true)),
-            None => self.others_optional.as_ref().map(|subject| (subject, false)),
+            None => self.others.as_ref().map(|subject| (subject, false)),
         }
     }
 }
 
-impl ConstitutionV1 {
+impl Constitution {
     /// The rules for the pull requests of a repository. Unless persons have decided otherwise, no account can ask.
-    pub fn forge_rules_of(&self, repository: &Name) -> ForgeRulesV1 {
+    pub fn forge_rules_of(&self, repository: &Name) -> PullRequestRules {
         let decided = self.forges.iter().find(|it| it.repository == *repository);
-        decided.cloned().unwrap_or(ForgeRulesV1 {
+        decided.cloned().unwrap_or(PullRequestRules {
             repository: repository.clone(),
             accounts: Vec::new(),
-            others_optional: None,
+            others: None,
             approvals: 0,
         })
     }
@@ -65,13 +65,13 @@ impl ConstitutionV1 {
 
 /// The account that has asked for a landing by a comment or a label, as the relay has read it on the forge.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct AskerV1 {
+pub struct ForgeRequester {
     /// The id of the account. Unlike its name, it never passes to another owner.
     pub account_id: u64,
     /// Its name, for people.
     pub account: Text,
     /// Digest of the commit message that the account wants for its merge or squash.
-    pub message_optional: Option<Digest>,
+    pub message: Option<Digest>,
     /// The subject in whose name the account asks.
     pub subject_id: SubjectId,
     /// Whether the rules name the account. Otherwise persons decide.
@@ -82,24 +82,24 @@ pub struct AskerV1 {
     pub order_id: u64,
 }
 
-impl RequestedV1 {
+impl RequestedLanding {
     /// The digest of the message that the merge or squash must have. `None` if no message was requested, or if the
     /// method is neither merge nor squash.
     pub fn message_digest(&self) -> Option<Digest> {
-        let digest = self.asker_optional.as_ref()?.message_optional?;
+        let digest = self.asker.as_ref()?.message?;
         matches!(self.method, LandingMethod::Merge | LandingMethod::Squash).then_some(digest)
     }
 }
 
-impl SovereignActionIntentV1 {
+impl Intent {
     /// The forge account that has asked for this landing.
-    pub fn asker(&self) -> Option<&AskerV1> {
-        self.request_optional.as_ref()?.asker_optional.as_ref()
+    pub fn asker(&self) -> Option<&ForgeRequester> {
+        self.request.as_ref()?.asker.as_ref()
     }
 }
 
 /// Persons sign this text, so it must never change.
-impl fmt::Display for AskerV1 {
+impl fmt::Display for ForgeRequester {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let how = if self.is_mapped { "mapped to" } else { "not mapped, in the name of" };
         write!(f, "forge account {} ({}), {how} {}", self.account_id, self.account, self.subject_id)

@@ -5,7 +5,7 @@ use std::fmt;
 use minicbor::{Decode, Encode};
 
 use super::base::Text;
-use super::check::{BadCheck, CheckV1};
+use super::check::{BadCheck, CheckRule};
 
 /// The ids of the account and of the App under which all workflows on github.com write their results. A check may not
 /// name them, because any workflow could then write its result.
@@ -15,7 +15,7 @@ const ACTIONS_APP: u64 = 15_368;
 /// Which result on a forge counts for a check. The variants are only those kinds of result for which the forge proves
 /// who wrote them.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
-pub enum ForgeCiV1 {
+pub enum ForgeCi {
     /// On Gitea: the commit status with this name, from the account with this id.
     #[n(0)]
     GiteaStatus(#[n(0)] Text, #[n(1)] u64),
@@ -30,48 +30,48 @@ pub enum ForgeCiV1 {
     GithubWorkflow(#[n(0)] Text),
 }
 
-impl fmt::Display for ForgeCiV1 {
+impl fmt::Display for ForgeCi {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ForgeCiV1::GiteaStatus(name, id) => write!(f, "status {name} from account {id} on Gitea"),
-            ForgeCiV1::GithubStatus(name, id) => write!(f, "status {name} from account {id} on GitHub"),
-            ForgeCiV1::GithubCheckRun(name, id) => write!(f, "check run {name} from App {id} on GitHub"),
-            ForgeCiV1::GithubWorkflow(file) => write!(f, "workflow {file} on GitHub"),
+            ForgeCi::GiteaStatus(name, id) => write!(f, "status {name} from account {id} on Gitea"),
+            ForgeCi::GithubStatus(name, id) => write!(f, "status {name} from account {id} on GitHub"),
+            ForgeCi::GithubCheckRun(name, id) => write!(f, "check run {name} from App {id} on GitHub"),
+            ForgeCi::GithubWorkflow(file) => write!(f, "workflow {file} on GitHub"),
         }
     }
 }
 
-impl ForgeCiV1 {
-    /// The command of every such check. It always fails, so a runner that ignores `ci_optional` and runs the command
+impl ForgeCi {
+    /// The command of every such check. It always fails, so a runner that ignores `ci` and runs the command
     /// cannot pass the check.
     pub const COMMAND: &str = "false # the CI of the forge runs this check";
 
     /// The folders with the workflows that a push starts. They must be defining paths.
     pub fn workflow_folders(&self) -> &'static [&'static str] {
         match self {
-            ForgeCiV1::GiteaStatus(..) => &[".forgejo/workflows", ".gitea/workflows", ".github/workflows"],
-            ForgeCiV1::GithubStatus(..) | ForgeCiV1::GithubCheckRun(..) | ForgeCiV1::GithubWorkflow(_) => {
+            ForgeCi::GiteaStatus(..) => &[".forgejo/workflows", ".gitea/workflows", ".github/workflows"],
+            ForgeCi::GithubStatus(..) | ForgeCi::GithubCheckRun(..) | ForgeCi::GithubWorkflow(_) => {
                 &[".github/workflows"]
             }
         }
     }
 
     /// Checks that this value identifies a CI result, and that `check`, which contains it, is fit to run on the forge.
-    pub(super) fn validate(&self, check: &CheckV1) -> Result<(), BadCheck> {
+    pub(super) fn validate(&self, check: &CheckRule) -> Result<(), BadCheck> {
         let has_valid_name = match self {
-            ForgeCiV1::GithubStatus(_, ACTIONS_ACCOUNT) | ForgeCiV1::GithubCheckRun(_, ACTIONS_APP) => {
+            ForgeCi::GithubStatus(_, ACTIONS_ACCOUNT) | ForgeCi::GithubCheckRun(_, ACTIONS_APP) => {
                 return Err(BadCheck::SharedCi);
             }
-            ForgeCiV1::GiteaStatus(name, id)
-            | ForgeCiV1::GithubStatus(name, id)
-            | ForgeCiV1::GithubCheckRun(name, id) => (1..=200).contains(&name.as_str().len()) && *id != 0,
-            ForgeCiV1::GithubWorkflow(file) => {
+            ForgeCi::GiteaStatus(name, id) | ForgeCi::GithubStatus(name, id) | ForgeCi::GithubCheckRun(name, id) => {
+                (1..=200).contains(&name.as_str().len()) && *id != 0
+            }
+            ForgeCi::GithubWorkflow(file) => {
                 let file = file.as_str();
                 file.len() <= 200 && !file.contains('/') && matches!(file.rsplit_once('.'), Some((_, "yml" | "yaml")))
             }
         };
         let is_defining = |folder: &&str| check.defining_paths.iter().any(|it| it.as_str() == *folder);
-        let has_setup = check.terms.setup_optional.is_some() || !check.terms.dependency_paths.is_empty();
+        let has_setup = check.terms.setup.is_some() || !check.terms.dependency_paths.is_empty();
         let needs_sandbox = has_setup || check.terms.needs_lfs || check.terms.has_hosts();
         if !has_valid_name {
             Err(BadCheck::CiName)

@@ -4,7 +4,7 @@
 //! A *word* is a party's signed consent to the founding. A *seat* is a node, a verifier, the sentinel or the actuator.
 //!
 //! ```text
-//!   root ─▶ BundleV1 ─▶ every host ─▶ FoundingWordV1 of every party ─▶ the journal begins
+//!   root ─▶ FoundingBundle ─▶ every host ─▶ FoundingConsent of every party ─▶ the journal begins
 //! ```
 
 use minicbor::{Decode, Encode};
@@ -16,7 +16,7 @@ use crate::sign::Envelope;
 /// Everything that the hosts of a new organism need. Signed by the root. It has no private key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct BundleV1 {
+pub struct FoundingBundle {
     /// The signed genesis.
     #[n(0)]
     pub genesis: Envelope,
@@ -49,7 +49,7 @@ pub struct PartyCertificate {
 /// record, vote or signing key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct FoundingWordV1 {
+pub struct FoundingConsent {
     /// Digest of the bundle that has this party's keys.
     #[n(0)]
     pub bundle_digest: Digest,

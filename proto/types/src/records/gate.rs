@@ -6,7 +6,7 @@ use std::fmt;
 use minicbor::{Decode, Encode};
 
 use super::base::{Text, words};
-use super::check::CheckedV1;
+use super::check::CheckReport;
 use crate::bytes::{Bytes, Digest};
 use crate::ids::Name;
 
@@ -29,13 +29,13 @@ words! {
 /// The result of one run. Times are milliseconds of the runner's clock.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct GateFindingsV1 {
+pub struct GateFindings {
     /// The verdict.
     #[n(0)]
     pub verdict: GateVerdict,
     /// Exit code of the command. `None` if a signal ended it.
     #[n(1)]
-    pub exit_code_optional: Option<u64>,
+    pub exit_code: Option<u64>,
     /// When the command started.
     #[n(2)]
     pub started_at_clock: u64,
@@ -53,14 +53,14 @@ pub struct GateFindingsV1 {
     pub findings: Vec<Text>,
     /// The value that the gate of a release has printed for its metric.
     #[n(7)]
-    pub metric_optional: Option<Text>,
+    pub metric: Option<Text>,
 }
 
 /// A runner's statement about the result of one command on exactly one candidate. Signed by the
 /// runner.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct GateReceiptV1 {
+pub struct GateReceipt {
     /// Name of the gate.
     #[n(0)]
     pub gate_id: Name,
@@ -78,7 +78,7 @@ pub struct GateReceiptV1 {
     pub command: Text,
     /// Verdict and findings.
     #[n(5)]
-    pub verdict_and_findings: GateFindingsV1,
+    pub verdict_and_findings: GateFindings,
     /// Version of the runner's key.
     #[n(6)]
     pub provider_key_version: u64,
@@ -102,7 +102,7 @@ pub struct GateReceiptV1 {
     pub evidence_refs: Vec<Digest>,
     /// Present if the command is that of a named check.
     #[n(12)]
-    pub check_optional: Option<CheckedV1>,
+    pub check: Option<CheckReport>,
 }
 
 /// Why a gate receipt is not evidence for a candidate.
@@ -122,7 +122,7 @@ pub enum NoEvidence {
     Contradiction,
 }
 
-impl GateReceiptV1 {
+impl GateReceipt {
     /// Checks that the receipt is evidence that `candidate` passed. The caller must check who
     /// signed the receipt.
     pub fn check(&self, candidate: &Digest) -> Result<(), NoEvidence> {
@@ -138,7 +138,7 @@ impl GateReceiptV1 {
         if findings.log_bytes == 0 || self.command.as_str().trim().is_empty() {
             return Err(NoEvidence::NothingChecked);
         }
-        let is_consistent = findings.exit_code_optional == Some(0)
+        let is_consistent = findings.exit_code == Some(0)
             && findings.started_at_clock <= findings.ended_at_clock
             && findings.ended_at_clock <= self.generated_at_clock;
         if !is_consistent {
@@ -152,7 +152,7 @@ impl GateReceiptV1 {
 /// the client. A repeated push sets the same ref to the same object, so the record needs no nonce.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct CandidatePushV1 {
+pub struct CandidatePush {
     /// The repository's name in gates and grants.
     #[n(0)]
     pub repository: Name,
@@ -176,22 +176,22 @@ mod tests {
         land.candidate_digest()
     }
 
-    fn receipt() -> GateReceiptV1 {
-        GateReceiptV1 {
+    fn receipt() -> GateReceipt {
+        GateReceipt {
             gate_id: "unit".parse().unwrap(),
             spec_version: Text::lossy("1"),
             harness_fixture_digest: Digest::of(b"harness"),
             environment_digest: Digest::of(b"environment"),
             command: Text::lossy("make test"),
-            verdict_and_findings: GateFindingsV1 {
+            verdict_and_findings: GateFindings {
                 verdict: GateVerdict::Passed,
-                exit_code_optional: Some(0),
+                exit_code: Some(0),
                 started_at_clock: 10,
                 ended_at_clock: 20,
                 log_digest: Digest::of(b"log"),
                 log_bytes: 3,
                 findings: vec![],
-                metric_optional: None,
+                metric: None,
             },
             provider_key_version: 1,
             receipt_id: Digest::of(b"id"),
@@ -199,7 +199,7 @@ mod tests {
             artifact_digests: vec![],
             generated_at_clock: 20,
             evidence_refs: vec![],
-            check_optional: None,
+            check: None,
         }
     }
 
@@ -207,14 +207,14 @@ mod tests {
     fn a_receipt_serves_its_own_candidate_and_only_if_something_was_checked() {
         assert_eq!(receipt().check(&candidate(1)), Ok(()));
         assert_eq!(receipt().check(&candidate(2)), Err(NoEvidence::OtherCandidate));
-        type Change = fn(&mut GateReceiptV1);
+        type Change = fn(&mut GateReceipt);
         let changes: [(Change, NoEvidence); 8] = [
             (|r| r.verdict_and_findings.verdict = GateVerdict::Failed, NoEvidence::Failed),
             (|r| r.verdict_and_findings.verdict = GateVerdict::NothingChecked, NoEvidence::NothingChecked),
             (|r| r.verdict_and_findings.log_bytes = 0, NoEvidence::NothingChecked),
             (|r| r.command = Text::lossy("  "), NoEvidence::NothingChecked),
-            (|r| r.verdict_and_findings.exit_code_optional = Some(1), NoEvidence::Contradiction),
-            (|r| r.verdict_and_findings.exit_code_optional = None, NoEvidence::Contradiction),
+            (|r| r.verdict_and_findings.exit_code = Some(1), NoEvidence::Contradiction),
+            (|r| r.verdict_and_findings.exit_code = None, NoEvidence::Contradiction),
             (|r| r.verdict_and_findings.ended_at_clock = 9, NoEvidence::Contradiction),
             (|r| r.generated_at_clock = 19, NoEvidence::Contradiction),
         ];
@@ -231,10 +231,10 @@ mod tests {
         let key = SigningKey::from_seed([7; 32]);
         let sealed = Envelope::seal(scope, &key, &receipt());
         let received = Envelope::from_canonical(&sealed.to_canonical()).unwrap();
-        assert_eq!(*received.open::<GateReceiptV1>().unwrap().record(), receipt());
-        assert!(received.open::<CandidatePushV1>().is_err());
+        assert_eq!(*received.open::<GateReceipt>().unwrap().record(), receipt());
+        assert!(received.open::<CandidatePush>().is_err());
         let mut altered = sealed;
         altered.body.0[3] ^= 1;
-        assert!(altered.open::<GateReceiptV1>().is_err());
+        assert!(altered.open::<GateReceipt>().is_err());
     }
 }

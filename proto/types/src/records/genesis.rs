@@ -5,11 +5,11 @@ use std::fmt;
 
 use minicbor::{Decode, Encode};
 
-use super::admission::AdmissionV1;
+use super::admission::TlsAdmission;
 use super::base::{ActorKind, Text, words};
-use super::governance::{AutonomyActivationReceiptV1, AutonomyGrantV1, ConstitutionV1, SafetyKernelV1};
-use super::human::HumanKeyV1;
-use super::roster::RosterV1;
+use super::governance::{AutonomyActivationReceipt, AutonomyGrant, Constitution, SafetyKernel};
+use super::human::EnrolledKey;
+use super::roster::Roster;
 use crate::bytes::PublicKey;
 use crate::codec::Canonical;
 use crate::ids::{Name, OrganismId, SubjectId};
@@ -30,7 +30,7 @@ words! {
 /// An enrolled subject: an agent, a person or a service with a signing key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ClientIdentityV1 {
+pub struct ClientIdentity {
     /// Name of the subject. The journal identifies a caller by its key, and not by a name that the client states.
     #[n(0)]
     pub subject_id: SubjectId,
@@ -57,20 +57,20 @@ pub struct ClientIdentityV1 {
     pub created_at: u64,
     /// When it was revoked.
     #[n(8)]
-    pub revoked_at_optional: Option<u64>,
+    pub revoked_at: Option<u64>,
     /// The person that this client belongs to. A person cannot approve what their own client
     /// proposed.
     #[n(9)]
-    pub person_optional: Option<SubjectId>,
+    pub person: Option<SubjectId>,
     /// The TLS key with which it connects. `None` if it has a certificate from the organism's certificate authority.
     #[n(10)]
-    pub admission_optional: Option<Box<AdmissionV1>>,
+    pub admission: Option<Box<TlsAdmission>>,
 }
 
-impl ClientIdentityV1 {
+impl ClientIdentity {
     /// The person that the subject belongs to. If the record names no person, returns the subject's own id.
     pub fn person(&self) -> &SubjectId {
-        self.person_optional.as_ref().unwrap_or(&self.subject_id)
+        self.person.as_ref().unwrap_or(&self.subject_id)
     }
 
     /// The subject for which this client acts: the person behind a computer, a phone or an operator's tool. A stop, a
@@ -88,7 +88,7 @@ impl ClientIdentityV1 {
 /// The record that an offline root signs to start an organism.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct GenesisV1 {
+pub struct Genesis {
     /// The organism's name, for people.
     #[n(0)]
     pub organism_name: Name,
@@ -103,32 +103,32 @@ pub struct GenesisV1 {
     pub nonce: Digest,
     /// The safety kernel: minimum requirements and pinned keys.
     #[n(4)]
-    pub kernel: SafetyKernelV1,
+    pub kernel: SafetyKernel,
     /// The first constitution.
     #[n(5)]
-    pub constitution: ConstitutionV1,
+    pub constitution: Constitution,
     /// The first roster.
     #[n(6)]
-    pub roster: RosterV1,
+    pub roster: Roster,
     /// Enrolled subjects, ascending by name.
     #[n(7)]
-    pub subjects: Vec<ClientIdentityV1>,
+    pub subjects: Vec<ClientIdentity>,
     /// Grants. Empty in production.
     #[n(8)]
-    pub grants: Vec<AutonomyGrantV1>,
+    pub grants: Vec<AutonomyGrant>,
     /// Activation receipts in order. The first activates HUMAN_GATED at epoch 1. A development
     /// organism has one more.
     #[n(9)]
-    pub activations: Vec<AutonomyActivationReceiptV1>,
+    pub activations: Vec<AutonomyActivationReceipt>,
     /// Enrolled keys of persons, ascending by id.
     #[n(10)]
-    pub human_keys: Vec<HumanKeyV1>,
+    pub human_keys: Vec<EnrolledKey>,
     /// Feature level that all nodes of the first roster support. At least 1.
     #[n(11)]
     pub feature_level: u64,
 }
 
-impl GenesisV1 {
+impl Genesis {
     /// The id of the organism that this genesis starts.
     pub fn organism_id(&self) -> OrganismId {
         OrganismId(Digest::of(&self.to_canonical()))

@@ -12,16 +12,16 @@ use minicbor::{Decode, Encode};
 use super::action::ActionPayload;
 use super::action::GitRef;
 use super::base::{ActionClass, Mode, RiskClass, Text, Tier, words};
-use super::block::BlockV1;
-use super::check::CheckV1;
+use super::block::RepositoryBlock;
+use super::check::CheckRule;
 use super::class::Allowance;
 use super::clause::PolicyEntry;
-use super::evidence::EvidenceRuleV1;
-use super::forge::ForgeRulesV1;
-use super::human::{AttestationClass, HumanKeyV1};
-use super::refs::ProtectionV1;
-use super::root::RootActV1;
-use super::served_paths::ServedPathsV1;
+use super::evidence::EvidenceRequirements;
+use super::forge::PullRequestRules;
+use super::human::{AttestationClass, EnrolledKey};
+use super::refs::RefProtection;
+use super::root::RootAct;
+use super::served_paths::ServedFiles;
 use crate::bytes::{Digest, PublicKey};
 use crate::codec::Canonical;
 use crate::ids::{AutonomyEpoch, ConstitutionEpoch, FailureDomain, GrantId, KeyEpoch, Name, SubjectId, VerifierId};
@@ -32,7 +32,7 @@ use crate::stored::KernelName;
 /// can change them.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct SafetyKernelV1 {
+pub struct SafetyKernel {
     /// Name of the kernel, with the organism's class and the root's allowances.
     #[n(0)]
     pub kernel_id: KernelName,
@@ -92,7 +92,7 @@ pub struct SafetyKernelV1 {
     pub evidence_rule_required: bool,
 }
 
-impl SafetyKernelV1 {
+impl SafetyKernel {
     /// The digest that other records name.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
@@ -102,7 +102,7 @@ impl SafetyKernelV1 {
 /// The constitution: the organism's objectives, and which actions which authority may decide.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ConstitutionV1 {
+pub struct Constitution {
     /// Version of the constitution.
     #[n(0)]
     pub constitution_epoch: ConstitutionEpoch,
@@ -114,7 +114,7 @@ pub struct ConstitutionV1 {
     pub effective_at: u64,
     /// State time at which it ends. Afterwards nothing autonomous happens.
     #[n(3)]
-    pub expires_at_optional: Option<u64>,
+    pub expires_at: Option<u64>,
     /// Modes that may be activated. Empty means none.
     #[n(4)]
     pub allowed_autonomy_modes: Vec<Mode>,
@@ -126,7 +126,7 @@ pub struct ConstitutionV1 {
     pub budgets_risk_actions_digest: Digest,
     /// The independence rule in force.
     #[n(7)]
-    pub independence_spec: IndependenceSpecV1,
+    pub independence_spec: IndependenceRule,
     /// How the constitution may be amended, for people.
     #[n(8)]
     pub amendment_rules: Vec<Text>,
@@ -157,7 +157,7 @@ pub struct ConstitutionV1 {
     /// are those that builds below [`crate::limits::APPROVAL_LEVEL`] read and write.
     #[n(16)]
     #[cbor(skip_if = "Vec::is_empty")]
-    pub relying_parties: Vec<RelyingPartyV1>,
+    pub relying_parties: Vec<PasskeySite>,
     /// Refs on which only missions land. Not encoded if empty, so that the bytes are those that
     /// builds below [`crate::limits::MISSION_LEVEL`] read and write.
     #[n(17)]
@@ -167,12 +167,12 @@ pub struct ConstitutionV1 {
     /// builds below [`crate::limits::CHECK_LEVEL`] read and write.
     #[n(18)]
     #[cbor(skip_if = "Vec::is_empty")]
-    pub checks: Vec<CheckV1>,
+    pub checks: Vec<CheckRule>,
     /// Which refs are protected in each listed repository. In all other repositories, every ref is protected. Not
     /// encoded if empty.
     #[n(19)]
     #[cbor(skip_if = "Vec::is_empty")]
-    pub protections: Vec<ProtectionV1>,
+    pub protections: Vec<RefProtection>,
     /// Resources whose effects persons decide, whatever a grant says. Not encoded if empty.
     #[n(20)]
     #[cbor(skip_if = "Vec::is_empty")]
@@ -180,14 +180,14 @@ pub struct ConstitutionV1 {
     /// The blocks, by repository and name. Only a [`super::BlockPayload`] changes them. Not encoded if empty.
     #[n(21)]
     #[cbor(skip_if = "Vec::is_empty")]
-    pub blocks: Vec<BlockV1>,
+    pub blocks: Vec<RepositoryBlock>,
     /// The evidence rule. Only [`ActionPayload::EvidenceChange`] changes it.
     #[n(22)]
-    pub evidence_optional: Option<Box<EvidenceRuleV1>>,
+    pub evidence: Option<Box<EvidenceRequirements>>,
     /// What the brain may serve, ascending by repository. Empty means nothing, and is not encoded.
     #[n(23)]
     #[cbor(skip_if = "Vec::is_empty")]
-    pub served_paths: Vec<ServedPathsV1>,
+    pub served_paths: Vec<ServedFiles>,
     /// The repositories in which persons approve a change rather than one commit, so that an approval stays valid when
     /// the branch moves. Ascending, and not encoded if empty.
     #[n(24)]
@@ -196,14 +196,14 @@ pub struct ConstitutionV1 {
     /// The rules for pull requests, ascending by repository. Not encoded if empty.
     #[n(25)]
     #[cbor(skip_if = "Vec::is_empty")]
-    pub forges: Vec<ForgeRulesV1>,
+    pub forges: Vec<PullRequestRules>,
 }
 
 /// A relying party: the site for which credentials are made. No credential works for another one
 /// (WebAuthn §5.8.3).
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct RelyingPartyV1 {
+pub struct PasskeySite {
     /// Its domain (WebAuthn `rpId`).
     #[n(0)]
     pub rp_id: Text,
@@ -212,7 +212,7 @@ pub struct RelyingPartyV1 {
     pub origins: Vec<Text>,
 }
 
-impl ConstitutionV1 {
+impl Constitution {
     /// Whether an action changes the checks, the protected refs, the reserved resources, the served paths, the
     /// approvals of changes or the rules for pull requests. Persons decide such an amendment in every mode.
     pub fn gets_other_checks_by(&self, payload: &ActionPayload) -> bool {
@@ -227,7 +227,7 @@ impl ConstitutionV1 {
     }
 
     /// The checks that a landing on this ref must pass.
-    pub fn checks_of<'a>(&'a self, branch: &'a GitRef) -> impl Iterator<Item = &'a CheckV1> {
+    pub fn checks_of<'a>(&'a self, branch: &'a GitRef) -> impl Iterator<Item = &'a CheckRule> {
         self.checks.iter().filter(|it| it.covers(branch))
     }
 
@@ -243,8 +243,8 @@ impl ConstitutionV1 {
 
     /// The relying party for which a person's key was made, and its origins. `None` if the
     /// constitution lists no origin for it, so that the key cannot be used.
-    pub fn relying_party_of(&self, key: &HumanKeyV1) -> Option<(&Text, &[Text])> {
-        let (rp_id, origins) = match &key.relying_party_optional {
+    pub fn relying_party_of(&self, key: &EnrolledKey) -> Option<(&Text, &[Text])> {
+        let (rp_id, origins) = match &key.relying_party {
             None => (&self.webauthn_rp_id, &self.webauthn_origins),
             Some(name) => {
                 let mut listed = self.relying_parties.iter();
@@ -257,8 +257,8 @@ impl ConstitutionV1 {
 
     /// Whether the key is *served*: it signs on pages that a server shows. That holds unless its relying party is
     /// `localhost`, because a browser uses such a key only for pages from the person's own computer.
-    pub fn is_served(&self, key: &HumanKeyV1) -> bool {
-        key.relying_party_optional.as_ref().unwrap_or(&self.webauthn_rp_id).as_str() != "localhost"
+    pub fn is_served(&self, key: &EnrolledKey) -> bool {
+        key.relying_party.as_ref().unwrap_or(&self.webauthn_rp_id).as_str() != "localhost"
     }
 
     /// Whether the key's scopes and its relying party let it decide this class of actions. `level` is the
@@ -266,15 +266,15 @@ impl ConstitutionV1 {
     ///
     /// A server could show one text and have another signed. So from feature level 11 on, a served key decides only
     /// landings and calls, unless the root has allowed served passkeys to decide more.
-    pub fn lets_decide(&self, key: &HumanKeyV1, class: ActionClass, kernel: &SafetyKernelV1, level: u64) -> bool {
+    pub fn lets_decide(&self, key: &EnrolledKey, class: ActionClass, kernel: &SafetyKernel, level: u64) -> bool {
         let is_limited = level >= TEAM_LEVEL && self.is_served(key) && !kernel.allows(Allowance::ServedPasskeys);
         key.scopes.contains(&class) && (matches!(class, ActionClass::Land | ActionClass::ExternalEffect) || !is_limited)
     }
 
     /// Returns a copy of this constitution that has the next epoch and names this one as its predecessor.
     #[must_use]
-    pub fn successor(&self) -> ConstitutionV1 {
-        ConstitutionV1 {
+    pub fn successor(&self) -> Constitution {
+        Constitution {
             constitution_epoch: self.constitution_epoch.next(),
             previous_constitution_digest: self.digest(),
             ..self.clone()
@@ -284,7 +284,7 @@ impl ConstitutionV1 {
     /// The next constitution after an act of the offline root. It names the new kernel, verifiers
     /// and sentinel. A move to separate servers also raises the number of failure domains.
     #[must_use]
-    pub fn after_root_act(&self, act: &RootActV1) -> ConstitutionV1 {
+    pub fn after_root_act(&self, act: &RootAct) -> Constitution {
         let mut next = self.successor();
         next.safety_kernel_digest = act.kernel.digest();
         next.independence_spec.four_voting_verifier_principals = act.roster.verifier_seats();
@@ -307,7 +307,7 @@ impl ConstitutionV1 {
 /// The independence rule: who votes, how many must approve, and from how many failure domains.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct IndependenceSpecV1 {
+pub struct IndependenceRule {
     /// The four voters with their domains, ascending by name.
     #[n(0)]
     pub four_voting_verifier_principals: Vec<VerifierSeat>,
@@ -328,7 +328,7 @@ pub struct IndependenceSpecV1 {
     pub proposer_executor_nonvoting: bool,
 }
 
-impl IndependenceSpecV1 {
+impl IndependenceRule {
     /// The digest that other records name.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
@@ -350,7 +350,7 @@ pub struct VerifierSeat {
 /// The autonomy epoch: the one record that sets which mode and grants are in force.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct AutonomyEpochV1 {
+pub struct EpochRecord {
     /// Number of the epoch. A new epoch voids all earlier capabilities and intents.
     #[n(0)]
     pub autonomy_epoch: AutonomyEpoch,
@@ -396,7 +396,7 @@ words! {
 /// A grant: a limited permission for one subject.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct AutonomyGrantV1 {
+pub struct AutonomyGrant {
     /// The subject that has the permission.
     #[n(0)]
     pub subject_id: SubjectId,
@@ -441,13 +441,13 @@ pub struct AutonomyGrantV1 {
     pub delegate_subject_ids: Vec<SubjectId>,
     /// How many actions the grant may commit on one day (UTC). `None` means as many as `budget`.
     #[n(14)]
-    pub daily_budget_optional: Option<u64>,
+    pub daily_budget: Option<u64>,
     /// The tier from which a reset has lowered the grant. Persons can restore it up to this tier.
     #[n(15)]
-    pub restorable_tier_optional: Option<Tier>,
+    pub restorable_tier: Option<Tier>,
 }
 
-impl AutonomyGrantV1 {
+impl AutonomyGrant {
     /// The grant's id: the digest of the record.
     pub fn id(&self) -> GrantId {
         GrantId(Digest::of(&self.to_canonical()))
@@ -473,7 +473,7 @@ impl AutonomyGrantV1 {
     /// How many more actions the grant allows today, after `committed` actions in total and `committed_today` on this
     /// day.
     pub fn left(&self, committed: u64, committed_today: u64) -> u64 {
-        let daily = self.daily_budget_optional.unwrap_or(u64::MAX);
+        let daily = self.daily_budget.unwrap_or(u64::MAX);
         let left = self.budget.saturating_sub(committed);
         left.min(daily.saturating_sub(committed_today))
     }
@@ -494,7 +494,7 @@ pub struct ResourceScope {
 /// The receipt that activates a mode. Nothing else can activate one.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct AutonomyActivationReceiptV1 {
+pub struct AutonomyActivationReceipt {
     /// Digest of the previous mode and epoch. [`Digest::ZERO`] for the first receipt.
     #[n(0)]
     pub previous_mode_epoch_digest: Digest,
@@ -535,7 +535,7 @@ pub struct AutonomyActivationReceiptV1 {
     /// Digest of the previous constitution. [`Digest::ZERO`] for the first receipt.
     #[n(12)]
     pub previous_constitution_digest: Digest,
-    /// Digest of the quorum policy in force: [`ConstitutionV1::quorum_policy_digest`].
+    /// Digest of the quorum policy in force: [`Constitution::quorum_policy_digest`].
     #[n(13)]
     pub quorum_policy_digest: Digest,
     /// When the receipt was made. Never later than `activates_at`.
@@ -543,7 +543,7 @@ pub struct AutonomyActivationReceiptV1 {
     pub issued_at: u64,
 }
 
-impl AutonomyActivationReceiptV1 {
+impl AutonomyActivationReceipt {
     /// The receipt's id: the digest of the record.
     pub fn id(&self) -> Digest {
         Digest::of(&self.to_canonical())
@@ -551,8 +551,8 @@ impl AutonomyActivationReceiptV1 {
 }
 
 /// Digest of a set of grants. Their order does not matter.
-pub fn grants_digest<'a>(grants: impl Iterator<Item = &'a AutonomyGrantV1>) -> Digest {
-    let mut ids: Vec<GrantId> = grants.map(AutonomyGrantV1::id).collect();
+pub fn grants_digest<'a>(grants: impl Iterator<Item = &'a AutonomyGrant>) -> Digest {
+    let mut ids: Vec<GrantId> = grants.map(AutonomyGrant::id).collect();
     ids.sort();
     Digest::of(&ids.to_canonical())
 }

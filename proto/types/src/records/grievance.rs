@@ -47,7 +47,7 @@ impl fmt::Display for GrievanceCause {
 /// complaint about the same leader itself.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct GrievanceV1 {
+pub struct Grievance {
     /// The node that complains.
     #[n(0)]
     pub node_id: NodeId,

@@ -1,9 +1,9 @@
 //! Decisions by persons: their keys, the challenge that each person answers, and the approval.
 //!
 //! ```text
-//!   frozen intent ─▶ OwnerChallengeV1: summary and nonce ─▶ the person's authenticator signs its digest
-//!                                                             ├─▶ HumanApprovalV1 ─▶ HumanDecisionV1
-//!                                                             └─▶ HumanDeclineV1
+//!   frozen intent ─▶ ApprovalChallenge: summary and nonce ─▶ the person's authenticator signs its digest
+//!                                                             ├─▶ HumanApproval ─▶ HumanDecision
+//!                                                             └─▶ HumanDecline
 //! ```
 //!
 //! Approvals are counted by person. Two credentials of one person count once. A person cannot
@@ -46,7 +46,7 @@ impl AttestationClass {
 /// An enrolled key of a person.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct HumanKeyV1 {
+pub struct EnrolledKey {
     /// The person.
     #[n(0)]
     pub subject_id: SubjectId,
@@ -77,10 +77,10 @@ pub struct HumanKeyV1 {
     pub created_at: u64,
     /// When it replaced another key of the same person.
     #[n(9)]
-    pub rotated_at_optional: Option<u64>,
+    pub rotated_at: Option<u64>,
     /// When it was revoked.
     #[n(10)]
-    pub revoked_at_optional: Option<u64>,
+    pub revoked_at: Option<u64>,
     /// Signature counter at enrolment.
     #[n(11)]
     pub counter: u32,
@@ -88,13 +88,13 @@ pub struct HumanKeyV1 {
     /// never changes.
     #[n(12)]
     pub backup_eligible: bool,
-    /// The relying party for which the key was made, one of `ConstitutionV1.relying_parties`.
+    /// The relying party for which the key was made, one of `Constitution.relying_parties`.
     /// Absent for the constitution's first relying party.
     #[n(13)]
-    pub relying_party_optional: Option<Text>,
+    pub relying_party: Option<Text>,
 }
 
-impl HumanKeyV1 {
+impl EnrolledKey {
     /// Where the key is stored, as a word for people. Unless the key is in a file, `backup_eligible` decides. The
     /// attestation class of a key that was enrolled below feature level 7 may disagree with that flag.
     pub fn location(&self) -> &'static str {
@@ -122,7 +122,7 @@ impl HumanKeyV1 {
 /// A client asks the journal for a challenge, which a person signs to approve or decline a frozen intent.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ChallengeRequestV1 {
+pub struct ChallengeRequest {
     /// The intent.
     #[n(0)]
     pub intent_digest: IntentDigest,
@@ -138,7 +138,7 @@ pub struct ChallengeRequestV1 {
 /// is authentic.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct OwnerChallengeV1 {
+pub struct ApprovalChallenge {
     /// The common binding set of the intent.
     #[n(0)]
     pub binding: CommonBindingSet,
@@ -174,7 +174,7 @@ pub struct OwnerChallengeV1 {
     pub expires_at: u64,
 }
 
-impl OwnerChallengeV1 {
+impl ApprovalChallenge {
     /// The challenge's id: the digest of the record.
     pub fn id(&self) -> ChallengeId {
         ChallengeId(Digest::of(&self.to_canonical()))
@@ -184,7 +184,7 @@ impl OwnerChallengeV1 {
 /// A person's approval: a WebAuthn assertion over the challenge. The authenticator has signed it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct HumanApprovalV1 {
+pub struct HumanApproval {
     /// The challenge.
     #[n(0)]
     pub challenge_id: ChallengeId,
@@ -212,7 +212,7 @@ pub struct HumanApprovalV1 {
     pub counter: u32,
 }
 
-impl HumanApprovalV1 {
+impl HumanApproval {
     /// The digest that the decision names.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
@@ -223,10 +223,10 @@ impl HumanApprovalV1 {
 /// reason. So a decline can never be used as an approval.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct HumanDeclineV1 {
+pub struct HumanDecline {
     /// The assertion. It has the same form as an approval and signs other bytes.
     #[n(0)]
-    pub assertion: HumanApprovalV1,
+    pub assertion: HumanApproval,
     /// Why the person declines, in their own words.
     #[n(1)]
     pub reason: Text,
@@ -235,7 +235,7 @@ pub struct HumanDeclineV1 {
 /// The human decision. Built by the journal from the approvals.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct HumanDecisionV1 {
+pub struct HumanDecision {
     /// The common binding set.
     #[n(0)]
     pub binding: CommonBindingSet,
@@ -256,7 +256,7 @@ pub struct HumanDecisionV1 {
     pub expires_at: u64,
 }
 
-impl HumanDecisionV1 {
+impl HumanDecision {
     /// The digest that the authority's decision names.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())

@@ -7,13 +7,13 @@ use minicbor::{Decode, Encode};
 
 use super::action::{ActionPayload, RollbackPlan};
 use super::base::{ActionClass, AuthorityVariant, Effect, Ingress, Mode, RiskClass, Tier};
-use super::block::BlockReceiptV1;
-use super::check::BaseV1;
-use super::declined::{ContentsV1, EarlierDeclineV1};
-use super::evidence::MeasuredV1;
-use super::notes::IntentNotesV1;
-use super::queue::{ChangeApprovalV1, RequestedV1, ReviewedV1};
-use super::refs::PullRequestV1;
+use super::block::BlockReceipt;
+use super::check::BaseBranch;
+use super::declined::{EarlierDecline, LandingContents};
+use super::evidence::FrozenEvidence;
+use super::notes::IntentNotes;
+use super::queue::{ChangeApproval, RequestedLanding, ReviewedCommits};
+use super::refs::PullRequestLink;
 use crate::bytes::{Digest, PublicKey};
 use crate::codec::Canonical;
 use crate::ids::{AutonomyEpoch, ConstitutionEpoch, EventId, GrantId, IntentDigest, MissionId, Name, SubjectId};
@@ -30,7 +30,7 @@ use crate::stored::MarkedNotes;
 /// a block.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct SovereignActionIntentV1 {
+pub struct Intent {
     /// Version of the rule for canonical bytes.
     #[n(0)]
     pub intent_canonicalization_version: u64,
@@ -48,13 +48,13 @@ pub struct SovereignActionIntentV1 {
     pub proposer_subject_id: SubjectId,
     /// The subject that carries out the action. `None` for a change inside the journal.
     #[n(5)]
-    pub executor_subject_id_optional: Option<SubjectId>,
+    pub executor_subject_id: Option<SubjectId>,
     /// Digest of the grant, if the caller uses the grant of another subject.
     #[n(6)]
-    pub delegation_grant_digest_optional: Option<Digest>,
+    pub delegation_grant_digest: Option<Digest>,
     /// The subject that gets a new grant, if the action is a promotion.
     #[n(7)]
-    pub promotion_target_subject_id_optional: Option<SubjectId>,
+    pub promotion_target_subject_id: Option<SubjectId>,
     /// A label that tells people who the action is meant for.
     #[n(8)]
     pub audience: Name,
@@ -99,7 +99,7 @@ pub struct SovereignActionIntentV1 {
     pub risk_scope_digest: Digest,
     /// Digest of exactly what will be landed, promoted or put into force.
     #[n(22)]
-    pub candidate_digest_optional: Option<Digest>,
+    pub candidate_digest: Option<Digest>,
     /// Digest of the constitution in force.
     #[n(23)]
     pub constitution_digest: Digest,
@@ -153,7 +153,7 @@ pub struct SovereignActionIntentV1 {
     pub rollback: RollbackPlan,
     /// The mission (a longer task of several agents) that the intent belongs to.
     #[n(39)]
-    pub mission_id_optional: Option<MissionId>,
+    pub mission_id: Option<MissionId>,
     /// Idempotency key of the proposal.
     #[n(40)]
     pub idempotency_key: EventId,
@@ -174,7 +174,7 @@ pub struct SovereignActionIntentV1 {
     pub effects: Vec<Effect>,
     /// If a landing creates a branch: the protected branch from which it starts.
     #[n(46)]
-    pub base_optional: Option<BaseV1>,
+    pub base: Option<BaseBranch>,
     /// The named checks that the proposer has waived, ascending. Not encoded if empty.
     #[n(47)]
     #[cbor(skip_if = "Vec::is_empty")]
@@ -185,64 +185,64 @@ pub struct SovereignActionIntentV1 {
     pub redefined_checks: Vec<Name>,
     /// The pull request that a landing is for.
     #[n(49)]
-    pub pull_request_optional: Option<PullRequestV1>,
+    pub pull_request: Option<PullRequestLink>,
     /// A receipt for each block whose checks the landing needs. Not encoded if empty.
     #[n(50)]
     #[cbor(skip_if = "Vec::is_empty")]
-    pub blocks: Vec<BlockReceiptV1>,
+    pub blocks: Vec<BlockReceipt>,
     /// The evidence for a grant, a higher mode or a release. `None` for other actions, and below feature level 9.
     #[n(51)]
-    pub measured_optional: Option<Box<MeasuredV1>>,
+    pub measured: Option<Box<FrozenEvidence>>,
     /// The commits and trees that the landing adds to the branch. Present only if persons decide the landing, or have
     /// declined an earlier landing in this repository.
     #[n(52)]
-    pub contents_optional: Option<Box<ContentsV1>>,
+    pub contents: Option<Box<LandingContents>>,
     /// Present if persons decide this landing because of work that was refused earlier.
     #[n(53)]
-    pub declined_optional: Option<Box<EarlierDeclineV1>>,
+    pub declined: Option<Box<EarlierDecline>>,
     /// The notes, below feature level 12.
     #[n(54)]
     #[cbor(skip_if = "MarkedNotes::is_empty")]
     pub marked_notes: MarkedNotes,
     /// The signed request with which the proposer has delegated this landing to its gate.
     #[n(55)]
-    pub request_optional: Option<Box<RequestedV1>>,
+    pub request: Option<Box<RequestedLanding>>,
     /// Present if persons approve the request's change rather than one commit.
     #[n(56)]
-    pub change_optional: Option<Box<ChangeApprovalV1>>,
+    pub change: Option<Box<ChangeApproval>>,
     /// The notes, from feature level 12 on: why persons decide, and which owners must approve.
     #[n(57)]
-    #[cbor(skip_if = "IntentNotesV1::is_empty")]
-    pub typed_notes: IntentNotesV1,
+    #[cbor(skip_if = "IntentNotes::is_empty")]
+    pub typed_notes: IntentNotes,
     /// The feature level at which the intent was frozen, from level 12 on. It tells verifiers what the nodes can read.
     #[n(58)]
-    pub feature_level_optional: Option<u64>,
+    pub feature_level: Option<u64>,
     /// The receipts that verifiers must ignore, because a stop has named their runner. From level 12 on.
     #[n(59)]
     #[cbor(skip_if = "Vec::is_empty")]
-    pub void_receipts: Vec<VoidReceiptsV1>,
+    pub void_receipts: Vec<VoidReceipts>,
 }
 
 /// The receipts of one runner that a stop has voided.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct VoidReceiptsV1 {
+pub struct VoidReceipts {
     /// The runner's key.
     #[n(0)]
     pub signer: PublicKey,
     /// When the stop was reset. Later receipts count again. `None` while the stop lasts.
     #[n(1)]
-    pub reset_at_optional: Option<u64>,
+    pub reset_at: Option<u64>,
 }
 
-impl VoidReceiptsV1 {
+impl VoidReceipts {
     /// Whether a receipt that this key has signed at this time is void.
     pub fn covers(&self, signer: &PublicKey, signed_at: u64) -> bool {
-        self.signer == *signer && self.reset_at_optional.is_none_or(|it| signed_at <= it)
+        self.signer == *signer && self.reset_at.is_none_or(|it| signed_at <= it)
     }
 }
 
-impl SovereignActionIntentV1 {
+impl Intent {
     /// The intent's digest. All later records name it.
     pub fn digest(&self) -> IntentDigest {
         IntentDigest(Digest::of(&self.to_canonical()))
@@ -251,14 +251,14 @@ impl SovereignActionIntentV1 {
     /// Whether this intent is a *review*, which only collects the persons' approvals of a change. A review is never
     /// decided itself. Its approvals decide a later intent that lands the same change.
     pub fn is_review(&self) -> bool {
-        matches!(self.change_optional.as_deref(), Some(ChangeApprovalV1::Review(..)))
+        matches!(self.change.as_deref(), Some(ChangeApproval::Review(..)))
     }
 
     /// The review whose approvals decide this intent.
-    pub fn approved_review(&self) -> Option<&ReviewedV1> {
-        match self.change_optional.as_deref()? {
-            ChangeApprovalV1::Approved(_, review) => Some(review),
-            ChangeApprovalV1::Review(..) => None,
+    pub fn approved_review(&self) -> Option<&ReviewedCommits> {
+        match self.change.as_deref()? {
+            ChangeApproval::Approved(_, review) => Some(review),
+            ChangeApproval::Review(..) => None,
         }
     }
 
@@ -273,8 +273,8 @@ impl SovereignActionIntentV1 {
             Some(&self.decision_subject_id),
             Some(&self.caller_subject_id),
             Some(&self.proposer_subject_id),
-            self.executor_subject_id_optional.as_ref(),
-            self.promotion_target_subject_id_optional.as_ref(),
+            self.executor_subject_id.as_ref(),
+            self.promotion_target_subject_id.as_ref(),
         ]
         .into_iter()
         .flatten()

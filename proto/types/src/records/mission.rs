@@ -2,9 +2,9 @@
 //! on proof.
 //!
 //! ```text
-//!   agent ──MissionCommandV1──▶ brief · readiness · claim · branch · spending · completion
-//!   runner ──MissionReadingV1─▶ what it found at the target of the current contract
-//!   person ──MissionAnswerV1──▶ confirm · approve · decline · unblock · close
+//!   agent ──MissionCommand──▶ brief · readiness · claim · branch · spending · completion
+//!   runner ──ContractEvidence─▶ what it found at the target of the current contract
+//!   person ──MissionAnswer──▶ confirm · approve · decline · unblock · close
 //! ```
 //!
 //! Each of these records names the mission's *head*, the number of its last event. So a repeated record changes
@@ -22,11 +22,11 @@ use minicbor::{Decode, Encode};
 
 use super::action::{GitRef, ResourceRef};
 use super::base::{LongText, Text, words};
-use super::human::HumanApprovalV1;
-use super::mission_event::FrozenContractV1;
+use super::human::HumanApproval;
+use super::mission_event::FrozenContract;
 use super::release::BadRelease;
-use super::run::RunActV1;
-use super::step_terms::{BadTerms, StepTermsV1, ensure};
+use super::run::RunAct;
+use super::step_terms::{BadTerms, StepTerms, ensure};
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::ids::{ChallengeId, HumanKeyId, MissionNumber, Name, ResourceId, SubjectId};
@@ -133,7 +133,7 @@ impl ProofMethod {
 /// What must be true, and how it is proven. A mission's confirmation freezes its contracts.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ContractV1 {
+pub struct Contract {
     /// The part of the mission that the contract belongs to. The contract of a branch has the phase `work`.
     #[n(0)]
     pub phase: StepPhase,
@@ -157,14 +157,14 @@ pub struct ContractV1 {
     pub verifiers: Vec<SubjectId>,
     /// What a worker must do, what a panel is asked, or the notes of a carry-forward.
     #[n(7)]
-    pub task_optional: Option<LongText>,
+    pub task: Option<LongText>,
     /// Workers, panel and deadline. Not encoded if empty.
     #[n(8)]
-    #[cbor(skip_if = "StepTermsV1::is_empty")]
-    pub terms: StepTermsV1,
+    #[cbor(skip_if = "StepTerms::is_empty")]
+    pub terms: StepTerms,
 }
 
-impl ContractV1 {
+impl Contract {
     /// Digest of the canonical bytes.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
@@ -181,12 +181,12 @@ impl ContractV1 {
     }
 
     /// What the journal's state keeps of the contract.
-    pub fn frozen(&self) -> FrozenContractV1 {
-        FrozenContractV1 {
+    pub fn frozen(&self) -> FrozenContract {
+        FrozenContract {
             digest: self.digest(),
             phase: self.phase,
             method: self.method,
-            landing_optional: self.landing(),
+            landing: self.landing(),
             terms: self.terms.clone(),
         }
     }
@@ -220,11 +220,11 @@ impl ContractV1 {
     fn check_terms(&self, places: &[Name]) -> Result<(), BadTerms> {
         let terms = &self.terms;
         ensure(self.phase != StepPhase::Readiness || terms.is_empty(), BadTerms::Readiness)?;
-        if let Some(work) = &terms.work_optional {
+        if let Some(work) = &terms.work {
             ensure(self.landing() == Some(work.branch.id()), BadTerms::Target)?;
-            ensure(self.task_optional.iter().any(|it| !it.as_str().trim().is_empty()), BadTerms::Task)?;
+            ensure(self.task.iter().any(|it| !it.as_str().trim().is_empty()), BadTerms::Task)?;
         }
-        ensure(terms.panel_optional.iter().all(|it| it.repository == self.place), BadTerms::Target)?;
+        ensure(terms.panel.iter().all(|it| it.repository == self.place), BadTerms::Target)?;
         terms.check(places)
     }
 }
@@ -298,13 +298,13 @@ pub enum MissingField {
 /// The scope of a mission. Once persons have confirmed it, only a new mission can change it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct BriefV1 {
+pub struct MissionBrief {
     /// What the mission is for.
     #[n(0)]
     pub goal: LongText,
     /// The steps, in their order: readiness, work, acceptance, reset.
     #[n(1)]
-    pub steps: Vec<ContractV1>,
+    pub steps: Vec<Contract>,
     /// The agent that does the work.
     #[n(2)]
     pub agent: SubjectId,
@@ -319,10 +319,10 @@ pub struct BriefV1 {
     pub places: Vec<Name>,
     /// The mission that this one replaces.
     #[n(6)]
-    pub supersedes_optional: Option<MissionNumber>,
+    pub supersedes: Option<MissionNumber>,
 }
 
-impl BriefV1 {
+impl MissionBrief {
     /// Digest of the canonical bytes: the version of the scope.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
@@ -356,7 +356,7 @@ impl BriefV1 {
 /// mission.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ReadinessV1 {
+pub struct MissionReadiness {
     /// Tools that are available.
     #[n(0)]
     pub tools: Vec<Text>,
@@ -377,7 +377,7 @@ pub struct ReadinessV1 {
     pub expires_at: u64,
 }
 
-impl ReadinessV1 {
+impl MissionReadiness {
     /// Checks that no list has an empty entry. A list may be empty, but may not exceed `MISSION_LISTED_MAX` entries.
     pub fn check(&self) -> Result<(), MissingField> {
         let is_filled = |list: &[Text]| {
@@ -401,7 +401,7 @@ impl ReadinessV1 {
 /// The agent says that the current contract is fulfilled. This proves nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ClaimV1 {
+pub struct StepClaim {
     /// What the runner will find. For a command, this is the digest of the candidate. For a readback, it is the digest
     /// of the whole content, or of the expected line.
     #[n(0)]
@@ -417,7 +417,7 @@ pub struct ClaimV1 {
 /// Something that the work did not foresee. A branch ends when its own contract is proven.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct BranchV1 {
+pub struct MissionBranch {
     /// What it is about.
     #[n(0)]
     pub kind: BranchKind,
@@ -429,7 +429,7 @@ pub struct BranchV1 {
     pub cause: Name,
     /// What ends the branch.
     #[n(3)]
-    pub contract: ContractV1,
+    pub contract: Contract,
     /// What the branch adds to the budget when it ends. 0 unless the kind is *spending*.
     #[n(4)]
     pub amount: u64,
@@ -438,7 +438,7 @@ pub struct BranchV1 {
 /// A command of an agent about a mission, or of an operator about the records of ended missions.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct MissionCommandV1 {
+pub struct MissionCommand {
     /// The mission. A new mission has the next number. 0 for the act `Record`.
     #[n(0)]
     pub mission: MissionNumber,
@@ -448,24 +448,24 @@ pub struct MissionCommandV1 {
     pub head: u64,
     /// The act.
     #[n(2)]
-    pub act: MissionActV1,
+    pub act: MissionAct,
 }
 
 /// What an agent or an operator does with a mission.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
-pub enum MissionActV1 {
+pub enum MissionAct {
     /// Propose a mission.
     #[n(1)]
-    New(#[n(0)] Box<BriefV1>),
+    New(#[n(0)] Box<MissionBrief>),
     /// Store that the mission is ready to be confirmed.
     #[n(2)]
-    Ready(#[n(0)] ReadinessV1),
+    Ready(#[n(0)] MissionReadiness),
     /// Claim that the current contract is fulfilled.
     #[n(3)]
-    Claim(#[n(0)] ClaimV1),
+    Claim(#[n(0)] StepClaim),
     /// Open a branch.
     #[n(4)]
-    Branch(#[n(0)] Box<BranchV1>),
+    Branch(#[n(0)] Box<MissionBranch>),
     /// Work on an open branch now.
     #[n(5)]
     Enter(#[n(0)] u64),
@@ -493,7 +493,7 @@ pub enum MissionActV1 {
     GiveUp(#[n(0)] Text),
     /// Report about the run or panel with this id.
     #[n(13)]
-    Run(#[n(0)] Digest, #[n(1)] Box<RunActV1>),
+    Run(#[n(0)] Digest, #[n(1)] Box<RunAct>),
     /// Keep a work note.
     #[n(14)]
     Note(#[n(0)] LongText),
@@ -502,7 +502,7 @@ pub enum MissionActV1 {
 /// A runner's statement about the target of a contract. Signed by the runner.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ReadbackV1 {
+pub struct Readback {
     /// The mission.
     #[n(0)]
     pub mission: MissionNumber,
@@ -549,7 +549,7 @@ pub enum RunnerEvidence {
 /// A runner's evidence, with the contract that it is about.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct MissionReadingV1 {
+pub struct ContractEvidence {
     /// The mission.
     #[n(0)]
     pub mission: MissionNumber,
@@ -558,7 +558,7 @@ pub struct MissionReadingV1 {
     pub head: u64,
     /// The current contract. The state has only its digest.
     #[n(2)]
-    pub contract: ContractV1,
+    pub contract: Contract,
     /// The evidence.
     #[n(3)]
     pub evidence: RunnerEvidence,
@@ -591,11 +591,11 @@ pub enum MissionDecision {
     WaiveReadiness,
 }
 
-/// A person's answer. The person's authenticator signs [`MissionAnswerV1::to_sign`]. An answer
+/// A person's answer. The person's authenticator signs [`MissionAnswer::to_sign`]. An answer
 /// permits no action.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct MissionAnswerV1 {
+pub struct MissionAnswer {
     /// The mission.
     #[n(0)]
     pub mission: MissionNumber,
@@ -614,11 +614,11 @@ pub struct MissionAnswerV1 {
     pub reason: Text,
     /// The WebAuthn assertion. Its `challenge_id` holds the digest that the authenticator has signed.
     #[n(5)]
-    pub assertion: HumanApprovalV1,
+    pub assertion: HumanApproval,
 }
 
-impl MissionAnswerV1 {
-    /// An answer without its assertion. The authenticator signs [`MissionAnswerV1::to_sign`], and
+impl MissionAnswer {
+    /// An answer without its assertion. The authenticator signs [`MissionAnswer::to_sign`], and
     /// the caller then adds the assertion.
     pub fn unsigned(
         mission: MissionNumber,
@@ -626,14 +626,14 @@ impl MissionAnswerV1 {
         question: Digest,
         decision: MissionDecision,
         reason: Text,
-    ) -> MissionAnswerV1 {
-        MissionAnswerV1 {
+    ) -> MissionAnswer {
+        MissionAnswer {
             mission,
             head,
             question,
             decision,
             reason,
-            assertion: HumanApprovalV1 {
+            assertion: HumanApproval {
                 challenge_id: ChallengeId(Digest::ZERO),
                 key_id: HumanKeyId(Digest::ZERO),
                 authenticator_data: Bytes::default(),

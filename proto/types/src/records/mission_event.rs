@@ -6,10 +6,10 @@
 use minicbor::{Decode, Encode};
 
 use super::base::LongText;
-use super::mission::{BranchKind, MissionAnswerV1, MissionDisposition, MissionReadingV1, ProofMethod, StepPhase};
+use super::mission::{BranchKind, ContractEvidence, MissionAnswer, MissionDisposition, ProofMethod, StepPhase};
 use super::run::RunChange;
-use super::step_terms::StepTermsV1;
-use super::usage::UsageV1;
+use super::step_terms::StepTerms;
+use super::usage::ModelUsage;
 use crate::bytes::Digest;
 use crate::event::Origination;
 use crate::ids::{IntentDigest, MissionNumber, Name, ResourceId, SubjectId};
@@ -17,7 +17,7 @@ use crate::ids::{IntentDigest, MissionNumber, Name, ResourceId, SubjectId};
 /// What the state keeps of a contract.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct FrozenContractV1 {
+pub struct FrozenContract {
     /// Digest of the contract.
     #[n(0)]
     pub digest: Digest,
@@ -29,23 +29,23 @@ pub struct FrozenContractV1 {
     pub method: ProofMethod,
     /// The ref that must move, if a landing proves it.
     #[n(3)]
-    pub landing_optional: Option<ResourceId>,
+    pub landing: Option<ResourceId>,
     /// Workers, panel and deadline. Not encoded if empty.
     #[n(4)]
-    #[cbor(skip_if = "StepTermsV1::is_empty")]
-    pub terms: StepTermsV1,
+    #[cbor(skip_if = "StepTerms::is_empty")]
+    pub terms: StepTerms,
 }
 
 /// What the state keeps of a brief.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct MissionScopeV1 {
+pub struct MissionScope {
     /// Digest of the brief: the version of the scope.
     #[n(0)]
     pub scope_digest: Digest,
     /// The steps.
     #[n(1)]
-    pub steps: Vec<FrozenContractV1>,
+    pub steps: Vec<FrozenContract>,
     /// The agent that the brief names. The work can later be assigned to another agent.
     #[n(2)]
     pub first_agent: SubjectId,
@@ -60,13 +60,13 @@ pub struct MissionScopeV1 {
     pub places: Vec<Name>,
     /// The mission that this one replaces.
     #[n(6)]
-    pub supersedes_optional: Option<MissionNumber>,
+    pub supersedes: Option<MissionNumber>,
 }
 
 /// What the state keeps of an open branch.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct OpenBranchV1 {
+pub struct OpenBranch {
     /// Its number in the mission.
     #[n(0)]
     pub number: u64,
@@ -81,7 +81,7 @@ pub struct OpenBranchV1 {
     pub cause: Name,
     /// What ends the branch.
     #[n(4)]
-    pub contract: FrozenContractV1,
+    pub contract: FrozenContract,
     /// What the branch adds to the budget when it ends.
     #[n(5)]
     pub amount: u64,
@@ -90,7 +90,7 @@ pub struct OpenBranchV1 {
 /// The end of a mission.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ClosePacketV1 {
+pub struct MissionEnd {
     /// How the mission ended.
     #[n(0)]
     pub disposition: MissionDisposition,
@@ -130,18 +130,18 @@ pub struct ClosePacketV1 {
     /// What runners have measured: the hosts for the privacy receipt, and the tokens that models have used. Not encoded
     /// if empty.
     #[n(11)]
-    #[cbor(skip_if = "UsageV1::is_empty")]
-    pub usage: UsageV1,
+    #[cbor(skip_if = "ModelUsage::is_empty")]
+    pub usage: ModelUsage,
     /// The unfinished cleanup that a founder has waived. The event has that founder's answer.
     #[n(12)]
-    pub waived_optional: Option<CleanupV1>,
+    pub waived: Option<Cleanup>,
 }
 
-impl MissionScopeV1 {
+impl MissionScope {
     /// What persons confirm about a brief without reset steps. Signatures cover these words, so they never change.
     pub const NO_RESET: &str = "nothing will be reset, because the brief has no reset step";
 
-    /// Digest of the statement [`MissionScopeV1::NO_RESET`] together with this scope's digest. `None` if the scope has
+    /// Digest of the statement [`MissionScope::NO_RESET`] together with this scope's digest. `None` if the scope has
     /// a reset step.
     pub fn no_reset_statement(&self) -> Option<Digest> {
         self.steps.iter().all(|it| it.phase != StepPhase::Reset).then(|| no_reset_statement(&self.scope_digest))
@@ -149,10 +149,10 @@ impl MissionScopeV1 {
 }
 
 fn no_reset_statement(scope_digest: &Digest) -> Digest {
-    Digest::of_parts(&[b"redlatch/v1/mission-no-reset\0", scope_digest.as_bytes(), MissionScopeV1::NO_RESET.as_bytes()])
+    Digest::of_parts(&[b"redlatch/v1/mission-no-reset\0", scope_digest.as_bytes(), MissionScope::NO_RESET.as_bytes()])
 }
 
-impl ClosePacketV1 {
+impl MissionEnd {
     /// Whether the last entry of `proofs` is the statement, which a founder has confirmed, that nothing will be reset.
     pub fn cites_no_reset(&self) -> bool {
         self.proofs.last() == Some(&Some(no_reset_statement(&self.scope_digest)))
@@ -162,7 +162,7 @@ impl ClosePacketV1 {
 /// The cleanup that a mission must still prove before it ends.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct CleanupV1 {
+pub struct Cleanup {
     /// Indexes of the reset steps without proof, ascending.
     #[n(0)]
     pub steps: Vec<u64>,
@@ -174,7 +174,7 @@ pub struct CleanupV1 {
 /// An event of a mission.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct MissionEventV1 {
+pub struct MissionEventRecord {
     /// The mission.
     #[n(0)]
     pub mission: MissionNumber,
@@ -200,10 +200,10 @@ pub enum MissionBasis {
     Command(#[n(0)] Box<Origination>),
     /// A runner's evidence.
     #[n(3)]
-    Reading(#[n(0)] Box<MissionReadingV1>),
+    Reading(#[n(0)] Box<ContractEvidence>),
     /// A person's answer.
     #[n(4)]
-    Answer(#[n(0)] Box<MissionAnswerV1>),
+    Answer(#[n(0)] Box<MissionAnswer>),
 }
 
 /// What changed in a mission. Where a variant contains *heads*, that is one digest over the heads of the refs on which
@@ -214,7 +214,7 @@ pub enum MissionBasis {
 pub enum MissionChange {
     /// The mission is proposed.
     #[n(1)]
-    Drafted(#[n(0)] Box<MissionScopeV1>),
+    Drafted(#[n(0)] Box<MissionScope>),
     /// The readiness record with this digest is valid until this state time.
     #[n(2)]
     Readied(#[n(0)] Digest, #[n(1)] u64),
@@ -240,7 +240,7 @@ pub enum MissionChange {
     Advanced(#[n(0)] bool),
     /// A branch is open. Contains the heads at which the work stopped.
     #[n(9)]
-    BranchOpened(#[n(0)] Box<OpenBranchV1>, #[n(1)] Digest),
+    BranchOpened(#[n(0)] Box<OpenBranch>, #[n(1)] Digest),
     /// The cause of the open branch with this number was reported again.
     #[n(10)]
     BranchJoined(#[n(0)] u64),
@@ -264,7 +264,7 @@ pub enum MissionChange {
     Assigned(#[n(0)] SubjectId),
     /// The mission ended.
     #[n(17)]
-    Closed(#[n(0)] Box<ClosePacketV1>),
+    Closed(#[n(0)] Box<MissionEnd>),
     /// This person said no. Before the mission opens, it needs a new readiness record. Afterwards a
     /// new attempt starts.
     #[n(18)]

@@ -2,7 +2,7 @@
 //! decide it.
 //!
 //! ```text
-//!   runner ──CheckNotesV1 of its receipt──▶ journal ──NoteV1 of the intent──▶ the text that persons sign
+//!   runner ──CheckNotes of its receipt──▶ journal ──IntentNote of the intent──▶ the text that persons sign
 //! ```
 
 use std::fmt;
@@ -10,11 +10,11 @@ use std::fmt;
 use minicbor::{Decode, Encode};
 
 use super::base::{Text, is_false, words};
-use super::gate::GateReceiptV1;
-use super::intent::SovereignActionIntentV1;
-use super::old_tests::{OldTestsV1, TestFinding};
+use super::gate::GateReceipt;
+use super::intent::Intent;
+use super::old_tests::{OldTests, TestFinding};
 use super::owners::{OwnerRule, Owners};
-use super::untested::UntestedV1;
+use super::untested::UntestedFiles;
 use crate::bytes::Digest;
 use crate::ids::Name;
 use crate::limits::NOTE_LEVEL;
@@ -59,12 +59,12 @@ pub struct LandingNote {
     pub text: TestFinding,
     /// The log that shows more.
     #[n(2)]
-    pub log_optional: Option<Digest>,
+    pub log: Option<Digest>,
 }
 
 /// One note of an intent.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
-pub enum NoteV1 {
+pub enum IntentNote {
     /// A statement about the named check, limit or action.
     #[n(1)]
     Remark(#[n(0)] Name, #[n(1)] LandingNote),
@@ -73,30 +73,30 @@ pub enum NoteV1 {
     Owners(#[n(0)] OwnerRule),
     /// What a runner has signed about the tests of the named check, in a result from below feature level 11.
     #[n(3)]
-    OldTests(#[n(0)] Name, #[n(1)] OldTestsV1),
+    OldTests(#[n(0)] Name, #[n(1)] OldTests),
 }
 
 /// The notes of an intent, in the order in which persons read them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(transparent)]
-pub struct IntentNotesV1(#[n(0)] Vec<NoteV1>);
+pub struct IntentNotes(#[n(0)] Vec<IntentNote>);
 
 /// Why a runner thinks that persons must decide a landing, although its check has passed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct CheckNotesV1 {
+pub struct CheckNotes {
     /// How the landing changes what defines the check.
     #[n(0)]
-    pub redefinition_optional: Option<TestFinding>,
+    pub redefinition: Option<TestFinding>,
     /// The weakened tests, without the one that the statement about the old tests names.
     #[n(1)]
     pub weakenings: Vec<TestFinding>,
     /// The changed files that the check has not tested. `None` if the check does not observe its reads.
     #[n(2)]
-    pub untested_optional: Option<UntestedV1>,
+    pub untested: Option<UntestedFiles>,
     /// How the landing changes packages, CI definitions or the settings of agents. No test can show what those do.
     #[n(3)]
-    pub guarded_optional: Option<TestFinding>,
+    pub guarded: Option<TestFinding>,
     /// Whether the check has failed, has named a failed test, and each of these has lately both failed and passed on one
     /// landed tree. Not encoded if false.
     #[n(4)]
@@ -104,27 +104,27 @@ pub struct CheckNotesV1 {
     pub is_flaky: bool,
 }
 
-impl IntentNotesV1 {
+impl IntentNotes {
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 }
 
-impl NoteV1 {
+impl IntentNote {
     /// Whether persons decide an intent with this note.
     pub fn is_warning(&self) -> bool {
         match self {
-            NoteV1::Remark(_, note) => note.kind.is_warning(),
-            NoteV1::Owners(_) => true,
-            NoteV1::OldTests(_, statement) => statement.are_weakened(),
+            IntentNote::Remark(_, note) => note.kind.is_warning(),
+            IntentNote::Owners(_) => true,
+            IntentNote::OldTests(_, statement) => statement.are_weakened(),
         }
     }
 
     fn into_statements(self) -> Vec<(Name, LandingNote)> {
         match self {
-            NoteV1::Remark(name, note) => vec![(name, note)],
-            NoteV1::Owners(rule) => vec![(rule.realm.clone(), rule.note())],
-            NoteV1::OldTests(check, statement) => {
+            IntentNote::Remark(name, note) => vec![(name, note)],
+            IntentNote::Owners(rule) => vec![(rule.realm.clone(), rule.note())],
+            IntentNote::OldTests(check, statement) => {
                 let notes = statement.change_note().into_iter().chain(statement.failure_note());
                 notes.map(|it| (check.clone(), it)).collect()
             }
@@ -162,8 +162,8 @@ impl NoteKind {
 
 impl LandingNote {
     /// Builds a note. Cuts `text` off if it is too long.
-    pub fn new(kind: NoteKind, text: &str, log_optional: Option<Digest>) -> LandingNote {
-        LandingNote { kind, text: TestFinding::lossy(text), log_optional }
+    pub fn new(kind: NoteKind, text: &str, log: Option<Digest>) -> LandingNote {
+        LandingNote { kind, text: TestFinding::lossy(text), log }
     }
 
     /// The note about a try that has failed with this log.
@@ -175,68 +175,68 @@ impl LandingNote {
 impl fmt::Display for LandingNote {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.text)?;
-        self.log_optional.map_or(Ok(()), |it| write!(f, " (redlatch check log {it})"))
+        self.log.map_or(Ok(()), |it| write!(f, " (redlatch check log {it})"))
     }
 }
 
-impl OldTestsV1 {
+impl OldTests {
     /// The note about a changed test, if the runner's statement reports one.
     fn change_note(&self) -> Option<LandingNote> {
-        Some(LandingNote::new(NoteKind::Weakened, self.change_optional.as_ref()?.as_str(), None))
+        Some(LandingNote::new(NoteKind::Weakened, self.change.as_ref()?.as_str(), None))
     }
 
     /// The note that the commit fails the base's tests, if the runner's statement reports that.
     fn failure_note(&self) -> Option<LandingNote> {
-        let text = format!("the commit fails the base's tests: {}", self.failure_optional.as_ref()?);
-        Some(LandingNote::new(NoteKind::Weakened, &text, self.log_digest_optional))
+        let text = format!("the commit fails the base's tests: {}", self.failure.as_ref()?);
+        Some(LandingNote::new(NoteKind::Weakened, &text, self.log_digest))
     }
 }
 
-impl GateReceiptV1 {
+impl GateReceipt {
     /// Gives the receipt of a named check its notes, in the form that a journal of this feature level accepts.
-    pub fn set_notes(&mut self, notes: CheckNotesV1, feature_level: u64) {
-        match &mut self.check_optional {
-            Some(checked) if feature_level >= NOTE_LEVEL => checked.notes_optional = Some(notes),
+    pub fn set_notes(&mut self, notes: CheckNotes, feature_level: u64) {
+        match &mut self.check {
+            Some(checked) if feature_level >= NOTE_LEVEL => checked.notes = Some(notes),
             Some(_) | None => self.verdict_and_findings.findings.extend(notes.as_findings()),
         }
     }
 
     /// Whether the receipt has its notes in the form of feature level 12.
     pub fn has_typed_notes(&self) -> bool {
-        self.check_optional.as_ref().is_some_and(|it| it.notes_optional.is_some())
+        self.check.as_ref().is_some_and(|it| it.notes.is_some())
     }
 
-    fn notes(&self) -> CheckNotesV1 {
-        let typed = self.check_optional.as_ref().and_then(|it| it.notes_optional.clone());
-        typed.unwrap_or_else(|| CheckNotesV1::among(&self.verdict_and_findings.findings))
+    fn notes(&self) -> CheckNotes {
+        let typed = self.check.as_ref().and_then(|it| it.notes.clone());
+        typed.unwrap_or_else(|| CheckNotes::among(&self.verdict_and_findings.findings))
     }
 
     /// All that the runner says about weakened tests, in its order. A failed run with the base's tests comes last.
     pub fn weakenings(&self) -> Vec<LandingNote> {
-        let tests = self.check_optional.as_ref().and_then(|it| it.old_tests_optional.as_deref());
+        let tests = self.check.as_ref().and_then(|it| it.old_tests.as_deref());
         let listed = self.notes().weakenings.into_iter();
-        let listed = listed.map(|text| LandingNote { kind: NoteKind::Weakened, text, log_optional: None });
-        let first = tests.and_then(OldTestsV1::change_note);
-        first.into_iter().chain(listed).chain(tests.and_then(OldTestsV1::failure_note)).collect()
+        let listed = listed.map(|text| LandingNote { kind: NoteKind::Weakened, text, log: None });
+        let first = tests.and_then(OldTests::change_note);
+        first.into_iter().chain(listed).chain(tests.and_then(OldTests::failure_note)).collect()
     }
 
     /// Returns the note that says how the landing changes the check's definition. Returns `None` only if the receipt is
     /// about a named check, and says that the check is not redefined.
     pub fn redefinition(&self) -> Option<LandingNote> {
-        let cause = self.notes().redefinition_optional;
+        let cause = self.notes().redefinition;
         let cause = cause.as_ref().map_or("a defining path has changed", TestFinding::as_str);
         let note = LandingNote::new(NoteKind::Redefined, cause, None);
-        self.check_optional.as_ref().is_none_or(|it| it.is_redefined).then_some(note)
+        self.check.as_ref().is_none_or(|it| it.is_redefined).then_some(note)
     }
 
     /// The note that the landing changes packages, CI definitions or the settings of agents.
     pub fn guarded(&self) -> Option<LandingNote> {
-        Some(LandingNote { kind: NoteKind::Guarded, text: self.notes().guarded_optional?, log_optional: None })
+        Some(LandingNote { kind: NoteKind::Guarded, text: self.notes().guarded?, log: None })
     }
 
     /// The changed files that the check has not tested, if it observes its reads.
-    pub fn untested(&self) -> Option<UntestedV1> {
-        self.notes().untested_optional
+    pub fn untested(&self) -> Option<UntestedFiles> {
+        self.notes().untested
     }
 
     /// Whether only tests that are known as flaky have failed.
@@ -247,28 +247,28 @@ impl GateReceiptV1 {
     /// What the runner has found, without the notes.
     pub fn plain_findings(&self) -> impl Iterator<Item = &str> {
         let findings = self.verdict_and_findings.findings.iter().map(Text::as_str);
-        findings.filter(|it| self.has_typed_notes() || !CheckNotesV1::is_in(it))
+        findings.filter(|it| self.has_typed_notes() || !CheckNotes::is_in(it))
     }
 }
 
-impl SovereignActionIntentV1 {
+impl Intent {
     /// Gives the intent its notes, in the form that a journal of this feature level writes. Set the evidence first.
-    pub fn set_notes(&mut self, notes: Vec<NoteV1>, feature_level: u64) {
+    pub fn set_notes(&mut self, notes: Vec<IntentNote>, feature_level: u64) {
         if feature_level >= NOTE_LEVEL {
-            self.typed_notes = IntentNotesV1(notes);
+            self.typed_notes = IntentNotes(notes);
         } else {
             self.marked_notes = MarkedNotes::lower(&notes, &self.evidence);
         }
     }
 
-    fn all_notes(&self) -> impl Iterator<Item = NoteV1> {
+    fn all_notes(&self) -> impl Iterator<Item = IntentNote> {
         self.marked_notes.lift(&self.evidence).into_iter().chain(self.typed_notes.0.iter().cloned())
     }
 
     /// Returns the intent's notes for people, each with a name. Depending on the kind of note, that is the name of the
     /// check, the exceeded limit, the owners' realm or the called action.
     pub fn notes(&self) -> Vec<(Name, LandingNote)> {
-        self.all_notes().flat_map(NoteV1::into_statements).collect()
+        self.all_notes().flat_map(IntentNote::into_statements).collect()
     }
 
     /// Whether the landing has a note of this kind about a check.
@@ -277,19 +277,19 @@ impl SovereignActionIntentV1 {
     }
 
     /// The runners' statements about weakened tests, if the intent has no other notes, as below feature level 11.
-    pub fn only_old_tests(&self) -> Option<Vec<(Name, OldTestsV1)>> {
+    pub fn only_old_tests(&self) -> Option<Vec<(Name, OldTests)>> {
         let statement = |note| match note {
-            NoteV1::OldTests(check, statement) => Some((check, statement)),
-            NoteV1::Remark(..) | NoteV1::Owners(_) => None,
+            IntentNote::OldTests(check, statement) => Some((check, statement)),
+            IntentNote::Remark(..) | IntentNote::Owners(_) => None,
         };
         self.all_notes().map(statement).collect()
     }
 
     /// The groups of owners that must all approve.
     pub fn needed_owners(&self) -> Vec<Owners> {
-        let group = |note: &NoteV1| match note {
-            NoteV1::Owners(rule) => Some(rule.owners.clone()),
-            NoteV1::Remark(..) | NoteV1::OldTests(..) => None,
+        let group = |note: &IntentNote| match note {
+            IntentNote::Owners(rule) => Some(rule.owners.clone()),
+            IntentNote::Remark(..) | IntentNote::OldTests(..) => None,
         };
         let mut groups = self.marked_notes.owners(&self.evidence);
         groups.extend(self.typed_notes.0.iter().filter_map(group));

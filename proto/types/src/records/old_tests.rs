@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use super::base::BoundedText;
-use super::check::{CheckV1, path_matcher};
+use super::check::{CheckRule, path_matcher};
 use crate::bytes::Digest;
 use crate::codec::Canonical;
 
@@ -13,41 +13,41 @@ pub type TestFinding = BoundedText<320>;
 /// What has become of the base's tests.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct OldTestsV1 {
+pub struct OldTests {
     /// Digest of the landing's changed paths that can contain tests.
     #[n(0)]
     pub paths_digest: Digest,
     /// Digest of the log of the run with exactly the base's test files. `None` if the base has no test file, or if the
     /// runner could not list the files.
     #[n(1)]
-    pub log_digest_optional: Option<Digest>,
+    pub log_digest: Option<Digest>,
     /// What has failed in that run.
     #[n(2)]
-    pub failure_optional: Option<TestFinding>,
+    pub failure: Option<TestFinding>,
     /// The first old test that is removed, changed or skipped. The runner's notes name the others.
     #[n(3)]
-    pub change_optional: Option<TestFinding>,
+    pub change: Option<TestFinding>,
 }
 
-impl OldTestsV1 {
+impl OldTests {
     /// Whether persons decide the landing.
     pub fn are_weakened(&self) -> bool {
-        self.failure_optional.is_some() || self.change_optional.is_some()
+        self.failure.is_some() || self.change.is_some()
     }
 
     /// Why persons decide. Empty if the tests are not weakened.
     pub fn reasons(&self) -> Vec<String> {
-        let log = self.log_digest_optional.map(|it| format!(" (redlatch check log {it})")).unwrap_or_default();
-        let failure = self.failure_optional.iter().map(|it| format!("the commit fails the base's tests: {it}{log}"));
-        self.change_optional.iter().map(ToString::to_string).chain(failure).collect()
+        let log = self.log_digest.map(|it| format!(" (redlatch check log {it})")).unwrap_or_default();
+        let failure = self.failure.iter().map(|it| format!("the commit fails the base's tests: {it}{log}"));
+        self.change.iter().map(ToString::to_string).chain(failure).collect()
     }
 }
 
-impl CheckV1 {
+impl CheckRule {
     /// Whether the check protects neither its scripts nor the tests inside source files, as checks from before feature
     /// level 11 do.
     pub fn has_old_defaults(&self) -> bool {
-        self.options == super::CheckOptions::NONE && self.terms.ci_optional.is_none()
+        self.options == super::CheckOptions::NONE && self.terms.ci.is_none()
     }
 
     /// Digest of the changed paths that can have tests, in any order. `None` if there is no such path.

@@ -8,8 +8,8 @@
 use std::collections::BTreeSet;
 
 use super::action::ActionPayload;
-use super::declined::ContentsV1;
-use super::governance::ConstitutionV1;
+use super::declined::LandingContents;
+use super::governance::Constitution;
 use super::owners::{Owned, OwnerRule};
 use crate::bytes::Digest;
 use crate::ids::Name;
@@ -114,7 +114,7 @@ impl PathRules {
 
     /// The rules that a landing lists as touched. `None` if the landing has no such list, or if its list was made for
     /// other patterns.
-    pub fn listed_in(&self, contents: &ContentsV1) -> Option<Vec<&OwnerRule>> {
+    pub fn listed_in(&self, contents: &LandingContents) -> Option<Vec<&OwnerRule>> {
         let flags =
             contents.touched_rules()?.0.strip_prefix(&self.digest().0[..]).filter(|it| it.len() == self.0.len())?;
         Some(self.0.iter().zip(flags).filter(|(_, flag)| **flag != 0).map(|((_, rule), _)| rule).collect())
@@ -141,7 +141,7 @@ impl PathRules {
     }
 }
 
-impl ConstitutionV1 {
+impl Constitution {
     /// The rules for the paths of a repository.
     pub fn path_rules(&self, repository: &Name) -> PathRules {
         PathRules::new(self.owner_rules().into_iter().filter(|it| it.realm == *repository))
@@ -154,7 +154,7 @@ impl ConstitutionV1 {
 
     /// The rules whose owners must approve an action outside the journal. If a landing has no valid list of touched
     /// rules, every rule for paths in its repository counts as touched.
-    pub fn rules_owning(&self, payload: &ActionPayload, contents: Option<&ContentsV1>) -> Vec<OwnerRule> {
+    pub fn rules_owning(&self, payload: &ActionPayload, contents: Option<&LandingContents>) -> Vec<OwnerRule> {
         let resource = payload.resource();
         let mut rules = self.owner_rules();
         rules.retain(|it| it.covers(&resource));

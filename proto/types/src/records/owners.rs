@@ -12,9 +12,9 @@ use minicbor::{Decode, Encode};
 use super::action::{ORGANISM_REALM, ResourceRef};
 use super::base::{ActionClass, ActorKind, Text};
 use super::clause::PolicyEntry;
-use super::genesis::ClientIdentityV1;
-use super::governance::ConstitutionV1;
-use super::human::HumanKeyV1;
+use super::genesis::ClientIdentity;
+use super::governance::Constitution;
+use super::human::EnrolledKey;
 use super::notes::{LandingNote, NoteKind};
 use super::owned_paths::OwnedPattern;
 use crate::codec::Canonical;
@@ -141,7 +141,7 @@ impl OwnerRule {
     }
 }
 
-impl ConstitutionV1 {
+impl Constitution {
     /// The rules about owners of all realms, in their order.
     pub fn owner_rules(&self) -> Vec<OwnerRule> {
         let rule = |entry: &PolicyEntry| match entry {
@@ -174,9 +174,9 @@ impl ConstitutionV1 {
     /// Returns the realms in which some class of actions has too few approvers, ascending. A realm counts only if
     /// enough persons have a usable key for that class, but too few of them have the realm in their scopes. The realms
     /// that are examined are the organism and the realms of all gates.
-    pub fn realms_without_approvers(&self, subjects: &[&ClientIdentityV1], usable_keys: &[&HumanKeyV1]) -> Vec<Name> {
+    pub fn realms_without_approvers(&self, subjects: &[&ClientIdentity], usable_keys: &[&EnrolledKey]) -> Vec<Name> {
         let required = self.human_approvals_required.max(1);
-        let enrolled = || subjects.iter().filter(|it| it.revoked_at_optional.is_none());
+        let enrolled = || subjects.iter().filter(|it| it.revoked_at.is_none());
         let lacks_approvers = |realm: &Name, class: &ActionClass| {
             let holders = usable_keys.iter().filter(|key| key.scopes.contains(class));
             let holders = BTreeSet::from_iter(holders.map(|key| &key.subject_id));
@@ -193,7 +193,7 @@ impl ConstitutionV1 {
     }
 }
 
-impl ClientIdentityV1 {
+impl ClientIdentity {
     /// Whether the subject may act in this realm.
     pub fn has_scope(&self, realm: &str) -> bool {
         self.scopes.iter().any(|it| it.as_str() == realm)

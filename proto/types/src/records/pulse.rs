@@ -2,7 +2,7 @@
 //! nothing. If pulses stop arriving, the journal permits no action.
 //!
 //! ```text
-//!   sentinel ── TestPulseV1 ─▶ actuator: stored ── with its PulseHeardV1 ─▶ journal
+//!   sentinel ── TestPulse ─▶ actuator: stored ── with its PulseHeard ─▶ journal
 //! ```
 
 use minicbor::{Decode, Encode};
@@ -13,7 +13,7 @@ use crate::bytes::Digest;
 /// it arrives later. A delayed or repeated pulse therefore proves nothing newer.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct TestPulseV1 {
+pub struct TestPulse {
     /// The last state time that the sentinel knew. It also identifies the pulse, because the next
     /// pulse names a later time.
     #[n(0)]
@@ -23,7 +23,7 @@ pub struct TestPulseV1 {
 /// The actuator states that it has stored a pulse in the same way as a RED.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct PulseHeardV1 {
+pub struct PulseHeard {
     /// Digest of the pulse.
     #[n(0)]
     pub pulse_digest: Digest,

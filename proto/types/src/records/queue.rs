@@ -5,8 +5,8 @@
 //! intent that only collects the persons' approvals of a change.
 //!
 //! ```text
-//!   agent ──LandingRequestV1──▶ journal ◀──BuildV1── gate
-//!                                  └──RequestedV1──▶ check jobs and intents ──▶ runners and verifiers build again
+//!   agent ──LandingRequest──▶ journal ◀──CandidateBuild── gate
+//!                                  └──RequestedLanding──▶ check jobs and intents ──▶ runners and verifiers build again
 //! ```
 
 use std::fmt;
@@ -15,10 +15,10 @@ use minicbor::{Decode, Encode};
 
 use super::action::LandPayload;
 use super::base::{Ingress, Text, words};
-use super::check::BaseV1;
-use super::declined::ContentsV1;
-use super::forge::AskerV1;
-use super::refs::PullRequestV1;
+use super::check::BaseBranch;
+use super::declined::LandingContents;
+use super::forge::ForgeRequester;
+use super::refs::PullRequestLink;
 use crate::bytes::{Bytes, Digest};
 use crate::ids::{AutonomyEpoch, IntentDigest, MissionId, Name, SubjectId};
 use crate::refusal::Refusal;
@@ -41,7 +41,7 @@ words! {
 /// An agent asks its gate to land a change.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct LandingRequestV1 {
+pub struct LandingRequest {
     /// The ref. `old` is the commit from which the change starts, and `new` is the change's last commit.
     #[n(0)]
     pub land: LandPayload,
@@ -62,7 +62,7 @@ pub struct LandingRequestV1 {
     pub asks_persons: bool,
     /// The mission that the landing is for.
     #[n(6)]
-    pub mission_id_optional: Option<MissionId>,
+    pub mission_id: Option<MissionId>,
     /// Digests of the agent's own evidence, ascending. Only for the method `exact`.
     #[n(7)]
     pub evidence: Vec<Digest>,
@@ -71,49 +71,49 @@ pub struct LandingRequestV1 {
     pub waived_checks: Vec<Name>,
     /// If the landing creates a branch: the protected branch from which it starts. Only for the method `exact`.
     #[n(9)]
-    pub base_optional: Option<BaseV1>,
+    pub base: Option<BaseBranch>,
     /// The pull request that the landing is for.
     #[n(10)]
-    pub pull_request_optional: Option<PullRequestV1>,
+    pub pull_request: Option<PullRequestLink>,
     /// The forge account for which the relay signs the request.
     #[n(11)]
-    pub asker_optional: Option<AskerV1>,
+    pub asker: Option<ForgeRequester>,
 }
 
-impl LandingRequestV1 {
+impl LandingRequest {
     /// A request from the command line without options.
-    pub fn new(land: LandPayload, method: LandingMethod, gate: SubjectId, expires_at: u64) -> LandingRequestV1 {
-        LandingRequestV1 {
+    pub fn new(land: LandPayload, method: LandingMethod, gate: SubjectId, expires_at: u64) -> LandingRequest {
+        LandingRequest {
             land,
             method,
             executor_subject_id: gate,
             expires_at,
             ingress: Ingress::Cli,
             asks_persons: false,
-            mission_id_optional: None,
+            mission_id: None,
             evidence: Vec::new(),
             waived_checks: Vec::new(),
-            base_optional: None,
-            pull_request_optional: None,
-            asker_optional: None,
+            base: None,
+            pull_request: None,
+            asker: None,
         }
     }
 
     /// Returns the subject that asks for the landing. That is `signer`, who has signed the request, unless the relay
     /// has signed it for a forge account. Then it is the subject of that account.
     pub fn agent<'a>(&'a self, signer: &'a SubjectId) -> &'a SubjectId {
-        self.asker_optional.as_ref().map_or(signer, |it| &it.subject_id)
+        self.asker.as_ref().map_or(signer, |it| &it.subject_id)
     }
 
     /// Whether the request comes from a forge account that the forge rules do not list. No grant applies to such a
     /// request.
     pub fn is_of_unmapped_account(&self) -> bool {
-        self.asker_optional.as_ref().is_some_and(|it| !it.is_mapped)
+        self.asker.as_ref().is_some_and(|it| !it.is_mapped)
     }
 
     /// Whether this request asks for the same landing as `first`. Only the expiry and the ingress may differ.
-    pub fn repeats(&self, first: &LandingRequestV1) -> bool {
-        LandingRequestV1 { expires_at: first.expires_at, ingress: first.ingress, ..self.clone() } == *first
+    pub fn repeats(&self, first: &LandingRequest) -> bool {
+        LandingRequest { expires_at: first.expires_at, ingress: first.ingress, ..self.clone() } == *first
     }
 }
 
@@ -121,7 +121,7 @@ impl LandingRequestV1 {
 /// record and from the commit on which the candidate was built.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct RequestedV1 {
+pub struct RequestedLanding {
     /// Digest of the envelope that the agent has signed.
     #[n(0)]
     pub request_id: Digest,
@@ -139,16 +139,16 @@ pub struct RequestedV1 {
     pub requested_at: u64,
     /// Number of the pull request, for the message of a merge.
     #[n(5)]
-    pub pull_request_optional: Option<u64>,
+    pub pull_request: Option<u64>,
     /// The forge account that has asked.
     #[n(6)]
-    pub asker_optional: Option<AskerV1>,
+    pub asker: Option<ForgeRequester>,
 }
 
 /// The request on whose commits another request builds.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ParentV1 {
+pub struct ParentRequest {
     /// Its id.
     #[n(0)]
     pub request_id: Digest,
@@ -158,16 +158,16 @@ pub struct ParentV1 {
     pub commit: Bytes,
     /// The commit that has landed for the parent. `None` while the parent is open.
     #[n(2)]
-    pub landed_as_optional: Option<Bytes>,
+    pub landed_as: Option<Bytes>,
 }
 
 /// What the relay has seen on the forge, before a request takes its place in the queue.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct OnForgeV1 {
+pub struct ForgeObservation {
     /// Number of the pull request that the relay has opened for a mission.
     #[n(0)]
-    pub opened_optional: Option<u64>,
+    pub opened: Option<u64>,
     /// Whether the pull request has the approvals that the repository demands.
     #[n(1)]
     pub is_ready: bool,
@@ -176,7 +176,7 @@ pub struct OnForgeV1 {
 /// A gate's report that it has applied a request's change on top of one commit.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct BuildV1 {
+pub struct CandidateBuild {
     /// The commit on which the change was applied. Empty for a new ref.
     #[n(0)]
     pub onto: Bytes,
@@ -191,7 +191,7 @@ pub enum BuildResult {
     /// The change applies. Contains the candidate, its contents, and the digest of the change. That digest is zero for
     /// the method `exact`.
     #[n(1)]
-    Commit(#[n(0)] Bytes, #[n(1)] ContentsV1, #[n(2)] Digest),
+    Commit(#[n(0)] Bytes, #[n(1)] LandingContents, #[n(2)] Digest),
     /// The change does not apply, for this reason.
     #[n(2)]
     Conflict(#[n(0)] Text),
@@ -203,7 +203,7 @@ pub enum BuildResult {
 /// A review, and the commits that it has shown to persons.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ReviewedV1 {
+pub struct ReviewedCommits {
     /// The review.
     #[n(0)]
     pub intent_digest: IntentDigest,
@@ -215,20 +215,20 @@ pub struct ReviewedV1 {
 /// The role of an intent where persons approve a change rather than one commit. Both variants contain the digest of the
 /// change.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
-pub enum ChangeApprovalV1 {
+pub enum ChangeApproval {
     /// The intent is a review: persons answer it, but it is never decided itself. Contains the request's previous
     /// review, if any.
     #[n(1)]
-    Review(#[n(0)] Digest, #[n(1)] Option<ReviewedV1>),
+    Review(#[n(0)] Digest, #[n(1)] Option<ReviewedCommits>),
     /// The approvals of this review decide the intent.
     #[n(2)]
-    Approved(#[n(0)] Digest, #[n(1)] ReviewedV1),
+    Approved(#[n(0)] Digest, #[n(1)] ReviewedCommits),
 }
 
 /// A verifier has computed that an intent lands the change that persons have approved. Signed with the vote key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ChangeConfirmationV1 {
+pub struct ChangeConfirmation {
     /// The intent. It names the request, the review and the digest of the change.
     #[n(0)]
     pub intent_digest: IntentDigest,
@@ -267,33 +267,33 @@ words! {
 /// The end of a request, with all that its agent needs for the next attempt.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct RequestEndV1 {
+pub struct EndedRequest {
     /// The cause.
     #[n(0)]
     pub cause: RequestEnd,
     /// The refusal behind the cause.
     #[n(1)]
-    pub refusal_optional: Option<Refusal>,
+    pub refusal: Option<Refusal>,
     /// Reasons and comments, each with its author.
     #[n(2)]
     pub remarks: Vec<(SubjectId, Text)>,
     /// The receipt of the failed check.
     #[n(3)]
-    pub receipt_optional: Option<Envelope>,
+    pub receipt: Option<Envelope>,
     /// The request's last intent.
     #[n(4)]
-    pub intent_optional: Option<IntentDigest>,
+    pub intent: Option<IntentDigest>,
 }
 
 /// What a client asks of the queue. All variants but the first name a request by its id.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
-pub enum QueueActV1 {
+pub enum QueueAct {
     /// An agent asks for a landing.
     #[n(1)]
-    Request(#[n(0)] Box<LandingRequestV1>),
+    Request(#[n(0)] Box<LandingRequest>),
     /// The gate reports a build.
     #[n(2)]
-    Build(#[n(0)] Digest, #[n(1)] BuildV1),
+    Build(#[n(0)] Digest, #[n(1)] CandidateBuild),
     /// The gate asks for the step that is due: a check, a freeze, or an end.
     #[n(3)]
     Advance(#[n(0)] Digest),
@@ -305,11 +305,11 @@ pub enum QueueActV1 {
     End(#[n(0)] Digest, #[n(1)] RequestEnd, #[n(2)] Option<Refusal>, #[n(3)] Vec<Text>),
     /// The relay reports what it has seen on the forge.
     #[n(6)]
-    Forge(#[n(0)] Digest, #[n(1)] OnForgeV1),
+    Forge(#[n(0)] Digest, #[n(1)] ForgeObservation),
     /// The gate lists the commits and changed lines of a request. If the request has a parent, the act names the
     /// parent's commit after which the list starts.
     #[n(7)]
-    List(#[n(0)] Digest, #[n(1)] Option<Bytes>, #[n(2)] ContentsV1),
+    List(#[n(0)] Digest, #[n(1)] Option<Bytes>, #[n(2)] LandingContents),
     /// A person moves a request to the front.
     #[n(8)]
     Front(#[n(0)] Digest),
@@ -321,7 +321,7 @@ pub enum QueueActV1 {
 /// A change of one request.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct QueueEventV1 {
+pub struct QueueEvent {
     /// The request.
     #[n(0)]
     pub request_id: Digest,
@@ -340,28 +340,28 @@ pub struct QueueEventV1 {
 pub enum QueueChange {
     /// It has joined the queue.
     #[n(1)]
-    Requested(#[n(0)] Box<LandingRequestV1>),
+    Requested(#[n(0)] Box<LandingRequest>),
     /// The gate has built it. The flag is set if the commit on which it was built had not landed yet.
     #[n(2)]
-    Built(#[n(0)] BuildV1, #[n(1)] bool),
+    Built(#[n(0)] CandidateBuild, #[n(1)] bool),
     /// The request stays open, and goes on without this intent.
     #[n(3)]
     Dropped(#[n(0)] IntentDigest),
     /// It has ended.
     #[n(4)]
-    Ended(#[n(0)] Box<RequestEndV1>),
+    Ended(#[n(0)] Box<EndedRequest>),
     /// Its agent has asked again, and it now expires at this state time.
     #[n(5)]
     Repeated(#[n(0)] u64),
     /// The relay has seen this on the forge.
     #[n(6)]
-    OnForge(#[n(0)] OnForgeV1),
+    OnForge(#[n(0)] ForgeObservation),
     /// The gate has listed its commits and changed lines, without those of a parent.
     #[n(7)]
-    Listed(#[n(0)] ContentsV1),
+    Listed(#[n(0)] LandingContents),
     /// It builds on this parent request.
     #[n(8)]
-    Stacked(#[n(0)] ParentV1),
+    Stacked(#[n(0)] ParentRequest),
     /// Its approved review stays valid in this autonomy epoch.
     #[n(9)]
     ReviewKept(#[n(0)] AutonomyEpoch),
@@ -374,9 +374,9 @@ pub enum QueueChange {
     TooLarge(#[n(0)] IntentDigest, #[n(1)] Text),
 }
 
-impl QueueEventV1 {
+impl QueueEvent {
     /// The end, if the request has ended.
-    pub fn end(&self) -> Option<&RequestEndV1> {
+    pub fn end(&self) -> Option<&EndedRequest> {
         if let QueueChange::Ended(end) = &self.change { Some(end) } else { None }
     }
 
@@ -384,7 +384,7 @@ impl QueueEventV1 {
     /// author of the last remark.
     pub fn sent_back(&self) -> Option<(IntentDigest, &SubjectId)> {
         let end = self.end().filter(|it| it.cause == RequestEnd::SentBack)?;
-        Some((end.intent_optional?, &end.remarks.last()?.0))
+        Some((end.intent?, &end.remarks.last()?.0))
     }
 }
 

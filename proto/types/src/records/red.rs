@@ -22,20 +22,20 @@ use crate::mandate::NegativeVerb;
 /// The record does not say whether the entry was delivered. Only the sentinel stores that.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct SentinelRedOutboxV1 {
+pub struct RedRecord {
     /// Number of the entry. Starts at 1 and has no gaps.
     #[n(0)]
     pub outbox_epoch: OutboxEpoch,
     /// Outbox root before this entry. [`Digest::ZERO`] for the first entry.
     #[n(1)]
     pub previous_outbox_root_digest: Digest,
-    /// Canonical bytes of a [`RedVerdictV1`]. If they cannot be decoded, the RED stops everything.
+    /// Canonical bytes of a [`RedVerdict`]. If they cannot be decoded, the RED stops everything.
     #[n(2)]
     pub red_verdict: Bytes,
     /// The intent that the RED is about, if any.
     #[n(3)]
-    pub source_intent_digest_optional: Option<IntentDigest>,
-    /// Outbox root after this entry: [`SentinelRedOutboxV1::root_after`].
+    pub source_intent_digest: Option<IntentDigest>,
+    /// Outbox root after this entry: [`RedRecord::root_after`].
     #[n(4)]
     pub signed_outbox_root_digest: Digest,
     /// Highest entry number that the sentinel has also stored elsewhere.
@@ -43,7 +43,7 @@ pub struct SentinelRedOutboxV1 {
     pub protected_latest_outbox_epoch: OutboxEpoch,
 }
 
-impl SentinelRedOutboxV1 {
+impl RedRecord {
     /// Digest of the verdict's bytes.
     pub fn red_verdict_digest(&self) -> Digest {
         Digest::of(&self.red_verdict.0)
@@ -70,11 +70,11 @@ impl SentinelRedOutboxV1 {
     /// Whether the stated root follows from the entry's other fields.
     pub fn has_valid_root(&self) -> bool {
         self.signed_outbox_root_digest
-            == SentinelRedOutboxV1::root_after(
+            == RedRecord::root_after(
                 &self.previous_outbox_root_digest,
                 self.outbox_epoch,
                 &self.red_verdict_digest(),
-                self.source_intent_digest_optional.as_ref(),
+                self.source_intent_digest.as_ref(),
             )
     }
 }
@@ -83,8 +83,8 @@ impl SentinelRedOutboxV1 {
 /// wider (see [`crate::mandate`]).
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct RedVerdictV1 {
-    /// Unique id. For an order, see [`RedVerdictV1::id_of_order`].
+pub struct RedVerdict {
+    /// Unique id. For an order, see [`RedVerdict::id_of_order`].
     #[n(0)]
     pub verdict_id: Digest,
     /// Number of the [`RedScope`] variant.
@@ -98,7 +98,7 @@ pub struct RedVerdictV1 {
     pub negative_verbs: Vec<u64>,
     /// Digest of the requested rollback plan. The intent must bind the same plan.
     #[n(4)]
-    pub rollback_candidate_plan_digest_optional: Option<Digest>,
+    pub rollback_candidate_plan_digest: Option<Digest>,
     /// The reason, for people.
     #[n(5)]
     pub reason: Text,
@@ -108,7 +108,7 @@ pub struct RedVerdictV1 {
     pub issued_at: u64,
 }
 
-impl RedVerdictV1 {
+impl RedVerdict {
     /// Returns the verdict id of a RED that an officer (a person or operator) has ordered. Its first half is derived
     /// from the order's id, and its second half from the officer's name. The name cannot have a field of its own: an
     /// earlier build could not read such a RED, and would stop everything.
@@ -154,7 +154,7 @@ pub enum RedScope {
 }
 
 impl RedScope {
-    /// The scope as the number and bytes of a [`RedVerdictV1`].
+    /// The scope as the number and bytes of a [`RedVerdict`].
     pub fn to_kind_and_value(&self) -> (u64, Bytes) {
         match self {
             RedScope::Intent(id) => (1, Bytes(id.to_canonical())),
@@ -220,7 +220,7 @@ impl FromStr for RedScope {
 /// The sentinel confirms that it knows that a stop is complete.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct OutboxAckV1 {
+pub struct OutboxAck {
     /// The latch.
     #[n(0)]
     pub latch: LatchNumber,
@@ -239,7 +239,7 @@ pub struct OutboxAckV1 {
 /// sentinel refuses it at once, and the person can order a wider stop.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct RaiseOrderV1 {
+pub struct RaiseOrder {
     /// Unique id. A repeated order is answered with the RED of the first one.
     #[n(0)]
     pub order_id: Digest,
@@ -251,7 +251,7 @@ pub struct RaiseOrderV1 {
     pub verbs: Vec<NegativeVerb>,
     /// Digest of the plan that the intent binds, if the order asks for a rollback.
     #[n(3)]
-    pub rollback_candidate_plan_digest_optional: Option<Digest>,
+    pub rollback_candidate_plan_digest: Option<Digest>,
     /// The reason, for people.
     #[n(4)]
     pub reason: Text,

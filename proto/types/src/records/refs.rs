@@ -4,7 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::action::{GitRef, LandPayload};
 use super::base::Text;
-use super::governance::ConstitutionV1;
+use super::governance::Constitution;
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::ids::Name;
@@ -18,7 +18,7 @@ pub const TAGS: &str = "refs/tags/";
 /// What persons have decided about the refs of one repository. It is a part of the constitution.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ProtectionV1 {
+pub struct RefProtection {
     /// The repository.
     #[n(0)]
     pub repository: Name,
@@ -30,7 +30,7 @@ pub struct ProtectionV1 {
     pub allows_submodules: bool,
 }
 
-impl ProtectionV1 {
+impl RefProtection {
     /// Whether any tag is protected.
     pub fn has_tags(&self) -> bool {
         self.ref_prefixes.is_empty() || self.ref_prefixes.iter().any(|it| it.as_str().starts_with(super::TAGS))
@@ -69,16 +69,16 @@ impl ProtectionV1 {
     }
 }
 
-impl ConstitutionV1 {
+impl Constitution {
     /// Whether the ref is protected, so that only a decision moves it.
     pub fn protects(&self, reference: &GitRef) -> bool {
         self.protection_of(&reference.repository).covers(reference.reference.as_str())
     }
 
     /// The protection of a repository. Unless persons have decided otherwise, it covers all refs.
-    pub fn protection_of(&self, repository: &Name) -> ProtectionV1 {
+    pub fn protection_of(&self, repository: &Name) -> RefProtection {
         let decided = self.protections.iter().find(|it| it.repository == *repository);
-        decided.cloned().unwrap_or(ProtectionV1 {
+        decided.cloned().unwrap_or(RefProtection {
             repository: repository.clone(),
             ref_prefixes: Vec::new(),
             allows_submodules: false,
@@ -96,7 +96,7 @@ impl GitRef {
 /// The pull request on a forge that a landing is for.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct PullRequestV1 {
+pub struct PullRequestLink {
     /// Its number.
     #[n(0)]
     pub number: u64,
@@ -108,7 +108,7 @@ pub struct PullRequestV1 {
 /// What a gate has seen of its repository. The gate signs a new report whenever that changes.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct GateReportV1 {
+pub struct GateReport {
     /// The repository.
     #[n(0)]
     pub repository: Name,
@@ -129,11 +129,11 @@ pub struct GateReportV1 {
     pub unknown: Text,
 }
 
-impl GateReportV1 {
+impl GateReport {
     /// Returns the report that is assumed before a gate has sent its first one: the gate uses hooks and is no relay, no
     /// ref has moved, and no weakness is known.
-    pub fn first(repository: Name) -> GateReportV1 {
-        GateReportV1 {
+    pub fn first(repository: Name) -> GateReport {
+        GateReport {
             repository,
             previous_digest: Digest::ZERO,
             is_relay: false,
@@ -155,7 +155,7 @@ mod tests {
 
     #[test]
     fn only_ordinary_refs_outside_the_prefixes_are_free() {
-        let mut protection = ProtectionV1 {
+        let mut protection = RefProtection {
             repository: "demo".parse().expect("a name"),
             ref_prefixes: ["refs/heads/main", "refs/heads/release/"].map(Text::lossy).into(),
             allows_submodules: false,

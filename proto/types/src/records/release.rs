@@ -16,9 +16,9 @@ use minicbor::{Decode, Encode};
 use super::action::{ExternalResource, GitRef};
 use super::base::{LongText, Text, words};
 use super::evidence::MILLION;
-use super::mission::{BriefV1, ContractV1, ProofMethod, StepPhase};
-use super::run::{ReviewV1, ReviewVerdict};
-use super::step_terms::{StepTermsV1, ensure, is_set};
+use super::mission::{Contract, MissionBrief, ProofMethod, StepPhase};
+use super::run::{ReviewAnswer, ReviewVerdict};
+use super::step_terms::{StepTerms, ensure, is_set};
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::ids::{Name, SubjectId};
@@ -51,7 +51,7 @@ words! {
 /// A named check of a release.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ReleaseGateV1 {
+pub struct ReleaseTest {
     /// Its name.
     #[n(0)]
     pub name: Name,
@@ -60,27 +60,27 @@ pub struct ReleaseGateV1 {
     pub about: Text,
     /// The command, for `/bin/sh`. A gate without a command need not pass, and is always shown as not run.
     #[n(2)]
-    pub command_optional: Option<Text>,
+    pub command: Option<Text>,
     /// The number that the command must print.
     #[n(3)]
-    pub metric_optional: Option<GateMetricV1>,
+    pub metric: Option<TestMetric>,
 }
 
 /// A number that a gate measures, with at least one threshold. Numbers are decimal texts.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct GateMetricV1 {
+pub struct TestMetric {
     /// The command prints a line `NAME=NUMBER`.
     #[n(0)]
     pub name: Name,
     /// The lowest value that passes.
     #[n(1)]
-    pub min_optional: Option<Text>,
+    pub min: Option<Text>,
     /// The highest value that passes. From feature level 11 on, it can instead be the text of a specification: an error
     /// rate, a minimum number of cases, and a corpus. Earlier builds cannot parse that text as a number, so they refuse
     /// the terms.
     #[n(2)]
-    pub max_optional: Option<Text>,
+    pub max: Option<Text>,
 }
 
 /// The specification of a metric that counts the errors in a corpus of cases.
@@ -98,7 +98,7 @@ pub struct GateSpec {
 /// How runners build a candidate. Paths are relative to the checkout, and their last part is a pattern.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ReleaseBuildV1 {
+pub struct BuildRecipe {
     /// The command, for `/bin/sh`.
     #[n(0)]
     pub command: Text,
@@ -119,10 +119,10 @@ pub struct ReleaseBuildV1 {
 /// What an agent asks the runners to build: a manifest without its files.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct BuildOrderV1 {
+pub struct BuildOrder {
     /// The terms of the release, as the evidence rule states them.
     #[n(0)]
-    pub terms: ReleaseTermsV1,
+    pub terms: ReleaseTerms,
     /// The version.
     #[n(1)]
     pub version: Text,
@@ -140,7 +140,7 @@ pub struct BuildOrderV1 {
 /// What the review of a release states besides its verdict.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ReleaseReviewV1 {
+pub struct ReleaseReview {
     /// The provider that has made the review. Empty if the reviewer's operator has not named the provider.
     #[n(0)]
     pub provider: Text,
@@ -155,7 +155,7 @@ pub struct ReleaseReviewV1 {
 /// What every candidate of one product must pass, and which runners and reviewers judge the candidate.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ReleaseTermsV1 {
+pub struct ReleaseTerms {
     /// Name of the product.
     #[n(0)]
     pub name: Name,
@@ -167,7 +167,7 @@ pub struct ReleaseTermsV1 {
     pub realm: Name,
     /// The gates, in the order in which they run.
     #[n(3)]
-    pub gates: Vec<ReleaseGateV1>,
+    pub gates: Vec<ReleaseTest>,
     /// The gate that rehearses the upgrade and the rollback.
     #[n(4)]
     pub rehearsal: Name,
@@ -189,7 +189,7 @@ pub struct ReleaseTermsV1 {
     pub hosts: Vec<Name>,
     /// How the runners build a candidate. `None` if the agent builds the candidate itself.
     #[n(10)]
-    pub build_optional: Option<Box<ReleaseBuildV1>>,
+    pub build: Option<Box<BuildRecipe>>,
     /// The threats that an approving review must answer. Not encoded if empty.
     #[n(11)]
     #[cbor(skip_if = "Vec::is_empty")]
@@ -199,7 +199,7 @@ pub struct ReleaseTermsV1 {
 /// One file of a candidate.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ReleaseFileV1 {
+pub struct ManifestFile {
     /// Its name, without a folder.
     #[n(0)]
     pub name: Text,
@@ -214,10 +214,10 @@ pub struct ReleaseFileV1 {
 /// A release candidate.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ManifestV1 {
+pub struct CandidateManifest {
     /// What it must pass.
     #[n(0)]
-    pub terms: ReleaseTermsV1,
+    pub terms: ReleaseTerms,
     /// Its version, for people.
     #[n(1)]
     pub version: Text,
@@ -226,16 +226,16 @@ pub struct ManifestV1 {
     pub commit: Bytes,
     /// What users get.
     #[n(3)]
-    pub artifacts: Vec<ReleaseFileV1>,
+    pub artifacts: Vec<ManifestFile>,
     /// The software bill of materials.
     #[n(4)]
-    pub sbom: ReleaseFileV1,
+    pub sbom: ManifestFile,
     /// The in-toto statement about the artifacts.
     #[n(5)]
-    pub provenance: ReleaseFileV1,
+    pub provenance: ManifestFile,
     /// The file that describes how to undo the release.
     #[n(6)]
-    pub rollback_plan: ReleaseFileV1,
+    pub rollback_plan: ManifestFile,
     /// Digest of the effector's definition that promotes it.
     #[n(7)]
     pub definition_digest: Digest,
@@ -280,7 +280,7 @@ pub enum BadRelease {
     /// The steps of the mission.
     #[error("a mission promotes one manifest, first to canary and then to stable, in steps without workers")]
     Steps,
-    /// `build_optional`.
+    /// `build`.
     #[error("runners need a build command, and relative paths without `.` or `..` parts")]
     Build,
     /// `builders`.
@@ -308,19 +308,19 @@ fn parse_decimal(text: &Text) -> Option<i128> {
     format!("{whole}{fraction:0<20}").parse::<i128>().ok().filter(|_| is_well_formed)
 }
 
-impl GateMetricV1 {
+impl TestMetric {
     /// Builds a metric with a specification. Returns `None` unless `cases_min` is 1 to [`CASES_MAX`], and
     /// `error_percent` is above 0 and below 100, with at most four decimals.
-    pub fn with_spec(name: Name, corpus: &Digest, cases_min: u64, error_percent: &str) -> Option<GateMetricV1> {
+    pub fn with_spec(name: Name, corpus: &Digest, cases_min: u64, error_percent: &str) -> Option<TestMetric> {
         let [after_percent, after_cases, end] = SPEC_WORDS;
         let text = Text::new(&format!("{error_percent}{after_percent}{cases_min}{after_cases}{corpus}{end}")).ok()?;
-        Some(GateMetricV1 { name, min_optional: None, max_optional: Some(text) }).filter(|it| it.spec().is_some())
+        Some(TestMetric { name, min: None, max: Some(text) }).filter(|it| it.spec().is_some())
     }
 
     /// The specification, if the metric has a valid one instead of thresholds.
     pub fn spec(&self) -> Option<GateSpec> {
         let [after_percent, after_cases, end] = SPEC_WORDS;
-        let text = self.max_optional.as_ref().filter(|_| self.min_optional.is_none())?;
+        let text = self.max.as_ref().filter(|_| self.min.is_none())?;
         let (percent, rest) = text.as_str().split_once(after_percent)?;
         let (cases_min, corpus) = rest.strip_suffix(end)?.split_once(after_cases)?;
         // The percentage must be a whole number of parts per million.
@@ -338,33 +338,32 @@ impl GateMetricV1 {
             (Some(low), Some(high)) => low <= high,
             _ => false,
         };
-        self.min_optional.iter().all(|it| is_ordered(it, value))
-            && self.max_optional.iter().all(|it| is_ordered(value, it))
+        self.min.iter().all(|it| is_ordered(it, value)) && self.max.iter().all(|it| is_ordered(value, it))
     }
 
     /// Whether the metric has a specification, or thresholds that some number can meet. If some number meets them, then
     /// the value of a threshold meets them too, so only those values are tried.
     fn is_valid(&self) -> bool {
-        self.spec().is_some() || self.min_optional.iter().chain(&self.max_optional).any(|it| self.is_met_by(it))
+        self.spec().is_some() || self.min.iter().chain(&self.max).any(|it| self.is_met_by(it))
     }
 }
 
-impl fmt::Display for GateMetricV1 {
+impl fmt::Display for TestMetric {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let min = self.min_optional.iter().map(|it| format!("at least {it}"));
-        let limits = Vec::from_iter(min.chain(self.max_optional.iter().map(|it| format!("at most {it}"))));
+        let min = self.min.iter().map(|it| format!("at least {it}"));
+        let limits = Vec::from_iter(min.chain(self.max.iter().map(|it| format!("at most {it}"))));
         write!(f, "{} must be {}", self.name, limits.join(" and "))
     }
 }
 
-impl ReleaseBuildV1 {
+impl BuildRecipe {
     /// The paths of all files.
     pub fn paths(&self) -> impl Iterator<Item = &Text> {
         self.artifacts.iter().chain([&self.sbom, &self.rollback_plan])
     }
 }
 
-impl BuildOrderV1 {
+impl BuildOrder {
     /// The digest by which build jobs and their failures refer to this order.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
@@ -378,7 +377,7 @@ impl BuildOrderV1 {
     }
 }
 
-impl ReleaseTermsV1 {
+impl ReleaseTerms {
     /// The resource that a promotion to `channel` changes. Its head is the digest of the manifest that was promoted.
     pub fn resource(&self, channel: ReleaseChannel) -> ExternalResource {
         ExternalResource { realm: self.realm.clone(), path: Text::lossy(&format!("{RELEASES}{}/{channel}", self.name)) }
@@ -391,42 +390,39 @@ impl ReleaseTermsV1 {
 
     /// Name and command of each gate that must pass.
     pub fn required(&self) -> impl Iterator<Item = (&Name, &Text)> {
-        self.gates.iter().filter_map(|it| Some((&it.name, it.command_optional.as_ref()?)))
+        self.gates.iter().filter_map(|it| Some((&it.name, it.command.as_ref()?)))
     }
 
     /// How many runners must build a candidate. 0 if the agent builds the candidate itself.
     pub fn builders(&self) -> u64 {
-        self.build_optional.as_ref().map_or(0, |it| it.builders)
+        self.build.as_ref().map_or(0, |it| it.builders)
     }
 
     /// The metric of a gate.
-    pub fn metric_of(&self, gate: &Name) -> Option<&GateMetricV1> {
-        self.gates.iter().find(|it| it.name == *gate)?.metric_optional.as_ref()
+    pub fn metric_of(&self, gate: &Name) -> Option<&TestMetric> {
+        self.gates.iter().find(|it| it.name == *gate)?.metric.as_ref()
     }
 
     /// Whether a review says enough for these terms. An approving review must answer each threat, and name its provider
     /// and model. Terms that use no field of `RELEASE_BUILD_LEVEL` accept every review, as the levels below it do.
-    pub fn is_answered_by(&self, review: &ReviewV1) -> bool {
-        let is_complete = |it: &ReleaseReviewV1| {
+    pub fn is_answered_by(&self, review: &ReviewAnswer) -> bool {
+        let is_complete = |it: &ReleaseReview| {
             it.answers.len() == self.threats.len() && it.answers.iter().chain([&it.provider, &it.model]).all(is_filled)
         };
         !self.is_of_build_level()
             || review.verdict != ReviewVerdict::Approve
-            || review.release_optional.as_deref().is_some_and(is_complete)
+            || review.release.as_deref().is_some_and(is_complete)
     }
 
     /// Whether the terms use a field that needs [`crate::limits::RELEASE_BUILD_LEVEL`]: a build, threats or a metric.
     pub fn is_of_build_level(&self) -> bool {
-        self.build_optional.is_some()
-            || !self.threats.is_empty()
-            || self.gates.iter().any(|it| it.metric_optional.is_some())
+        self.build.is_some() || !self.threats.is_empty() || self.gates.iter().any(|it| it.metric.is_some())
     }
 
     /// Returns false if a metric has a specification and `feature_level` is below `TEAM_LEVEL`. Builds of those levels
     /// treat a specification as invalid.
     pub fn has_specs_known_at(&self, feature_level: u64) -> bool {
-        feature_level >= TEAM_LEVEL
-            || self.gates.iter().flat_map(|it| &it.metric_optional).all(|it| it.spec().is_none())
+        feature_level >= TEAM_LEVEL || self.gates.iter().flat_map(|it| &it.metric).all(|it| it.spec().is_none())
     }
 
     /// Checks the fields.
@@ -441,17 +437,14 @@ impl ReleaseTermsV1 {
             BadRelease::Parties,
         )?;
         ensure(self.branch.reference.as_str().starts_with("refs/"), BadRelease::Commit)?;
-        if let Some(build) = &self.build_optional {
+        if let Some(build) = &self.build {
             let has_valid_paths =
                 !build.artifacts.is_empty() && build.paths().all(|it| Pattern::new(it.as_str()).is_ok());
             ensure(is_filled(&build.command) && has_valid_paths, BadRelease::Build)?;
             ensure((1..=self.runners.len() as u64).contains(&build.builders), BadRelease::Builders)?;
         }
         for gate in &self.gates {
-            ensure(
-                gate.metric_optional.iter().all(|it| it.is_valid() && gate.command_optional.is_some()),
-                BadRelease::Metric,
-            )?;
+            ensure(gate.metric.iter().all(|it| it.is_valid() && gate.command.is_some()), BadRelease::Metric)?;
         }
         ensure(self.threats.len() <= THREATS_MAX && self.threats.iter().all(is_filled), BadRelease::Threats)?;
         ensure(self.to_canonical().len() <= RELEASE_TERMS_BYTES_MAX, BadRelease::Size)
@@ -466,7 +459,7 @@ fn is_word(text: &Text) -> bool {
         && text.bytes().all(|it| it.is_ascii_alphanumeric() || b"._+~@-".contains(&it))
 }
 
-impl ManifestV1 {
+impl CandidateManifest {
     /// Whether a text can be a version, or the name of a file.
     pub fn accepts_word(text: &Text) -> bool {
         is_word(text)
@@ -478,9 +471,9 @@ impl ManifestV1 {
     }
 
     /// The build order that corresponds to this candidate: the manifest without its files.
-    pub fn order(&self) -> BuildOrderV1 {
-        let ManifestV1 { terms, version, commit, definition_digest, created_at, .. } = self.clone();
-        BuildOrderV1 { terms, version, commit, definition_digest, created_at }
+    pub fn order(&self) -> BuildOrder {
+        let CandidateManifest { terms, version, commit, definition_digest, created_at, .. } = self.clone();
+        BuildOrder { terms, version, commit, definition_digest, created_at }
     }
 
     /// The head that a channel has once this candidate is promoted to it.
@@ -489,7 +482,7 @@ impl ManifestV1 {
     }
 
     /// The artifacts, and the three files about them.
-    pub fn files(&self) -> impl Iterator<Item = &ReleaseFileV1> {
+    pub fn files(&self) -> impl Iterator<Item = &ManifestFile> {
         self.artifacts.iter().chain([&self.sbom, &self.provenance, &self.rollback_plan])
     }
 
@@ -519,9 +512,9 @@ impl ManifestV1 {
 
     /// Builds the brief of the mission that promotes this candidate, first to canary and then to stable. If a step
     /// takes longer than `deadline_seconds`, the journal calls a founder.
-    pub fn brief(&self, agent: SubjectId, deadline_seconds: Option<u64>) -> BriefV1 {
+    pub fn brief(&self, agent: SubjectId, deadline_seconds: Option<u64>) -> MissionBrief {
         let title = format!("{} {}", self.terms.name, self.version);
-        let step = |phase, channel: ReleaseChannel| ContractV1 {
+        let step = |phase, channel: ReleaseChannel| Contract {
             phase,
             claim: Text::lossy(&format!("{title} is in {channel}")),
             method: ProofMethod::Landing,
@@ -529,14 +522,10 @@ impl ManifestV1 {
             target: self.terms.resource(channel).path,
             expected: Text::lossy("done"),
             verifiers: Vec::new(),
-            task_optional: None,
-            terms: StepTermsV1 {
-                release_optional: Some(Box::new(self.clone())),
-                deadline_seconds_optional: deadline_seconds,
-                ..StepTermsV1::default()
-            },
+            task: None,
+            terms: StepTerms { release: Some(Box::new(self.clone())), deadline_seconds, ..StepTerms::default() },
         };
-        BriefV1 {
+        MissionBrief {
             goal: LongText::lossy(&format!("Release {title}")),
             steps: vec![
                 step(StepPhase::Work, ReleaseChannel::Canary),
@@ -546,15 +535,15 @@ impl ManifestV1 {
             contacts: Vec::new(),
             budget: 0,
             places: Vec::from_iter(BTreeSet::from_iter(self.places().cloned())),
-            supersedes_optional: None,
+            supersedes: None,
         }
     }
 }
 
-impl BriefV1 {
+impl MissionBrief {
     /// The candidate, if the mission is a release.
-    pub fn manifest(&self) -> Option<&ManifestV1> {
-        self.steps.iter().find_map(|it| it.terms.release_optional.as_deref())
+    pub fn manifest(&self) -> Option<&CandidateManifest> {
+        self.steps.iter().find_map(|it| it.terms.release.as_deref())
     }
 
     /// If the mission is a release, checks its manifest, its places, and that its steps promote this one manifest first
@@ -566,7 +555,7 @@ impl BriefV1 {
         manifest.validate()?;
         // One item for each step with a manifest: its channel, or `None` if it does not promote this manifest.
         let channels = self.steps.iter().filter_map(|step| {
-            let is_same = step.terms.release_optional.as_deref()? == manifest;
+            let is_same = step.terms.release.as_deref()? == manifest;
             Some(step.channel().filter(|_| is_same).and_then(|it| manifest.terms.channel_of(&it)))
         });
         let promotes_in_order = channels.eq(ReleaseChannel::ALL.iter().copied().map(Some));
@@ -574,10 +563,10 @@ impl BriefV1 {
     }
 }
 
-impl ContractV1 {
+impl Contract {
     /// The resource of the channel to which this step promotes the candidate. `None` if the step is not a promotion.
     pub fn channel(&self) -> Option<ExternalResource> {
-        let is_promotion = self.method == ProofMethod::Landing && self.terms.release_optional.is_some();
+        let is_promotion = self.method == ProofMethod::Landing && self.terms.release.is_some();
         is_promotion.then(|| ExternalResource { realm: self.place.clone(), path: self.target.clone() })
     }
 }

@@ -3,7 +3,7 @@
 //! A *repeat* is a call that is the same as an earlier call. The definition of an action, which its effector holds, has
 //! a rule about repeats. Each call carries a copy of that rule, so that the journal can enforce it.
 
-use super::call::{CallPayload, CallV1};
+use super::call::{CallPayload, GuardedCall};
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::limits::CALL_MEMORY_SECONDS_MAX;
@@ -43,7 +43,7 @@ impl RepeatRule {
     }
 
     /// The names and values by which this rule compares calls. An input's value is its digest.
-    fn identifying_values<'a>(&'a self, call: &'a CallV1) -> impl Iterator<Item = (&'a str, &'a [u8])> {
+    fn identifying_values<'a>(&'a self, call: &'a GuardedCall) -> impl Iterator<Item = (&'a str, &'a [u8])> {
         let names = self.identifying_names();
         let arguments = call.arguments.iter().map(|it| (it.name.as_str(), it.value.as_str().as_bytes()));
         let inputs = call.inputs.iter().map(|it| (it.name.as_str(), &it.digest.0[..]));
@@ -66,7 +66,7 @@ impl RepeatRule {
     }
 
     /// Whether the rule's time is within the limit, and its identifying names ascend and are all in the call.
-    pub(super) fn fits(&self, call: &CallV1) -> bool {
+    pub(super) fn fits(&self, call: &GuardedCall) -> bool {
         let names = self.identifying_names();
         let is_in_call = |name: &String| self.identifying_values(call).any(|(it, _)| it == name);
         self.window_ms().is_none_or(|it| (1..=CALL_MEMORY_SECONDS_MAX).contains(&(it / 1_000)))
@@ -75,10 +75,10 @@ impl RepeatRule {
     }
 }
 
-impl CallV1 {
+impl GuardedCall {
     /// A copy of the call that states `rule`. If `is_again` is true, the copy asks for a second run.
     #[must_use]
-    pub fn with_repeats(&self, rule: &RepeatRule, is_again: bool) -> CallV1 {
-        CallV1 { repeat_rule: rule.clone(), is_again, ..self.clone() }
+    pub fn with_repeats(&self, rule: &RepeatRule, is_again: bool) -> GuardedCall {
+        GuardedCall { repeat_rule: rule.clone(), is_again, ..self.clone() }
     }
 }

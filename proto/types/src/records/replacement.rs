@@ -8,10 +8,10 @@ use std::fmt;
 
 use minicbor::{Decode, Encode};
 
-use super::admission::AdmissionV1;
+use super::admission::TlsAdmission;
 use super::base::words;
-use super::root::{JournalHeadV1, RootActV1};
-use super::roster::{PinnedParty, RosterV1};
+use super::root::{JournalHead, RootAct};
+use super::roster::{PinnedParty, Roster};
 use crate::bytes::{Digest, PublicKey};
 use crate::ids::{Name, RosterEpoch};
 use crate::stored::ReplacementStatement;
@@ -33,28 +33,28 @@ words! {
 /// The root's statement about the parties that one act replaces.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ReplacementV1 {
+pub struct Replacement {
     /// The roster that the act has put into force.
     #[n(0)]
     pub roster_epoch: RosterEpoch,
     /// The last head that the root knew. New witnesses cosign only a journal that extends it.
     #[n(1)]
-    pub kept: JournalHeadV1,
+    pub kept: JournalHead,
     /// Each party whose keys change, ascending by role and name.
     #[n(2)]
-    pub parties: Vec<ReplacedPartyV1>,
+    pub parties: Vec<ReplacedParty>,
     /// TLS key and address of the sentinel, if this act or an earlier one has replaced it.
     #[n(3)]
-    pub sentinel_optional: Option<AdmissionV1>,
+    pub sentinel: Option<TlsAdmission>,
     /// The same for the actuator. `address` is its HOLD line, and `peer_address` its RED line.
     #[n(4)]
-    pub actuator_optional: Option<AdmissionV1>,
+    pub actuator: Option<TlsAdmission>,
 }
 
 /// The signing keys of one name, before and after an act of the root.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ReplacedPartyV1 {
+pub struct ReplacedParty {
     /// The party's role.
     #[n(0)]
     pub role: PartyRole,
@@ -77,29 +77,29 @@ impl PinnedParty {
     }
 }
 
-impl RosterV1 {
+impl Roster {
     /// The statement of the latest act that has replaced parties. `None` if the roster stores no readable statement.
-    pub fn replacement(&self) -> Option<ReplacementV1> {
+    pub fn replacement(&self) -> Option<Replacement> {
         self.actuator.replacement.read()
     }
 
     /// Stores a statement in place of the previous one.
-    pub fn set_replacement(&mut self, replacement: &ReplacementV1) {
+    pub fn set_replacement(&mut self, replacement: &Replacement) {
         self.actuator.replacement = ReplacementStatement::new(replacement);
     }
 
     /// TLS key and address of the sentinel. `None` if only the configurations have them.
-    pub fn sentinel_admission(&self) -> Option<AdmissionV1> {
-        self.replacement()?.sentinel_optional
+    pub fn sentinel_admission(&self) -> Option<TlsAdmission> {
+        self.replacement()?.sentinel
     }
 
     /// TLS key and addresses of the actuator. `None` if only the configurations have them.
-    pub fn actuator_admission(&self) -> Option<AdmissionV1> {
-        self.replacement()?.actuator_optional
+    pub fn actuator_admission(&self) -> Option<TlsAdmission> {
+        self.replacement()?.actuator
     }
 
     /// The parties that have other keys than in `before`, ascending by role and name.
-    pub fn replaced_since(&self, before: &RosterV1) -> Vec<ReplacedPartyV1> {
+    pub fn replaced_since(&self, before: &Roster) -> Vec<ReplacedParty> {
         // For each party, its keys in `before` (side 0) and in this roster (side 1).
         let mut keys: BTreeMap<(PartyRole, &Name), [Vec<PublicKey>; 2]> = BTreeMap::new();
         for (side, roster) in [before, self].into_iter().enumerate() {
@@ -116,20 +116,15 @@ impl RosterV1 {
             }
         }
         keys.into_iter()
-            .map(|((role, name), [old_keys, new_keys])| ReplacedPartyV1 {
-                role,
-                name: name.clone(),
-                old_keys,
-                new_keys,
-            })
+            .map(|((role, name), [old_keys, new_keys])| ReplacedParty { role, name: name.clone(), old_keys, new_keys })
             .filter(|it| it.old_keys != it.new_keys)
             .collect()
     }
 }
 
-impl RootActV1 {
+impl RootAct {
     /// The statement of this act. `None` if its roster only carries an earlier one.
-    pub fn replacement(&self) -> Option<ReplacementV1> {
+    pub fn replacement(&self) -> Option<Replacement> {
         self.roster.replacement().filter(|it| it.roster_epoch == self.roster.roster_epoch)
     }
 
@@ -138,10 +133,10 @@ impl RootActV1 {
     /// `sentinel` and `actuator` are the new admissions of these parties, and `None` keeps the previous admission.
     pub fn name_replacement(
         &mut self,
-        before: &RosterV1,
-        kept: JournalHeadV1,
-        sentinel: Option<AdmissionV1>,
-        actuator: Option<AdmissionV1>,
+        before: &Roster,
+        kept: JournalHead,
+        sentinel: Option<TlsAdmission>,
+        actuator: Option<TlsAdmission>,
     ) {
         let roster = &mut self.roster;
         let parties = roster.replaced_since(before);
@@ -149,12 +144,12 @@ impl RootActV1 {
         if parties.is_empty() && keeps_admissions {
             return;
         }
-        let replacement = ReplacementV1 {
+        let replacement = Replacement {
             roster_epoch: roster.roster_epoch,
             kept,
             parties,
-            sentinel_optional: sentinel.or_else(|| roster.sentinel_admission()),
-            actuator_optional: actuator.or_else(|| roster.actuator_admission()),
+            sentinel: sentinel.or_else(|| roster.sentinel_admission()),
+            actuator: actuator.or_else(|| roster.actuator_admission()),
         };
         roster.set_replacement(&replacement);
     }

@@ -7,9 +7,9 @@ use minicbor::{Decode, Encode};
 
 use super::action::{ResourceRef, RollbackPlan};
 use super::effect::OutcomeKind;
-use super::intent::SovereignActionIntentV1;
-use super::safety::SafetyMarkerV1;
-use super::transaction::CommitMarkerV1;
+use super::intent::Intent;
+use super::safety::SafetyMarker;
+use super::transaction::CommitMarker;
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::ids::{IntentDigest, LatchNumber, MarkerNumber, SubjectId, TransactionId};
@@ -18,11 +18,11 @@ use crate::ids::{IntentDigest, LatchNumber, MarkerNumber, SubjectId, Transaction
 /// transaction of its own.
 ///
 /// It contains everything that the executor needs, so one proven leaf is enough to act. The
-/// executor answers with an [`super::EffectOutcomeV1`] that names this transaction, this marker and
+/// executor answers with an [`super::EffectOutcome`] that names this transaction, this marker and
 /// this order's digest.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct RollbackOrderV1 {
+pub struct RollbackOrder {
     /// The rollback's transaction.
     #[n(0)]
     pub transaction_id: TransactionId,
@@ -60,23 +60,19 @@ pub struct RollbackOrderV1 {
     pub new: Bytes,
 }
 
-impl RollbackOrderV1 {
+impl RollbackOrder {
     /// Builds the order by which `stop` undoes the effect of `intent`, whose commit marker is `committed`. Returns
     /// `None` if the action took effect inside the journal, because such an action has no executor.
-    pub fn of(
-        stop: &SafetyMarkerV1,
-        committed: &CommitMarkerV1,
-        intent: &SovereignActionIntentV1,
-    ) -> Option<RollbackOrderV1> {
+    pub fn of(stop: &SafetyMarker, committed: &CommitMarker, intent: &Intent) -> Option<RollbackOrder> {
         let (old, new) = intent.payload.swap()?;
-        Some(RollbackOrderV1 {
-            transaction_id: RollbackOrderV1::id_of(&stop.transaction_id, &committed.transaction_id),
+        Some(RollbackOrder {
+            transaction_id: RollbackOrder::id_of(&stop.transaction_id, &committed.transaction_id),
             marker: stop.marker,
             latch_epoch: stop.latch_epoch,
             compensates: committed.transaction_id,
             compensated_marker: committed.marker,
             intent_digest: committed.intent_digest,
-            executor_subject_id: intent.executor_subject_id_optional.clone()?,
+            executor_subject_id: intent.executor_subject_id.clone()?,
             plan: intent.rollback.clone(),
             resource: intent.payload.resource(),
             old: old.clone(),

@@ -4,10 +4,10 @@
 use minicbor::{Decode, Encode};
 
 use super::base::Text;
-use super::genesis::ClientIdentityV1;
-use super::governance::SafetyKernelV1;
-use super::human::HumanKeyV1;
-use super::roster::RosterV1;
+use super::genesis::ClientIdentity;
+use super::governance::SafetyKernel;
+use super::human::EnrolledKey;
+use super::roster::Roster;
 use crate::bytes::{Bytes, Digest, PublicKey};
 use crate::ids::{HumanKeyId, Name, NodeId, OutboxEpoch, RosterEpoch};
 use crate::limits::{FIXED_MARGIN_LEVEL, RECOVERY_MARGIN_MAX};
@@ -19,7 +19,7 @@ use crate::sign::Envelope;
 /// freezes nothing and keeps the epoch. Signed with the root key in force.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct RootActV1 {
+pub struct RootAct {
     /// Number of the act. Starts at 1 and has no gaps.
     #[n(0)]
     pub number: u64,
@@ -28,43 +28,43 @@ pub struct RootActV1 {
     pub previous_kernel_digest: Digest,
     /// The new kernel.
     #[n(2)]
-    pub kernel: SafetyKernelV1,
+    pub kernel: SafetyKernel,
     /// The new roster. It contains the parties that the new kernel pins, and the successor of each replaced node or
     /// verifier.
     #[n(3)]
-    pub roster: RosterV1,
+    pub roster: Roster,
     /// Last known root hash of the old sentinel's outbox, if the sentinel is replaced.
     #[n(4)]
-    pub old_outbox_root_optional: Option<Digest>,
+    pub old_outbox_root: Option<Digest>,
     /// The reason, for people.
     #[n(5)]
     pub reason: Text,
     /// The persons after the act. Absent if the act changes no person. Builds below
     /// [`crate::limits::APPROVAL_LEVEL`] cannot read it.
     #[n(6)]
-    pub persons_optional: Option<ReplacedPersonsV1>,
+    pub persons: Option<ReplacedPersons>,
     /// Lists of allowed builds that the act extends. If the act adds builds or policies, the journal accepts no other
     /// change in it. Not encoded if empty. Builds below [`crate::limits::APPROVAL_LEVEL`] cannot
     /// read it.
     #[n(7)]
     #[cbor(skip_if = "Vec::is_empty")]
-    pub added_builds: Vec<AddedPinV1>,
+    pub added_builds: Vec<AddedPin>,
     /// Policies of the sentinel that allow more repositories. Not encoded if empty. Builds below
     /// [`crate::limits::APPROVAL_LEVEL`] cannot read it.
     #[n(8)]
     #[cbor(skip_if = "Vec::is_empty")]
-    pub added_policies: Vec<AddedPinV1>,
+    pub added_policies: Vec<AddedPin>,
     /// Present if the act is a recovery, which begins a new history from a backup. A running journal refuses such an
     /// act, so it takes effect only in the restored store of a node. Not encoded if absent. Builds that do not support
     /// recoveries cannot read it.
     #[n(9)]
-    pub recovery_optional: Option<RecoveryV1>,
+    pub recovery: Option<JournalRecovery>,
 }
 
 /// Size and Merkle root of a journal: what nodes and witnesses sign, without the journal's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct JournalHeadV1 {
+pub struct JournalHead {
     /// Number of leaves.
     #[n(0)]
     pub size: u64,
@@ -81,17 +81,17 @@ pub struct JournalHeadV1 {
 /// counter has risen. All counters continue after [`last_number`](Self::last_number), which is above that limit.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct RecoveryV1 {
+pub struct JournalRecovery {
     /// Number of the new history.
     #[n(0)]
     pub history: u64,
     /// The leaves that the new history keeps.
     #[n(1)]
-    pub kept: JournalHeadV1,
+    pub kept: JournalHead,
     /// The last head of the earlier history that any party still knows. If it is larger than
     /// `kept`, leaves are lost.
     #[n(2)]
-    pub last_seen: JournalHeadV1,
+    pub last_seen: JournalHead,
     /// A number that no counter of the earlier history has reached. It includes a margin for lost leaves that no party
     /// has reported: half of it, or a billion if that is less. The act and its roster both get the number `last_number + 1`.
     #[n(3)]
@@ -111,15 +111,15 @@ pub struct RecoveryV1 {
     #[n(7)]
     pub earlier_acts: Vec<Envelope>,
     /// Subjects that were revoked or got a new key after the kept leaves. A subject without
-    /// `revoked_at_optional` gets the key in its entry.
+    /// `revoked_at` gets the key in its entry.
     #[n(8)]
-    pub subjects: Vec<ClientIdentityV1>,
+    pub subjects: Vec<ClientIdentity>,
     /// Approval keys that were revoked after the kept leaves.
     #[n(9)]
     pub revoked_keys: Vec<HumanKeyId>,
 }
 
-impl RecoveryV1 {
+impl JournalRecovery {
     /// The lowest `last_number` after known leaves whose counters have `reached` this value. `None` on overflow.
     pub fn last_number_min(reached: u64, feature_level: u64) -> Option<u64> {
         let margin_max = if feature_level >= FIXED_MARGIN_LEVEL { RECOVERY_MARGIN_MAX } else { u64::MAX };
@@ -136,7 +136,7 @@ impl RecoveryV1 {
 /// digests of these texts, so the act carries the texts themselves.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct AddedPinV1 {
+pub struct AddedPin {
     /// Name of the sentinel or actuator in the roster.
     #[n(0)]
     pub party: Name,
@@ -151,34 +151,34 @@ pub struct AddedPinV1 {
 /// What an act of the root gives to persons who lost their keys.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ReplacedPersonsV1 {
+pub struct ReplacedPersons {
     /// The persons' subjects, of kind `human` or `operator`. Each is new, or replaces the subject with
     /// the same name. All other subjects stay.
     #[n(0)]
-    pub subjects: Vec<ClientIdentityV1>,
+    pub subjects: Vec<ClientIdentity>,
     /// All approval keys after the act. Every earlier approval key is revoked.
     #[n(1)]
-    pub human_keys: Vec<HumanKeyV1>,
+    pub human_keys: Vec<EnrolledKey>,
 }
 
-impl RootActV1 {
+impl RootAct {
     /// Whether the act replaces the sentinel, so that a new chain of REDs begins. The journal
     /// accepts an act only if this is true exactly when the new roster changes the sentinel's key.
     pub fn replaces_sentinel(&self) -> bool {
-        self.old_outbox_root_optional.is_some()
+        self.old_outbox_root.is_some()
     }
 
     /// Whether the act only adds builds or repositories. It then freezes nothing and voids nothing.
     pub fn only_adds_pins(&self) -> bool {
         let adds_none = self.added_builds.is_empty() && self.added_policies.is_empty();
-        self.recovery_optional.is_none() && !adds_none
+        self.recovery.is_none() && !adds_none
     }
 }
 
 /// A node states which feature level its build supports. Signed with its record key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct FeatureSupportV1 {
+pub struct FeatureSupport {
     /// The node.
     #[n(0)]
     pub node_id: NodeId,
@@ -193,7 +193,7 @@ pub struct FeatureSupportV1 {
 /// A node that lost its disk returns as a learner with the same key. Signed with its record key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct RejoinV1 {
+pub struct Rejoin {
     /// The node.
     #[n(0)]
     pub node_id: NodeId,

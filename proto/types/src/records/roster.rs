@@ -5,7 +5,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::admission::{AdmissionV1, JoiningV1};
+use super::admission::{NodeJoining, TlsAdmission};
 use super::base::words;
 use super::governance::VerifierSeat;
 use crate::bytes::{Digest, PublicKey};
@@ -48,10 +48,10 @@ pub struct RosterNode {
     pub record_key: PublicKey,
     /// Its TLS key and addresses. `None` if only the configurations have them.
     #[n(6)]
-    pub admission_optional: Option<Box<AdmissionV1>>,
+    pub admission: Option<Box<TlsAdmission>>,
     /// For a joining node, the steps that persons have decided and that are still pending.
     #[n(7)]
-    pub joining_optional: Option<JoiningV1>,
+    pub joining: Option<NodeJoining>,
 }
 
 /// A voting verifier.
@@ -81,7 +81,7 @@ pub struct RosterVerifier {
     pub policy_digest: Digest,
     /// Its TLS key and address. `None` if only the configurations have them.
     #[n(7)]
-    pub admission_optional: Option<Box<AdmissionV1>>,
+    pub admission: Option<Box<TlsAdmission>>,
 }
 
 /// The sentinel or the actuator. The safety kernel pins the keys and builds of both.
@@ -142,7 +142,7 @@ impl PinnedParty {
 /// One version of the roster.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct RosterV1 {
+pub struct Roster {
     /// Number of this version.
     #[n(0)]
     pub roster_epoch: RosterEpoch,
@@ -160,14 +160,14 @@ pub struct RosterV1 {
     pub actuator: PinnedParty,
     /// The lists of builds. Not encoded if empty.
     #[n(5)]
-    #[cbor(skip_if = "BuildsV1::is_empty")]
-    pub builds: BuildsV1,
+    #[cbor(skip_if = "AllowedBuilds::is_empty")]
+    pub builds: AllowedBuilds,
 }
 
 /// The builds that the parties should run. A build that is not in its list raises an alarm, unless the list is empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct BuildsV1 {
+pub struct AllowedBuilds {
     /// SHA-256 of each executable of a node, ascending.
     #[n(0)]
     pub nodes: Vec<Digest>,
@@ -181,7 +181,7 @@ pub struct BuildsV1 {
     pub services: Vec<Digest>,
 }
 
-impl RosterV1 {
+impl Roster {
     /// The nodes that count for majorities.
     pub fn voters(&self) -> impl Iterator<Item = &RosterNode> {
         self.nodes.iter().filter(|n| n.seat == Seat::Voter)
@@ -212,8 +212,8 @@ impl RosterV1 {
     /// Whether a node or verifier has an admission, or a node is joining. Builds below
     /// [`crate::limits::ADMISSION_LEVEL`] cannot read these fields.
     pub fn has_admissions(&self) -> bool {
-        let is_admitted = |it: &RosterNode| it.admission_optional.is_some() || it.joining_optional.is_some();
-        self.nodes.iter().any(is_admitted) || self.verifiers.iter().any(|it| it.admission_optional.is_some())
+        let is_admitted = |it: &RosterNode| it.admission.is_some() || it.joining.is_some();
+        self.nodes.iter().any(is_admitted) || self.verifiers.iter().any(|it| it.admission.is_some())
     }
 
     /// The node with this number.

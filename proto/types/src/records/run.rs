@@ -3,7 +3,7 @@
 //!
 //! Workers, reviewers and the agents of a panel are *services*. A service starts a *program*, such as a coding agent,
 //! that does the actual work. A *fallback* is a worker that takes over from another worker. A *branch* is an extra step
-//! of the mission, not a git branch. A service signs a `RunActV1`, and the journal records a `RunChange`.
+//! of the mission, not a git branch. A service signs a `RunAct`, and the journal records a `RunChange`.
 //!
 //! ```text
 //!   judging ─▶ dispatching ─▶ executing ─▶ gate ─▶ review ─▶ merge wait ─▶ landed
@@ -16,7 +16,7 @@ use std::fmt;
 use minicbor::{Decode, Encode};
 
 use super::base::{LongText, Text, words};
-use super::usage::MeterV1;
+use super::usage::ProgramUsage;
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
 use crate::ids::{MissionNumber, SubjectId};
@@ -190,7 +190,7 @@ impl RunPhase {
 /// The answer of a reviewer, or of an agent in a panel.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ReviewV1 {
+pub struct ReviewAnswer {
     /// The verdict.
     #[n(0)]
     pub verdict: ReviewVerdict,
@@ -202,10 +202,10 @@ pub struct ReviewV1 {
     pub findings: Vec<Text>,
     /// Who has judged a release, and the answers to its threats.
     #[n(3)]
-    pub release_optional: Option<Box<super::ReleaseReviewV1>>,
+    pub release: Option<Box<super::ReleaseReview>>,
 }
 
-impl ReviewV1 {
+impl ReviewAnswer {
     /// Computes the seal of this answer: the hash that a member of a panel records before any answer is revealed. The
     /// hash covers the author, so no other member can reuse it.
     pub fn seal(&self, panel: &Digest, author: &SubjectId, salt: &Digest) -> Digest {
@@ -217,7 +217,7 @@ impl ReviewV1 {
 /// What a worker says about a run. It proves nothing.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct DebriefV1 {
+pub struct Debrief {
     /// What was done, or why it has failed.
     #[n(0)]
     pub outcome: LongText,
@@ -232,25 +232,25 @@ pub struct DebriefV1 {
     pub carry_forward: Vec<Text>,
     /// Digest of the program's log in the gated repository.
     #[n(4)]
-    pub log_optional: Option<Digest>,
+    pub log: Option<Digest>,
 }
 
 /// An act of a service in a run or a panel. Its command contains the id of the run or panel in place of the mission's
 /// head, because other events may move that head in the meantime.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
-pub enum RunActV1 {
+pub enum RunAct {
     /// The worker has stored the run's id (the execution id) on its disk, and starts from this commit.
     #[n(1)]
     Start(#[n(0)] Bytes),
     /// The worker has made this commit.
     #[n(2)]
-    Deliver(#[n(0)] Bytes, #[n(1)] DebriefV1),
+    Deliver(#[n(0)] Bytes, #[n(1)] Debrief),
     /// The worker ends the run.
     #[n(3)]
-    Fail(#[n(0)] RunEnd, #[n(1)] DebriefV1),
+    Fail(#[n(0)] RunEnd, #[n(1)] Debrief),
     /// A reviewer has judged this commit, with the packet that has this digest.
     #[n(4)]
-    Review(#[n(0)] Bytes, #[n(1)] Digest, #[n(2)] ReviewV1),
+    Review(#[n(0)] Bytes, #[n(1)] Digest, #[n(2)] ReviewAnswer),
     /// A fallback replaces this silent worker.
     #[n(5)]
     TakeOver(#[n(0)] SubjectId),
@@ -262,16 +262,16 @@ pub enum RunActV1 {
     Seal(#[n(0)] Digest),
     /// A member of a panel reveals its answer, with the salt of its seal.
     #[n(8)]
-    Reveal(#[n(0)] ReviewV1, #[n(1)] Digest),
+    Reveal(#[n(0)] ReviewAnswer, #[n(1)] Digest),
     /// The chair of a panel decides.
     #[n(9)]
-    Choose(#[n(0)] ReviewV1),
+    Choose(#[n(0)] ReviewAnswer),
     /// A service reserves budget or reports a host, before its proxy forwards the program's request.
     #[n(10)]
-    Reserve(#[n(0)] MeterV1),
+    Reserve(#[n(0)] ProgramUsage),
     /// A service reports the totals of a program that has ended.
     #[n(11)]
-    Settle(#[n(0)] MeterV1),
+    Settle(#[n(0)] ProgramUsage),
     /// A program was ended because the budget was too small. With its next call, it would have needed this amount. From
     /// feature level 11 on, 0 means that the program has reached the service's own token limit instead.
     #[n(12)]
@@ -290,7 +290,7 @@ pub enum RunActV1 {
 /// The order for one run.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct DispatchV1 {
+pub struct RunOrder {
     /// The one worker that may start it.
     #[n(0)]
     pub worker: SubjectId,
@@ -305,7 +305,7 @@ pub struct DispatchV1 {
 /// Everything that a worker or a panel is told. The packet only refers to the texts, which are in the journal's leaves.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct PacketV1 {
+pub struct TaskPacket {
     /// Digest of the brief, which has the goal.
     #[n(0)]
     pub scope_digest: Digest,
@@ -320,10 +320,10 @@ pub struct PacketV1 {
     pub sources: Vec<(MissionNumber, u64)>,
     /// The boundary version and the contract version of the repository's blocks. `None` for a panel.
     #[n(4)]
-    pub block_versions_optional: Option<(u64, u64)>,
+    pub block_versions: Option<(u64, u64)>,
 }
 
-impl PacketV1 {
+impl TaskPacket {
     /// Digest of the canonical bytes.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
@@ -335,10 +335,10 @@ impl PacketV1 {
 pub enum RunChange {
     /// The budget is reserved, and the run waits for its worker.
     #[n(1)]
-    Dispatched(#[n(0)] DispatchV1),
+    Dispatched(#[n(0)] RunOrder),
     /// The worker may start its program, once.
     #[n(2)]
-    Started(#[n(0)] PacketV1),
+    Started(#[n(0)] TaskPacket),
     /// The run has this commit as its one result.
     #[n(3)]
     Delivered(#[n(0)] Bytes),
@@ -356,7 +356,7 @@ pub enum RunChange {
     Cleaned,
     /// The members of the panel may answer.
     #[n(8)]
-    PanelOpened(#[n(0)] PacketV1),
+    PanelOpened(#[n(0)] TaskPacket),
     /// This member has recorded this seal.
     #[n(9)]
     Sealed(#[n(0)] SubjectId, #[n(1)] Digest),
@@ -374,10 +374,10 @@ pub enum RunChange {
     Chosen(#[n(0)] ReviewVerdict),
     /// The program of this service may spend this much, and contact these hosts.
     #[n(14)]
-    Reserved(#[n(0)] SubjectId, #[n(1)] MeterV1),
+    Reserved(#[n(0)] SubjectId, #[n(1)] ProgramUsage),
     /// The program of this service has ended. Its cost replaces its reservation.
     #[n(15)]
-    Settled(#[n(0)] SubjectId, #[n(1)] MeterV1),
+    Settled(#[n(0)] SubjectId, #[n(1)] ProgramUsage),
     /// The program of this service was ended, because it needed this amount and the budget was too small. 0 means that
     /// the program has reached the service's own token limit instead.
     #[n(16)]

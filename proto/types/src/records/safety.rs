@@ -6,12 +6,12 @@
 //! ```
 //!
 //! The *mandate* says exactly what a latch stops. Its *verbs*, such as freeze, revoke and rollback, are all *negative*:
-//! they cannot permit anything. An *attempt* (`SafetyActionIntentV1`) is the actuator's request to carry out the
+//! they cannot permit anything. An *attempt* (`SafetyActionIntent`) is the actuator's request to carry out the
 //! mandate. If an attempt fails, the actuator makes a new attempt, which is called a *rebase*.
 
 use minicbor::{Decode, Encode};
 
-use super::transaction::{AuthorizationSnapshotV1, TransactionVariant};
+use super::transaction::{AuthorizationSnapshot, TransactionVariant};
 use crate::bytes::Digest;
 use crate::codec::Canonical;
 use crate::ids::{
@@ -23,7 +23,7 @@ use crate::mandate::Mandate;
 /// The latch of a RED. The journal builds it, so the receipt of its leaf proves it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct RedLatchReceiptV1 {
+pub struct RedLatchReceipt {
     /// Number of the latch.
     #[n(0)]
     pub latch_epoch: LatchNumber,
@@ -38,7 +38,7 @@ pub struct RedLatchReceiptV1 {
     pub red_verdict_digest: Digest,
     /// The intent that the RED is about, if any.
     #[n(4)]
-    pub source_intent_digest_optional: Option<IntentDigest>,
+    pub source_intent_digest: Option<IntentDigest>,
     /// What the latch stops. The mandate never changes.
     #[n(5)]
     pub mandate: Mandate,
@@ -56,7 +56,7 @@ pub struct RedLatchReceiptV1 {
     pub autonomy_epoch: AutonomyEpoch,
 }
 
-impl RedLatchReceiptV1 {
+impl RedLatchReceipt {
     /// The digest by which attempts refer to this latch.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
@@ -66,7 +66,7 @@ impl RedLatchReceiptV1 {
 /// One numbered attempt to carry out a mandate.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct SafetyActionIntentV1 {
+pub struct SafetyActionIntent {
     /// Version of the canonicalization rule.
     #[n(0)]
     pub safety_intent_canonicalization_version: u64,
@@ -75,10 +75,10 @@ pub struct SafetyActionIntentV1 {
     pub attempt_sequence: u64,
     /// Digest of the previous attempt, which this one replaces.
     #[n(2)]
-    pub rebased_from_attempt_digest_optional: Option<Digest>,
+    pub rebased_from_attempt_digest: Option<Digest>,
     /// The intent that the RED is about.
     #[n(3)]
-    pub source_intent_core_ref_optional: Option<IntentDigest>,
+    pub source_intent_core_ref: Option<IntentDigest>,
     /// Digest of the RED's verdict.
     #[n(4)]
     pub sentinel_red_verdict_digest: Digest,
@@ -105,7 +105,7 @@ pub struct SafetyActionIntentV1 {
     pub allowed_negative_actions_digest: Digest,
     /// Digest of the rollback plan. Equals the mandate's.
     #[n(12)]
-    pub rollback_candidate_plan_digest_optional: Option<Digest>,
+    pub rollback_candidate_plan_digest: Option<Digest>,
     /// Digest of the mandate.
     #[n(13)]
     pub immutable_negative_mandate_digest: Digest,
@@ -135,15 +135,15 @@ pub struct Rebase {
     pub nonce: Digest,
 }
 
-impl SafetyActionIntentV1 {
+impl SafetyActionIntent {
     /// Derives the attempt from the latch and `rebase`. The journal and the actuator both call this
     /// function and require exactly equal attempts.
-    pub fn derive(latch: &RedLatchReceiptV1, actuator_pin: Digest, rebase: Rebase) -> Self {
-        SafetyActionIntentV1 {
+    pub fn derive(latch: &RedLatchReceipt, actuator_pin: Digest, rebase: Rebase) -> Self {
+        SafetyActionIntent {
             safety_intent_canonicalization_version: super::base::CANONICALIZATION_VERSION,
             attempt_sequence: rebase.attempt_sequence,
-            rebased_from_attempt_digest_optional: rebase.rebased_from,
-            source_intent_core_ref_optional: latch.source_intent_digest_optional,
+            rebased_from_attempt_digest: rebase.rebased_from,
+            source_intent_core_ref: latch.source_intent_digest,
             sentinel_red_verdict_digest: latch.red_verdict_digest,
             red_latch_receipt_digest: latch.digest(),
             latch_epoch: latch.latch_epoch,
@@ -152,7 +152,7 @@ impl SafetyActionIntentV1 {
             expected_autonomy_epoch: rebase.expected_autonomy_epoch,
             affected_grants_scope_digest: latch.mandate.scope_digest(),
             allowed_negative_actions_digest: latch.mandate.verbs_digest(),
-            rollback_candidate_plan_digest_optional: latch.mandate.rollback_candidate_plan_digest,
+            rollback_candidate_plan_digest: latch.mandate.rollback_candidate_plan_digest,
             immutable_negative_mandate_digest: latch.mandate.digest(),
             attempt_idempotency_key: rebase.attempt_idempotency_key,
             nonce: rebase.nonce,
@@ -170,7 +170,7 @@ impl SafetyActionIntentV1 {
 /// pinned actuator.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct SafetyCapabilityV1 {
+pub struct SafetyCapability {
     /// Digest of the stored attempt.
     #[n(0)]
     pub safety_intent_digest: Digest,
@@ -218,14 +218,14 @@ pub struct SafetyCapabilityV1 {
     pub allowed_negative_actions_digest: Digest,
     /// Digest of the rollback plan. Equals the mandate's.
     #[n(15)]
-    pub rollback_candidate_plan_digest_optional: Option<Digest>,
+    pub rollback_candidate_plan_digest: Option<Digest>,
 }
 
-impl SafetyCapabilityV1 {
+impl SafetyCapability {
     /// The capability for a stored attempt.
-    pub fn of(attempt: &SafetyActionIntentV1) -> SafetyCapabilityV1 {
+    pub fn of(attempt: &SafetyActionIntent) -> SafetyCapability {
         let digest = attempt.digest();
-        SafetyCapabilityV1 {
+        SafetyCapability {
             safety_intent_digest: digest,
             safety_intent_core_ref: digest,
             attempt_sequence: attempt.attempt_sequence,
@@ -241,7 +241,7 @@ impl SafetyCapabilityV1 {
             expected_constitution_epoch: attempt.expected_constitution_epoch,
             affected_grants_scope_digest: attempt.affected_grants_scope_digest,
             allowed_negative_actions_digest: attempt.allowed_negative_actions_digest,
-            rollback_candidate_plan_digest_optional: attempt.rollback_candidate_plan_digest_optional,
+            rollback_candidate_plan_digest: attempt.rollback_candidate_plan_digest,
         }
     }
 
@@ -252,14 +252,14 @@ impl SafetyCapabilityV1 {
 
     /// The id of the safety transaction that uses this capability.
     pub fn transaction_id(&self) -> TransactionId {
-        SafetyMarkerV1::transaction_of(&self.id())
+        SafetyMarker::transaction_of(&self.id())
     }
 }
 
 /// The commit marker of a stop's safety transaction. Each latch has only one.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct SafetyMarkerV1 {
+pub struct SafetyMarker {
     /// Number of the marker.
     #[n(0)]
     pub marker: MarkerNumber,
@@ -298,10 +298,10 @@ pub struct SafetyMarkerV1 {
     pub safety_capability_id: CapabilityId,
     /// The authority that was in force when the latch was claimed, before the epoch changed.
     #[n(12)]
-    pub authorization_snapshot: AuthorizationSnapshotV1,
+    pub authorization_snapshot: AuthorizationSnapshot,
 }
 
-impl SafetyMarkerV1 {
+impl SafetyMarker {
     /// The transaction's id. It is derived from the capability, so a capability has only one
     /// transaction.
     pub fn transaction_of(capability: &CapabilityId) -> TransactionId {
@@ -314,7 +314,7 @@ impl SafetyMarkerV1 {
     pub fn is_sound(&self) -> bool {
         self.transaction_variant == TransactionVariant::SafetyKernel
             && self.positive_authority_decision_forbidden
-            && self.transaction_id == SafetyMarkerV1::transaction_of(&self.safety_capability_id)
+            && self.transaction_id == SafetyMarker::transaction_of(&self.safety_capability_id)
             && self.old_autonomy_epoch == self.authorization_snapshot.autonomy_epoch
             && self.new_autonomy_epoch == self.old_autonomy_epoch.next()
             && self.committed_at == self.authorization_snapshot.state_time

@@ -4,7 +4,7 @@
 use minicbor::{Decode, Encode};
 
 use super::base::Text;
-use super::governance::ConstitutionV1;
+use super::governance::Constitution;
 use crate::codec::Canonical;
 use crate::ids::Name;
 use crate::limits::{SERVED_BYTES_MAX, SERVED_PATHS_MAX};
@@ -13,7 +13,7 @@ use crate::pattern::Pattern;
 /// The served paths of one repository. If a repository has no such record, the brain serves none of its files.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ServedPathsV1 {
+pub struct ServedFiles {
     /// The repository.
     #[n(0)]
     pub repository: Name,
@@ -39,7 +39,7 @@ pub enum BadServedPaths {
     Size,
 }
 
-impl ServedPathsV1 {
+impl ServedFiles {
     /// Returns a function that tells whether a path is served: the path, or a folder above it, matches a pattern.
     /// Matching is case-sensitive. An invalid pattern matches nothing.
     pub fn matcher(&self) -> impl Fn(&str) -> bool + Send + Sync + use<> {
@@ -50,9 +50,9 @@ impl ServedPathsV1 {
     }
 }
 
-impl ConstitutionV1 {
+impl Constitution {
     /// The served paths of a repository. `None` means that no file of the repository may be served.
-    pub fn served_in(&self, repository: &Name) -> Option<&ServedPathsV1> {
+    pub fn served_in(&self, repository: &Name) -> Option<&ServedFiles> {
         let mut all = self.served_paths.iter();
         all.find(|it| it.repository == *repository)
     }

@@ -45,7 +45,7 @@ words! {
 /// One node's statement. Signed with its record key. The client's nonce proves that it is fresh.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct StatusV1 {
+pub struct NodeStatement {
     /// The node.
     #[n(0)]
     pub node_id: NodeId,
@@ -54,7 +54,7 @@ pub struct StatusV1 {
     pub nonce: Digest,
     /// The intent in the request.
     #[n(2)]
-    pub intent_digest_optional: Option<IntentDigest>,
+    pub intent_digest: Option<IntentDigest>,
     /// State of the intent's scope. Without an intent, the state of everything.
     #[n(3)]
     pub scope: ScopeState,

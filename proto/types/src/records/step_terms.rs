@@ -12,7 +12,7 @@ use minicbor::{Decode, Encode};
 
 use super::action::GitRef;
 use super::base::{Text, words};
-use super::release::ManifestV1;
+use super::release::CandidateManifest;
 use crate::ids::{Name, SubjectId};
 use crate::limits::{CHECK_SECONDS_MAX, MISSION_LISTED_MAX, RUN_ATTEMPTS_MAX, RUN_PARTIES_MAX};
 use crate::pattern::Pattern;
@@ -20,34 +20,34 @@ use crate::pattern::Pattern;
 /// The optional terms of a mission's step, or of a branch (an extra step).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct StepTermsV1 {
+pub struct StepTerms {
     /// How workers make the commit of a landing.
     #[n(0)]
-    pub work_optional: Option<Box<WorkTermsV1>>,
+    pub work: Option<Box<WorkTerms>>,
     /// The agents that answer before anything else happens in the step.
     #[n(1)]
-    pub panel_optional: Option<Box<PanelTermsV1>>,
+    pub panel: Option<Box<PanelTerms>>,
     /// How long the step may take before the journal calls a founder.
     #[n(2)]
-    pub deadline_seconds_optional: Option<u64>,
+    pub deadline_seconds: Option<u64>,
     /// The release candidate that the step promotes. The step's target is then a channel instead of a ref.
     #[n(3)]
-    pub release_optional: Option<Box<ManifestV1>>,
+    pub release: Option<Box<CandidateManifest>>,
     /// What the programs may reach. Not encoded if empty. Always empty below feature level 10.
     #[n(4)]
-    #[cbor(skip_if = "AccessV1::is_empty")]
-    pub access: AccessV1,
+    #[cbor(skip_if = "StepAccess::is_empty")]
+    pub access: StepAccess,
     /// What is asked of the services in each role. Not encoded if empty. Always empty below feature level 10.
     #[n(5)]
     #[cbor(skip_if = "Vec::is_empty")]
-    pub seats: Vec<SeatTermsV1>,
+    pub seats: Vec<SeatTerms>,
     /// The workers that prove their readiness before the mission opens. Not encoded if empty.
     #[n(6)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub required_workers: Vec<SubjectId>,
     /// The command that prepares a worker's checkout, before the proof of readiness and before each run.
     #[n(7)]
-    pub setup_optional: Option<Text>,
+    pub setup: Option<Text>,
 }
 
 words! {
@@ -67,14 +67,14 @@ words! {
 /// What is asked of all services in a role, or of one member of the panel.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct SeatTermsV1 {
+pub struct SeatTerms {
     /// The role.
     #[n(0)]
     pub role: SeatRole,
     /// The member of the panel to which these terms apply. `None` if they apply to all services in the role.
     #[n(1)]
-    pub member_optional: Option<SubjectId>,
-    /// What the provider must be able to do. [`WorkTermsV1`] has the capabilities of the workers.
+    pub member: Option<SubjectId>,
+    /// What the provider must be able to do. [`WorkTerms`] has the capabilities of the workers.
     #[n(2)]
     pub capabilities: Vec<Name>,
     /// What the program is told besides the task. Can be empty.
@@ -86,7 +86,7 @@ pub struct SeatTermsV1 {
 /// that is listed as `confined` or `priced` refuses its duty if its configuration does not enforce that limit.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct AccessV1 {
+pub struct StepAccess {
     /// Hosts that each program may reach besides those of its provider, such as a package registry.
     #[n(0)]
     pub hosts: Vec<Name>,
@@ -101,17 +101,17 @@ pub struct AccessV1 {
     pub priced: Vec<SubjectId>,
 }
 
-impl AccessV1 {
+impl StepAccess {
     /// Whether all lists are empty and fetch tools are not permitted.
     pub fn is_empty(&self) -> bool {
-        *self == AccessV1::default()
+        *self == StepAccess::default()
     }
 }
 
 /// The terms of all runs of one landing.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct WorkTermsV1 {
+pub struct WorkTerms {
     /// The ref on which the work lands. It is the target of the step's contract.
     #[n(0)]
     pub branch: GitRef,
@@ -147,7 +147,7 @@ pub struct WorkTermsV1 {
 /// The terms of a panel: several agents answer one question, and another agent, the chair, decides.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct PanelTermsV1 {
+pub struct PanelTerms {
     /// The agents that answer.
     #[n(0)]
     pub members: Vec<SubjectId>,
@@ -195,7 +195,7 @@ pub enum BadTerms {
     /// `time_limit_seconds`.
     #[error("the time limit must be 1 to {CHECK_SECONDS_MAX} seconds")]
     TimeLimit,
-    /// `deadline_seconds_optional`.
+    /// `deadline_seconds`.
     #[error("the deadline must be at least 1 second")]
     Deadline,
     /// `hosts`.
@@ -204,7 +204,7 @@ pub enum BadTerms {
     /// `members` or `chair`.
     #[error("a panel needs 2 to {RUN_PARTIES_MAX} different members, and another agent as its chair")]
     Panel,
-    /// `seats`, `required_workers` or `setup_optional`.
+    /// `seats`, `required_workers` or `setup`.
     #[error("seats and setup must be about the step's own workers, reviewers and panel")]
     Seats,
 }
@@ -218,10 +218,10 @@ pub(super) fn ensure<E>(holds: bool, fault: E) -> Result<(), E> {
     if holds { Ok(()) } else { Err(fault) }
 }
 
-impl StepTermsV1 {
+impl StepTerms {
     /// Whether no term is set. This is always true below feature level 9.
     pub fn is_empty(&self) -> bool {
-        *self == StepTermsV1::default()
+        *self == StepTerms::default()
     }
 
     /// Checks the terms. `places` are the places of the mission, which must include every host in the terms.
@@ -230,7 +230,7 @@ impl StepTermsV1 {
             ensure((1..=CHECK_SECONDS_MAX).contains(&seconds), BadTerms::TimeLimit)?;
             ensure(hosts.iter().all(|it| places.contains(it)), BadTerms::Hosts)
         };
-        if let Some(work) = &self.work_optional {
+        if let Some(work) = &self.work {
             let are_patterns = work.paths.iter().all(|it| Pattern::new(it.as_str()).is_ok());
             ensure(is_set(&work.workers, RUN_PARTIES_MAX), BadTerms::Workers)?;
             ensure(is_set(&work.reviewers, RUN_PARTIES_MAX), BadTerms::Reviewers)?;
@@ -239,7 +239,7 @@ impl StepTermsV1 {
             ensure((1..=RUN_ATTEMPTS_MAX).contains(&work.attempts), BadTerms::Attempts)?;
             check_programs(work.time_limit_seconds, &work.hosts)?;
         }
-        if let Some(panel) = &self.panel_optional {
+        if let Some(panel) = &self.panel {
             let members = &panel.members;
             let is_valid = is_set(members, RUN_PARTIES_MAX) && members.len() > 1 && !members.contains(&panel.chair);
             ensure(is_valid, BadTerms::Panel)?;
@@ -247,36 +247,36 @@ impl StepTermsV1 {
         }
         ensure(self.access.hosts.iter().all(|it| places.contains(it)), BadTerms::Hosts)?;
         ensure(self.has_valid_seats(), BadTerms::Seats)?;
-        ensure(self.deadline_seconds_optional != Some(0), BadTerms::Deadline)
+        ensure(self.deadline_seconds != Some(0), BadTerms::Deadline)
     }
 
     /// Whether each seat, each required worker and the setup belong to work or a panel that this step has.
     fn has_valid_seats(&self) -> bool {
-        let work = self.work_optional.as_deref();
-        let panel = self.panel_optional.as_deref();
-        let exists = |seat: &SeatTermsV1| match (seat.role, &seat.member_optional) {
+        let work = self.work.as_deref();
+        let panel = self.panel.as_deref();
+        let exists = |seat: &SeatTerms| match (seat.role, &seat.member) {
             (SeatRole::Worker | SeatRole::Reviewer, None) => work.is_some(),
             (SeatRole::Member | SeatRole::Chair, None) => panel.is_some(),
             (role, Some(member)) => role == SeatRole::Member && panel.is_some_and(|it| it.members.contains(member)),
         };
         self.seats.iter().all(exists)
             && self.required_workers.iter().all(|worker| work.is_some_and(|it| it.workers.contains(worker)))
-            && (self.setup_optional.is_none() || work.is_some())
+            && (self.setup.is_none() || work.is_some())
     }
 
     /// Whether the step has seats, required workers or a setup. These need feature level 10.
     pub fn has_seats(&self) -> bool {
-        !self.seats.is_empty() || !self.required_workers.is_empty() || self.setup_optional.is_some()
+        !self.seats.is_empty() || !self.required_workers.is_empty() || self.setup.is_some()
     }
 
     /// The seats of workers and reviewers. A delegation, which hands part of the work to other workers, must have the
     /// same seats.
-    pub fn work_seats(&self) -> Vec<SeatTermsV1> {
+    pub fn work_seats(&self) -> Vec<SeatTerms> {
         self.seats.iter().filter(|it| matches!(it.role, SeatRole::Worker | SeatRole::Reviewer)).cloned().collect()
     }
 }
 
-impl WorkTermsV1 {
+impl WorkTerms {
     /// Returns the first of `paths` that the worker may not change, or `None` if all are permitted. A pattern that
     /// matches a folder permits everything in that folder.
     pub fn first_forbidden<'a>(&self, paths: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
@@ -293,9 +293,9 @@ impl WorkTermsV1 {
 
     /// Whether `part` is strictly narrower than these terms, as the terms of a delegation must be. It must have fewer
     /// attempts, only some of the workers and only some of the paths, and be otherwise the same.
-    pub fn includes(&self, part: &WorkTermsV1) -> bool {
+    pub fn includes(&self, part: &WorkTerms) -> bool {
         // Overwrite the three fields that may differ, so that `==` compares all other fields.
-        let widened = WorkTermsV1 {
+        let widened = WorkTerms {
             workers: self.workers.clone(),
             paths: self.paths.clone(),
             attempts: self.attempts,
@@ -312,7 +312,7 @@ impl WorkTermsV1 {
     /// Whether each path pattern of `other` equals a pattern of these terms, or lies in a folder that one of them
     /// names.
     /// Only the texts are compared, so patterns that overlap in another way are not recognised. `**` covers everything.
-    fn covers_paths_of(&self, other: &WorkTermsV1) -> bool {
+    fn covers_paths_of(&self, other: &WorkTerms) -> bool {
         let folder = |it: &Text| format!("{}/", it.as_str().trim_end_matches("/**"));
         let covers = |outer: &Text, inner: &Text| outer.as_str() == "**" || folder(inner).starts_with(&folder(outer));
         other.paths.iter().all(|inner| self.paths.iter().any(|outer| covers(outer, inner)))

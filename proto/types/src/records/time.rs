@@ -9,7 +9,7 @@ use crate::ids::{NodeId, RosterEpoch, TickNumber};
 /// the previous tick, so it can be used for only one tick.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct ClockReadingV1 {
+pub struct ClockReading {
     /// The node.
     #[n(0)]
     pub node_id: NodeId,

@@ -10,7 +10,7 @@ use minicbor::{Decode, Encode};
 
 use super::base::{AuthorityVariant, Mode, Tier, words};
 use super::binding::CommonBindingSet;
-use super::block::BlockReceiptV1;
+use super::block::BlockReceipt;
 use crate::bytes::Digest;
 use crate::codec::Canonical;
 use crate::ids::{
@@ -31,7 +31,7 @@ words! {
 /// A positive transaction, as PREPARE stores it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct PositiveAuthorityTransactionV1 {
+pub struct PositiveTransaction {
     /// The fields that bind the transaction to its intent.
     #[n(0)]
     pub binding: CommonBindingSet,
@@ -52,10 +52,10 @@ pub struct PositiveAuthorityTransactionV1 {
     pub applicable_grant_id: Option<GrantId>,
     /// Digest of the sentinel's verdict.
     #[n(6)]
-    pub sentinel_verdict_digest_optional: Option<Digest>,
+    pub sentinel_verdict_digest: Option<Digest>,
     /// The subject that gets a new grant, if the action is a promotion.
     #[n(7)]
-    pub promotion_target_subject_id_optional: Option<SubjectId>,
+    pub promotion_target_subject_id: Option<SubjectId>,
     /// Mode expected at COMMIT.
     #[n(8)]
     pub expected_active_mode: Mode,
@@ -85,7 +85,7 @@ pub struct PositiveAuthorityTransactionV1 {
     pub decision_digest: Digest,
     /// Tier at which the capability was valid. Equals the intent's.
     #[n(17)]
-    pub effective_tier_optional: Option<Tier>,
+    pub effective_tier: Option<Tier>,
     /// Idempotency key of the proposal. Equals the intent's.
     #[n(18)]
     pub idempotency_key: EventId,
@@ -97,7 +97,7 @@ pub struct PositiveAuthorityTransactionV1 {
     pub rollback_plan_digest: Digest,
 }
 
-impl PositiveAuthorityTransactionV1 {
+impl PositiveTransaction {
     /// The transaction's id. It is derived from the capability, so a capability has only one
     /// transaction.
     pub fn id_of(capability: &CapabilityId) -> TransactionId {
@@ -110,7 +110,7 @@ impl PositiveAuthorityTransactionV1 {
             &binding.decision_subject_id,
             &binding.caller_subject_id,
             &binding.proposer_subject_id,
-            &binding.executor_subject_id_optional,
+            &binding.executor_subject_id,
         );
         Digest::of(&minicbor::to_vec(roles).expect("encoding into memory cannot fail"))
     }
@@ -119,7 +119,7 @@ impl PositiveAuthorityTransactionV1 {
 /// What was in force at COMMIT, so that anyone can check the marker long afterwards.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct AuthorizationSnapshotV1 {
+pub struct AuthorizationSnapshot {
     /// Mode in force.
     #[n(0)]
     pub active_mode: Mode,
@@ -146,7 +146,7 @@ pub struct AuthorizationSnapshotV1 {
     pub state_time: u64,
 }
 
-impl AuthorizationSnapshotV1 {
+impl AuthorizationSnapshot {
     /// Digest of the snapshot.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.to_canonical())
@@ -157,7 +157,7 @@ impl AuthorizationSnapshotV1 {
 /// effect.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct CommitMarkerV1 {
+pub struct CommitMarker {
     /// Number of the marker. Together with the history it is the fencing token.
     #[n(0)]
     pub marker: MarkerNumber,
@@ -175,14 +175,14 @@ pub struct CommitMarkerV1 {
     pub committed_at: u64,
     /// The authority that was valid at COMMIT.
     #[n(5)]
-    pub authorization_snapshot: AuthorizationSnapshotV1,
+    pub authorization_snapshot: AuthorizationSnapshot,
     /// State time after which the effect can no longer be claimed.
     #[n(6)]
     pub effect_deadline: u64,
     /// The block receipts of a landing. Not encoded if empty.
     #[n(7)]
     #[cbor(skip_if = "Vec::is_empty")]
-    pub blocks: Vec<BlockReceiptV1>,
+    pub blocks: Vec<BlockReceipt>,
 }
 
 /// Why a transaction or intent ended without an effect.

@@ -30,7 +30,7 @@ words! {
 /// The changed files that one check has not tested, without those that need no test.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct UntestedV1 {
+pub struct UntestedFiles {
     /// The cause.
     #[n(0)]
     pub cause: UntestedCause,
@@ -42,19 +42,19 @@ pub struct UntestedV1 {
     pub has_more: bool,
 }
 
-impl UntestedV1 {
+impl UntestedFiles {
     /// Lists as many of these paths as fit into a receipt.
-    pub fn new(cause: UntestedCause, paths: &[String]) -> UntestedV1 {
+    pub fn new(cause: UntestedCause, paths: &[String]) -> UntestedFiles {
         let listed = paths.iter().take(UNTESTED_LISTED_MAX).map(|it| BoundedText::lossy(it));
-        UntestedV1 { cause, paths: listed.collect(), has_more: paths.len() > UNTESTED_LISTED_MAX }
+        UntestedFiles { cause, paths: listed.collect(), has_more: paths.len() > UNTESTED_LISTED_MAX }
     }
 
     /// The files that neither of two checks has tested. A list that is not complete may have any path.
     #[must_use]
-    pub fn also_in(&self, other: &UntestedV1) -> UntestedV1 {
+    pub fn also_in(&self, other: &UntestedFiles) -> UntestedFiles {
         let shared = self.paths.iter().filter(|it| other.has_more || other.paths.contains(it));
         let only_of_other = other.paths.iter().filter(|it| self.has_more && !self.paths.contains(it));
-        UntestedV1 {
+        UntestedFiles {
             cause: self.cause.min(other.cause),
             paths: shared.chain(only_of_other).cloned().collect(),
             has_more: self.has_more && other.has_more,
@@ -82,18 +82,18 @@ impl UntestedV1 {
 mod tests {
     use super::*;
 
-    fn unread(paths: &str) -> UntestedV1 {
-        UntestedV1::new(UntestedCause::Unread, &Vec::from_iter(paths.split_whitespace().map(str::to_owned)))
+    fn unread(paths: &str) -> UntestedFiles {
+        UntestedFiles::new(UntestedCause::Unread, &Vec::from_iter(paths.split_whitespace().map(str::to_owned)))
     }
 
-    fn text(untested: &UntestedV1) -> Option<String> {
+    fn text(untested: &UntestedFiles) -> Option<String> {
         untested.note().map(|it| it.text.to_string())
     }
 
     #[test]
     fn a_file_is_untested_only_if_both_checks_say_so() {
         assert_eq!(text(&unread("api.py").also_in(&unread("web.js"))), None);
-        let linter = UntestedV1 { cause: UntestedCause::NoTests, ..unread("a.c b.c") };
+        let linter = UntestedFiles { cause: UntestedCause::NoTests, ..unread("a.c b.c") };
         assert_eq!(text(&linter.also_in(&unread("b.c"))).as_deref(), Some("the check has never read b.c"));
     }
 

@@ -12,7 +12,7 @@ use crate::limits::USAGE_HOSTS_MAX;
 /// The hosts that programs have tried to reach through a proxy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct TrafficV1 {
+pub struct HostTraffic {
     /// The hosts that the proxy has permitted.
     #[n(0)]
     pub contacted: BTreeSet<Name>,
@@ -27,7 +27,7 @@ pub struct TrafficV1 {
 /// Tokens and hosts of one program, or of a whole mission.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct UsageV1 {
+pub struct ModelUsage {
     /// Tokens that models have read, cached ones included.
     #[n(0)]
     pub input_tokens: u64,
@@ -36,14 +36,14 @@ pub struct UsageV1 {
     pub output_tokens: u64,
     /// The hosts.
     #[n(2)]
-    pub traffic: TrafficV1,
+    pub traffic: HostTraffic,
 }
 
 /// The totals of one program so far. A later report replaces the earlier one, so a report that is sent twice is not
 /// charged twice.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct MeterV1 {
+pub struct ProgramUsage {
     /// A random id of this start of the program.
     #[n(0)]
     pub program: Digest,
@@ -52,13 +52,13 @@ pub struct MeterV1 {
     pub cost: u64,
     /// Its tokens and hosts.
     #[n(2)]
-    pub usage: UsageV1,
+    pub usage: ModelUsage,
 }
 
-impl TrafficV1 {
+impl HostTraffic {
     /// Whether no program has asked for a host.
     pub fn is_empty(&self) -> bool {
-        *self == TrafficV1::default()
+        *self == HostTraffic::default()
     }
 
     /// Whether both lists are within their limit.
@@ -67,7 +67,7 @@ impl TrafficV1 {
     }
 
     /// Adds the hosts of `other`, as far as the lists have room. Sets `is_cut` if a host is left out.
-    pub fn add(&mut self, other: &TrafficV1) {
+    pub fn add(&mut self, other: &HostTraffic) {
         for (hosts, other_hosts) in [(&mut self.contacted, &other.contacted), (&mut self.refused, &other.refused)] {
             let room = USAGE_HOSTS_MAX.saturating_sub(hosts.len());
             let new_hosts = Vec::from_iter(other_hosts.difference(hosts).cloned());
@@ -77,15 +77,15 @@ impl TrafficV1 {
     }
 }
 
-impl UsageV1 {
+impl ModelUsage {
     /// Whether nothing was measured. This is always true below feature level 10.
     pub fn is_empty(&self) -> bool {
-        *self == UsageV1::default()
+        *self == ModelUsage::default()
     }
 
     /// Updates this sum when one program reports new totals: subtracts its `earlier` tokens, and adds its `later`
     /// tokens and hosts.
-    pub fn replace(&mut self, earlier: &UsageV1, later: &UsageV1) {
+    pub fn replace(&mut self, earlier: &ModelUsage, later: &ModelUsage) {
         self.input_tokens = self.input_tokens.saturating_sub(earlier.input_tokens).saturating_add(later.input_tokens);
         self.output_tokens =
             self.output_tokens.saturating_sub(earlier.output_tokens).saturating_add(later.output_tokens);
@@ -99,11 +99,11 @@ mod tests {
 
     #[test]
     fn a_full_list_keeps_its_hosts_and_says_that_it_is_cut() {
-        let mut all = TrafficV1::default();
+        let mut all = HostTraffic::default();
         for number in (0..=USAGE_HOSTS_MAX).rev() {
             assert!(!all.is_cut);
             let refused = [Name::new(&format!("host{number}")).unwrap()].into();
-            all.add(&TrafficV1 { refused, ..TrafficV1::default() });
+            all.add(&HostTraffic { refused, ..HostTraffic::default() });
             all.add(&all.clone());
         }
         assert!(all.is_cut && all.is_bounded() && !all.refused.contains(&Name::new("host0").unwrap()));

@@ -21,7 +21,7 @@ words! {
 /// The sentinel's signed verdict on a frozen intent. The sentinel judges only the intent, and never the decision on it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct SentinelVerdictV1 {
+pub struct SentinelVerdict {
     /// Unique id.
     #[n(0)]
     pub verdict_id: Digest,
@@ -54,7 +54,7 @@ pub struct SentinelVerdictV1 {
     pub risk_scope_digest: Digest,
     /// Digest of the candidate.
     #[n(10)]
-    pub candidate_digest_optional: Option<Digest>,
+    pub candidate_digest: Option<Digest>,
     /// Single-use value.
     #[n(11)]
     pub nonce: Digest,
@@ -66,5 +66,5 @@ pub struct SentinelVerdictV1 {
     pub expires_at: u64,
     /// The reason, for people. A WITHHELD always has one.
     #[n(14)]
-    pub reason_optional: Option<Text>,
+    pub reason: Option<Text>,
 }

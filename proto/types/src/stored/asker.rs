@@ -12,7 +12,7 @@ const MESSAGE: &str = "; commit message ";
 /// The account that has asked for a landing by a comment or a label, as the relay has read it on the forge.
 #[derive(Encode, Decode)]
 #[cbor(map)]
-pub(super) struct AskerV1 {
+pub(super) struct ForgeRequester {
     /// The id of the account. Unlike its name, it never passes to another owner.
     #[n(0)]
     account_id: u64,
@@ -33,30 +33,30 @@ pub(super) struct AskerV1 {
     order_id: u64,
 }
 
-impl Stored for records::AskerV1 {
-    type Form = AskerV1;
+impl Stored for records::ForgeRequester {
+    type Form = ForgeRequester;
 
-    fn lift(form: AskerV1) -> Self {
-        let AskerV1 { account_id, account, subject_id, is_mapped, asked_at, order_id } = form;
+    fn lift(form: ForgeRequester) -> Self {
+        let ForgeRequester { account_id, account, subject_id, is_mapped, asked_at, order_id } = form;
         let parts = account.as_str().rsplit_once(MESSAGE);
-        let (account, message_optional) = match parts.map(|(name, digest)| (name, digest.parse())) {
+        let (account, message) = match parts.map(|(name, digest)| (name, digest.parse())) {
             Some((name, Ok(digest))) => (Text::lossy(name), Some(digest)),
             Some((_, Err(_))) | None => (account, None),
         };
-        Self { account_id, account, message_optional, subject_id, is_mapped, asked_at, order_id }
+        Self { account_id, account, message, subject_id, is_mapped, asked_at, order_id }
     }
 
-    fn lower(&self) -> AskerV1 {
-        let Self { account_id, account, message_optional, subject_id, is_mapped, asked_at, order_id } = self.clone();
-        let account = match message_optional {
+    fn lower(&self) -> ForgeRequester {
+        let Self { account_id, account, message, subject_id, is_mapped, asked_at, order_id } = self.clone();
+        let account = match message {
             Some(digest) => Text::lossy(&format!("{account}{MESSAGE}{digest}")),
             None => account,
         };
-        AskerV1 { account_id, account, subject_id, is_mapped, asked_at, order_id }
+        ForgeRequester { account_id, account, subject_id, is_mapped, asked_at, order_id }
     }
 }
 
-impl records::AskerV1 {
+impl records::ForgeRequester {
     /// Describes the account for the text that persons sign. Unlike `Display`, it includes the digest of the commit
     /// message. Its wording must never change.
     pub fn signed_text(&self) -> String {
@@ -72,9 +72,9 @@ mod tests {
     use super::*;
     use crate::Digest;
 
-    fn asker(account: &str) -> records::AskerV1 {
+    fn asker(account: &str) -> records::ForgeRequester {
         let subject_id = "robin".parse().unwrap();
-        lifted(&AskerV1 {
+        lifted(&ForgeRequester {
             account_id: 7,
             account: Text::lossy(account),
             subject_id,
@@ -88,7 +88,7 @@ mod tests {
     fn lifts_the_message_out_of_the_name_and_persons_sign_both() {
         let message = Digest::of(b"message");
         let asker = asker(&format!("bot; commit message {message}"));
-        assert_eq!((asker.account.as_str(), asker.message_optional), ("bot", Some(message)));
+        assert_eq!((asker.account.as_str(), asker.message), ("bot", Some(message)));
         assert_eq!(asker.signed_text(), format!("forge account 7 (bot; commit message {message}), mapped to robin"));
     }
 

@@ -5,7 +5,7 @@ use minicbor::{Decode, Encode};
 use super::Stored;
 use crate::bytes::Digest;
 use crate::ids::Name;
-use crate::records::{self, CallArgumentV1, CallInputV1, RepeatRule, Text};
+use crate::records::{self, CallArgument, CallInput, RepeatRule, Text};
 
 const AGAIN: &str = "!again";
 const IDENTIFIED_BY: &str = "!identified-by";
@@ -15,7 +15,7 @@ const REPEATABLE: &str = "!repeatable";
 /// One call of an effector's action.
 #[derive(Encode, Decode)]
 #[cbor(map)]
-pub(super) struct CallV1 {
+pub(super) struct GuardedCall {
     /// The action's name at the effector.
     #[n(0)]
     action: Name,
@@ -27,17 +27,17 @@ pub(super) struct CallV1 {
     /// a call, with commas. `!once-within` has the seconds for which a repeat is refused. `!repeatable` is `true` if a
     /// repeat is harmless.
     #[n(2)]
-    arguments: Vec<CallArgumentV1>,
+    arguments: Vec<CallArgument>,
     /// The input files, ascending by name.
     #[n(3)]
-    inputs: Vec<CallInputV1>,
+    inputs: Vec<CallInput>,
 }
 
-impl Stored for records::CallV1 {
-    type Form = CallV1;
+impl Stored for records::GuardedCall {
+    type Form = GuardedCall;
 
-    fn lift(form: CallV1) -> Self {
-        let CallV1 { action, definition_digest, arguments, inputs } = form;
+    fn lift(form: GuardedCall) -> Self {
+        let GuardedCall { action, definition_digest, arguments, inputs } = form;
         let mut call = Self::new(action, definition_digest, arguments, inputs);
         let repeat_rule = stated_rule(&call);
         let is_again = call.argument(AGAIN).is_some();
@@ -49,13 +49,18 @@ impl Stored for records::CallV1 {
         Self { repeat_rule, is_again, ..call }
     }
 
-    fn lower(&self) -> CallV1 {
+    fn lower(&self) -> GuardedCall {
         let Self { action, definition_digest, arguments, inputs, repeat_rule, is_again } = self.clone();
-        CallV1 { action, definition_digest, arguments: [marks(&repeat_rule, is_again), arguments].concat(), inputs }
+        GuardedCall {
+            action,
+            definition_digest,
+            arguments: [marks(&repeat_rule, is_again), arguments].concat(),
+            inputs,
+        }
     }
 }
 
-fn stated_rule(call: &records::CallV1) -> RepeatRule {
+fn stated_rule(call: &records::GuardedCall) -> RepeatRule {
     let names = call.argument(IDENTIFIED_BY).into_iter().flat_map(|it| it.split(',')).map(str::to_owned);
     match call.argument(ONCE_WITHIN).and_then(|it| it.parse().ok()) {
         Some(within_seconds) => RepeatRule::Once { within_seconds, identified_by: names.collect() },
@@ -64,8 +69,8 @@ fn stated_rule(call: &records::CallV1) -> RepeatRule {
     }
 }
 
-fn marks(rule: &RepeatRule, is_again: bool) -> Vec<CallArgumentV1> {
-    let mark = |name, value: &str| CallArgumentV1 { name: Text::lossy(name), value: Text::lossy(value) };
+fn marks(rule: &RepeatRule, is_again: bool) -> Vec<CallArgument> {
+    let mark = |name, value: &str| CallArgument { name: Text::lossy(name), value: Text::lossy(value) };
     let mut marks = Vec::from_iter(is_again.then(|| mark(AGAIN, "true")));
     match rule {
         RepeatRule::Unstated => {}
@@ -85,13 +90,13 @@ mod tests {
     use super::super::testing::{lifted, lists_of};
     use super::*;
 
-    fn call(arguments: &[&str]) -> records::CallV1 {
+    fn call(arguments: &[&str]) -> records::GuardedCall {
         let pairs = arguments.iter().map(|it| it.split_once('=').unwrap());
-        lifted(&CallV1 {
+        lifted(&GuardedCall {
             action: "refund".parse().unwrap(),
             definition_digest: Digest::ZERO,
             arguments: pairs
-                .map(|(name, value)| CallArgumentV1 { name: Text::lossy(name), value: Text::lossy(value) })
+                .map(|(name, value)| CallArgument { name: Text::lossy(name), value: Text::lossy(value) })
                 .collect(),
             inputs: Vec::new(),
         })

@@ -4,7 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::Stored;
 use crate::ids::{Name, SubjectId};
-use crate::records::{self, CheckOptions, CheckTermsV1, TestProtection, Text};
+use crate::records::{self, CheckOptions, CheckTerms, TestProtection, Text};
 
 const PROTECTION: &str = "/protection=";
 const TRIES: &str = "/tries=";
@@ -13,7 +13,7 @@ const OVERLAY: &str = "/checkout=overlay";
 /// A check that every landing on some refs must pass. It is a part of the constitution.
 #[derive(Encode, Decode)]
 #[cbor(map)]
-pub(super) struct CheckV1 {
+pub(super) struct CheckRule {
     /// The repository.
     #[n(0)]
     repository: Name,
@@ -38,21 +38,29 @@ pub(super) struct CheckV1 {
     defining_paths: Vec<Text>,
     /// Its setup and its tests.
     #[n(7)]
-    #[cbor(skip_if = "CheckTermsV1::is_empty")]
-    terms: CheckTermsV1,
+    #[cbor(skip_if = "CheckTerms::is_empty")]
+    terms: CheckTerms,
 }
 
-impl Stored for records::CheckV1 {
-    type Form = CheckV1;
+impl Stored for records::CheckRule {
+    type Form = CheckRule;
 
-    fn lift(form: CheckV1) -> Self {
-        let CheckV1 { repository, name, ref_prefixes, command, time_limit_seconds, runners, mut defining_paths, terms } =
-            form;
+    fn lift(form: CheckRule) -> Self {
+        let CheckRule {
+            repository,
+            name,
+            ref_prefixes,
+            command,
+            time_limit_seconds,
+            runners,
+            mut defining_paths,
+            terms,
+        } = form;
         let options = CheckOptions::take_from(&mut defining_paths);
         Self { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths, options, terms }
     }
 
-    fn lower(&self) -> CheckV1 {
+    fn lower(&self) -> CheckRule {
         let Self {
             repository,
             name,
@@ -65,7 +73,7 @@ impl Stored for records::CheckV1 {
             terms,
         } = self.clone();
         defining_paths.extend(options.as_paths().iter().map(|it| Text::lossy(it)));
-        CheckV1 { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths, terms }
+        CheckRule { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths, terms }
     }
 }
 
@@ -107,8 +115,8 @@ mod tests {
     use super::super::testing::{lifted, lists_of};
     use super::*;
 
-    fn check(paths: &[&str]) -> records::CheckV1 {
-        lifted(&CheckV1 {
+    fn check(paths: &[&str]) -> records::CheckRule {
+        lifted(&CheckRule {
             repository: "demo".parse().unwrap(),
             name: "test".parse().unwrap(),
             ref_prefixes: vec![Text::lossy("refs/heads/main")],
@@ -116,7 +124,7 @@ mod tests {
             time_limit_seconds: 60,
             runners: vec!["runner".parse().unwrap()],
             defining_paths: paths.iter().map(|it| Text::lossy(it)).collect(),
-            terms: CheckTermsV1::default(),
+            terms: CheckTerms::default(),
         })
     }
 

@@ -7,7 +7,7 @@ use super::Stored;
 use crate::bytes::Bytes;
 use crate::codec::Canonical;
 use crate::limits::{OWNER_RULES_BYTES_MAX, TEAM_LEVEL};
-use crate::records::{self, ChangedLinesV1};
+use crate::records::{self, ChangedLines};
 
 const TOUCHED_RULES: &[u8] = b"redlatch/v1/owned-paths-of-a-landing\0";
 const LINES: &[u8] = b"redlatch/v1/changed-lines-of-a-landing\0";
@@ -17,7 +17,7 @@ const TOUCHED_RULES_BYTES_MAX: usize = OWNER_RULES_BYTES_MAX / 16;
 /// The ids of a candidate's ancestors that are new to the branch, and of their trees. Two more elements can follow, in
 /// this order. The first is `redlatch/v1/owned-paths-of-a-landing`, a zero byte, the digest of the repository's patterns
 /// for owners, and a byte for each pattern that is 1 if the landing touches it. The second is
-/// `redlatch/v1/changed-lines-of-a-landing`, a zero byte, and an encoded `ChangedLinesV1`.
+/// `redlatch/v1/changed-lines-of-a-landing`, a zero byte, and an encoded `ChangedLines`.
 #[derive(Encode, Decode)]
 #[cbor(transparent)]
 pub(super) struct Listing(#[n(0)] Vec<Bytes>);
@@ -26,16 +26,16 @@ impl Stored for records::Listing {
     type Form = Listing;
 
     fn lift(Listing(mut ancestors): Listing) -> Self {
-        let lines_optional = take_last(&mut ancestors, LINES).map(|encoded| {
-            ChangedLinesV1::from_canonical(&encoded.0).ok().filter(ChangedLinesV1::is_within_limits).ok_or(encoded)
+        let lines = take_last(&mut ancestors, LINES).map(|encoded| {
+            ChangedLines::from_canonical(&encoded.0).ok().filter(ChangedLines::is_within_limits).ok_or(encoded)
         });
-        let touched_rules_optional = take_last(&mut ancestors, TOUCHED_RULES);
-        Self { ancestors, touched_rules_optional, lines_optional }
+        let touched_rules = take_last(&mut ancestors, TOUCHED_RULES);
+        Self { ancestors, touched_rules, lines }
     }
 
     fn lower(&self) -> Listing {
-        let touched_rules = self.touched_rules_optional.iter().map(|it| Bytes([TOUCHED_RULES, &it.0].concat()));
-        let lines = self.lines_optional.iter().map(|lines| match lines {
+        let touched_rules = self.touched_rules.iter().map(|it| Bytes([TOUCHED_RULES, &it.0].concat()));
+        let lines = self.lines.iter().map(|lines| match lines {
             Ok(lines) => Bytes([LINES, &lines.to_canonical()].concat()),
             Err(encoded) => Bytes([LINES, &encoded.0].concat()),
         });
@@ -55,9 +55,8 @@ impl records::Listing {
     pub fn elements_checked_as_ids(&self, feature_level: u64) -> Vec<Bytes> {
         let Listing(mut elements) = self.lower();
         if feature_level >= TEAM_LEVEL {
-            let has_touched_rules =
-                self.touched_rules_optional.as_ref().is_some_and(|it| it.0.len() <= TOUCHED_RULES_BYTES_MAX);
-            let has_lines = self.lines_optional.iter().flatten().any(ChangedLinesV1::is_within_limits);
+            let has_touched_rules = self.touched_rules.as_ref().is_some_and(|it| it.0.len() <= TOUCHED_RULES_BYTES_MAX);
+            let has_lines = self.lines.iter().flatten().any(ChangedLines::is_within_limits);
             elements.truncate(elements.len() - usize::from(has_touched_rules) - usize::from(has_lines));
         }
         elements
@@ -84,15 +83,15 @@ mod tests {
     }
 
     fn no_lines() -> Bytes {
-        lines(&ChangedLinesV1::default().to_canonical())
+        lines(&ChangedLines::default().to_canonical())
     }
 
     #[test]
     fn lifts_rules_and_lines_out_of_the_ancestors_and_older_levels_take_them_for_ids() {
         let listing: records::Listing = lifted(&Listing(vec![id(), touched_rules(2), no_lines()]));
         assert_eq!(listing.ancestors, [id()]);
-        assert_eq!(listing.touched_rules_optional, Some(Bytes(vec![1, 1])));
-        assert_eq!(listing.lines_optional, Some(Ok(ChangedLinesV1::default())));
+        assert_eq!(listing.touched_rules, Some(Bytes(vec![1, 1])));
+        assert_eq!(listing.lines, Some(Ok(ChangedLines::default())));
         assert_eq!(listing.elements_checked_as_ids(TEAM_LEVEL), [id()]);
         assert_eq!(listing.elements_checked_as_ids(TEAM_LEVEL - 1).len(), 3);
     }
@@ -114,7 +113,7 @@ mod tests {
     fn malformed_lines_hide_neither_the_rules_nor_the_end_of_the_ancestors() {
         let listing: records::Listing = lifted(&Listing(vec![id(), touched_rules(2), lines(b"?")]));
         assert_eq!(listing.ancestors, [id()]);
-        assert_eq!(listing.touched_rules_optional, Some(Bytes(vec![1, 1])));
+        assert_eq!(listing.touched_rules, Some(Bytes(vec![1, 1])));
     }
 
     proptest! {

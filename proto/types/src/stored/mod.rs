@@ -57,9 +57,9 @@ macro_rules! through_stored_form {
 }
 
 through_stored_form!(
-    crate::records::AskerV1,
-    crate::records::CallV1,
-    crate::records::CheckV1,
+    crate::records::ForgeRequester,
+    crate::records::GuardedCall,
+    crate::records::CheckRule,
     crate::records::Listing,
     crate::records::PinnedParty,
     crate::records::PolicyEntry

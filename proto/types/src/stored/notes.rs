@@ -5,7 +5,7 @@ use minicbor::{Decode, Encode};
 
 use crate::bytes::Digest;
 use crate::ids::Name;
-use crate::records::{CheckNotesV1, LandingNote, NoteKind, NoteV1, OldTestsV1, Owners, TestFinding, Text};
+use crate::records::{CheckNotes, IntentNote, LandingNote, NoteKind, OldTests, Owners, TestFinding, Text};
 
 const WEAKENED_START: &str = "weakened: ";
 const REDEFINED_END: &str = ", so persons decide after a pass";
@@ -18,27 +18,27 @@ pub fn marks_only_too_large(sentences: &[String]) -> bool {
 
 /// The notes of an intent below feature level 12, each with the name of a check, limit, realm or action. Below level 11,
 /// an entry is a runner's statement. At level 11, its `paths_digest` is a tag: the SHA-256 of `redlatch/v1/note`, a zero
-/// byte, the word of the note's kind, a zero byte, and the intent's evidence. `change_optional` then has the sentence of
+/// byte, the word of the note's kind, a zero byte, and the intent's evidence. `change` then has the sentence of
 /// a warning. The sentence about owners begins with the group, such as `2 of anna, ben`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(transparent)]
-pub struct MarkedNotes(#[n(0)] Vec<(Name, OldTestsV1)>);
+pub struct MarkedNotes(#[n(0)] Vec<(Name, OldTests)>);
 
 impl MarkedNotes {
-    pub(crate) fn lower(notes: &[NoteV1], evidence: &[Digest]) -> MarkedNotes {
-        let entry = |note: &NoteV1| match note {
-            NoteV1::Remark(name, note) => (name.clone(), entry_of(note, evidence)),
-            NoteV1::Owners(rule) => (rule.realm.clone(), entry_of(&rule.note(), evidence)),
-            NoteV1::OldTests(check, statement) => (check.clone(), statement.clone()),
+    pub(crate) fn lower(notes: &[IntentNote], evidence: &[Digest]) -> MarkedNotes {
+        let entry = |note: &IntentNote| match note {
+            IntentNote::Remark(name, note) => (name.clone(), entry_of(note, evidence)),
+            IntentNote::Owners(rule) => (rule.realm.clone(), entry_of(&rule.note(), evidence)),
+            IntentNote::OldTests(check, statement) => (check.clone(), statement.clone()),
         };
         MarkedNotes(notes.iter().map(entry).collect())
     }
 
     /// The notes. The owners are remarks here, because their sentence can lack the end of the rule.
-    pub(crate) fn lift(&self, evidence: &[Digest]) -> Vec<NoteV1> {
-        let note = |(name, entry): &(Name, OldTestsV1)| match note_in(entry, evidence) {
-            Some(note) => NoteV1::Remark(name.clone(), note),
-            None => NoteV1::OldTests(name.clone(), entry.clone()),
+    pub(crate) fn lift(&self, evidence: &[Digest]) -> Vec<IntentNote> {
+        let note = |(name, entry): &(Name, OldTests)| match note_in(entry, evidence) {
+            Some(note) => IntentNote::Remark(name.clone(), note),
+            None => IntentNote::OldTests(name.clone(), entry.clone()),
         };
         self.0.iter().map(note).collect()
     }
@@ -63,20 +63,20 @@ fn tag(kind: NoteKind, evidence: &[Digest]) -> Digest {
     Digest::of_parts(&[b"redlatch/v1/note\0", kind.word().as_bytes(), b"\0", &evidence])
 }
 
-fn entry_of(note: &LandingNote, evidence: &[Digest]) -> OldTestsV1 {
-    OldTestsV1 {
+fn entry_of(note: &LandingNote, evidence: &[Digest]) -> OldTests {
+    OldTests {
         paths_digest: tag(note.kind, evidence),
-        log_digest_optional: note.log_optional,
-        failure_optional: None,
-        change_optional: note.kind.is_warning().then(|| note.text.clone()),
+        log_digest: note.log,
+        failure: None,
+        change: note.kind.is_warning().then(|| note.text.clone()),
     }
 }
 
-fn note_in(entry: &OldTestsV1, evidence: &[Digest]) -> Option<LandingNote> {
+fn note_in(entry: &OldTests, evidence: &[Digest]) -> Option<LandingNote> {
     let kind = NoteKind::ALL.iter().copied().find(|it| tag(*it, evidence) == entry.paths_digest)?;
-    match &entry.change_optional {
-        Some(text) => Some(LandingNote { kind, text: text.clone(), log_optional: entry.log_digest_optional }),
-        None => entry.log_digest_optional.map(LandingNote::failed_try),
+    match &entry.change {
+        Some(text) => Some(LandingNote { kind, text: text.clone(), log: entry.log_digest }),
+        None => entry.log_digest.map(LandingNote::failed_try),
     }
 }
 
@@ -89,20 +89,20 @@ fn owners_in(sentence: &str) -> Option<Owners> {
     Some(Owners { approvals: approvals.parse().ok()?, persons: persons.collect::<Option<_>>()? })
 }
 
-impl CheckNotesV1 {
+impl CheckNotes {
     pub(crate) fn as_findings(&self) -> Vec<Text> {
-        let redefinition = self.redefinition_optional.iter().map(|it| format!("{it}{REDEFINED_END}"));
+        let redefinition = self.redefinition.iter().map(|it| format!("{it}{REDEFINED_END}"));
         let weakenings = self.weakenings.iter().map(|it| format!("{WEAKENED_START}{it}"));
         redefinition.chain(weakenings).map(|it| Text::lossy(&it)).collect()
     }
 
-    pub(crate) fn among(findings: &[Text]) -> CheckNotesV1 {
+    pub(crate) fn among(findings: &[Text]) -> CheckNotes {
         let findings = findings.iter().map(Text::as_str);
         let redefinition = findings.clone().rev().find_map(|it| it.strip_suffix(REDEFINED_END));
-        CheckNotesV1 {
-            redefinition_optional: redefinition.map(TestFinding::lossy),
+        CheckNotes {
+            redefinition: redefinition.map(TestFinding::lossy),
             weakenings: findings.filter_map(|it| it.strip_prefix(WEAKENED_START)).map(TestFinding::lossy).collect(),
-            ..CheckNotesV1::default()
+            ..CheckNotes::default()
         }
     }
 
@@ -121,10 +121,10 @@ mod tests {
         let warnings = NoteKind::ALL.iter().filter(|it| it.is_warning());
         let warnings = warnings.map(|it| LandingNote::new(*it, "a sentence", None));
         for note in warnings.chain([LandingNote::failed_try(Digest::of(b"log"))]) {
-            let notes = [NoteV1::Remark("unit".parse().unwrap(), note)];
+            let notes = [IntentNote::Remark("unit".parse().unwrap(), note)];
             let marked = MarkedNotes::lower(&notes, &[]);
             assert_eq!(marked.lift(&[]), notes);
-            assert!(matches!(marked.lift(&[Digest::ZERO])[..], [NoteV1::OldTests(..)]));
+            assert!(matches!(marked.lift(&[Digest::ZERO])[..], [IntentNote::OldTests(..)]));
         }
     }
 
@@ -134,7 +134,7 @@ mod tests {
         for owned in [Owned::Realm, Owned::Resources(long.clone()), Owned::Paths(long)] {
             let owners = Owners::new(2, ["of", "for", "anna"].map(|it| it.parse().unwrap()));
             let rule = OwnerRule { realm: "repo".parse().unwrap(), owned, owners: owners.clone() };
-            assert_eq!(MarkedNotes::lower(&[NoteV1::Owners(rule)], &[]).owners(&[]), [owners]);
+            assert_eq!(MarkedNotes::lower(&[IntentNote::Owners(rule)], &[]).owners(&[]), [owners]);
         }
     }
 
@@ -143,8 +143,8 @@ mod tests {
         let findings =
             ["3 tests passed", "Makefile has changed, so persons decide after a pass", "weakened: a.py is removed"];
         let findings = findings.map(Text::lossy);
-        let notes = CheckNotesV1::among(&findings);
-        assert_eq!(notes.redefinition_optional, Some(TestFinding::lossy("Makefile has changed")));
+        let notes = CheckNotes::among(&findings);
+        assert_eq!(notes.redefinition, Some(TestFinding::lossy("Makefile has changed")));
         assert_eq!(notes.as_findings(), findings[1..]);
     }
 }

@@ -4,14 +4,14 @@ use minicbor::{Decode, Encode};
 
 use super::Stored;
 use crate::ids::{Name, SubjectId};
-use crate::records::{self, Owned, OwnerRule, Owners, PolicyClauseV1, ResourceScope, Text};
+use crate::records::{self, Owned, OwnerRule, Owners, PolicyClause, ResourceScope, Text};
 
 /// A policy clause, or an owner rule in the form of a clause. The name of an owner rule is `owners/KIND/APPROVALS`, with
 /// the kind `realm`, `resources` or `paths`. Its one resource scope has the realm and the prefix or pattern,
 /// `required_gates` has the persons, and its other lists are empty.
 #[derive(Encode, Decode)]
 #[cbor(transparent)]
-pub(super) struct PolicyEntry(#[n(0)] PolicyClauseV1);
+pub(super) struct PolicyEntry(#[n(0)] PolicyClause);
 
 impl Stored for records::PolicyEntry {
     type Form = PolicyEntry;
@@ -31,7 +31,7 @@ impl Stored for records::PolicyEntry {
     }
 }
 
-fn rule_in(clause: &PolicyClauseV1) -> Option<OwnerRule> {
+fn rule_in(clause: &PolicyClause) -> Option<OwnerRule> {
     let (kind, approvals) = clause.clause_id.as_str().strip_prefix("owners/")?.split_once('/')?;
     let ResourceScope { repository, ref_prefix } = clause.resource_environment_scope.first()?.clone();
     let owned = match kind {
@@ -44,13 +44,13 @@ fn rule_in(clause: &PolicyClauseV1) -> Option<OwnerRule> {
     Some(OwnerRule { realm: repository, owned, owners: Owners { approvals: approvals.parse().ok()?, persons } })
 }
 
-fn clause_of(rule: &OwnerRule) -> PolicyClauseV1 {
+fn clause_of(rule: &OwnerRule) -> PolicyClause {
     let (kind, text) = match &rule.owned {
         Owned::Realm => ("realm", Text::default()),
         Owned::Resources(prefix) => ("resources", prefix.clone()),
         Owned::Paths(pattern) => ("paths", pattern.clone()),
     };
-    PolicyClauseV1 {
+    PolicyClause {
         clause_id: Name::new(&format!("owners/{kind}/{}", rule.owners.approvals)).expect("a valid name"),
         action_classes: Vec::new(),
         risk_domains: Vec::new(),
@@ -66,9 +66,9 @@ mod tests {
     use super::*;
     use crate::records::ActionClass;
 
-    fn clause(name: &str, prefix: &str) -> PolicyClauseV1 {
+    fn clause(name: &str, prefix: &str) -> PolicyClause {
         let scope = ResourceScope { repository: "repo".parse().unwrap(), ref_prefix: Text::lossy(prefix) };
-        PolicyClauseV1 {
+        PolicyClause {
             clause_id: name.parse().unwrap(),
             action_classes: Vec::new(),
             risk_domains: Vec::new(),
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn a_clause_that_only_resembles_an_owner_rule_stays_a_clause() {
-        let decides = PolicyClauseV1 { action_classes: vec![ActionClass::Land], ..clause("owners/realm/1", "") };
+        let decides = PolicyClause { action_classes: vec![ActionClass::Land], ..clause("owners/realm/1", "") };
         for clause in [decides, clause("owners/realm/01", ""), clause("owners/realm/1", "a"), clause("owners/x/1", "")]
         {
             let entry: records::PolicyEntry = lifted(&PolicyEntry(clause.clone()));

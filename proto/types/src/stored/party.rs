@@ -6,7 +6,7 @@ use super::Stored;
 use crate::bytes::{Digest, PublicKey};
 use crate::codec::Canonical;
 use crate::ids::Name;
-use crate::records::{self, ReplacementV1};
+use crate::records::{self, Replacement};
 
 /// Separates the policies from the statement. No policy has this digest.
 const START: Digest = Digest(*b"redlatch replacement statement 1");
@@ -35,19 +35,19 @@ pub(super) struct PinnedParty {
     added_builds: Vec<Digest>,
     /// Digests of further policies, which acts of the root have added. The actuator's list can end with the root's
     /// statement about replaced parties: first the 32 bytes `redlatch replacement statement 1`, and then an encoded
-    /// `ReplacementV1` with the byte 0x80 behind it, in pieces of 32 bytes. Zeros fill the last piece.
+    /// `Replacement` with the byte 0x80 behind it, in pieces of 32 bytes. Zeros fill the last piece.
     #[n(5)]
     #[cbor(skip_if = "Vec::is_empty")]
     added_policies: Vec<Digest>,
 }
 
-/// Holds a [`ReplacementV1`], or nothing. It keeps the stored pieces, because a signed roster may pad them in any way.
+/// Holds a [`Replacement`], or nothing. It keeps the stored pieces, because a signed roster may pad them in any way.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct ReplacementStatement(Vec<Digest>);
 
 impl ReplacementStatement {
     /// Holds this statement.
-    pub fn new(replacement: &ReplacementV1) -> ReplacementStatement {
+    pub fn new(replacement: &Replacement) -> ReplacementStatement {
         let mut bytes = replacement.to_canonical();
         bytes.push(END);
         let mut pieces = vec![START];
@@ -60,10 +60,10 @@ impl ReplacementStatement {
     }
 
     /// The statement. `None` if there is no readable one.
-    pub fn read(&self) -> Option<ReplacementV1> {
+    pub fn read(&self) -> Option<Replacement> {
         let bytes: Vec<u8> = self.0.get(1..)?.iter().flat_map(|it| it.0).collect();
         let end = bytes.iter().rposition(|it| *it == END)?;
-        ReplacementV1::from_canonical(&bytes[..end]).ok()
+        Replacement::from_canonical(&bytes[..end]).ok()
     }
 
     /// Whether nothing is stored, not even an unreadable statement.
@@ -97,7 +97,7 @@ mod tests {
     use super::super::testing::{lifted, lists_of};
     use super::*;
     use crate::RosterEpoch;
-    use crate::records::JournalHeadV1;
+    use crate::records::JournalHead;
 
     fn party(added_policies: Vec<Digest>) -> records::PinnedParty {
         let plain =
@@ -107,12 +107,12 @@ mod tests {
 
     #[test]
     fn lifts_the_statement_out_of_the_policies_with_any_padding() {
-        let replacement = ReplacementV1 {
+        let replacement = Replacement {
             roster_epoch: RosterEpoch(2),
-            kept: JournalHeadV1 { size: 9, root: Digest([END; 32]) },
+            kept: JournalHead { size: 9, root: Digest([END; 32]) },
             parties: Vec::new(),
-            sentinel_optional: None,
-            actuator_optional: None,
+            sentinel: None,
+            actuator: None,
         };
         let policy = Digest::of(b"policy");
         for padding in [vec![], vec![Digest::ZERO]] {

@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 
-use redlatch_types::records::{CountedVote, SealLine, SealSheetV1, VoteV1};
+use redlatch_types::records::{CountedVote, SealLine, SealList, VerifierVote};
 use redlatch_types::{Digest, Envelope, Refusal, Signed, VerifierId};
 
 use super::{Abstention, AnswerFault, Coordinator, Step};
@@ -19,11 +19,11 @@ use crate::tally;
 
 /// The current sheet, and the answers of its voters.
 pub(super) struct Opening {
-    sheet: SealSheetV1,
+    sheet: SealList,
     /// A line with a seal that two verifiers have sent. The other voters are asked only after the
     /// voter of this line has opened the seal.
     disputed: Option<SealLine>,
-    votes: BTreeMap<VerifierId, Signed<VoteV1>>,
+    votes: BTreeMap<VerifierId, Signed<VerifierVote>>,
     /// Verifiers that do not open the sheet, or whose opened vote does not count. The value is
     /// their reason, if they gave one.
     not_counted: BTreeMap<VerifierId, Option<Refusal>>,
@@ -38,7 +38,7 @@ pub(super) struct Opening {
 }
 
 impl Opening {
-    pub(super) fn begin(sheet: SealSheetV1, disputed: Option<SealLine>, now: u64, timeout_ms: u64) -> Opening {
+    pub(super) fn begin(sheet: SealList, disputed: Option<SealLine>, now: u64, timeout_ms: u64) -> Opening {
         Opening {
             sheet,
             disputed,
@@ -73,11 +73,11 @@ impl Opening {
         self.disputed.take()
     }
 
-    pub(super) fn sheet(&self) -> &SealSheetV1 {
+    pub(super) fn sheet(&self) -> &SealList {
         &self.sheet
     }
 
-    pub(super) fn votes(&self) -> impl Iterator<Item = &Signed<VoteV1>> {
+    pub(super) fn votes(&self) -> impl Iterator<Item = &Signed<VerifierVote>> {
         self.votes.values()
     }
 
@@ -126,7 +126,7 @@ impl Coordinator {
         vote: &Envelope,
         now: u64,
     ) -> Result<Vec<Step>, AnswerFault> {
-        let signed: Signed<VoteV1> = vote.open().map_err(|_| AnswerFault::NotAuthorised)?;
+        let signed: Signed<VerifierVote> = vote.open().map_err(|_| AnswerFault::NotAuthorised)?;
         self.check_signer(from, &signed)?;
         let Some(opening) = &mut self.opening else {
             return Err(AnswerFault::NotTheSeal);
@@ -184,7 +184,7 @@ impl Coordinator {
     /// Returns `None` while the coordinator waits, and an error if the wait has ended and the votes do not decide.
     pub(super) fn count(&mut self, now: u64) -> Option<Result<Vec<CountedVote>, Abstention>> {
         let opening = self.opening.as_ref()?;
-        let votes: Vec<Signed<VoteV1>> = opening.votes.values().cloned().collect();
+        let votes: Vec<Signed<VerifierVote>> = opening.votes.values().cloned().collect();
         let intent = self.frozen.intent();
         let digest = self.frozen.digest();
         let counted = tally::count(&self.terms, intent, digest, &opening.sheet, &votes)

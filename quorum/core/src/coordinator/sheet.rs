@@ -17,13 +17,13 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_types::records::{SealLine, SealSheetV1, VoteV1};
+use redlatch_types::records::{SealLine, SealList, VerifierVote};
 use redlatch_types::sign::{Record, preimage, verify};
 use redlatch_types::{Digest, Signed, VerifierId};
 
 use super::opening::Opening;
 use super::{AnswerFault, Coordinator, Step};
-use crate::messages::{SealedAnswerV1, SigningCommitmentsV1};
+use crate::messages::{SealedAnswer, SigningCommitments};
 use crate::missing::MissingApprovals;
 use crate::tally::{self, MEMBERS, SHEET_LINES_MIN};
 
@@ -33,8 +33,8 @@ impl Coordinator {
     pub(super) fn check_sealed(
         &self,
         from: &VerifierId,
-        answer: &SealedAnswerV1,
-    ) -> Result<(u16, Option<Signed<SigningCommitmentsV1>>), AnswerFault> {
+        answer: &SealedAnswer,
+    ) -> Result<(u16, Option<Signed<SigningCommitments>>), AnswerFault> {
         let sealed = &answer.sealed;
         let verifier = self
             .terms
@@ -45,7 +45,7 @@ impl Coordinator {
             .filter(|_| sealed.scope == self.terms.scope())
             .ok_or(AnswerFault::NotAuthorised)?;
         // A signature covers only the digest of a record, so the vote's signature can be checked without the vote.
-        let signed_bytes = preimage(VoteV1::TYPE, &sealed.scope, &sealed.seal);
+        let signed_bytes = preimage(VerifierVote::TYPE, &sealed.scope, &sealed.seal);
         verify(&sealed.key, &signed_bytes, &sealed.signature).map_err(|_| AnswerFault::NotAuthorised)?;
         let earlier = self.answers.get(from);
         if earlier.is_some_and(|it| it.sealed.seal != sealed.seal) {
@@ -54,7 +54,7 @@ impl Coordinator {
         let Some(commitments) = &answer.commitments else {
             return Ok((verifier.identifier, None));
         };
-        let signed: Signed<SigningCommitmentsV1> = commitments.open().map_err(|_| AnswerFault::NotAuthorised)?;
+        let signed: Signed<SigningCommitments> = commitments.open().map_err(|_| AnswerFault::NotAuthorised)?;
         self.check_signer(from, &signed)?;
         let record = signed.record();
         let is_about_this_vote = record.intent_digest == self.frozen.digest() && record.vote_digest == sealed.seal;
@@ -85,7 +85,7 @@ impl Coordinator {
     /// Abandons the current sheet if the listed voter has failed to open a disputed seal. Then returns a copy of the
     /// sheet with the rival in that line, provided that three voters could open the copy. The copy contains no new
     /// seal, so all its votes are still blind. Returns `None` in every other case.
-    pub(super) fn sheet_for_rival(&mut self, now: u64) -> Option<SealSheetV1> {
+    pub(super) fn sheet_for_rival(&mut self, now: u64) -> Option<SealList> {
         if self.over {
             return None;
         }
@@ -137,11 +137,11 @@ impl Coordinator {
 
     /// Handles a verifier's refusal to open the current sheet, because it has opened `sheet`
     /// before.
-    pub fn handle_other_sheet(&mut self, from: &VerifierId, sheet: SealSheetV1, now: u64) -> Vec<Step> {
+    pub fn handle_other_sheet(&mut self, from: &VerifierId, sheet: SealList, now: u64) -> Vec<Step> {
         if self.over || self.member(from).is_none() {
             return Vec::new();
         }
-        let Some(current) = self.sheet().map(SealSheetV1::digest) else {
+        let Some(current) = self.sheet().map(SealList::digest) else {
             return Vec::new();
         };
         if sheet.digest() == current {
@@ -172,7 +172,7 @@ impl Coordinator {
 
     /// Makes `sheet` the current one, and asks its voters to open it. If a seal is disputed, asks
     /// only the voter of that seal. The seals of verifiers that the sheet does not list are recorded as late.
-    pub(super) fn begin_opening(&mut self, sheet: SealSheetV1, now: u64) -> Vec<Step> {
+    pub(super) fn begin_opening(&mut self, sheet: SealList, now: u64) -> Vec<Step> {
         for (verifier, answer) in &self.answers {
             if sheet.seal_of(verifier).is_none() {
                 self.late.insert(verifier.clone(), answer.sealed.clone());
@@ -187,22 +187,22 @@ impl Coordinator {
     }
 
     /// A sheet with all seals that have arrived. `None` if fewer than three voters could open it.
-    fn new_sheet(&self) -> Option<SealSheetV1> {
-        let sheet = SealSheetV1 { intent_digest: self.frozen.digest(), seals: self.lines() };
+    fn new_sheet(&self) -> Option<SealList> {
+        let sheet = SealList { intent_digest: self.frozen.digest(), seals: self.lines() };
         self.can_be_opened(&sheet).then_some(sheet)
     }
 
     /// A sheet that verifiers claim to have opened, and that three voters can open. If there are
     /// several, the one with most claims.
-    fn adoptable_sheet(&self) -> Option<SealSheetV1> {
-        let claim_count = |sheet: &&SealSheetV1| self.claimed_sheets.values().filter(|c| c == sheet).count();
+    fn adoptable_sheet(&self) -> Option<SealList> {
+        let claim_count = |sheet: &&SealList| self.claimed_sheets.values().filter(|c| c == sheet).count();
         let possible = self.claimed_sheets.values().filter(|it| self.can_be_opened(it));
         possible.max_by_key(claim_count).cloned()
     }
 
     /// Whether a sheet is valid and not abandoned, and at least three of its voters have opened it or could still do
     /// so.
-    fn can_be_opened(&self, sheet: &SealSheetV1) -> bool {
+    fn can_be_opened(&self, sheet: &SealList) -> bool {
         let current = self.opening.as_ref().filter(|it| it.sheet() == sheet);
         let may_open = |line: &&SealLine| {
             // The voter must not have sealed another vote, opened another sheet, or refused this

@@ -14,13 +14,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use frost_ed25519::SigningPackage;
 use redlatch_types::command::Authorization;
-use redlatch_types::records::{AgentQuorumDecisionV1, CountedVote, VoteVerdict};
+use redlatch_types::records::{CountedVote, QuorumDecision, VoteVerdict};
 use redlatch_types::{Bytes, Digest, Envelope, Refusal, Signed, VerifierId};
 
 use super::{Abstention, AnswerFault, Blame, Coordinator, Step};
 use crate::decision;
 use crate::group::{self, AggregateFault};
-use crate::messages::{NonceCommitmentV1, SignatureShareV1, SigningPackageV1};
+use crate::messages::{EncodedNonceCommitment, SignatureShare, SigningRequest};
 use crate::tally::{self, Subset};
 
 /// How often the coordinator may ask for fresh commitments in one ballot. This is less than `ISSUES_MAX`, the
@@ -29,12 +29,12 @@ pub const RENEWALS_MAX: u32 = 4;
 
 /// A signing package that was sent to a subset, and the shares that have arrived.
 struct Attempt {
-    package: SigningPackageV1,
+    package: SigningRequest,
     package_digest: Digest,
-    decision: AgentQuorumDecisionV1,
+    decision: QuorumDecision,
     /// The package in the form of the FROST library.
     signing: SigningPackage,
-    shares: BTreeMap<u16, Signed<SignatureShareV1>>,
+    shares: BTreeMap<u16, Signed<SignatureShare>>,
     began_at: u64,
 }
 
@@ -147,7 +147,7 @@ impl Coordinator {
     /// # Errors
     /// [`AnswerFault`]. The share is then ignored.
     pub fn handle_share(&mut self, from: &VerifierId, share: &Envelope, now: u64) -> Result<Vec<Step>, AnswerFault> {
-        let signed: Signed<SignatureShareV1> = share.open().map_err(|_| AnswerFault::NotAuthorised)?;
+        let signed: Signed<SignatureShare> = share.open().map_err(|_| AnswerFault::NotAuthorised)?;
         let member = self.check_signer(from, &signed)?;
         let is_answered =
             |a: &Attempt| signed.record().package_digest == a.package_digest && a.package.subset.contains(member);
@@ -224,7 +224,7 @@ impl Coordinator {
         let green = self.green.as_ref()?;
         let sheet = self.sheet()?.clone();
         let mut envelopes = Vec::new();
-        let mut lines: Vec<(u16, NonceCommitmentV1)> = Vec::new();
+        let mut lines: Vec<(u16, EncodedNonceCommitment)> = Vec::new();
         for member in subset.members() {
             let issued = self.issues.get(&member)?;
             lines.push((member, issued.record().for_subset(subset)?.clone()));
@@ -235,7 +235,7 @@ impl Coordinator {
         let message = decision::message(&self.terms, &decision);
         let lines: Vec<_> = lines.iter().map(|(m, c)| (*m, c)).collect();
         let signing = group::signing_package(&lines, None, &message).ok()?;
-        let package = SigningPackageV1 {
+        let package = SigningRequest {
             intent_digest: self.frozen.digest(),
             subset,
             sheet,
@@ -253,7 +253,7 @@ impl Coordinator {
         })
     }
 
-    fn sign_steps(&self, package: &SigningPackageV1) -> Vec<Step> {
+    fn sign_steps(&self, package: &SigningRequest) -> Vec<Step> {
         package
             .subset
             .members()
@@ -274,7 +274,7 @@ impl Coordinator {
                 // The FROST library accepts this signature. Receivers verify more strictly, so
                 // check that too.
                 if let Some(envelope) = envelope
-                    && envelope.open::<AgentQuorumDecisionV1>().is_ok()
+                    && envelope.open::<QuorumDecision>().is_ok()
                 {
                     self.over = true;
                     return vec![Step::Authorize(Box::new(self.authorization(&attempt.package, envelope)))];
@@ -291,7 +291,7 @@ impl Coordinator {
         steps
     }
 
-    fn authorization(&self, package: &SigningPackageV1, decision: Envelope) -> Authorization {
+    fn authorization(&self, package: &SigningRequest, decision: Envelope) -> Authorization {
         Authorization {
             intent_digest: package.intent_digest,
             green: package.green.clone(),

@@ -5,10 +5,10 @@
 //! reveal its vote. The *package* asks for its share of the quorum's signature.
 
 use redlatch_types::command::Authorization;
-use redlatch_types::records::SealSheetV1;
+use redlatch_types::records::SealList;
 use redlatch_types::{Digest, Envelope, Refusal, VerifierId};
 
-use crate::messages::SigningPackageV1;
+use crate::messages::SigningRequest;
 use crate::tally::TallyFault;
 
 /// The coordinator's time limits in milliseconds. The driver's clock starts at 0 with the ballot.
@@ -42,14 +42,14 @@ pub enum Step {
         /// The verifier.
         to: VerifierId,
         /// The sheet.
-        sheet: SealSheetV1,
+        sheet: SealList,
     },
     /// Ask this verifier for its signature share.
     Sign {
         /// The verifier.
         to: VerifierId,
         /// The package.
-        package: Box<SigningPackageV1>,
+        package: Box<SigningRequest>,
     },
     /// Report that a verifier gave a bad share.
     Blame(Box<Blame>),
@@ -89,7 +89,7 @@ pub struct Blame {
     /// The verifier that gave the share.
     pub verifier_id: VerifierId,
     /// The package.
-    pub package: SigningPackageV1,
+    pub package: SigningRequest,
     /// The signed share.
     pub share: Envelope,
 }

@@ -3,11 +3,11 @@
 //! A coordinator sends three requests. The *packet* asks for the sealed vote. The *sheet* lists the seals that count,
 //! and asks the verifier to reveal its vote. The *package* asks for its share of the quorum's signature.
 
-use redlatch_types::records::{SealSheetV1, VoteVerdict};
+use redlatch_types::records::{SealList, VoteVerdict};
 use redlatch_types::sign::CannotSign;
 use redlatch_types::{Digest, Envelope, Refusal};
 
-use crate::messages::SealedAnswerV1;
+use crate::messages::SealedAnswer;
 use crate::records::VerifierEffect;
 use crate::tally::TallyFault;
 
@@ -43,10 +43,10 @@ pub enum Next {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
     /// The answer to a packet.
-    Sealed(Box<SealedAnswerV1>),
+    Sealed(Box<SealedAnswer>),
     /// The answer to a sheet: the opened vote.
     Opened(Envelope),
-    /// The answer to a package: the signed [`crate::messages::SignatureShareV1`].
+    /// The answer to a package: the signed [`crate::messages::SignatureShare`].
     Share(Envelope),
 }
 
@@ -77,7 +77,7 @@ pub enum Refused {
     BadSheet,
     /// The verifier has opened this other sheet before.
     #[error("this verifier has opened another seal list for this intent")]
-    AlreadyOpened(Box<SealSheetV1>),
+    AlreadyOpened(Box<SealList>),
     /// The nonce was used for another package, or belonged to an earlier boot.
     #[error("the nonce was used or lost")]
     AlreadySpent,

@@ -7,15 +7,15 @@
 //! A package that names an unused nonce uses it up, even if the verifier then refuses. The signature share is
 //! not stored. A restart loses the nonce, so no other package can be signed with that nonce afterwards.
 
-use redlatch_types::records::{SentinelVerdictV1, VoteV1, VoteVerdict};
+use redlatch_types::records::{SentinelVerdict, VerifierVote, VoteVerdict};
 use redlatch_types::{Canonical, Digest, Envelope, Signed};
 
 use super::{Answer, Refused, Session, Verifier};
 use crate::decision;
 use crate::group;
-use crate::messages::{NonceCommitmentV1, SignatureShareV1, SigningCommitmentsV1, SigningPackageV1};
+use crate::messages::{EncodedNonceCommitment, SignatureShare, SigningCommitments, SigningRequest};
 use crate::nonce::Nonce;
-use crate::records::{BallotRecordV1, ReleasedV1, VerifierEffect};
+use crate::records::{BallotRecord, SentShare, VerifierEffect};
 use crate::tally::{self, THRESHOLD, TallyFault};
 
 impl Verifier {
@@ -28,8 +28,8 @@ impl Verifier {
     /// up.
     pub fn sign(
         &mut self,
-        package: &SigningPackageV1,
-        stored: Option<&BallotRecordV1>,
+        package: &SigningRequest,
+        stored: Option<&BallotRecord>,
     ) -> Result<Vec<VerifierEffect>, Refused> {
         let digest = package.intent_digest;
         if !self.recall(&digest, stored)? {
@@ -45,7 +45,7 @@ impl Verifier {
         answer
     }
 
-    fn sign_once(&self, session: &mut Session, package: &SigningPackageV1) -> Result<Vec<VerifierEffect>, Refused> {
+    fn sign_once(&self, session: &mut Session, package: &SigningRequest) -> Result<Vec<VerifierEffect>, Refused> {
         let package_digest = package.digest();
         let mut released = session.released.iter();
         if let Some(earlier) = released.find(|r| r.package_digest == package_digest) {
@@ -59,25 +59,25 @@ impl Verifier {
         let commitments = self.check_commitments(package)?;
         let message = self.check_and_rebuild(session, package)?;
         let share = self.current_share().ok_or(Refused::StaleRoster)?;
-        let lines: Vec<(u16, &NonceCommitmentV1)> = commitments.iter().map(|(i, c)| (*i, c)).collect();
+        let lines: Vec<(u16, &EncodedNonceCommitment)> = commitments.iter().map(|(i, c)| (*i, c)).collect();
         let own_commitment = (nonce.commitment(), nonce.points());
         let signing =
             group::signing_package(&lines, Some(own_commitment), &message).map_err(|_| Refused::BadPackage)?;
         let share = nonce.sign(share, &signing).map_err(|_| Refused::BadPackage)?;
-        let record = SignatureShareV1 {
+        let record = SignatureShare {
             intent_digest: package.intent_digest,
             verifier_id: self.seat.verifier_id.clone(),
             package_digest,
             share,
         };
         let envelope = Envelope::try_seal(self.terms.scope(), &self.seat.key, &record)?;
-        session.released.push(ReleasedV1 { package_digest, share: envelope.clone() });
+        session.released.push(SentShare { package_digest, share: envelope.clone() });
         Ok(vec![VerifierEffect::Send(Answer::Share(envelope))])
     }
 
     /// Checks the three commitments. Each must be signed by its member, for this intent, key and
     /// subset. Returns each member's identifier with its commitment for the package's subset.
-    fn check_commitments(&self, package: &SigningPackageV1) -> Result<Vec<(u16, NonceCommitmentV1)>, Refused> {
+    fn check_commitments(&self, package: &SigningRequest) -> Result<Vec<(u16, EncodedNonceCommitment)>, Refused> {
         let members = package.subset.members();
         let is_complete = members.len() == usize::from(THRESHOLD)
             && package.commitments.len() == members.len()
@@ -94,11 +94,11 @@ impl Verifier {
 
     fn check_commitment(
         &self,
-        package: &SigningPackageV1,
+        package: &SigningRequest,
         member: u16,
         envelope: &Envelope,
-    ) -> Result<NonceCommitmentV1, Refused> {
-        let signed = envelope.open::<SigningCommitmentsV1>().map_err(|_| Refused::BadSignature)?;
+    ) -> Result<EncodedNonceCommitment, Refused> {
+        let signed = envelope.open::<SigningCommitments>().map_err(|_| Refused::BadSignature)?;
         let verifier = self.terms.by_identifier(member).ok_or(Refused::BadPackage)?;
         let record = signed.record();
         if *signed.key() != verifier.vote_key
@@ -119,7 +119,7 @@ impl Verifier {
     }
 
     /// Checks everything that a signature needs, and builds the message to sign.
-    fn check_and_rebuild(&self, session: &Session, package: &SigningPackageV1) -> Result<Vec<u8>, Refused> {
+    fn check_and_rebuild(&self, session: &Session, package: &SigningRequest) -> Result<Vec<u8>, Refused> {
         if session.vote.verdict != VoteVerdict::Approve {
             return Err(Refused::NotApproved);
         }
@@ -136,7 +136,7 @@ impl Verifier {
         if !tally::may_sign(&self.terms, &counted, package.subset) {
             return Err(TallyFault::InsufficientIndependence.into());
         }
-        let green = package.green.open::<SentinelVerdictV1>().map_err(|_| Refused::SentinelRequired)?;
+        let green = package.green.open::<SentinelVerdict>().map_err(|_| Refused::SentinelRequired)?;
         decision::check_green(&self.terms, ballot_intent, self.state_time, &green)
             .map_err(|_| Refused::SentinelRequired)?;
         let sheet = &package.sheet;
@@ -148,8 +148,8 @@ impl Verifier {
 }
 
 /// Checks the signatures of votes. The votes must be in ascending order of voter.
-pub(crate) fn open_votes(votes: &[Envelope]) -> Result<Vec<Signed<VoteV1>>, Refused> {
-    let mut opened: Vec<Signed<VoteV1>> = Vec::new();
+pub(crate) fn open_votes(votes: &[Envelope]) -> Result<Vec<Signed<VerifierVote>>, Refused> {
+    let mut opened: Vec<Signed<VerifierVote>> = Vec::new();
     for envelope in votes {
         let vote = envelope.open().map_err(|_| Refused::BadSignature)?;
         opened.push(vote);
@@ -160,7 +160,7 @@ pub(crate) fn open_votes(votes: &[Envelope]) -> Result<Vec<Signed<VoteV1>>, Refu
 
 /// Removes and returns the nonce for the package's subset. Fails if the nonce was used or lost, or if the package does
 /// not contain this verifier's latest commitments.
-fn take_nonce(session: &mut Session, package: &SigningPackageV1) -> Result<Nonce, Refused> {
+fn take_nonce(session: &mut Session, package: &SigningRequest) -> Result<Nonce, Refused> {
     let issue = session.record.issues.last().ok_or(Refused::AlreadySpent)?;
     let package_commitments: Vec<Digest> = package.commitments.iter().map(|e| Digest::of(&e.to_canonical())).collect();
     if !package_commitments.contains(&Digest::of(&issue.commitments.to_canonical())) {

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use redlatch_types::{AutonomyEpoch, KeyEpoch};
 
 use super::Verifier;
-use crate::records::{BootRecordV1, Row, VerifierEffect};
+use crate::records::{BootRecord, Row, VerifierEffect};
 use crate::share::KeyShare;
 use crate::terms::{OwnSeat, Terms};
 
@@ -19,7 +19,7 @@ use crate::terms::{OwnSeat, Terms};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Stored {
     /// The boot counter.
-    pub boot: Option<BootRecordV1>,
+    pub boot: Option<BootRecord>,
     /// The highest epoch of a readable key share. 0 if there is none.
     pub share_epoch: KeyEpoch,
     /// The highest boot of this verifier that any party outside this disk remembers: a peer, the
@@ -71,7 +71,7 @@ impl Verifier {
         stored: &Stored,
     ) -> Result<(Verifier, Vec<VerifierEffect>), StartFault> {
         let generation = next_generation(&terms, &seat, stored)?;
-        let boot = BootRecordV1 {
+        let boot = BootRecord {
             organism_id: terms.scope().organism_id,
             verifier_id: seat.verifier_id.clone(),
             generation,
@@ -92,8 +92,8 @@ impl Verifier {
     }
 
     /// The boot record to write together with a new share (see [`crate::ceremony`]).
-    pub fn boot_record(&self, share_epoch: KeyEpoch) -> BootRecordV1 {
-        BootRecordV1 {
+    pub fn boot_record(&self, share_epoch: KeyEpoch) -> BootRecord {
+        BootRecord {
             organism_id: self.terms.scope().organism_id,
             verifier_id: self.seat.verifier_id.clone(),
             generation: self.generation,

@@ -1,15 +1,15 @@
 //! Tests from which stores a verifier may start, and that each refusal has a code.
 
-use redlatch_types::in_force::InForceV1;
-use redlatch_types::records::{GenesisV1, RosterVerifier};
+use redlatch_types::in_force::GovernanceInForce;
+use redlatch_types::records::{Genesis, RosterVerifier};
 use redlatch_types::{Digest, KeyEpoch, OrganismId, Refusal, SigningKey};
 
 use super::*;
-use crate::records::BootRecordV1;
+use crate::records::BootRecord;
 use crate::tally::TallyFault;
 
 /// A genesis from the journal's own builder, with four verifiers.
-fn genesis() -> GenesisV1 {
+fn genesis() -> Genesis {
     use redlatch_journal::development::{Parties, genesis};
     use redlatch_types::records::PinnedParty;
     let key = |n: u8| SigningKey::from_seed([n; 32]).public_key();
@@ -22,7 +22,7 @@ fn genesis() -> GenesisV1 {
         witness_key: key(n + 10),
         builds_digest: Digest::ZERO,
         policy_digest: Digest::ZERO,
-        admission_optional: None,
+        admission: None,
     };
     genesis(Parties {
         organism_name: "test".parse().expect("a name"),
@@ -65,7 +65,7 @@ fn start_under(terms: Terms, seat: OwnSeat, stored: &Stored) -> Result<u64, Star
 fn the_start_table() {
     let (terms, seat) = terms_and_seat();
     let boot = |generation, key_epoch| {
-        Some(BootRecordV1 {
+        Some(BootRecord {
             organism_id: terms.scope().organism_id,
             verifier_id: seat.verifier_id.clone(),
             generation,
@@ -98,12 +98,12 @@ fn the_start_table() {
 
 #[test]
 fn boots_go_on_after_the_numbers_of_a_lost_journal() {
-    let mut known = InForceV1::of_genesis(&genesis());
+    let mut known = GovernanceInForce::of_genesis(&genesis());
     known.scope.organism_epoch = 1_001;
     let terms = Terms::in_force(&known).expect("four verifiers");
     let (_, seat) = terms_and_seat();
     for (generation, next) in [(4, 1_001), (1_000, 1_001), (1_001, 1_002)] {
-        let boot = BootRecordV1 {
+        let boot = BootRecord {
             organism_id: terms.scope().organism_id,
             verifier_id: seat.verifier_id.clone(),
             generation,
@@ -117,7 +117,7 @@ fn boots_go_on_after_the_numbers_of_a_lost_journal() {
 #[test]
 fn refuses_the_store_of_another_organism_or_verifier() {
     let (terms, seat) = terms_and_seat();
-    let own = BootRecordV1 {
+    let own = BootRecord {
         organism_id: terms.scope().organism_id,
         verifier_id: seat.verifier_id,
         generation: 1,

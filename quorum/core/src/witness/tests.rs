@@ -43,14 +43,14 @@ fn recovered(history: u64, kept: u64) -> History {
     History::new(origin(history), SIZE, kept, [1, 3])
 }
 
-fn head(journal: &History, size: u64) -> JournalHeadV1 {
+fn head(journal: &History, size: u64) -> JournalHead {
     let root = journal.presented(size, size).old_root;
-    JournalHeadV1 { size, root }
+    JournalHead { size, root }
 }
 
 /// The recovery into history 1 that keeps the first leaves of [`lost_journal`].
-fn recovery(kept: u64, last_seen: u64) -> RecoveryV1 {
-    RecoveryV1 {
+fn recovery(kept: u64, last_seen: u64) -> JournalRecovery {
+    JournalRecovery {
         history: 1,
         kept: head(&lost_journal(), kept),
         last_seen: head(&lost_journal(), last_seen),
@@ -76,7 +76,7 @@ fn witness_at(size: u64) -> Witness {
 }
 
 /// Enters history 1, and starts again from the record.
-fn enter(witness: &mut Witness, recovery: &RecoveryV1) {
+fn enter(witness: &mut Witness, recovery: &JournalRecovery) {
     let record = witness.enter(recovery).expect("the act must fit");
     let record = record.expect("the history is new");
     *witness = Witness::resume(Some(&record)).expect("a valid record");
@@ -178,7 +178,7 @@ fn refuses_an_act_that_contradicts_a_cosigned_head() {
 #[test]
 fn refuses_an_act_whose_numbers_lost_leaves_may_have_used() {
     let enter_with = |last_number| {
-        let act = RecoveryV1 { last_number, ..recovery(10, 12) };
+        let act = JournalRecovery { last_number, ..recovery(10, 12) };
         witness_at(22).enter(&act).map(|record| record.is_some())
     };
     // This witness knows ten leaves more than the act.
@@ -191,7 +191,7 @@ fn refuses_an_act_whose_numbers_lost_leaves_may_have_used() {
 
 #[test]
 fn the_margin_of_a_late_recovery_is_a_billion_leaves() {
-    assert_eq!(RecoveryV1 { last_number: u64::MAX, ..recovery(10, 12) }.margin(), 1_000_000_000);
+    assert_eq!(JournalRecovery { last_number: u64::MAX, ..recovery(10, 12) }.margin(), 1_000_000_000);
 }
 
 #[test]
@@ -199,7 +199,8 @@ fn enters_several_histories_in_order() {
     let mut witness = witness_at(12);
     enter(&mut witness, &recovery(10, 12));
     let first = recovered(1, 10);
-    let second = RecoveryV1 { history: 2, kept: head(&first, 16), last_seen: head(&first, 16), ..recovery(10, 12) };
+    let second =
+        JournalRecovery { history: 2, kept: head(&first, 16), last_seen: head(&first, 16), ..recovery(10, 12) };
     enter(&mut witness, &second);
     // It has never seen a head of history 1. The histories have ten leaves in common.
     let answer = witness.present(&policy(1), first.presented(10, 18));

@@ -59,13 +59,13 @@ impl Disk {
             self.0.insert(row.key(), row.value().to_vec());
         }
     }
-    pub fn ballot(&self, intent: &IntentDigest) -> Option<BallotRecordV1> {
+    pub fn ballot(&self, intent: &IntentDigest) -> Option<BallotRecord> {
         let bytes = self.0.get(&Row::ballot_key(intent))?;
-        Some(BallotRecordV1::from_canonical(bytes).unwrap())
+        Some(BallotRecord::from_canonical(bytes).unwrap())
     }
-    pub fn boot(&self) -> Option<BootRecordV1> {
+    pub fn boot(&self) -> Option<BootRecord> {
         let bytes = self.0.get(&Row::boot_key())?;
-        Some(BootRecordV1::from_canonical(bytes).unwrap())
+        Some(BootRecord::from_canonical(bytes).unwrap())
     }
     pub fn shares(&self) -> Vec<Vec<u8>> {
         let share = |(k, v): (&Vec<u8>, &Vec<u8>)| (k[0] == Row::SHARES).then(|| v.clone());
@@ -117,7 +117,7 @@ impl TestVerifier {
         frozen: &FrozenIntent,
         commitment_request: CommitmentRequest,
         evaluation: Evaluation,
-    ) -> Result<SealedAnswerV1, Refused> {
+    ) -> Result<SealedAnswer, Refused> {
         let stored = self.disk.ballot(&frozen.digest());
         let verifier = self.verifier.as_mut().unwrap();
         let effects = match verifier.handle_packet(frozen, commitment_request, stored.as_ref(), &mut self.rng)? {
@@ -129,7 +129,7 @@ impl TestVerifier {
             other => panic!("{other:?}"),
         }
     }
-    pub fn open(&mut self, sheet: &SealSheetV1) -> Result<Envelope, Refused> {
+    pub fn open(&mut self, sheet: &SealList) -> Result<Envelope, Refused> {
         let stored = self.disk.ballot(&sheet.intent_digest);
         let effects = self.verifier.as_mut().unwrap().open(sheet, stored.as_ref())?;
         match self.carry_out(effects).pop() {
@@ -137,7 +137,7 @@ impl TestVerifier {
             other => panic!("{other:?}"),
         }
     }
-    pub fn sign(&mut self, package: &SigningPackageV1) -> Result<Envelope, Refused> {
+    pub fn sign(&mut self, package: &SigningRequest) -> Result<Envelope, Refused> {
         let stored = self.disk.ballot(&package.intent_digest);
         let effects = self.verifier.as_mut().unwrap().sign(package, stored.as_ref())?;
         match self.carry_out(effects).pop() {
@@ -152,7 +152,7 @@ pub struct TestQuorum {
     pub world: World,
     pub terms: Terms,
     pub voters: Vec<TestVerifier>,
-    pub public: PublicKeyPackageV1,
+    pub public: GroupKeyPackage,
 }
 
 pub fn ceremony_id(n: u8) -> CeremonyId {
@@ -160,7 +160,7 @@ pub fn ceremony_id(n: u8) -> CeremonyId {
 }
 
 /// A journal whose verifiers have these failure domains.
-pub fn journal_with(domains: [&str; 4]) -> (World, GenesisV1) {
+pub fn journal_with(domains: [&str; 4]) -> (World, Genesis) {
     let mut parties = journal::parties();
     for (verifier, domain) in parties.verifiers.iter_mut().zip(domains) {
         verifier.failure_domain = id(domain);
@@ -241,7 +241,7 @@ impl TestQuorum {
         let mut voters = voters(&terms);
         let confirmations = ceremony(&terms, &mut voters, 1);
         assert_eq!(confirmations.len(), 4);
-        let confirmed = confirmations[0].open::<KeyConfirmationV1>().unwrap();
+        let confirmed = confirmations[0].open::<KeyConfirmation>().unwrap();
         world.ok(RawCommand::ActivateQuorumKey(confirmations));
         let terms = terms.with_key(QuorumKey::of(confirmed.record()));
         for voter in &mut voters {
@@ -281,7 +281,7 @@ impl TestQuorum {
     }
 
     /// Collects the sealed votes of all members, with their commitments.
-    pub fn seals(&mut self, frozen: &FrozenIntent, evaluate: impl Fn(usize) -> Evaluation) -> Vec<SealedAnswerV1> {
+    pub fn seals(&mut self, frozen: &FrozenIntent, evaluate: impl Fn(usize) -> Evaluation) -> Vec<SealedAnswer> {
         (0..4).map(|i| self.voters[i].packet(frozen, commitment_request(1), evaluate(i)).unwrap()).collect()
     }
 
@@ -292,13 +292,13 @@ impl TestQuorum {
         frozen: &FrozenIntent,
         subset: Subset,
         evaluate: impl Fn(usize) -> Evaluation,
-    ) -> SigningPackageV1 {
+    ) -> SigningRequest {
         let answers = self.seals(frozen, evaluate);
         let sheet = sheet_of(frozen, &answers);
         let votes = (0..4).map(|i| self.voters[i].open(&sheet).unwrap()).collect();
         let commitments =
             subset.members().iter().map(|m| answers[usize::from(*m) - 1].commitments.clone().unwrap()).collect();
-        SigningPackageV1 {
+        SigningRequest {
             intent_digest: frozen.digest(),
             subset,
             sheet,
@@ -309,11 +309,11 @@ impl TestQuorum {
     }
 }
 
-pub fn sheet_of(frozen: &FrozenIntent, answers: &[SealedAnswerV1]) -> SealSheetV1 {
+pub fn sheet_of(frozen: &FrozenIntent, answers: &[SealedAnswer]) -> SealList {
     let mut seals: Vec<SealLine> =
         answers.iter().map(|a| SealLine { verifier_id: a.sealed.verifier_id.clone(), seal: a.sealed.seal }).collect();
     seals.sort();
-    SealSheetV1 { intent_digest: frozen.digest(), seals }
+    SealList { intent_digest: frozen.digest(), seals }
 }
 
 /// The outcome of a ballot.

@@ -3,7 +3,7 @@
 
 use redlatch_cedar::Question;
 use redlatch_cedar::value::{Value, number, record, subject, text, tier};
-use redlatch_types::records::AutonomyGrantV1;
+use redlatch_types::records::AutonomyGrant;
 
 use crate::evaluate::{BallotCount, BallotHistory, Case};
 
@@ -21,7 +21,7 @@ pub(super) fn of(case: &Case) -> Result<Question<'_>, String> {
 }
 
 /// The type `Grant` of the schema.
-fn grant(grant: &AutonomyGrantV1) -> Result<Value, String> {
+fn grant(grant: &AutonomyGrant) -> Result<Value, String> {
     record([
         ("id", text(&grant.id().to_string())),
         ("subject", subject(&grant.subject_id)?),

@@ -1,6 +1,6 @@
 //! Tests policies, as an operator would write them, on frozen intents.
 
-use redlatch_types::records::{ActionClass, ActionPayload, Mode, ModePayload, SovereignActionIntentV1};
+use redlatch_types::records::{ActionClass, ActionPayload, Intent, Mode, ModePayload};
 use redlatch_types::{Bytes, Digest};
 
 use super::*;
@@ -102,7 +102,7 @@ fn each_attribute_of_the_schema_has_the_value_of_the_case() {
 
 #[test]
 fn omits_the_attributes_that_a_case_lacks() {
-    let mode = |intent: &mut SovereignActionIntentV1, _: &mut u64| {
+    let mode = |intent: &mut Intent, _: &mut u64| {
         intent.action = ActionClass::ModeActivate;
         intent.payload = ActionPayload::ModeActivate(ModePayload {
             mode: Mode::HumanGated,
@@ -141,7 +141,7 @@ fn rejects_if_a_policy_fails_even_if_another_permits() {
 
 #[test]
 fn rejects_a_number_that_is_too_large_for_cedar() {
-    let far = |intent: &mut SovereignActionIntentV1, _: &mut u64| intent.expires_at = u64::MAX;
+    let far = |intent: &mut Intent, _: &mut u64| intent.expires_at = u64::MAX;
     let case = changed_case(&[], &[1; 20], vec![], far);
     let message = judge(&policies("permit(principal, action, resource);"), &case);
     assert!(message.expect_err("refused").contains("too large"));
@@ -261,7 +261,7 @@ async fn evaluates_policies_on_a_blocking_thread() {
 
 #[test]
 fn a_head_of_any_length_is_text() {
-    let long = |intent: &mut SovereignActionIntentV1, _: &mut u64| {
+    let long = |intent: &mut Intent, _: &mut u64| {
         if let ActionPayload::Land(land) = &mut intent.payload {
             land.new = Bytes(vec![0xab; 4_096]);
         }

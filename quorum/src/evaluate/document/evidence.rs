@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 
 use super::{branch, hex, list, number_or_flag, optional, scope, text, time};
 
-pub(super) fn change(it: Option<&EvidenceRuleV1>) -> Value {
+pub(super) fn change(it: Option<&EvidenceRequirements>) -> Value {
     json!({ "evidence": it.map(rule) })
 }
 
-pub(super) fn rule(it: &EvidenceRuleV1) -> Value {
-    fields!(EvidenceRuleV1 {
+pub(super) fn rule(it: &EvidenceRequirements) -> Value {
+    fields!(EvidenceRequirements {
         "runners" = runners: list(text),
         "agent_spec" = agent_spec: spec,
         "reviewer_spec" = reviewer_spec: spec,
@@ -20,13 +20,13 @@ pub(super) fn rule(it: &EvidenceRuleV1) -> Value {
         "canary_actions" = canary_actions: text,
         "canary_seconds" = canary_seconds: text,
         "mode_delay_seconds" = mode_delay_seconds: text,
-        "mode_release" = mode_release_optional: optional(text),
+        "mode_release" = mode_release: optional(text),
         "releases" = releases: list(terms),
     })(it)
 }
 
-fn spec(it: &MetricSpecV1) -> Value {
-    fields!(MetricSpecV1 {
+fn spec(it: &RequiredMetrics) -> Value {
+    fields!(RequiredMetrics {
         "cases_min" = cases_min: text,
         "approvals_min" = approvals_min: text,
         "high_risk_min" = high_risk_min: text,
@@ -36,16 +36,16 @@ fn spec(it: &MetricSpecV1) -> Value {
     })(it)
 }
 
-pub(super) fn measured(it: &MeasuredV1) -> Value {
-    fields!(MeasuredV1 {
+pub(super) fn measured(it: &FrozenEvidence) -> Value {
+    fields!(FrozenEvidence {
         "has_rule" = has_rule: number_or_flag,
         "measurements" = measurements: list(measurement),
-        "manifest" = manifest_optional: optional(manifest),
+        "manifest" = manifest: optional(manifest),
     })(it)
 }
 
-fn measurement(it: &MeasurementV1) -> Value {
-    fields!(MeasurementV1 {
+fn measurement(it: &CohortMeasurement) -> Value {
+    fields!(CohortMeasurement {
         "cohort" = cohort: cohort,
         "spec_digest" = spec_digest: text,
         "request_id" = request_id: text,
@@ -56,8 +56,8 @@ fn measurement(it: &MeasurementV1) -> Value {
     })(it)
 }
 
-fn cohort(it: &CohortV1) -> Value {
-    fields!(CohortV1 {
+fn cohort(it: &Cohort) -> Value {
+    fields!(Cohort {
         "subject_id" = subject_id: text,
         "role" = role: text,
         "action_classes" = action_classes: list(text),
@@ -66,8 +66,8 @@ fn cohort(it: &CohortV1) -> Value {
     })(it)
 }
 
-fn counts(it: &CaseCountsV1) -> Value {
-    fields!(CaseCountsV1 {
+fn counts(it: &CaseCounts) -> Value {
+    fields!(CaseCounts {
         "cases" = cases: text,
         "approvals" = approvals: text,
         "errors" = errors: text,
@@ -78,12 +78,12 @@ fn counts(it: &CaseCountsV1) -> Value {
     })(it)
 }
 
-fn head(it: &JournalHeadV1) -> Value {
-    fields!(JournalHeadV1 { "size" = size: text, "root" = root: text })(it)
+fn head(it: &JournalHead) -> Value {
+    fields!(JournalHead { "size" = size: text, "root" = root: text })(it)
 }
 
-fn manifest(it: &ManifestV1) -> Value {
-    fields!(ManifestV1 {
+fn manifest(it: &CandidateManifest) -> Value {
+    fields!(CandidateManifest {
         "terms" = terms: terms,
         "version" = version: text,
         "commit" = commit: hex,
@@ -96,8 +96,8 @@ fn manifest(it: &ManifestV1) -> Value {
     })(it)
 }
 
-fn terms(it: &ReleaseTermsV1) -> Value {
-    fields!(ReleaseTermsV1 {
+fn terms(it: &ReleaseTerms) -> Value {
+    fields!(ReleaseTerms {
         "name" = name: text,
         "branch" = branch: branch,
         "realm" = realm: text,
@@ -108,30 +108,30 @@ fn terms(it: &ReleaseTermsV1) -> Value {
         "runners" = runners: list(text),
         "reviewers" = reviewers: list(text),
         "hosts" = hosts: list(text),
-        "build" = build_optional: build,
+        "build" = build: build,
         "threats" = threats: list(text),
     })(it)
 }
 
-fn gate(it: &ReleaseGateV1) -> Value {
-    fields!(ReleaseGateV1 {
+fn gate(it: &ReleaseTest) -> Value {
+    fields!(ReleaseTest {
         "name" = name: text,
         "about" = about: text,
-        "command" = command_optional: optional(text),
-        "metric" = metric_optional: optional(metric),
+        "command" = command: optional(text),
+        "metric" = metric: optional(metric),
     })(it)
 }
 
-fn metric(it: &GateMetricV1) -> Value {
-    fields!(GateMetricV1 {
+fn metric(it: &TestMetric) -> Value {
+    fields!(TestMetric {
         "name" = name: text,
-        "min" = min_optional: optional(text),
-        "max" = max_optional: optional(text),
+        "min" = min: optional(text),
+        "max" = max: optional(text),
     })(it)
 }
 
-fn build(it: &Option<Box<ReleaseBuildV1>>) -> Value {
-    let form = fields!(ReleaseBuildV1 {
+fn build(it: &Option<Box<BuildRecipe>>) -> Value {
+    let form = fields!(BuildRecipe {
         "command" = command: text,
         "artifacts" = artifacts: list(text),
         "sbom" = sbom: text,
@@ -141,12 +141,12 @@ fn build(it: &Option<Box<ReleaseBuildV1>>) -> Value {
     it.as_deref().map_or(Value::Null, form)
 }
 
-fn file(it: &ReleaseFileV1) -> Value {
-    fields!(ReleaseFileV1 { "name" = name: text, "digest" = digest: text, "bytes" = bytes: text })(it)
+fn file(it: &ManifestFile) -> Value {
+    fields!(ManifestFile { "name" = name: text, "digest" = digest: text, "bytes" = bytes: text })(it)
 }
 
-pub(super) fn builds(it: &BuildsV1) -> Value {
-    fields!(BuildsV1 {
+pub(super) fn builds(it: &AllowedBuilds) -> Value {
+    fields!(AllowedBuilds {
         "nodes" = nodes: list(text),
         "verifiers" = verifiers: list(text),
         "services" = services: list(text),

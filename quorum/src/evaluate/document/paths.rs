@@ -1,16 +1,16 @@
 //! Converts the constitution's served paths and protected refs to JSON, for the document that external evaluators read.
 
-use redlatch_types::records::{Owned, OwnerRule, ProtectionV1, ServedPathsV1};
+use redlatch_types::records::{Owned, OwnerRule, RefProtection, ServedFiles};
 use serde_json::{Value, json};
 
 use super::{list, number_or_flag, text};
 
-pub(super) fn served(it: &ServedPathsV1) -> Value {
-    fields!(ServedPathsV1 { "repository" = repository: text, "paths" = paths: list(text) })(it)
+pub(super) fn served(it: &ServedFiles) -> Value {
+    fields!(ServedFiles { "repository" = repository: text, "paths" = paths: list(text) })(it)
 }
 
-pub(super) fn protection(it: &ProtectionV1) -> Value {
-    fields!(ProtectionV1 {
+pub(super) fn protection(it: &RefProtection) -> Value {
+    fields!(RefProtection {
         "repository" = repository: text,
         "ref_prefixes" = ref_prefixes: list(text),
         "allows_submodules" = allows_submodules: number_or_flag,

@@ -46,7 +46,7 @@ fn writes_changes_of_the_organism_with_all_fields() {
         witness_key: redlatch_types::PublicKey([8; 32]),
         builds_digest: Digest::ZERO,
         policy_digest: Digest::ZERO,
-        admission_optional: None,
+        admission: None,
     };
     let change = payload(&ActionPayload::VerifierSetChange(vec![verifier]));
     assert_eq!(change["verifiers"][0]["identifier"], 2);

@@ -8,7 +8,7 @@
 
 use redlatch_old_tests::Criteria;
 use redlatch_types::PublicKey;
-use redlatch_types::records::{BlockScopeV1, CheckV1, CheckedV1, GateReceiptV1, LandPayload, NoteKind, path_matcher};
+use redlatch_types::records::{BlockScope, CheckReport, CheckRule, GateReceipt, LandPayload, NoteKind, path_matcher};
 
 use super::{Case, LandingRefs, ObjectId, Quarantine, Report};
 use crate::evaluate::NoReport;
@@ -20,12 +20,12 @@ pub(super) async fn judge(
     case: &Case,
     land: &LandPayload,
     landing: LandingRefs<'_>,
-    passed: &[(PublicKey, GateReceiptV1)],
+    passed: &[(PublicKey, GateReceipt)],
     report: &mut Report,
 ) -> Result<(), NoReport> {
     let intent = case.intent();
-    let base = land.base_commit(intent.base_optional.as_ref());
-    if let Some(unprotected) = intent.base_optional.as_ref().filter(|it| case.is_free(it.reference.as_str())) {
+    let base = land.base_commit(intent.base.as_ref());
+    if let Some(unprotected) = intent.base.as_ref().filter(|it| case.is_free(it.reference.as_str())) {
         report.against.push(format!("the base {} is not protected", unprotected.reference));
     }
     let paths = quarantine.paths_against_base(intent, landing, &base.0).await?;
@@ -38,7 +38,7 @@ pub(super) async fn judge(
             continue;
         }
         let by_its_runners = passed.iter().filter(|(key, _)| runners.contains(key));
-        let mut results = by_its_runners.filter_map(|(_, it)| it.check_optional.as_ref());
+        let mut results = by_its_runners.filter_map(|(_, it)| it.check.as_ref());
         let Some(checked) = results.find(|it| it.definition_digest == check.digest() && it.base_commit == *base) else {
             report.against.push(format!("check {name} has no passed receipt that this verifier counts"));
             continue;
@@ -55,7 +55,7 @@ pub(super) async fn judge(
             is_defining: &is_defining,
             reads_sources: check.reads_sources(),
             // From the feature level of these rules on, the journal accepts only receipts with typed notes.
-            is_covering: checked.notes_optional.is_some(),
+            is_covering: checked.notes.is_some(),
         };
         judge_definition(quarantine, case, landing, (check, checked, criteria), &paths, report).await?;
         judge_tests(quarantine, case, landing, (check, checked, criteria), &paths, report).await?;
@@ -69,7 +69,7 @@ async fn judge_definition(
     quarantine: &Quarantine,
     case: &Case,
     landing: LandingRefs<'_>,
-    (check, checked, criteria): (&CheckV1, &CheckedV1, Criteria<'_>),
+    (check, checked, criteria): (&CheckRule, &CheckReport, Criteria<'_>),
     paths: &[String],
     report: &mut Report,
 ) -> Result<(), NoReport> {
@@ -116,12 +116,12 @@ async fn judge_tests(
     quarantine: &Quarantine,
     case: &Case,
     landing: LandingRefs<'_>,
-    (check, checked, criteria): (&CheckV1, &CheckedV1, Criteria<'_>),
+    (check, checked, criteria): (&CheckRule, &CheckReport, Criteria<'_>),
     paths: &[String],
     report: &mut Report,
 ) -> Result<(), NoReport> {
     let name = &check.name;
-    let signed = checked.old_tests_optional.as_deref();
+    let signed = checked.old_tests.as_deref();
     if signed.map(|it| it.paths_digest) != check.changed_tests(paths) {
         report.against.push(format!("the runner of check {name} has signed other changed test paths"));
         return Ok(());
@@ -140,7 +140,7 @@ async fn judge_tests(
     let compared = quarantine.compare_files(criteria, landing, &base).await?;
     // In the second run, the runner runs the base's tests against the candidate. It then signs the digest of the log.
     let lacks_second_run =
-        signed_base.is_some() && compared.needs_second_run && signed.is_some_and(|it| it.log_digest_optional.is_none());
+        signed_base.is_some() && compared.needs_second_run && signed.is_some_and(|it| it.log_digest.is_none());
     let missing_run = lacks_second_run.then(|| "the base's tests have not run".to_owned());
     let weakening = compared.weakening.filter(|_| !check.terms.old_tests_may_change);
     let reason = weakening.or_else(|| signed?.reasons().pop()).or(missing_run);
@@ -160,9 +160,9 @@ async fn judge_tests(
 fn judge_blocks<'a>(
     case: &'a Case,
     land: &LandPayload,
-    scopes: &[BlockScopeV1],
+    scopes: &[BlockScope],
     report: &mut Report,
-) -> Vec<&'a CheckV1> {
+) -> Vec<&'a CheckRule> {
     let mut unneeded = Vec::new();
     for (block, scope) in case.blocks.iter().zip(scopes) {
         let name = &block.name;

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use redlatch_link::attestation;
 use redlatch_types::records::ActionClass;
-use redlatch_types::records::GateReceiptV1;
+use redlatch_types::records::GateReceipt;
 use redlatch_types::{Name, OrganismId, PublicKey, Scope};
 
 use super::git::{LandingRefs, ObjectId, Quarantine};
@@ -43,7 +43,7 @@ pub struct EvidenceEvaluator {
 /// What a valid file proves.
 enum EvidenceKind<'a> {
     /// A passed gate receipt, and its signer.
-    Receipt(PublicKey, Box<GateReceiptV1>),
+    Receipt(PublicKey, Box<GateReceipt>),
     /// An attestation of a required type: its predicate type, and a sentence for the report.
     Attestation(&'a str, String),
     /// The file proves nothing and is ignored. The sentence says why.

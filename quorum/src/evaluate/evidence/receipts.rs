@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_types::records::GateReceiptV1;
+use redlatch_types::records::GateReceipt;
 use redlatch_types::{Canonical, Digest, Envelope, PublicKey, Scope};
 
 use super::{Case, EvidenceKind};
@@ -34,7 +34,7 @@ impl Receipts {
         case: &Case,
     ) -> Result<EvidenceKind<'static>, String> {
         let envelope = Envelope::from_canonical(bytes).map_err(|_| "it is not a signed record")?;
-        let signed = envelope.open::<GateReceiptV1>().map_err(|error| error.to_string())?;
+        let signed = envelope.open::<GateReceipt>().map_err(|error| error.to_string())?;
         if *signed.scope() != scope {
             return Err("it was signed for another organism or epoch".to_owned());
         }
@@ -51,7 +51,7 @@ impl Receipts {
             )));
         }
         // The journal itself voids the results of named checks, without a look at the runner's clock.
-        let is_of_named_check = receipt.check_optional.is_some() && !case.checks.is_empty();
+        let is_of_named_check = receipt.check.is_some() && !case.checks.is_empty();
         if !is_of_named_check && case.intent().void_receipts.iter().any(|it| it.covers(key, receipt.generated_at_clock))
         {
             return Ok(EvidenceKind::NotCounted(format!(

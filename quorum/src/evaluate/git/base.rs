@@ -1,7 +1,7 @@
 //! Finds the base, which is the commit with which a candidate is compared. Also gives the evaluators the difference
 //! between base and candidate: as changed paths, as touched blocks, or as the text of a patch.
 
-use redlatch_types::records::{BlockScopeV1, BlockV1, SovereignActionIntentV1};
+use redlatch_types::records::{BlockScope, Intent, RepositoryBlock};
 
 use super::command::GitFault;
 use super::{LandingRefs, ObjectId, Quarantine, walk};
@@ -38,7 +38,7 @@ impl Quarantine {
     }
 
     async fn find_fork_point(&self, case: &Case, new: &ObjectId) -> Result<Option<ObjectId>, GitFault> {
-        let named_base = case.intent().base_optional.as_ref();
+        let named_base = case.intent().base.as_ref();
         let named_base = named_base.filter(|_| !case.checks.is_empty());
         let reference = match named_base {
             Some(base) => Some(base.reference.to_string()),
@@ -67,14 +67,14 @@ impl Quarantine {
     /// The paths in which a landing differs from the base of its checks.
     pub(in crate::evaluate) async fn paths_against_base(
         &self,
-        intent: &SovereignActionIntentV1,
+        intent: &Intent,
         landing: LandingRefs<'_>,
         base: &[u8],
     ) -> Result<Vec<String>, NoReport> {
         let paths = || async {
             let mut objects = self.candidate(landing).await?;
             // Fetch the branch of a named base, so that the clone has the base commit.
-            if let Some(named_base) = &intent.base_optional {
+            if let Some(named_base) = &intent.base {
                 self.branch(landing.candidate.format(), named_base.reference.as_str()).await?;
             }
             let paths = walk::differing_paths(&mut objects, ObjectId::new(base).as_ref(), landing.candidate).await?;
@@ -91,10 +91,10 @@ impl Quarantine {
     /// A sentence that says why git could not list the files.
     pub(in crate::evaluate) async fn resolve_blocks(
         &self,
-        blocks: &[BlockV1],
+        blocks: &[RepositoryBlock],
         new: &ObjectId,
         changed: &[String],
-    ) -> Result<Vec<BlockScopeV1>, NoReport> {
+    ) -> Result<Vec<BlockScope>, NoReport> {
         if blocks.is_empty() {
             return Ok(Vec::new());
         }

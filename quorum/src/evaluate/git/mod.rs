@@ -121,7 +121,7 @@ impl GitEvaluator {
     /// Whether the changed lines that the intent lists are the lines that the commit really changes. Also `true` if the
     /// intent has no such list. The journal compares the list with refused work, so a false list could hide such work.
     async fn has_listed_lines(&self, case: &Case, land: &LandPayload, format: ObjectFormat) -> Result<bool, NoReport> {
-        let Some(listed) = case.intent().contents_optional.as_ref().and_then(|it| it.lines()) else {
+        let Some(listed) = case.intent().contents.as_ref().and_then(|it| it.lines()) else {
             return Ok(true);
         };
         let git = self.quarantine.git(format).await?;

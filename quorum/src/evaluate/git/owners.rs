@@ -15,7 +15,7 @@ impl Quarantine {
             return Ok(None);
         };
         let land = intent.payload.land().ok_or("no landing")?;
-        let base = land.base_commit(intent.base_optional.as_ref());
+        let base = land.base_commit(intent.base.as_ref());
         if base.0.is_empty() {
             return Ok(Some(format!("a new ref without a base also needs the owners of {unnamed_rule}")));
         }

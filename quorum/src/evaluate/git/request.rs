@@ -9,7 +9,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use redlatch_link::rebuild::{BuildError, Rebuild};
 use redlatch_types::limits::{LATEST_LEVEL, WORK_LEVEL};
-use redlatch_types::records::{AuthorityVariant, ChangeApprovalV1, CheckV1, LandingMethod};
+use redlatch_types::records::{AuthorityVariant, ChangeApproval, CheckRule, LandingMethod};
 use redlatch_types::{Bytes, Digest, Name};
 
 use super::command::Git;
@@ -29,7 +29,7 @@ impl RequestEvaluator {
 
     async fn judge(&self, case: &Case) -> Result<Report, NoReport> {
         // An exact request lands the agent's own commit, so the gate has built nothing.
-        let is_built = case.intent().request_optional.as_ref().is_some_and(|it| it.method != LandingMethod::Exact);
+        let is_built = case.intent().request.as_ref().is_some_and(|it| it.method != LandingMethod::Exact);
         let mut report = if is_built { self.judge_build(case).await? } else { Report::default() };
         if report.against.is_empty() && case.path_rules.has_owners() {
             match self.0.missing_owners(case).await? {
@@ -45,7 +45,7 @@ impl RequestEvaluator {
     async fn judge_build(&self, case: &Case) -> Result<Report, NoReport> {
         let intent = case.intent();
         let land = intent.payload.land().ok_or("no request")?;
-        let request = intent.request_optional.as_ref().ok_or("no request")?;
+        let request = intent.request.as_ref().ok_or("no request")?;
         let mut seen =
             vec![format!("the commit is the requested {} of {}", request.method, hex::encode(&request.head.0))];
         let checks = Vec::from_iter(case.checks.iter().map(|(it, _)| it));
@@ -71,8 +71,8 @@ impl RequestEvaluator {
                 }
                 Err(other) => return Ok(Report::against(other.to_string())),
             }
-            if let Some(ChangeApprovalV1::Review(stated_digest, _) | ChangeApprovalV1::Approved(stated_digest, _)) =
-                intent.change_optional.as_deref()
+            if let Some(ChangeApproval::Review(stated_digest, _) | ChangeApproval::Approved(stated_digest, _)) =
+                intent.change.as_deref()
                 && !has_digest(&rebuild, &land.new, &checks, stated_digest)
                     .await
                     .map_err(|it| NoReport::Trouble(it.to_string()))?
@@ -95,7 +95,7 @@ impl RequestEvaluator {
 async fn has_digest(
     rebuild: &Rebuild<'_>,
     commit: &Bytes,
-    checks: &[&CheckV1],
+    checks: &[&CheckRule],
     digest: &Digest,
 ) -> Result<bool, BuildError> {
     Ok(rebuild.change_digest(commit, checks, LATEST_LEVEL).await? == *digest

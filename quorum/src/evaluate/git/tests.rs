@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use redlatch_base::Ignore;
-use redlatch_types::records::{BaseV1, CheckedV1, GateReceiptV1, GateVerdict, Text};
+use redlatch_types::records::{BaseBranch, CheckReport, GateReceipt, GateVerdict, Text};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, EventId, Scope, SigningKey};
 
 use super::*;
@@ -477,7 +477,7 @@ fn copy(from: &std::path::Path, to: &std::path::Path) {
     }
 }
 
-fn receipt(new: &str, runner: &SigningKey, change: impl FnOnce(&mut GateReceiptV1)) -> Vec<u8> {
+fn receipt(new: &str, runner: &SigningKey, change: impl FnOnce(&mut GateReceipt)) -> Vec<u8> {
     let mut receipt = passed_receipt(candidate(&hex::decode(new).expect("hex")));
     change(&mut receipt);
     Envelope::seal(scope(), runner, &receipt).to_canonical()
@@ -513,7 +513,7 @@ async fn counts_only_passed_receipts_of_configured_runners_for_this_commit() {
     });
     let stranger = receipt(&new, &key(8), |_| {});
     let signed = Envelope::from_canonical(&good).expect("a record");
-    let signed = signed.open::<GateReceiptV1>().expect("signed");
+    let signed = signed.open::<GateReceipt>().expect("signed");
     let next = Scope { organism_epoch: scope().organism_epoch + 1, ..scope() };
     let other_epoch = Envelope::seal(next, &key(7), signed.record());
     let unsigned = b"passed, honestly".to_vec();
@@ -582,7 +582,7 @@ async fn a_named_base_counts_only_for_a_branch_with_checks_and_no_free_branch_is
     world.offer(&new);
     let bytes = |id| hex::decode(id).expect("hex");
     let mut case = changed_case(&[], &bytes(&new), vec![], |intent, _| {
-        intent.base_optional = Some(BaseV1 { reference: Text::lossy("refs/heads/scratch"), head: Bytes(bytes(&base)) });
+        intent.base = Some(BaseBranch { reference: Text::lossy("refs/heads/scratch"), head: Bytes(bytes(&base)) });
     });
     let evaluator = evaluator(world.quarantine(), Symlinks::Reject);
     let unchecked = evaluator.evaluate(&case).await.expect("looked");
@@ -597,7 +597,7 @@ async fn a_named_base_counts_only_for_a_branch_with_checks_and_no_free_branch_is
     for checks in [case.checks.clone(), Vec::new()] {
         for (prefix, findings) in [("refs/heads/scratch", 0), ("refs/heads/main", 1)] {
             case.checks = checks.clone();
-            case.protection = Some(redlatch_types::records::ProtectionV1 {
+            case.protection = Some(redlatch_types::records::RefProtection {
                 repository: "repo".parse().expect("a name"),
                 ref_prefixes: vec![Text::lossy(prefix)],
                 allows_submodules: false,
@@ -617,17 +617,17 @@ async fn recomputes_whether_a_landing_changes_the_definition_of_its_check() {
         let new = world.commit(&[("Makefile", makefile), ("a", b"2")], &[&old]);
         world.offer(&new);
         let bytes = |id| hex::decode(id).expect("hex");
-        let checked = CheckedV1 {
+        let checked = CheckReport {
             definition_digest: check.digest(),
-            notes_optional: None,
+            notes: None,
             base_commit: Bytes(bytes(&old)),
             is_redefined,
-            traffic_optional: None,
-            old_tests_optional: None,
+            traffic: None,
+            old_tests: None,
             request_id: EventId(Digest::ZERO),
             blocks: Vec::new(),
         };
-        let file = receipt(&new, &key(runner), |it| it.check_optional = Some(checked));
+        let file = receipt(&new, &key(runner), |it| it.check = Some(checked));
         attach(&world, &file);
         let mut case = land_case(&bytes(&old), &bytes(&new), vec![Digest::of(&file)]);
         case.checks = vec![(check.clone(), BTreeSet::from([key(7).public_key()]))];

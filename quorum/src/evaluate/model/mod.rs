@@ -20,7 +20,7 @@ use redlatch_base::setup::SetupFailure;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_link::model::{ModelConfig, Outage, Provider, data_mark};
 use redlatch_types::limits::EVALUATION_MS_MAX;
-use redlatch_types::records::{ActionClass, GateReceiptV1, LandPayload};
+use redlatch_types::records::{ActionClass, GateReceipt, LandPayload};
 use redlatch_types::{Canonical, Envelope, Name};
 
 use super::git::{LandingRefs, ObjectId, Patch, Quarantine};
@@ -110,7 +110,7 @@ impl ModelEvaluator {
         let mut lines = Vec::new();
         for digest in landing.evidence {
             let bytes = self.quarantine.evidence(landing, digest).await.unwrap_or_default();
-            if let Ok(Ok(signed)) = Envelope::from_canonical(&bytes).map(|it| it.open::<GateReceiptV1>()) {
+            if let Ok(Ok(signed)) = Envelope::from_canonical(&bytes).map(|it| it.open::<GateReceipt>()) {
                 let receipt = signed.record();
                 lines.push(format!(
                     "{} ({}): {}",

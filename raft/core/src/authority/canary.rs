@@ -3,7 +3,7 @@
 //! used, and a waiting time has passed without an error.
 
 use minicbor::{Decode, Encode};
-use redlatch_types::records::{AutonomyGrantV1, Tier};
+use redlatch_types::records::{AutonomyGrant, Tier};
 
 use super::{Governance, Grant};
 use crate::planted::Bug;
@@ -27,9 +27,9 @@ impl Canary {
     /// Returns the canary for the grant `new`, which replaces `old`. A new canary starts if the tier rises, or if the
     /// grant is renewed after its canary has failed. Otherwise the old grant's canary continues. Returns `None` below
     /// tier A3, and without an evidence rule.
-    pub(crate) fn of(governance: &Governance, old: Option<&Grant>, new: &AutonomyGrantV1) -> Option<Canary> {
+    pub(crate) fn of(governance: &Governance, old: Option<&Grant>, new: &AutonomyGrant) -> Option<Canary> {
         let rule = governance.evidence_rule().filter(|_| new.max_tier >= Tier::A3 && !Bug::CanarySkipped.planted())?;
-        let (old_tier, old_canary) = old.map_or((Tier::A0, None), |it| (it.grant.max_tier, it.canary_optional));
+        let (old_tier, old_canary) = old.map_or((Tier::A0, None), |it| (it.grant.max_tier, it.canary));
         let is_raised = old_tier < new.max_tier;
         let is_renewed_after_error = old_tier == new.max_tier && old_canary.is_some_and(|it| it.has_failed());
         let fresh = Canary {

@@ -5,7 +5,7 @@
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{
-    BlockReceiptV1, BlockScopeV1, CheckRequestV1, LandingNote, OldTestsV1, RequestedV1, UntestedV1,
+    BlockReceipt, BlockScope, CheckRequest, LandingNote, OldTests, RequestedLanding, UntestedFiles,
 };
 use redlatch_types::{Bytes, Digest, Envelope, EventId, MissionNumber, SubjectId};
 
@@ -15,7 +15,7 @@ use redlatch_types::{Bytes, Digest, Envelope, EventId, MissionNumber, SubjectId}
 pub struct CheckJob {
     /// The last request.
     #[n(0)]
-    pub request: CheckRequestV1,
+    pub request: CheckRequest,
     /// The subject that has sent the request. If a git gate has sent it for an agent, this is the agent.
     #[n(1)]
     pub requester: SubjectId,
@@ -30,7 +30,7 @@ pub struct CheckJob {
     pub result: Option<CheckResult>,
     /// If a git gate has asked for the check for an entry of the landing queue: that gate, and the landing request.
     #[n(5)]
-    pub queued: Option<(SubjectId, RequestedV1)>,
+    pub queued: Option<(SubjectId, RequestedLanding)>,
     /// The mission that the commit is for, if the check lists hosts. The job stores the mission because the result can
     /// arrive after the worker's run has ended.
     #[n(6)]
@@ -56,10 +56,10 @@ pub struct CheckResult {
     /// What the runner has signed about the blocks. Not encoded if empty.
     #[n(4)]
     #[cbor(skip_if = "Vec::is_empty")]
-    pub blocks: Vec<BlockScopeV1>,
+    pub blocks: Vec<BlockScope>,
     /// What the runner has signed about the old tests, if the commit weakens them.
     #[n(5)]
-    pub weakened: Option<Box<OldTestsV1>>,
+    pub weakened: Option<Box<OldTests>>,
     /// Notes about this check. A landing that uses this result copies them into its intent. Not encoded if empty, which
     /// it always is below feature level 11.
     #[n(6)]
@@ -71,7 +71,7 @@ pub struct CheckResult {
     pub has_try_left: bool,
     /// The changed files that the check has not tested, if it observes its reads.
     #[n(8)]
-    pub untested: Option<UntestedV1>,
+    pub untested: Option<UntestedFiles>,
 }
 
 fn is_false(it: &bool) -> bool {
@@ -111,7 +111,7 @@ pub struct TriedTree {
 pub struct KeptReceipt {
     /// The receipt.
     #[n(0)]
-    pub receipt: BlockReceiptV1,
+    pub receipt: BlockReceipt,
     /// The last head at which the block is known to have the same files.
     #[n(1)]
     pub head: Bytes,

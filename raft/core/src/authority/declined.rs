@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{
-    ChangedLinesV1, ContentsV1, DeclineRelation, DeclinerV1, EarlierDeclineV1, LandPayload, candidate_digest,
+    ChangedLines, DeclineRelation, EarlierDecline, LandPayload, LandingContents, LandingDecline, candidate_digest,
 };
 use redlatch_types::{Bytes, Digest, IntentDigest, Name};
 
@@ -60,13 +60,13 @@ pub(crate) struct DeclinedLanding {
     #[n(1)]
     pub(crate) objects: Vec<Bytes>,
     #[n(2)]
-    pub(crate) decliner: DeclinerV1,
+    pub(crate) decliner: LandingDecline,
     /// Says if a person has removed the landing from the queue, or a stop has undone it. `None` for a decline.
     #[n(3)]
     pub(crate) cause: Option<DeclineRelation>,
     /// The changed lines. `None` if they are unknown, as they are below feature level 11.
     #[n(4)]
-    pub(crate) lines: Option<ChangedLinesV1>,
+    pub(crate) lines: Option<ChangedLines>,
     /// The files with a tiny change that persons have since approved in other work. They match only under their own path.
     #[n(5)]
     #[cbor(skip_if = "BTreeSet::is_empty")]
@@ -79,10 +79,10 @@ impl DeclinedLanding {
     fn relation_to(
         &self,
         commit: &Bytes,
-        contents: Option<&ContentsV1>,
+        contents: Option<&LandingContents>,
         lines: Option<&LineIndex>,
     ) -> Option<DeclineRelation> {
-        let ancestors = contents.and_then(ContentsV1::ancestors).unwrap_or_default();
+        let ancestors = contents.and_then(LandingContents::ancestors).unwrap_or_default();
         let relation = if self.objects.contains(commit) {
             DeclineRelation::Commit
         } else if contents.is_some_and(|it| self.objects.contains(&it.tree)) {
@@ -135,7 +135,7 @@ impl Declined {
     }
 
     /// Records that persons have approved these lines, although they were warned of the refusal by `decliner`.
-    pub(crate) fn approved_despite(&mut self, decliner: &DeclinerV1, approved: &ChangedLinesV1) {
+    pub(crate) fn approved_despite(&mut self, decliner: &LandingDecline, approved: &ChangedLines) {
         let approved = LineIndex::of(approved);
         for refused in self.recent.iter_mut().filter(|it| it.decliner == *decliner) {
             let files = refused.lines.iter().flat_map(|it| &it.files);
@@ -144,7 +144,7 @@ impl Declined {
     }
 
     fn is_fuller_than(&self, landings: usize, lines: usize) -> bool {
-        let kept = self.recent.iter().flat_map(|it| &it.lines).map(ChangedLinesV1::count);
+        let kept = self.recent.iter().flat_map(|it| &it.lines).map(ChangedLines::count);
         self.recent.len() > landings || kept.sum::<usize>() > lines
     }
 
@@ -163,7 +163,7 @@ impl Declined {
 
     /// Returns a match with the given `relation` if one of these objects belongs to refused work. The match names who
     /// refused it last, unless only the filter remembers the object.
-    fn find(&self, repository: &Name, objects: &[Bytes], relation: DeclineRelation) -> Option<EarlierDeclineV1> {
+    fn find(&self, repository: &Name, objects: &[Bytes], relation: DeclineRelation) -> Option<EarlierDecline> {
         let recent = self
             .recent
             .iter()
@@ -171,22 +171,22 @@ impl Declined {
         let is_set = |(index, mask): (usize, u8)| self.filter.0.get(index).is_some_and(|it| it & mask != 0);
         let is_in_filter = |object| bits(repository, object).into_iter().all(is_set);
         (recent.is_some() || objects.iter().any(is_in_filter))
-            .then(|| EarlierDeclineV1 { relation, decliner_optional: recent.map(|it| it.decliner.clone()) })
+            .then(|| EarlierDecline { relation, decliner: recent.map(|it| it.decliner.clone()) })
     }
 
     /// Compares a landing with refused work by ids only: first its commit, then its tree, then its ancestors. Returns
     /// the first match. In a repository with refused work, a landing that does not list its ancestors might contain
     /// that work, so it matches with the relation `Unknown`.
-    pub(crate) fn of_landing(&self, land: &LandPayload, contents: Option<&ContentsV1>) -> Option<EarlierDeclineV1> {
+    pub(crate) fn of_landing(&self, land: &LandPayload, contents: Option<&LandingContents>) -> Option<EarlierDecline> {
         let repository = self.repositories.get(&land.resource.repository)?;
         let find = |object, relation| self.find(repository, std::slice::from_ref(object), relation);
-        let of_ancestors = || match contents.and_then(ContentsV1::ancestors) {
+        let of_ancestors = || match contents.and_then(LandingContents::ancestors) {
             Some(ancestors) => self.find(repository, ancestors, DeclineRelation::Ancestor),
             None => {
                 let latest = self.recent.iter().rfind(|it| it.repository == *repository);
-                Some(EarlierDeclineV1 {
+                Some(EarlierDecline {
                     relation: DeclineRelation::Unknown,
-                    decliner_optional: latest.map(|it| it.decliner.clone()),
+                    decliner: latest.map(|it| it.decliner.clone()),
                 })
             }
         };
@@ -198,7 +198,7 @@ impl Declined {
 
     /// Returns the refused intents that a landing with these changed `lines` reverts. A landing reverts an intent if
     /// the inverse of the landing's change repeats that intent's change.
-    pub(crate) fn taken_back_by(&self, mut lines: ChangedLinesV1) -> Vec<IntentDigest> {
+    pub(crate) fn taken_back_by(&self, mut lines: ChangedLines) -> Vec<IntentDigest> {
         lines.files.iter_mut().for_each(|it| std::mem::swap(&mut it.added, &mut it.removed));
         let inverse = LineIndex::of(&lines);
         let matching = self
@@ -211,15 +211,15 @@ impl Declined {
     /// Like [`Declined::of_landing`], by the rules of feature level 11: changed lines are compared too, and the result
     /// is the latest refusal that matches. A landing also matches if it cannot be compared, because it does not list
     /// its commits or lines, or because the memory has dropped lines.
-    pub(crate) fn of_work(&self, land: &LandPayload, contents: Option<&ContentsV1>) -> Option<EarlierDeclineV1> {
+    pub(crate) fn of_work(&self, land: &LandPayload, contents: Option<&LandingContents>) -> Option<EarlierDecline> {
         let repository = self.repositories.get(&land.resource.repository)?;
         let mut refusals = self.recent.iter().rev().filter(|it| it.repository == *repository);
-        let lines = contents.and_then(ContentsV1::lines).map(LineIndex::of);
+        let lines = contents.and_then(LandingContents::lines).map(LineIndex::of);
         let latest = refusals.find_map(|it| {
             let relation = it.relation_to(&land.new, contents, lines.as_ref())?;
-            Some(EarlierDeclineV1 { relation, decliner_optional: Some(it.decliner.clone()) })
+            Some(EarlierDecline { relation, decliner: Some(it.decliner.clone()) })
         });
-        let without_decliner = |relation| Some(EarlierDeclineV1 { relation, decliner_optional: None });
+        let without_decliner = |relation| Some(EarlierDecline { relation, decliner: None });
         // A new ref has no old commit, so it has no changed lines.
         let moves_ref = !land.old.0.is_empty();
         match latest.filter(|_| !Bug::DeclinedWorkLands.planted()).or_else(|| self.of_landing(land, contents)) {
@@ -249,7 +249,7 @@ mod tests {
                 common_files: BTreeSet::new(),
                 repository: repository.clone(),
                 objects: vec![object(2 * n), object(2 * n + 1)],
-                decliner: DeclinerV1 {
+                decliner: LandingDecline {
                     person: "alice".parse().expect("a name"),
                     intent_digest: IntentDigest(Digest::ZERO),
                 },
@@ -261,7 +261,7 @@ mod tests {
         let find = |n| declined.find(&repository, &[object(n)], DeclineRelation::Commit);
         assert!((0..4_000).all(|n| find(n).is_some()));
         assert!((4_000..6_000).all(|n| find(n).is_none()));
-        let is_named = |n| find(n).is_some_and(|it| it.decliner_optional.is_some());
+        let is_named = |n| find(n).is_some_and(|it| it.decliner.is_some());
         assert!(!is_named(0) && is_named(3_999));
     }
 }

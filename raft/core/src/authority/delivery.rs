@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
-use redlatch_types::records::{DeclinerV1, ProofMethod, candidate_digest};
+use redlatch_types::records::{LandingDecline, ProofMethod, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, Name};
 
 use super::missions::Mission;
@@ -28,7 +28,7 @@ pub struct Delivery {
     /// decline after the last step. Not encoded if empty.
     #[n(3)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
-    pub declined: BTreeMap<Option<u64>, DeclinerV1>,
+    pub declined: BTreeMap<Option<u64>, LandingDecline>,
 }
 
 /// The commit on which the command of a step has passed.
@@ -61,12 +61,12 @@ impl Delivery {
 
 impl Mission {
     /// The last decline of a landing at the current step. If there is one, persons decide every landing of that step.
-    pub fn decline_at_step(&self) -> Option<&DeclinerV1> {
+    pub fn decline_at_step(&self) -> Option<&LandingDecline> {
         self.delivery.declined.get(&self.current_step().map(|it| it as u64))
     }
 
     /// Sends all later landings of the current step to persons.
-    pub(crate) fn decline_step(&mut self, decliner: DeclinerV1) {
+    pub(crate) fn decline_step(&mut self, decliner: LandingDecline) {
         let step = self.current_step().map(|it| it as u64);
         self.delivery.declined.insert(step, decliner);
     }

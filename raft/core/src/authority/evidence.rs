@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{
-    BuildOrderV1, CohortV1, EvidenceRuleV1, ManifestV1, MeasurementV1, ReleaseChannel, ReviewVerdict, Text,
+    BuildOrder, CandidateManifest, Cohort, CohortMeasurement, EvidenceRequirements, ReleaseChannel, ReviewVerdict, Text,
 };
 use redlatch_types::{Digest, EventId, IntentDigest, LatchNumber, MissionNumber, Name, SubjectId};
 
@@ -44,7 +44,7 @@ pub struct Evidence {
 pub struct ReleaseBuild {
     /// The order.
     #[n(0)]
-    pub order: BuildOrderV1,
+    pub order: BuildOrder,
     /// The subject that has sent it.
     #[n(1)]
     pub agent: SubjectId,
@@ -53,7 +53,7 @@ pub struct ReleaseBuild {
     pub expires_at: u64,
     /// What the first runner has built.
     #[n(3)]
-    pub manifest: Option<ManifestV1>,
+    pub manifest: Option<CandidateManifest>,
     /// The runners that have signed this manifest.
     #[n(4)]
     pub builders: Vec<SubjectId>,
@@ -68,7 +68,7 @@ pub struct ReleaseBuild {
 pub struct Measuring {
     /// The cohort.
     #[n(0)]
-    pub cohort: CohortV1,
+    pub cohort: Cohort,
     /// Event id of the request.
     #[n(1)]
     pub request_id: EventId,
@@ -80,7 +80,7 @@ pub struct Measuring {
     pub reports: Vec<(SubjectId, Digest)>,
     /// The last measurement on which two runners agreed. It stays while a new request is open.
     #[n(4)]
-    pub agreed: Option<MeasurementV1>,
+    pub agreed: Option<CohortMeasurement>,
 }
 
 /// A candidate whose mission has opened, with its results.
@@ -92,7 +92,7 @@ pub struct Candidate {
     pub mission: MissionNumber,
     /// The manifest.
     #[n(1)]
-    pub manifest: ManifestV1,
+    pub manifest: CandidateManifest,
     /// The runner of each gate that has run, and whether the gate has passed.
     #[n(2)]
     pub gates: BTreeMap<Name, (SubjectId, bool)>,
@@ -137,7 +137,7 @@ impl Measuring {
 
 impl ReleaseBuild {
     /// The manifest of the built files, once enough runners have signed it.
-    pub fn built(&self) -> Option<&ManifestV1> {
+    pub fn built(&self) -> Option<&CandidateManifest> {
         self.manifest.as_ref().filter(|it| self.builders.len() as u64 >= it.terms.builders())
     }
 
@@ -149,7 +149,7 @@ impl ReleaseBuild {
 
 impl Candidate {
     /// A candidate without results.
-    pub fn new(mission: MissionNumber, manifest: ManifestV1) -> Candidate {
+    pub fn new(mission: MissionNumber, manifest: CandidateManifest) -> Candidate {
         Candidate {
             mission,
             manifest,
@@ -170,14 +170,14 @@ impl Candidate {
 
 impl Governance {
     /// The evidence rule in force.
-    pub fn evidence_rule(&self) -> Option<&EvidenceRuleV1> {
-        self.constitution.evidence_optional.as_deref()
+    pub fn evidence_rule(&self) -> Option<&EvidenceRequirements> {
+        self.constitution.evidence.as_deref()
     }
 }
 
 impl Authority {
     /// The evidence rule in force.
-    pub fn evidence_rule(&self) -> Option<&EvidenceRuleV1> {
+    pub fn evidence_rule(&self) -> Option<&EvidenceRequirements> {
         self.governance.as_ref()?.evidence_rule()
     }
 

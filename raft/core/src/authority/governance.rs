@@ -7,8 +7,8 @@ use minicbor::{Decode, Encode};
 use redlatch_types::in_force::RootInForce;
 use redlatch_types::limits::{ADMISSION_LEVEL, DAY_MS, STOP_LEVEL};
 use redlatch_types::records::{
-    ActorKind, AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1, ConstitutionV1, HumanKeyV1, OrganismKind, RosterV1,
-    SafetyKernelV1, SovereignActionIntentV1, Text, grants_digest,
+    ActorKind, AutonomyGrant, ClientIdentity, Constitution, EnrolledKey, EpochRecord, Intent, OrganismKind, Roster,
+    SafetyKernel, Text, grants_digest,
 };
 use redlatch_types::{Digest, GrantId, HumanKeyId, KeyEpoch, Name, OrganismId, PublicKey, Scope, SubjectId};
 
@@ -34,22 +34,22 @@ pub struct Governance {
     /// The kernel in force: the minimum requirements (floors) and pinned parties that only the offline root key can
     /// change.
     #[n(4)]
-    pub kernel: SafetyKernelV1,
+    pub kernel: SafetyKernel,
     /// The constitution in force: the rules that persons or the quorum can amend.
     #[n(5)]
-    pub constitution: ConstitutionV1,
+    pub constitution: Constitution,
     /// The roster in force: nodes, verifiers, sentinel and actuator with their keys.
     #[n(6)]
-    pub roster: RosterV1,
+    pub roster: Roster,
     /// The record of the current autonomy epoch. It alone says which mode is active.
     #[n(7)]
-    pub epoch: AutonomyEpochV1,
+    pub epoch: EpochRecord,
     /// Grants and how often each was used.
     #[n(8)]
     pub grants: BTreeMap<GrantId, Grant>,
     /// Enrolled subjects.
     #[n(9)]
-    pub subjects: BTreeMap<SubjectId, ClientIdentityV1>,
+    pub subjects: BTreeMap<SubjectId, ClientIdentity>,
     /// The quorum's key. `None` until one is active, and after a change of the verifiers.
     #[n(10)]
     pub quorum_key: Option<QuorumKey>,
@@ -86,7 +86,7 @@ fn is_false(value: &bool) -> bool {
 pub struct HumanKey {
     /// The key as it is enrolled.
     #[n(0)]
-    pub key: HumanKeyV1,
+    pub key: EnrolledKey,
     /// The last counter.
     #[n(1)]
     pub counter: u32,
@@ -98,29 +98,29 @@ pub struct HumanKey {
 pub struct Grant {
     /// The grant.
     #[n(0)]
-    pub grant: AutonomyGrantV1,
+    pub grant: AutonomyGrant,
     /// Number of actions committed under the grant.
     #[n(1)]
     pub committed: u64,
     /// The day of the last action, counted from 1970, and the number of actions on it. Only for a
     /// grant with a daily budget.
     #[n(2)]
-    pub today_optional: Option<(u64, u64)>,
+    pub today: Option<(u64, u64)>,
     /// The grant's trial period, if its tier has been raised under an evidence rule.
     #[n(3)]
-    pub canary_optional: Option<Canary>,
+    pub canary: Option<Canary>,
 }
 
 impl Grant {
     /// Number of actions that count against the daily budget at state time `now`.
     pub fn committed_today(&self, now: u64) -> u64 {
-        let today = self.today_optional.filter(|(day, _)| *day == now / DAY_MS);
+        let today = self.today.filter(|(day, _)| *day == now / DAY_MS);
         today.map_or(0, |(_, count)| count)
     }
 
     /// How many more actions may be committed at state time `now`.
     pub fn left(&self, now: u64) -> u64 {
-        let allowance = self.canary_optional.map_or(u64::MAX, |it| it.left(now));
+        let allowance = self.canary.map_or(u64::MAX, |it| it.left(now));
         self.budget_left(now).min(allowance)
     }
 
@@ -163,26 +163,26 @@ impl Governance {
     }
 
     /// The subject's record, if the subject is enrolled and not revoked.
-    pub fn enrolled(&self, subject: &SubjectId) -> Option<&ClientIdentityV1> {
-        self.subjects.get(subject).filter(|s| s.revoked_at_optional.is_none())
+    pub fn enrolled(&self, subject: &SubjectId) -> Option<&ClientIdentity> {
+        self.subjects.get(subject).filter(|s| s.revoked_at.is_none())
     }
 
     /// The subject and the clients that act for it, as far as they are not revoked. Below [`STOP_LEVEL`], a revocation
     /// and a change of scopes cover only the subject itself.
-    pub(crate) fn acting_for<'a>(&'a self, subject: &'a SubjectId) -> impl Iterator<Item = &'a ClientIdentityV1> {
+    pub(crate) fn acting_for<'a>(&'a self, subject: &'a SubjectId) -> impl Iterator<Item = &'a ClientIdentity> {
         let has_clients = self.feature_level >= STOP_LEVEL && !Bug::RevokedPersonKeepsClients.planted();
-        let enrolled = self.subjects.values().filter(|it| it.revoked_at_optional.is_none());
+        let enrolled = self.subjects.values().filter(|it| it.revoked_at.is_none());
         enrolled.filter(move |it| it.subject_id == *subject || (has_clients && it.acts_for(subject)))
     }
 
     /// The runners that are not revoked.
-    pub(crate) fn runners(&self) -> impl Iterator<Item = &ClientIdentityV1> {
-        self.subjects.values().filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at_optional.is_none())
+    pub(crate) fn runners(&self) -> impl Iterator<Item = &ClientIdentity> {
+        self.subjects.values().filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at.is_none())
     }
 
     /// Whether the client acts for a revoked person.
-    pub(crate) fn has_revoked_principal(&self, client: &ClientIdentityV1) -> bool {
-        self.subjects.get(client.principal()).is_some_and(|it| it.revoked_at_optional.is_some())
+    pub(crate) fn has_revoked_principal(&self, client: &ClientIdentity) -> bool {
+        self.subjects.get(client.principal()).is_some_and(|it| it.revoked_at.is_some())
     }
 
     /// Digest over all grants.
@@ -191,21 +191,21 @@ impl Governance {
     }
 
     /// The subject that is enrolled with `key` and not revoked.
-    pub fn subject_by_key(&self, key: &PublicKey) -> Option<&ClientIdentityV1> {
-        self.subjects.values().find(|s| s.public_key == *key && s.revoked_at_optional.is_none())
+    pub fn subject_by_key(&self, key: &PublicKey) -> Option<&ClientIdentity> {
+        self.subjects.values().find(|s| s.public_key == *key && s.revoked_at.is_none())
     }
 
     /// The subject that may report an outcome with `key`. From [`ADMISSION_LEVEL`] on, even a revoked gate
     /// may report, because only that gate knows how its effects and rollbacks ended.
-    pub fn reporter_by_key(&self, key: &PublicKey) -> Option<&ClientIdentityV1> {
+    pub fn reporter_by_key(&self, key: &PublicKey) -> Option<&ClientIdentity> {
         let mut subjects = self.subjects.values();
         let holder = subjects.find(|it| it.public_key == *key)?;
-        let may_report = holder.revoked_at_optional.is_none() || self.feature_level >= ADMISSION_LEVEL;
+        let may_report = holder.revoked_at.is_none() || self.feature_level >= ADMISSION_LEVEL;
         may_report.then_some(holder)
     }
 
     /// Whether the boundary and contract versions that an intent expects are the current versions of the blocks.
-    pub(crate) fn has_versions_of(&self, intent: &SovereignActionIntentV1) -> bool {
+    pub(crate) fn has_versions_of(&self, intent: &Intent) -> bool {
         let expected = (intent.expected_boundary_version, intent.expected_contract_version);
         expected == self.constitution.versions_for(&intent.payload) || Bug::StaleBlockLands.planted()
     }

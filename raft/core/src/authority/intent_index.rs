@@ -17,7 +17,7 @@ use std::hash::{Hash, Hasher};
 use redlatch_types::limits::COMPENSATION_WINDOW_MS;
 use redlatch_types::{IntentDigest, SubjectId};
 
-use super::{Authority, EffectStage, Intent, IntentStage, TransactionStage};
+use super::{Authority, EffectStage, IntentStage, TrackedIntent, TransactionStage};
 
 /// The index over the intents of an [`Authority`].
 #[derive(Debug, Default)]
@@ -59,7 +59,10 @@ impl Hash for IntentIndex {
 
 impl IntentIndex {
     /// The unfinished intents. `None` if the index is outdated.
-    pub(crate) fn unfinished(&self, intents: &BTreeMap<IntentDigest, Intent>) -> Option<&BTreeSet<IntentDigest>> {
+    pub(crate) fn unfinished(
+        &self,
+        intents: &BTreeMap<IntentDigest, TrackedIntent>,
+    ) -> Option<&BTreeSet<IntentDigest>> {
         (self.covered == intents.len()).then_some(&self.unfinished)
     }
 
@@ -147,7 +150,7 @@ pub(crate) fn is_open(state: &Authority, stage: &IntentStage) -> bool {
 }
 
 /// The state time at which the intent was finished. `None` if it may need another step.
-fn finished_at(state: &Authority, intent: &Intent) -> Option<u64> {
+fn finished_at(state: &Authority, intent: &TrackedIntent) -> Option<u64> {
     let IntentStage::InTransaction(id) = &intent.stage else {
         return None;
     };

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{
-    CleanupV1, FrozenContractV1, ManifestV1, MissionDecision, MissionDisposition, MissionScopeV1, OpenBranchV1,
+    CandidateManifest, Cleanup, FrozenContract, MissionDecision, MissionDisposition, MissionScope, OpenBranch,
     StepPhase,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, MissionNumber, Name, SubjectId};
@@ -75,7 +75,7 @@ pub struct Mission {
     pub head: u64,
     /// The scope. It never changes.
     #[n(1)]
-    pub scope: MissionScopeV1,
+    pub scope: MissionScope,
     /// The agent that does the work now.
     #[n(2)]
     pub agent: SubjectId,
@@ -94,7 +94,7 @@ pub struct Mission {
     pub path: Vec<Position>,
     /// Open branches by number.
     #[n(7)]
-    pub branches: BTreeMap<u64, OpenBranchV1>,
+    pub branches: BTreeMap<u64, OpenBranch>,
     /// The last number that the mission gave to a branch.
     #[n(8)]
     pub last_branch: u64,
@@ -232,11 +232,11 @@ impl Mission {
 
     /// The cleanup that would remain if the mission ended without success now. `None` if nothing remains, or if the
     /// mission has never opened.
-    pub fn open_cleanup(&self) -> Option<CleanupV1> {
+    pub fn open_cleanup(&self) -> Option<Cleanup> {
         let has_opened = !self.path.is_empty() && !self.lacks_readiness();
         let steps = Vec::from_iter(self.open_reset_steps().map(|it| it as u64));
         let workers = Vec::from_iter(BTreeSet::from_iter(self.work.uncleaned.values().cloned()));
-        (has_opened && steps.len() + workers.len() > 0).then_some(CleanupV1 { steps, workers })
+        (has_opened && steps.len() + workers.len() > 0).then_some(Cleanup { steps, workers })
     }
 
     /// The oldest head that a person's answer may name. Each recorded answer raises this head, so no answer can be
@@ -246,8 +246,8 @@ impl Mission {
     }
 
     /// The manifest of the release candidate, if the mission is a release.
-    pub fn manifest(&self) -> Option<&ManifestV1> {
-        self.scope.steps.iter().find_map(|it| it.terms.release_optional.as_deref())
+    pub fn manifest(&self) -> Option<&CandidateManifest> {
+        self.scope.steps.iter().find_map(|it| it.terms.release.as_deref())
     }
 
     /// Whether the next step to prove is about readiness. Persons cannot confirm the mission until that step is proven.
@@ -258,7 +258,7 @@ impl Mission {
 
     /// The contract of the current position. `None` if the mission has nothing to prove now: it
     /// waits for its confirmation or for the slot, or all steps are proven.
-    pub fn current_contract(&self) -> Option<&FrozenContractV1> {
+    pub fn current_contract(&self) -> Option<&FrozenContract> {
         self.contract_at(self.path.last()?)
     }
 

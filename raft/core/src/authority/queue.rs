@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{
-    BuildResult, BuildV1, ContentsV1, GitRef, LandPayload, LandingRequestV1, OnForgeV1, ParentV1, PullRequestV1,
-    RequestedV1, ReviewedV1, Text,
+    BuildResult, CandidateBuild, ForgeObservation, GitRef, LandPayload, LandingContents, LandingRequest, ParentRequest,
+    PullRequestLink, RequestedLanding, ReviewedCommits, Text,
 };
 use redlatch_types::{AutonomyEpoch, Bytes, Digest, IntentDigest, Name, PublicKey, SubjectId};
 
@@ -24,7 +24,7 @@ pub struct Entry {
     pub agent: SubjectId,
     /// The request.
     #[n(2)]
-    pub request: LandingRequestV1,
+    pub request: LandingRequest,
     /// The state time of the request.
     #[n(3)]
     pub requested_at: u64,
@@ -36,10 +36,10 @@ pub struct Entry {
     pub intent: Option<IntentDigest>,
     /// The review that persons answer.
     #[n(6)]
-    pub review: Option<ReviewedV1>,
+    pub review: Option<ReviewedCommits>,
     /// The previous review, which has ended.
     #[n(7)]
-    pub earlier_review: Option<ReviewedV1>,
+    pub earlier_review: Option<ReviewedCommits>,
     /// How many intents the request has had.
     #[n(8)]
     pub intents_frozen: u32,
@@ -51,7 +51,7 @@ pub struct Entry {
     pub push_retries: u32,
     /// What the relay has seen on the forge.
     #[n(11)]
-    pub on_forge: OnForgeV1,
+    pub on_forge: ForgeObservation,
 }
 
 /// A build, and when it was made.
@@ -60,7 +60,7 @@ pub struct Entry {
 pub struct Built {
     /// What the gate has reported.
     #[n(0)]
-    pub build: BuildV1,
+    pub build: CandidateBuild,
     /// Whether the gate has built on top of an earlier request's commit, which had not landed yet.
     #[n(1)]
     pub is_ahead: bool,
@@ -78,10 +78,10 @@ pub struct RequestFacts {
     /// The request's own commits and changed lines. If there are very many commits, only the newest are listed. `None`
     /// until the gate has listed them.
     #[n(0)]
-    pub own: Option<ContentsV1>,
+    pub own: Option<LandingContents>,
     /// The request on whose commits it builds.
     #[n(1)]
-    pub parent: Option<ParentV1>,
+    pub parent: Option<ParentRequest>,
     /// If the request's review has survived a change of the organism: that review, and the new epoch in which it is
     /// valid.
     #[n(2)]
@@ -116,34 +116,34 @@ pub struct Rewritten {
 impl Entry {
     /// The request in the form in which check jobs and intents contain it. This form is only right for a request
     /// without a parent, because a parent changes the base.
-    pub fn requested(&self) -> RequestedV1 {
-        RequestedV1 {
+    pub fn requested(&self) -> RequestedLanding {
+        RequestedLanding {
             request_id: self.id,
             method: self.request.method,
             base: self.request.land.old.clone(),
             head: self.request.land.new.clone(),
             requested_at: self.requested_at,
-            pull_request_optional: self.pull_request().map(|it| it.number),
-            asker_optional: self.request.asker_optional.clone(),
+            pull_request: self.pull_request().map(|it| it.number),
+            asker: self.request.asker.clone(),
         }
     }
 
     /// The pull request that the request names, or that the relay has opened for it.
-    pub fn pull_request(&self) -> Option<PullRequestV1> {
-        let opened = |number| PullRequestV1 { number, head: self.request.land.new.clone() };
-        self.request.pull_request_optional.clone().or(self.on_forge.opened_optional.map(opened))
+    pub fn pull_request(&self) -> Option<PullRequestLink> {
+        let opened = |number| PullRequestLink { number, head: self.request.land.new.clone() };
+        self.request.pull_request.clone().or(self.on_forge.opened.map(opened))
     }
 
     /// The landing of the last build's commit. `None` if there is no build, or if it has produced no commit.
     pub fn landing(&self) -> Option<LandPayload> {
-        let BuildV1 { onto, result: BuildResult::Commit(commit, ..) } = &self.built.as_ref()?.build else {
+        let CandidateBuild { onto, result: BuildResult::Commit(commit, ..) } = &self.built.as_ref()?.build else {
             return None;
         };
         Some(LandPayload { resource: self.request.land.resource.clone(), old: onto.clone(), new: commit.clone() })
     }
 
     /// The git objects that the last build would add to the branch. `None` if there is no build with a commit.
-    pub(crate) fn contents(&self) -> Option<&ContentsV1> {
+    pub(crate) fn contents(&self) -> Option<&LandingContents> {
         match &self.built.as_ref()?.build.result {
             BuildResult::Commit(_, contents, _) => Some(contents),
             BuildResult::Conflict(_) | BuildResult::Empty => None,

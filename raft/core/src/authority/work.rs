@@ -12,7 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use minicbor::{Decode, Encode};
 use redlatch_types::limits::VERDICT_TRIES_MAX;
 use redlatch_types::records::{
-    BranchKind, FrozenContractV1, LandPayload, MeterV1, PacketV1, PanelTermsV1, RunPhase, Stall, UsageV1, WorkTermsV1,
+    BranchKind, FrozenContract, LandPayload, ModelUsage, PanelTerms, ProgramUsage, RunPhase, Stall, TaskPacket,
+    WorkTerms,
 };
 use redlatch_types::{Bytes, Digest, MissionNumber, Name, SubjectId};
 
@@ -44,11 +45,11 @@ pub struct Work {
     /// The last report of each service about a program whose real cost has not been charged yet. Not encoded if empty.
     #[n(6)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
-    pub meters: BTreeMap<SubjectId, MeterV1>,
+    pub meters: BTreeMap<SubjectId, ProgramUsage>,
     /// The tokens and hosts that all programs together have used. Not encoded if empty.
     #[n(7)]
-    #[cbor(skip_if = "UsageV1::is_empty")]
-    pub usage: UsageV1,
+    #[cbor(skip_if = "ModelUsage::is_empty")]
+    pub usage: ModelUsage,
     /// What the required workers have reported since the confirmation. `None` unless the mission waits in the queue for
     /// the slot.
     #[n(8)]
@@ -100,7 +101,7 @@ pub struct Run {
     pub epoch: u64,
     /// The terms of its contract.
     #[n(4)]
-    pub terms: WorkTermsV1,
+    pub terms: WorkTerms,
     /// The worker to which the run was dispatched.
     #[n(5)]
     pub worker: SubjectId,
@@ -112,7 +113,7 @@ pub struct Run {
     pub since: u64,
     /// The task and context with which the worker has started.
     #[n(8)]
-    pub packet: Option<PacketV1>,
+    pub packet: Option<TaskPacket>,
     /// The delivered commit.
     #[n(9)]
     pub commit: Option<Bytes>,
@@ -228,8 +229,8 @@ impl Mission {
     }
 
     /// The terms of the current position, if workers make its landing.
-    pub fn current_work(&self) -> Option<&WorkTermsV1> {
-        self.current_contract()?.terms.work_optional.as_deref()
+    pub fn current_work(&self) -> Option<&WorkTerms> {
+        self.current_contract()?.terms.work.as_deref()
     }
 
     /// The progress at the current position, if it has terms.
@@ -238,8 +239,8 @@ impl Mission {
     }
 
     /// The terms of the panel that must decide before anything else happens at the current position.
-    pub fn awaited_panel(&self) -> Option<&PanelTermsV1> {
-        let terms = self.current_contract()?.terms.panel_optional.as_deref();
+    pub fn awaited_panel(&self) -> Option<&PanelTerms> {
+        let terms = self.current_contract()?.terms.panel.as_deref();
         terms.filter(|_| self.closing.is_none() && self.current_progress().is_none_or(|it| it.plan.is_none()))
     }
 
@@ -271,21 +272,21 @@ impl Mission {
         self.work.run.is_some() && self.workers().contains(&self.agent)
     }
 
-    pub(crate) fn confirmed_work(&self) -> impl Iterator<Item = &WorkTermsV1> {
-        self.scope.steps.iter().filter_map(|it| it.terms.work_optional.as_deref())
+    pub(crate) fn confirmed_work(&self) -> impl Iterator<Item = &WorkTerms> {
+        self.scope.steps.iter().filter_map(|it| it.terms.work.as_deref())
     }
 
     /// Builds the packet for the current position: the task and context that a worker or panel receives. Its sources
     /// are events, each given as a mission and an event number.
-    pub(crate) fn packet(&self, number: MissionNumber, base: Bytes) -> Option<PacketV1> {
+    pub(crate) fn packet(&self, number: MissionNumber, base: Bytes) -> Option<TaskPacket> {
         let progress = self.current_progress()?;
         let own_events = progress.plan.iter().chain(&progress.findings).map(|head| (number, *head));
-        Some(PacketV1 {
+        Some(TaskPacket {
             scope_digest: self.scope.scope_digest,
             contract_digest: self.current_contract()?.digest,
             base,
             sources: self.work.received.into_iter().chain(own_events).collect(),
-            block_versions_optional: None,
+            block_versions: None,
         })
     }
 
@@ -298,7 +299,7 @@ impl Mission {
         position.branch.map(PositionId::Branch).or_else(step)
     }
 
-    pub(crate) fn contract_at(&self, position: &Position) -> Option<&FrozenContractV1> {
+    pub(crate) fn contract_at(&self, position: &Position) -> Option<&FrozenContract> {
         match position.branch {
             Some(number) => Some(&self.branches.get(&number)?.contract),
             None => self.scope.steps.get(self.current_step()?),

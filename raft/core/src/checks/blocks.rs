@@ -4,7 +4,7 @@
 //! same versions and the same files as in that landing. `evolve` calls this file after an amendment and after a
 //! landing.
 
-use redlatch_types::records::{BlockReceiptV1, ConstitutionV1};
+use redlatch_types::records::{BlockReceipt, Constitution};
 use redlatch_types::{IntentDigest, ResourceId};
 
 use super::KeptReceipt;
@@ -13,7 +13,7 @@ use crate::planted::Bug;
 
 impl Authority {
     /// Returns the receipts of a branch's blocks that are valid for the blocks' present versions and files.
-    pub fn fresh_block_receipts(&self, branch: ResourceId) -> impl Iterator<Item = &BlockReceiptV1> {
+    pub fn fresh_block_receipts(&self, branch: ResourceId) -> impl Iterator<Item = &BlockReceipt> {
         let blocks = self.governance.iter().flat_map(|it| &it.constitution.blocks);
         blocks.filter(move |it| it.branch.id() == branch).filter_map(|block| {
             let kept = self.block_receipts.get(&(block.branch.repository.clone(), block.name.clone()))?;
@@ -25,7 +25,7 @@ impl Authority {
 
 /// Puts the constitution `next` into force, and drops the check jobs of each repository whose block versions change.
 /// Those checks must run again, because a runner's result names the versions of the blocks.
-pub(crate) fn amended(state: &mut Authority, next: &ConstitutionV1) {
+pub(crate) fn amended(state: &mut Authority, next: &Constitution) {
     if let Some(governance) = &mut state.governance {
         let old = std::mem::replace(&mut governance.constitution, next.clone());
         state.checks.retain(|_, job| {

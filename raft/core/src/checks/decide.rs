@@ -12,8 +12,8 @@ use redlatch_types::limits::{
     CHECKS_OPEN_PER_SUBJECT_MAX, COVERAGE_LEVEL, NOTE_LEVEL, TEAM_LEVEL,
 };
 use redlatch_types::records::{
-    BlockReceiptV1, BlockScopeV1, CheckJobV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, LandPayload,
-    LandingNote, NoteKind, NoteV1, ProposalV1, RequestedV1, UntestedV1,
+    ActionProposal, BlockReceipt, BlockScope, CheckAssignment, CheckRequest, CheckRule, ClientIdentity, GateReceipt,
+    IntentNote, LandPayload, LandingNote, NoteKind, RequestedLanding, UntestedFiles,
 };
 use redlatch_types::{Canonical, Digest, Name, Refusal, Signed};
 
@@ -23,7 +23,7 @@ use crate::client::{ClientCheck, EnvelopeFields, check_client, origination};
 use crate::guard::{Decision, check_scope, ensure, governance, require};
 use crate::planted::Bug;
 
-impl EnvelopeFields for CheckRequestV1 {
+impl EnvelopeFields for CheckRequest {
     fn target(&self) -> Digest {
         self.land.candidate_digest()
     }
@@ -31,7 +31,7 @@ impl EnvelopeFields for CheckRequestV1 {
 
 /// Accepts a request for a check. If the same job already waits for a runner, or has a passed result that the caller
 /// can use, the request is accepted without an event. Otherwise the job starts, or starts again.
-pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequestV1>) -> Decision {
+pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequest>) -> Decision {
     let subject = match check_client(state, command)? {
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
         ClientCheck::New(subject) => subject,
@@ -43,13 +43,13 @@ pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequestV1>
     ensure(subject.scopes.contains(&land.resource.repository), Refusal::Unauthorized)?;
     // Both ids are SHA-1, or both are SHA-256. A new ref has an empty old id.
     let are_ids = matches!((land.old.0.len(), land.new.0.len()), (0 | 20, 20) | (0 | 32, 32));
-    let pull_request_fits = request.pull_request_optional.iter().all(|it| it.head.0.len() == land.new.0.len());
+    let pull_request_fits = request.pull_request.iter().all(|it| it.head.0.len() == land.new.0.len());
     ensure(are_ids && pull_request_fits, Refusal::UnlandableCandidate)?;
     let job = job(governance, request, None)?;
     if let Some(stop) = state.check_stopped_by(land, caller) {
         return Err(stop);
     }
-    ensure(state.knows_base(land, request.base_optional.as_ref()), Refusal::StaleHead)?;
+    ensure(state.knows_base(land, request.base.as_ref()), Refusal::StaleHead)?;
 
     let accepted = Accepted::CheckRequested(request.job_id());
     let existing_job = state.checks.get(&request.job_id());
@@ -62,32 +62,32 @@ pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequestV1>
     Ok((vec![Event::CheckRequested(job, origination(command, caller))], accepted))
 }
 
-/// Builds the job for a request, with everything that a runner needs. `requested_optional` is the landing request for
+/// Builds the job for a request, with everything that a runner needs. `requested` is the landing request for
 /// which a git gate asks. It is `None` if a proposer asks directly.
 pub(crate) fn job(
     governance: &Governance,
-    request: &CheckRequestV1,
-    requested_optional: Option<RequestedV1>,
-) -> Result<Box<CheckJobV1>, Refusal> {
+    request: &CheckRequest,
+    requested: Option<RequestedLanding>,
+) -> Result<Box<CheckAssignment>, Refusal> {
     let check = governance.requested_check(request).ok_or(Refusal::StaleScope)?;
-    Ok(Box::new(CheckJobV1 {
+    Ok(Box::new(CheckAssignment {
         request: request.clone(),
         check: check.clone(),
-        url_optional: governance.repositories.get(&check.repository).cloned(),
+        url: governance.repositories.get(&check.repository).cloned(),
         blocks: governance.constitution.ratified_blocks(&check.repository).cloned().collect(),
-        requested_optional,
+        requested,
     }))
 }
 
 /// Records the first result of a job, whether the check has passed or not. A repeat of that receipt is accepted without
 /// an event, and a different receipt is refused.
-pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decision {
+pub(crate) fn report(state: &Authority, signed: &Signed<GateReceipt>) -> Decision {
     let governance = governance(state)?;
     let receipt = signed.record();
     let envelope = signed.envelope();
     check_scope(governance, signed.scope())?;
-    let block_count = receipt.check_optional.as_ref().map_or(0, |it| it.blocks.len());
-    let traffic = receipt.check_optional.as_ref().and_then(|it| it.traffic_optional.as_deref());
+    let block_count = receipt.check.as_ref().map_or(0, |it| it.blocks.len());
+    let traffic = receipt.check.as_ref().and_then(|it| it.traffic.as_deref());
     // The traffic, which lists the contacted hosts, needs no size limit here: `terms.permits` limits it further down.
     let traffic_bytes = traffic.map_or(0, |it| it.to_canonical().len());
     let notes_bytes = if governance.feature_level >= TEAM_LEVEL { CHECK_NOTES_BYTES_MAX } else { 0 };
@@ -96,7 +96,7 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decis
     ensure(envelope.body.0.len() <= CHECK_RECEIPT_BYTES_MAX + added_bytes, Refusal::LimitExceeded)?;
     let runner = governance.subject_by_key(signed.key()).ok_or(Refusal::Unauthorized)?;
     let id = receipt.job_id().ok_or(Refusal::CandidateMismatch)?;
-    let checked = receipt.check_optional.as_ref().ok_or(Refusal::CandidateMismatch)?;
+    let checked = receipt.check.as_ref().ok_or(Refusal::CandidateMismatch)?;
     let job = state.checks.get(&id).ok_or(Refusal::Expired)?;
     if let Some(first) = &job.result {
         ensure(first.receipt == *envelope, Refusal::AlreadySpent)?;
@@ -113,7 +113,7 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceiptV1>) -> Decis
     let has_all_blocks =
         blocks().count() == block_count && blocks().zip(&checked.blocks).all(|(block, it)| block.has_scope(it));
     // Only a check with test paths may report on the old tests, which are the tests of the base.
-    let old_tests_fit = checked.old_tests_optional.is_none() || !check.terms.test_paths.is_empty();
+    let old_tests_fit = checked.old_tests.is_none() || !check.terms.test_paths.is_empty();
     ensure(has_all_blocks && old_tests_fit && traffic.is_none_or(|it| check.terms.permits(it)), Refusal::StaleScope)?;
     let event = Event::CheckReported(runner.subject_id.clone(), Box::new(receipt.clone()), envelope.clone());
     Ok((vec![event], Accepted::CheckReported(id)))
@@ -125,13 +125,13 @@ pub(crate) struct Checked {
     /// The checks whose defining paths the landing changes.
     pub(crate) redefined: Vec<Name>,
     /// The notes about the checks.
-    pub(crate) notes: Vec<NoteV1>,
+    pub(crate) notes: Vec<IntentNote>,
     /// One receipt for each block that the landing touches.
-    pub(crate) blocks: Vec<BlockReceiptV1>,
+    pub(crate) blocks: Vec<BlockReceipt>,
     /// The block scopes that the runners have signed in the results collected so far.
-    signed: Vec<BlockScopeV1>,
+    signed: Vec<BlockScope>,
     /// The files that none of these results has tested, and the check that says most about them.
-    untested: Option<(Name, UntestedV1)>,
+    untested: Option<(Name, UntestedFiles)>,
 }
 
 /// Refuses a landing unless each required check is waived, or has a passed receipt among the evidence. The checks of
@@ -145,11 +145,11 @@ pub(crate) struct Checked {
 pub(crate) fn check_landing(
     state: &Authority,
     governance: &Governance,
-    caller: &ClientIdentityV1,
-    proposal: &ProposalV1,
+    caller: &ClientIdentity,
+    proposal: &ActionProposal,
     may_be_review: bool,
 ) -> Result<Checked, Refusal> {
-    let base = proposal.base_optional.as_ref();
+    let base = proposal.base.as_ref();
     let waived = &proposal.waived_checks;
     let Some(land) = proposal.payload.land() else {
         ensure(base.is_none() && waived.is_empty(), Refusal::NotSupported)?;
@@ -176,9 +176,9 @@ pub(crate) fn check_landing(
         let required = block.checks_of(branch).filter(|_| !Bug::BlockUnchecked.planted());
         let checks = checked.demand(state, caller, proposal, land, required)?;
         let scope = block.scope_in(&checked.signed);
-        checked.blocks.push(BlockReceiptV1 { scope, checks });
+        checked.blocks.push(BlockReceipt { scope, checks });
     }
-    let untested = checked.untested.take().and_then(|(name, it)| Some(NoteV1::Remark(name, it.note()?)));
+    let untested = checked.untested.take().and_then(|(name, it)| Some(IntentNote::Remark(name, it.note()?)));
     checked.notes.extend(untested);
     Ok(checked)
 }
@@ -189,14 +189,14 @@ impl Checked {
     fn demand<'a>(
         &mut self,
         state: &Authority,
-        caller: &ClientIdentityV1,
-        proposal: &ProposalV1,
+        caller: &ClientIdentity,
+        proposal: &ActionProposal,
         land: &LandPayload,
-        checks: impl Iterator<Item = &'a CheckV1>,
+        checks: impl Iterator<Item = &'a CheckRule>,
     ) -> Result<Vec<(Name, Digest)>, Refusal> {
         let mut receipts = Vec::new();
         for check in checks.filter(|it| !proposal.waived_checks.contains(&it.name)) {
-            let job = state.check_job(land, proposal.base_optional.as_ref(), check);
+            let job = state.check_job(land, proposal.base.as_ref(), check);
             let passed = job.and_then(|it| state.passed_check(it, &caller.subject_id));
             let passed = passed.filter(|it| proposal.evidence.contains(&it.receipt.evidence_digest()));
             require(passed.is_some(), Refusal::CheckMissing, Bug::LandsUnchecked)?;
@@ -208,8 +208,9 @@ impl Checked {
             // A result from below feature level 11 has no notes, so the runner's statement about old tests is used.
             let statement = passed.weakened.as_deref().filter(|_| passed.notes.is_empty());
             let counts = |it: &&LandingNote| it.kind != NoteKind::Redefined || !Bug::RedefinedCheckCounts.planted();
-            let remarks = passed.notes.iter().filter(counts).map(|it| NoteV1::Remark(check.name.clone(), it.clone()));
-            let notes = remarks.chain(statement.map(|it| NoteV1::OldTests(check.name.clone(), it.clone())));
+            let remarks =
+                passed.notes.iter().filter(counts).map(|it| IntentNote::Remark(check.name.clone(), it.clone()));
+            let notes = remarks.chain(statement.map(|it| IntentNote::OldTests(check.name.clone(), it.clone())));
             self.notes.extend(notes.filter(|_| !Bug::WeakenedTestsCount.planted()));
             self.signed.extend_from_slice(&passed.blocks);
             if let Some(untested) = &passed.untested {
@@ -221,7 +222,7 @@ impl Checked {
     }
 
     /// Keeps only the untested files that this check has not tested either.
-    fn narrow_untested(&mut self, check: &Name, untested: &UntestedV1) {
+    fn narrow_untested(&mut self, check: &Name, untested: &UntestedFiles) {
         self.untested = Some(match self.untested.take() {
             Some((name, earlier)) if earlier.cause <= untested.cause => (name, earlier.also_in(untested)),
             Some((_, earlier)) => (check.clone(), earlier.also_in(untested)),

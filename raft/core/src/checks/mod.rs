@@ -18,7 +18,7 @@ mod tries;
 use redlatch_types::event::{Accepted, Origination};
 use redlatch_types::limits::{CHECK_TTL_MS, CHECKS_KEPT_PER_SUBJECT_MAX, COVERAGE_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{
-    ActorKind, BaseV1, CheckJobV1, CheckRequestV1, CheckV1, ClientIdentityV1, GateReceiptV1, GateVerdict, GitRef,
+    ActorKind, BaseBranch, CheckAssignment, CheckRequest, CheckRule, ClientIdentity, GateReceipt, GateVerdict, GitRef,
     LandPayload,
 };
 use redlatch_types::{Envelope, MissionNumber, Refusal, SubjectId};
@@ -35,14 +35,14 @@ use crate::updates::store_first_outcome;
 
 impl Governance {
     /// The definition that a request names, if the constitution can require it for the request's ref.
-    pub fn requested_check<'a>(&'a self, request: &'a CheckRequestV1) -> Option<&'a CheckV1> {
+    pub fn requested_check<'a>(&'a self, request: &'a CheckRequest) -> Option<&'a CheckRule> {
         let mut required = self.constitution.possible_checks_of(&request.land.resource);
         required.find(|it| it.digest() == request.definition_digest)
     }
 
     /// Whether a subject may run this check for a proposer. No person checks their own work.
-    pub fn may_check(&self, runner: &ClientIdentityV1, check: &CheckV1, proposer: &SubjectId) -> bool {
-        let proposer = self.subjects.get(proposer).map(ClientIdentityV1::person);
+    pub fn may_check(&self, runner: &ClientIdentity, check: &CheckRule, proposer: &SubjectId) -> bool {
+        let proposer = self.subjects.get(proposer).map(ClientIdentity::person);
         runner.actor_kind == ActorKind::Runner
             && check.runners.contains(&runner.subject_id)
             && runner.scopes.contains(&check.repository)
@@ -52,19 +52,24 @@ impl Governance {
 
 impl Authority {
     /// The job for one check of a landing.
-    pub(crate) fn check_job(&self, land: &LandPayload, base: Option<&BaseV1>, check: &CheckV1) -> Option<&CheckJob> {
-        let request = CheckRequestV1 {
+    pub(crate) fn check_job(
+        &self,
+        land: &LandPayload,
+        base: Option<&BaseBranch>,
+        check: &CheckRule,
+    ) -> Option<&CheckJob> {
+        let request = CheckRequest {
             land: land.clone(),
-            base_optional: base.cloned(),
+            base: base.cloned(),
             definition_digest: check.digest(),
-            pull_request_optional: None,
+            pull_request: None,
         };
         self.checks.get(&request.job_id())
     }
 
     /// Returns the check's definition if the job still needs a runner. `None` if the job has a result, or if no landing
     /// could use a result.
-    pub fn open_check<'a>(&'a self, job: &'a CheckJob) -> Option<&'a CheckV1> {
+    pub fn open_check<'a>(&'a self, job: &'a CheckJob) -> Option<&'a CheckRule> {
         let governance = self.governance.as_ref()?;
         let request = &job.request;
         // A job can outlive the landing request for which it was made, but only if it checks the agent's own commit. A
@@ -76,7 +81,7 @@ impl Authority {
             governance.feature_level < TEAM_LEVEL || self.queue.iter().any(|it| it.request.land.new == request.land.new)
         };
         let is_own_commit = job.queued.as_ref().is_none_or(|(_, it)| it.head == request.land.new && is_wanted());
-        let is_usable_later = || is_own_commit && self.knows_base(&request.land, request.base_optional.as_ref());
+        let is_usable_later = || is_own_commit && self.knows_base(&request.land, request.base.as_ref());
         let is_open = job.result.is_none()
             && governance.enrolled(&job.requester).is_some()
             && (self.is_queued(job) || is_usable_later());
@@ -110,7 +115,7 @@ impl Authority {
     /// Usually `base` is `None`, and the base is the branch's old head, which the git gate also compares with the
     /// repository. A new branch has no old head. It may name the head of a protected branch as `base`, if that branch
     /// needs at least the same checks.
-    pub fn knows_base(&self, land: &LandPayload, base: Option<&BaseV1>) -> bool {
+    pub fn knows_base(&self, land: &LandPayload, base: Option<&BaseBranch>) -> bool {
         let is_current = self.head_of(&land.resource).is_none_or(|it| *it == land.old);
         let (Some(base), Some(governance)) = (base, &self.governance) else {
             return is_current;
@@ -127,9 +132,9 @@ impl Authority {
 
 /// Stores a request as a job without a result. If the requester has too many jobs, this forgets its oldest job that
 /// neither a runner nor the landing queue still needs.
-pub(crate) fn requested(state: &mut Authority, asked: &CheckJobV1, origin: &Origination) {
+pub(crate) fn requested(state: &mut Authority, asked: &CheckAssignment, origin: &Origination) {
     let id = asked.request.job_id();
-    let entry = asked.requested_optional.as_ref().and_then(|it| state.request(&it.request_id));
+    let entry = asked.requested.as_ref().and_then(|it| state.request(&it.request_id));
     let requester = entry.map_or(&origin.subject_id, |it| &it.agent).clone();
     store_first_outcome(state, origin, Accepted::CheckRequested(id));
     state.checks.remove(&id);
@@ -144,7 +149,7 @@ pub(crate) fn requested(state: &mut Authority, asked: &CheckJobV1, origin: &Orig
     let job = CheckJob {
         request: asked.request.clone(),
         requester,
-        queued: asked.requested_optional.clone().map(|it| (origin.subject_id.clone(), it)),
+        queued: asked.requested.clone().map(|it| (origin.subject_id.clone(), it)),
         request_id: origin.event_id,
         requested_at: state.clock.state_time,
         result: None,
@@ -155,9 +160,9 @@ pub(crate) fn requested(state: &mut Authority, asked: &CheckJobV1, origin: &Orig
 
 /// Returns the mission to which a job belongs. For a job of the landing queue, the landing request names the mission.
 /// Any other job belongs to the mission that holds the slot, if that mission's last run has made the commit.
-fn mission_of(state: &Authority, asked: &CheckJobV1) -> Option<MissionNumber> {
-    if let Some(requested) = &asked.requested_optional {
-        return state.request(&requested.request_id)?.request.mission_id_optional.as_ref()?.number();
+fn mission_of(state: &Authority, asked: &CheckAssignment) -> Option<MissionNumber> {
+    if let Some(requested) = &asked.requested {
+        return state.request(&requested.request_id)?.request.mission_id.as_ref()?.number();
     }
     let number = state.mission_in_slot()?;
     let landing_of_run = state.mission(number)?.work.run.as_ref()?.landing()?;
@@ -166,10 +171,10 @@ fn mission_of(state: &Authority, asked: &CheckJobV1) -> Option<MissionNumber> {
 
 /// Stores a result. If the job belongs to a mission, this adds the hosts that the check has contacted to the mission's
 /// privacy receipt.
-pub(crate) fn reported(state: &mut Authority, runner: &SubjectId, receipt: &GateReceiptV1, envelope: &Envelope) {
+pub(crate) fn reported(state: &mut Authority, runner: &SubjectId, receipt: &GateReceipt, envelope: &Envelope) {
     let Some(id) = receipt.job_id() else { return };
     let Some(job) = state.checks.get(&id).cloned() else { return };
-    if let Some(traffic) = receipt.check_optional.as_ref().and_then(|it| it.traffic_optional.as_ref())
+    if let Some(traffic) = receipt.check.as_ref().and_then(|it| it.traffic.as_ref())
         && let Some(mission) = state.missions.as_mut().and_then(|it| it.live.get_mut(&job.mission?))
     {
         mission.work.usage.traffic.add(traffic);
@@ -178,13 +183,9 @@ pub(crate) fn reported(state: &mut Authority, runner: &SubjectId, receipt: &Gate
         runner: runner.clone(),
         receipt: envelope.clone(),
         has_passed: receipt.check(&job.request.land.candidate_digest()).is_ok(),
-        is_redefined: receipt.check_optional.as_ref().is_none_or(|it| it.is_redefined),
-        blocks: receipt.check_optional.iter().flat_map(|it| it.blocks.clone()).collect(),
-        weakened: receipt
-            .check_optional
-            .as_ref()
-            .and_then(|it| it.old_tests_optional.clone())
-            .filter(|it| it.are_weakened()),
+        is_redefined: receipt.check.as_ref().is_none_or(|it| it.is_redefined),
+        blocks: receipt.check.iter().flat_map(|it| it.blocks.clone()).collect(),
+        weakened: receipt.check.as_ref().and_then(|it| it.old_tests.clone()).filter(|it| it.are_weakened()),
         notes: Vec::new(),
         has_try_left: false,
         untested: receipt.untested(),
@@ -205,9 +206,9 @@ pub(crate) fn reported(state: &mut Authority, runner: &SubjectId, receipt: &Gate
 }
 
 /// Waives a check that a runner could not run, for the request whose job it was. A mission needs its checks.
-fn waive(state: &mut Authority, job: &CheckJob, receipt: &GateReceiptV1) {
+fn waive(state: &mut Authority, job: &CheckJob, receipt: &GateReceipt) {
     let Some((_, requested)) = &job.queued else { return };
-    let entries = state.queue.iter().filter(|it| it.request.mission_id_optional.is_none());
+    let entries = state.queue.iter().filter(|it| it.request.mission_id.is_none());
     let Some(id) = entries.filter(|it| state.requested(it) == *requested).map(|it| it.id).next() else { return };
     let not_run = state.request_facts.entry(id).or_default().not_run.get_or_insert_default();
     not_run.insert(receipt.gate_id.clone(), receipt.verdict_and_findings.log_digest);

@@ -5,7 +5,7 @@
 //! landing. Unless persons have set a number, a check has one try, and a second one if only flaky tests have failed.
 
 use redlatch_types::limits::TRIED_TREES_MAX;
-use redlatch_types::records::{GateReceiptV1, LandingNote, NoteKind};
+use redlatch_types::records::{GateReceipt, LandingNote, NoteKind};
 use redlatch_types::{Canonical, Digest};
 
 use super::CheckResult;
@@ -22,11 +22,11 @@ const LISTED_MAX: usize = 8;
 /// The return type only allows early returns with `?`. `None` is not a failure.
 pub(super) fn count(
     state: &mut Authority,
-    receipt: &GateReceiptV1,
+    receipt: &GateReceipt,
     tries: Option<u8>,
     result: &mut CheckResult,
 ) -> Option<()> {
-    let checked = receipt.check_optional.as_ref()?;
+    let checked = receipt.check.as_ref()?;
     // The first of the `evidence_refs` is the digest of the tree.
     let key = Digest::of_parts(&[&checked.definition_digest.0, &receipt.evidence_refs.first()?.0]);
     let log = receipt.verdict_and_findings.log_digest;

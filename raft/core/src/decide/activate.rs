@@ -15,16 +15,16 @@
 use redlatch_types::event::{Accepted, Event, Ground};
 use redlatch_types::limits::{ADMISSION_LEVEL, KEY_ROTATION_WAIT_MS};
 use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, AutonomyActivationReceiptV1, AutonomyEpochV1, AutonomyGrantV1, ClientIdentityV1,
-    CommitMarkerV1, ConstitutionV1, GrantPayload, HumanKeyV1, KeyPayload, Mode, RedScope, ResetPayload, RestoredGrant,
-    SafetyState, SovereignActionIntentV1, SubjectPayload, Tier, grants_digest,
+    ActionPayload, AuthorityVariant, AutonomyActivationReceipt, AutonomyGrant, ClientIdentity, CommitMarker,
+    Constitution, EnrolledKey, EpochRecord, GrantPayload, Intent, KeyPayload, Mode, RedScope, ResetPayload,
+    RestoredGrant, SafetyState, SubjectPayload, Tier, grants_digest,
 };
 use redlatch_types::{Canonical, Digest, GrantId, IntentDigest, KeyEpoch, Refusal, SubjectId, TransactionId};
 
 use super::payload::check_payload;
 use super::recheck::check_still_authorised;
 use super::{bundled, effects, roster, terms};
-use crate::authority::{Authority, EffectStage, Governance, Intent, IntentStage, Transaction, TransactionStage};
+use crate::authority::{Authority, EffectStage, Governance, IntentStage, TrackedIntent, Transaction, TransactionStage};
 use crate::evolve::evolve;
 use crate::fence::{fence, one_step_per_entry};
 use crate::guard::{Decision, governance, require};
@@ -79,19 +79,14 @@ pub(super) fn activate(state: &Authority, id: &TransactionId) -> Decision {
 /// Only a key rotation waits, which gives the same four verifiers a new key. It waits until no ballot is open, but at
 /// most ten minutes after its marker. A change of the verifiers waits for no ballot, because one of the old verifiers
 /// may be the reason for the change.
-fn ballots_may_end(
-    state: &Authority,
-    governance: &Governance,
-    intent: &SovereignActionIntentV1,
-    marker: &CommitMarkerV1,
-) -> bool {
+fn ballots_may_end(state: &Authority, governance: &Governance, intent: &Intent, marker: &CommitMarker) -> bool {
     let is_key_rotation = matches!(&intent.payload, ActionPayload::VerifierSetChange(verifiers)
         if *verifiers == governance.roster.verifiers);
     if !is_key_rotation || governance.quorum_key.is_none() || Bug::RotationEndsBallots.planted() {
         return true;
     }
     let now = state.clock.state_time;
-    let has_open_ballot = |it: &Intent| {
+    let has_open_ballot = |it: &TrackedIntent| {
         it.stage == IntentStage::Frozen
             && it.intent.required_authority_variant == AuthorityVariant::AgentQuorum
             && it.intent.autonomy_epoch == governance.epoch.autonomy_epoch
@@ -105,9 +100,9 @@ fn ballots_may_end(
 fn activation_events(
     state: &Authority,
     governance: &Governance,
-    live: &Intent,
+    live: &TrackedIntent,
     transaction: &Transaction,
-    marker: &CommitMarkerV1,
+    marker: &CommitMarker,
 ) -> Result<Vec<Event>, Refusal> {
     let changes = changes(state, governance, live, transaction, marker)?;
     // The receipt and the next epoch describe the state after the change, so apply the change to a copy.
@@ -127,7 +122,7 @@ fn activation_events(
     };
     let grants = grants_digest(next.grants.values().map(|stored| &stored.grant));
     let receipt = receipt(state, governance, next, live, transaction, mode, grants);
-    let epoch = AutonomyEpochV1 {
+    let epoch = EpochRecord {
         autonomy_epoch: receipt.activated_autonomy_epoch,
         active_mode: mode,
         activation_receipt_id: receipt.id(),
@@ -153,7 +148,7 @@ fn activation_events(
 /// Returns the events that end the intents that wait for a decision or for PREPARE, because their epoch is over.
 /// Intents of earlier epochs need no event, because a stop has already voided them. The reviews in `kept` survive the
 /// change.
-fn voided(state: &Authority, governance: &Governance, marker: &CommitMarkerV1, kept: &[IntentDigest]) -> Vec<Event> {
+fn voided(state: &Authority, governance: &Governance, marker: &CommitMarker, kept: &[IntentDigest]) -> Vec<Event> {
     if governance.feature_level < ADMISSION_LEVEL {
         return Vec::new();
     }
@@ -170,11 +165,11 @@ fn receipt(
     state: &Authority,
     before: &Governance,
     after: &Governance,
-    live: &Intent,
+    live: &TrackedIntent,
     transaction: &Transaction,
     mode: Mode,
     grants: Digest,
-) -> AutonomyActivationReceiptV1 {
+) -> AutonomyActivationReceipt {
     let intent = &live.intent;
     let (gate_receipts, rollback) = if let ActionPayload::ModeActivate(mode) = &intent.payload {
         (mode.gate_receipts_digest, mode.rollback_plan_digest)
@@ -182,7 +177,7 @@ fn receipt(
         let evidence = Digest::of(&intent.evidence.to_canonical());
         (evidence, intent.rollback.digest(&intent.payload))
     };
-    AutonomyActivationReceiptV1 {
+    AutonomyActivationReceipt {
         previous_mode_epoch_digest: Digest::of(&(before.epoch.active_mode, before.epoch.autonomy_epoch).to_canonical()),
         previous_constitution_epoch: before.constitution.constitution_epoch,
         previous_autonomy_epoch: before.epoch.autonomy_epoch,
@@ -205,14 +200,14 @@ fn receipt(
 fn changes(
     state: &Authority,
     governance: &Governance,
-    live: &Intent,
+    live: &TrackedIntent,
     transaction: &Transaction,
-    marker: &CommitMarkerV1,
+    marker: &CommitMarker,
 ) -> Result<Vec<Event>, Refusal> {
     let now = state.clock.state_time;
     // The constitution in force approved the next one, and the new record names that decision.
     let amended = |next| {
-        Event::ConstitutionAmended(Box::new(ConstitutionV1 {
+        Event::ConstitutionAmended(Box::new(Constitution {
             old_runtime_approval_digest: transaction.transaction.authority_decision_digest,
             ..next
         }))
@@ -231,7 +226,7 @@ fn changes(
             if let SubjectPayload::Admit(admit) = &**change {
                 let keys = admit.human_keys.iter().cloned().map(KeyPayload::Enrol);
                 events.extend(keys.flat_map(|it| key_changes(governance, &it, now)));
-                let grant = admit.grant_optional.iter().cloned().map(GrantPayload::Promote);
+                let grant = admit.grant.iter().cloned().map(GrantPayload::Promote);
                 events.extend(grant.flat_map(|it| grant_changes(governance, &it, marker, now)));
             }
             events
@@ -265,9 +260,9 @@ fn changes(
 
 /// The events that give, demote or revoke grants. A promotion, a renewal and a restoration each give a new grant, which
 /// can replace an old one.
-fn grant_changes(governance: &Governance, change: &GrantPayload, marker: &CommitMarkerV1, now: u64) -> Vec<Event> {
-    let given = |replaced: Option<GrantId>, terms: AutonomyGrantV1| {
-        let grant = AutonomyGrantV1 {
+fn grant_changes(governance: &Governance, change: &GrantPayload, marker: &CommitMarker, now: u64) -> Vec<Event> {
+    let given = |replaced: Option<GrantId>, terms: AutonomyGrant| {
+        let grant = AutonomyGrant {
             promotion_receipt_id: Digest::of(&marker.to_canonical()),
             issued_at: now,
             constitution_epoch: governance.constitution.constitution_epoch,
@@ -277,7 +272,7 @@ fn grant_changes(governance: &Governance, change: &GrantPayload, marker: &Commit
         Event::GrantGiven(replaced, Box::new(grant))
     };
     match change {
-        GrantPayload::Promote(it) => vec![given(it.replaces_optional, it.grant.clone())],
+        GrantPayload::Promote(it) => vec![given(it.replaces, it.grant.clone())],
         GrantPayload::Demote(id, tier) => {
             let stored = governance.grants.get(id).into_iter();
             let demoted = stored.map(|it| lowered(governance, &it.grant, *tier, now));
@@ -287,9 +282,9 @@ fn grant_changes(governance: &Governance, change: &GrantPayload, marker: &Commit
         GrantPayload::Renew(renewal) => {
             let stored = governance.grants.get(&renewal.grant_id).into_iter();
             // The new grant inherits the old grant's count of committed actions, so its budget must include that count.
-            let renewed = stored.map(|it| AutonomyGrantV1 {
+            let renewed = stored.map(|it| AutonomyGrant {
                 budget: it.committed.saturating_add(renewal.budget),
-                daily_budget_optional: renewal.daily_budget_optional,
+                daily_budget: renewal.daily_budget,
                 expires_at: renewal.expires_at,
                 ..it.grant.clone()
             });
@@ -297,9 +292,9 @@ fn grant_changes(governance: &Governance, change: &GrantPayload, marker: &Commit
         }
         GrantPayload::Restore(restoration) => {
             let restored = |it: &RestoredGrant| {
-                let terms = AutonomyGrantV1 {
+                let terms = AutonomyGrant {
                     max_tier: it.tier,
-                    restorable_tier_optional: None,
+                    restorable_tier: None,
                     ..governance.grants.get(&it.grant_id)?.grant.clone()
                 };
                 Some(given(Some(it.grant_id), terms))
@@ -311,11 +306,11 @@ fn grant_changes(governance: &Governance, change: &GrantPayload, marker: &Commit
 
 /// Returns the grant after a demotion to `tier`. If a reset has lowered the grant before, a later restoration can raise
 /// it to `tier` at most.
-pub(super) fn lowered(governance: &Governance, grant: &AutonomyGrantV1, tier: Tier, now: u64) -> AutonomyGrantV1 {
-    let restorable = grant.restorable_tier_optional.map(|it| it.min(tier));
-    AutonomyGrantV1 {
+pub(super) fn lowered(governance: &Governance, grant: &AutonomyGrant, tier: Tier, now: u64) -> AutonomyGrant {
+    let restorable = grant.restorable_tier.map(|it| it.min(tier));
+    AutonomyGrant {
         max_tier: tier.min(grant.max_tier),
-        restorable_tier_optional: restorable.filter(|it| *it > grant.max_tier),
+        restorable_tier: restorable.filter(|it| *it > grant.max_tier),
         issued_at: now,
         autonomy_epoch: governance.epoch.autonomy_epoch.next(),
         ..grant.clone()
@@ -324,15 +319,15 @@ pub(super) fn lowered(governance: &Governance, grant: &AutonomyGrantV1, tier: Ti
 
 /// The events that change a subject.
 pub(super) fn subject_changes(governance: &Governance, change: &SubjectPayload, now: u64) -> Vec<Event> {
-    let enrolled = |subject: &ClientIdentityV1| {
+    let enrolled = |subject: &ClientIdentity| {
         // A new record without an admission keeps the admission of the previous record. Readers learn of a later
         // revocation only if the record still has its admission.
         let previous = governance.subjects.get(&subject.subject_id);
-        let admission = subject.admission_optional.as_ref();
-        let admission = admission.or_else(|| previous?.admission_optional.as_ref());
-        Event::SubjectChanged(Box::new(ClientIdentityV1 {
+        let admission = subject.admission.as_ref();
+        let admission = admission.or_else(|| previous?.admission.as_ref());
+        Event::SubjectChanged(Box::new(ClientIdentity {
             created_at: now,
-            admission_optional: admission.cloned(),
+            admission: admission.cloned(),
             ..subject.clone()
         }))
     };
@@ -363,20 +358,20 @@ pub(super) fn subject_changes(governance: &Governance, change: &SubjectPayload, 
 }
 
 /// The event that revokes one subject.
-pub(super) fn revocation_of(subject: &ClientIdentityV1, now: u64) -> Event {
-    Event::SubjectChanged(Box::new(ClientIdentityV1 { revoked_at_optional: Some(now), ..subject.clone() }))
+pub(super) fn revocation_of(subject: &ClientIdentity, now: u64) -> Event {
+    Event::SubjectChanged(Box::new(ClientIdentity { revoked_at: Some(now), ..subject.clone() }))
 }
 
 /// The new records of the clients whose scopes change with those of their person. `next` is the person's next record. A
 /// client gains the scopes that the person gains, and keeps no scope that the person lacks.
-fn clients_with_scopes_of(governance: &Governance, next: &ClientIdentityV1) -> Vec<ClientIdentityV1> {
+fn clients_with_scopes_of(governance: &Governance, next: &ClientIdentity) -> Vec<ClientIdentity> {
     let Some(before) = governance.enrolled(&next.subject_id).filter(|it| it.scopes != next.scopes) else {
         return Vec::new();
     };
-    let with_scopes = |client: &ClientIdentityV1| {
+    let with_scopes = |client: &ClientIdentity| {
         let mut scopes = next.scopes.clone();
         scopes.retain(|it| client.scopes.contains(it) || !before.scopes.contains(it));
-        (scopes != client.scopes).then(|| ClientIdentityV1 { scopes, ..client.clone() })
+        (scopes != client.scopes).then(|| ClientIdentity { scopes, ..client.clone() })
     };
     let clients = governance.acting_for(&next.subject_id).filter(|it| it.subject_id != next.subject_id);
     clients.filter_map(with_scopes).collect()
@@ -386,14 +381,14 @@ fn clients_with_scopes_of(governance: &Governance, next: &ClientIdentityV1) -> V
 pub(super) fn key_changes(governance: &Governance, change: &KeyPayload, now: u64) -> Vec<Event> {
     let retired_key = |id, rotated: Option<u64>, revoked: Option<u64>| {
         governance.human_keys.get(id).map(|stored| {
-            Event::HumanKeyChanged(Box::new(HumanKeyV1 {
-                rotated_at_optional: rotated,
-                revoked_at_optional: revoked,
+            Event::HumanKeyChanged(Box::new(EnrolledKey {
+                rotated_at: rotated,
+                revoked_at: revoked,
                 ..stored.key.clone()
             }))
         })
     };
-    let enrolled = |key: &HumanKeyV1| Event::HumanKeyChanged(Box::new(HumanKeyV1 { created_at: now, ..key.clone() }));
+    let enrolled = |key: &EnrolledKey| Event::HumanKeyChanged(Box::new(EnrolledKey { created_at: now, ..key.clone() }));
     match change {
         KeyPayload::Enrol(key) => vec![enrolled(key)],
         // The replaced key is marked as rotated and also as revoked, so that it decides nothing any more.
@@ -411,8 +406,8 @@ fn reset_changes(state: &Authority, governance: &Governance, reset: &ResetPayloa
     for (id, stored) in &governance.grants {
         if reset_lowers(state.grounds.values(), reset, &stored.grant) && !Bug::ResetKeepsTiers.planted() {
             let can_restore = governance.feature_level >= ADMISSION_LEVEL;
-            let grant = AutonomyGrantV1 {
-                restorable_tier_optional: can_restore.then_some(stored.grant.max_tier),
+            let grant = AutonomyGrant {
+                restorable_tier: can_restore.then_some(stored.grant.max_tier),
                 ..lowered(governance, &stored.grant, Tier::A0, state.clock.state_time)
             };
             events.push(Event::GrantDemoted(*id, Box::new(grant)));
@@ -425,7 +420,7 @@ fn reset_changes(state: &Authority, governance: &Governance, reset: &ResetPayloa
 pub fn reset_lowers<'a>(
     grounds: impl Iterator<Item = &'a Ground>,
     reset: &ResetPayload,
-    grant: &AutonomyGrantV1,
+    grant: &AutonomyGrant,
 ) -> bool {
     let named = grounds.filter(|it| reset.grounds.contains(&it.number));
     let is_in_scope = named.flat_map(|it| &it.scopes).any(|scope| match scope {

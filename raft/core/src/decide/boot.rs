@@ -5,7 +5,7 @@
 //! that the journal already knows, and the journal refuses the boot.
 
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::records::BootClaimV1;
+use redlatch_types::records::BootClaim;
 use redlatch_types::{Refusal, Signed};
 
 use crate::authority::Authority;
@@ -15,7 +15,7 @@ use crate::planted::Bug;
 /// Records a boot if its number (`generation`) is above the last number of the same vote key. A verifier that replaces
 /// another verifier has its own key, and so its own numbers. The journal accepts one boot for each verifier and
 /// tick, so that no verifier can fill the journal.
-pub(super) fn count(state: &Authority, claim: &Signed<BootClaimV1>) -> Decision {
+pub(super) fn count(state: &Authority, claim: &Signed<BootClaim>) -> Decision {
     let governance = governance(state)?;
     check_scope(governance, claim.scope())?;
     let record = claim.record();

@@ -9,8 +9,8 @@
 use redlatch_types::event::Event;
 use redlatch_types::limits::{ADMISSION_TTL_MS_MAX, ENROLMENT_BYTES_MAX, REPOSITORIES_MAX, SCOPES_MAX};
 use redlatch_types::records::{
-    ActionPayload, ActorKind, AdmissionV1, AdmitPayload, ClientIdentityV1, ConstitutionV1, ORGANISM_REALM,
-    RenewalPayload, RepositoryPayload, RestorationPayload, RosterNode, RosterPayload, SubjectPayload,
+    ActionPayload, ActorKind, AdmitPayload, ClientIdentity, Constitution, ORGANISM_REALM, RenewalPayload,
+    RepositoryPayload, RestorationPayload, RosterNode, RosterPayload, SubjectPayload, TlsAdmission,
 };
 use redlatch_types::{Digest, GrantId, PublicKey, Refusal, SubjectId};
 
@@ -26,7 +26,7 @@ pub(super) fn check_admissions(
     payload: &ActionPayload,
 ) -> Result<(), Refusal> {
     let now = state.clock.state_time;
-    let admission_is_valid = |admission: Option<&AdmissionV1>, role: &str, name: &str, keys: &[PublicKey]| {
+    let admission_is_valid = |admission: Option<&TlsAdmission>, role: &str, name: &str, keys: &[PublicKey]| {
         admission.is_none_or(|it| {
             (1..=ADMISSION_TTL_MS_MAX).contains(&it.expires_at.saturating_sub(now))
                 && it.enrolment.0.len() <= ENROLMENT_BYTES_MAX
@@ -38,10 +38,10 @@ pub(super) fn check_admissions(
     };
     let is_sound = if let Some(it) = subject_of(governance, payload) {
         let role = if it.actor_kind == ActorKind::Human { "person" } else { it.actor_kind.word() };
-        admission_is_valid(it.admission_optional.as_deref(), role, it.subject_id.as_str(), &[it.public_key])
+        admission_is_valid(it.admission.as_deref(), role, it.subject_id.as_str(), &[it.public_key])
     } else if let ActionPayload::RosterChange(change) = payload {
         match &**change {
-            RosterPayload::Join(it) => node_admission_is_valid(it, it.admission_optional.as_deref()),
+            RosterPayload::Join(it) => node_admission_is_valid(it, it.admission.as_deref()),
             RosterPayload::Readmit(id, admission) => {
                 let node = governance.roster.node(*id);
                 node.is_some_and(|it| node_admission_is_valid(it, Some(admission)))
@@ -52,7 +52,7 @@ pub(super) fn check_admissions(
         let mut changed = seats.iter().filter(|it| !governance.roster.verifiers.contains(it));
         changed.all(|it| {
             let keys = [it.vote_key, it.witness_key];
-            admission_is_valid(it.admission_optional.as_deref(), "verifier", it.verifier_id.as_str(), &keys)
+            admission_is_valid(it.admission.as_deref(), "verifier", it.verifier_id.as_str(), &keys)
         })
     } else {
         true
@@ -62,7 +62,7 @@ pub(super) fn check_admissions(
 
 /// Returns the subject's record as the action would set it, if the action can set the subject's key or admission.
 /// `None` for all other actions, also for a mere change of scopes.
-fn subject_of(governance: &Governance, payload: &ActionPayload) -> Option<ClientIdentityV1> {
+fn subject_of(governance: &Governance, payload: &ActionPayload) -> Option<ClientIdentity> {
     let ActionPayload::SubjectChange(change) = payload else {
         return None;
     };
@@ -79,7 +79,7 @@ pub(super) fn rotates_admitted_subject(governance: &Governance, payload: &Action
     let SubjectPayload::Rotate(subject) = &**change else {
         return false;
     };
-    governance.enrolled(&subject.subject_id).is_some_and(|it| it.admission_optional.is_some())
+    governance.enrolled(&subject.subject_id).is_some_and(|it| it.admission.is_some())
 }
 
 /// Whether the action sets the record of a subject that a check or the evidence rule lists. Only persons may decide
@@ -96,10 +96,10 @@ pub(super) fn sets_listed_runner(governance: &Governance, payload: &ActionPayloa
 /// other grant. The number of passkeys is limited too.
 pub(super) fn is_for_one_subject(admit: &AdmitPayload) -> bool {
     let id = &admit.subject.subject_id;
-    let mut grants = admit.grant_optional.iter();
+    let mut grants = admit.grant.iter();
     admit.human_keys.len() <= SCOPES_MAX
         && admit.human_keys.iter().all(|key| key.subject_id == *id)
-        && grants.all(|it| it.grant.subject_id == *id && it.replaces_optional.is_none())
+        && grants.all(|it| it.grant.subject_id == *id && it.replaces.is_none())
 }
 
 /// Whether the repository can be added. It must be new, and it must be the only scope of its gate. Each listed subject
@@ -118,26 +118,26 @@ pub(super) fn repository_can_be_added(governance: &Governance, added: &Repositor
         && added.gate.scopes == [name.clone()]
         && added.subjects.windows(2).all(|it| it[0] < it[1])
         && added.subjects.iter().all(can_get_scope)
-        && added.constitution_optional.iter().all(|next| only_adds_first_rules(governance, added, next))
+        && added.constitution.iter().all(|next| only_adds_first_rules(governance, added, next))
 }
 
 /// Whether the constitution `next` adds the first rules of a git repository, and changes nothing else. Any other change
 /// would go unseen, because the text that persons approve shows only these rules.
-fn only_adds_first_rules(governance: &Governance, added: &RepositoryPayload, next: &ConstitutionV1) -> bool {
+fn only_adds_first_rules(governance: &Governance, added: &RepositoryPayload, next: &Constitution) -> bool {
     let name = &added.repository.name;
     let mut without_new_rules = next.clone();
     without_new_rules.protections.retain(|it| it.repository != *name);
     without_new_rules.checks.retain(|it| it.repository != *name);
     without_new_rules.change_approvals.retain(|it| it != name);
-    let unchanged = ConstitutionV1 { old_runtime_approval_digest: Digest::ZERO, ..governance.constitution.successor() };
+    let unchanged = Constitution { old_runtime_approval_digest: Digest::ZERO, ..governance.constitution.successor() };
     without_new_rules == unchanged && without_new_rules != *next && added.repository.effector_address().is_none()
 }
 
 /// The events that add a repository to the scopes of its subjects.
 pub(super) fn scope_events(governance: &Governance, added: &RepositoryPayload, now: u64) -> Vec<Event> {
     let subjects = added.subjects.iter().filter_map(|id| governance.enrolled(id));
-    let widened = |subject: &ClientIdentityV1| {
-        let mut subject = ClientIdentityV1 { created_at: now, ..subject.clone() };
+    let widened = |subject: &ClientIdentity| {
+        let mut subject = ClientIdentity { created_at: now, ..subject.clone() };
         subject.scopes.push(added.repository.name.clone());
         subject.scopes.sort();
         Event::SubjectChanged(Box::new(subject))
@@ -149,13 +149,13 @@ pub(super) fn scope_events(governance: &Governance, added: &RepositoryPayload, n
 pub(super) fn check_renewal(
     state: &Authority,
     governance: &Governance,
-    proposer: &ClientIdentityV1,
+    proposer: &ClientIdentity,
     renewal: &RenewalPayload,
 ) -> Result<(), Refusal> {
     let stored = grant_of_another(governance, proposer, &renewal.grant_id, &renewal.subject_id)?;
     let is_valid = renewal.budget > 0
         && stored.committed.checked_add(renewal.budget).is_some()
-        && renewal.daily_budget_optional != Some(0)
+        && renewal.daily_budget != Some(0)
         && renewal.expires_at > state.clock.state_time
         && renewal.dataset_digest != Digest::ZERO
         && renewal.rollback_digest != Digest::ZERO;
@@ -165,14 +165,14 @@ pub(super) fn check_renewal(
 /// Checks a restoration. No grant rises above the tier from which a reset has lowered it.
 pub(super) fn check_restoration(
     governance: &Governance,
-    proposer: &ClientIdentityV1,
+    proposer: &ClientIdentity,
     restoration: &RestorationPayload,
 ) -> Result<(), Refusal> {
     let grants = &restoration.grants;
     for it in grants {
         let grant = &grant_of_another(governance, proposer, &it.grant_id, &it.subject_id)?.grant;
         let is_restorable_tier =
-            grant.max_tier < it.tier && grant.restorable_tier_optional.is_some_and(|highest| it.tier <= highest);
+            grant.max_tier < it.tier && grant.restorable_tier.is_some_and(|highest| it.tier <= highest);
         require(is_restorable_tier, Refusal::KernelFloor, Bug::RestoredTooHigh)?;
     }
     let is_valid = !grants.is_empty()
@@ -186,7 +186,7 @@ pub(super) fn check_restoration(
 /// different persons.
 fn grant_of_another<'a>(
     governance: &'a Governance,
-    proposer: &ClientIdentityV1,
+    proposer: &ClientIdentity,
     id: &GrantId,
     subject: &SubjectId,
 ) -> Result<&'a Grant, Refusal> {

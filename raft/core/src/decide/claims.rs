@@ -5,11 +5,11 @@
 //! is not claimed before its deadline *lapses*.
 
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::records::{ClientIdentityV1, EffectClaimV1, EffectOutcomeV1, OutcomeKind};
+use redlatch_types::records::{ClientIdentity, EffectClaim, EffectOutcome, OutcomeKind};
 use redlatch_types::{MarkerNumber, Refusal, Signed, TransactionId};
 
 use super::{Outcome, rollback};
-use crate::authority::{Authority, EffectStage, Intent, Transaction, TransactionStage};
+use crate::authority::{Authority, EffectStage, TrackedIntent, Transaction, TransactionStage};
 use crate::fence::{check_stop_path, fence, one_step_per_entry};
 use crate::guard::{Decision, check_scope, governance, require};
 use crate::mission::check_money;
@@ -19,7 +19,7 @@ use crate::scope::Act;
 /// Claims the effect of a marker for its executor. A latch or freeze that came first withholds the effect. That is the
 /// only refusal of a claim that also writes an event. The event records that the effect needs neither a claim nor a
 /// rollback later.
-pub(super) fn claim(state: &Authority, claim: &Signed<EffectClaimV1>) -> Outcome {
+pub(super) fn claim(state: &Authority, claim: &Signed<EffectClaim>) -> Outcome {
     match try_claim(state, claim) {
         Ok((events, accepted)) => Outcome { events, reply: Ok(accepted) },
         Err((refusal, events)) => Outcome { events, reply: Err(refusal) },
@@ -29,7 +29,7 @@ pub(super) fn claim(state: &Authority, claim: &Signed<EffectClaimV1>) -> Outcome
 /// A refusal, and the record of a withheld effect if there is one.
 type ClaimRefused = (Refusal, Vec<Event>);
 
-fn try_claim(state: &Authority, claim: &Signed<EffectClaimV1>) -> Result<(Vec<Event>, Accepted), ClaimRefused> {
+fn try_claim(state: &Authority, claim: &Signed<EffectClaim>) -> Result<(Vec<Event>, Accepted), ClaimRefused> {
     let without_events = |refusal| (refusal, Vec::new());
     let record = claim.record();
     let (live, transaction) = transaction_of_claim(state, claim).map_err(without_events)?;
@@ -89,8 +89,8 @@ pub(crate) fn is_withheld(state: &Authority, id: &TransactionId, number: MarkerN
 /// change inside the journal has no executor, so no party can claim it.
 fn transaction_of_claim<'a>(
     state: &'a Authority,
-    claim: &Signed<EffectClaimV1>,
-) -> Result<(&'a Intent, &'a Transaction), Refusal> {
+    claim: &Signed<EffectClaim>,
+) -> Result<(&'a TrackedIntent, &'a Transaction), Refusal> {
     transaction_of_executor(
         state,
         claim.scope(),
@@ -103,21 +103,21 @@ fn transaction_of_claim<'a>(
 fn transaction_of_executor<'a>(
     state: &'a Authority,
     scope: &redlatch_types::Scope,
-    signer: Option<&ClientIdentityV1>,
+    signer: Option<&ClientIdentity>,
     id: &TransactionId,
-) -> Result<(&'a Intent, &'a Transaction), Refusal> {
+) -> Result<(&'a TrackedIntent, &'a Transaction), Refusal> {
     let governance = governance(state)?;
     check_scope(governance, scope)?;
     let subject = signer.ok_or(Refusal::Unauthorized)?;
     let transaction = state.transactions.get(id).ok_or(Refusal::UnknownTransaction)?;
     let live = state.intents.get(&transaction.transaction.binding.intent_digest).ok_or(Refusal::UnknownIntent)?;
-    let is_executor = live.intent.executor_subject_id_optional.as_ref() == Some(&subject.subject_id);
+    let is_executor = live.intent.executor_subject_id.as_ref() == Some(&subject.subject_id);
     is_executor.then_some((live, transaction)).ok_or(Refusal::Unauthorized)
 }
 
 /// Reports how a claimed effect or an ordered rollback ended. The report counts only if it names
 /// the current claim.
-pub(super) fn report(state: &Authority, outcome: &Signed<EffectOutcomeV1>) -> Decision {
+pub(super) fn report(state: &Authority, outcome: &Signed<EffectOutcome>) -> Decision {
     let record = outcome.record();
     if let Some(ordered) = state.rollbacks.get(&record.transaction_id) {
         return rollback::answer(state, ordered, outcome);
@@ -150,7 +150,7 @@ pub(super) fn report(state: &Authority, outcome: &Signed<EffectOutcomeV1>) -> De
 }
 
 /// The event for the outcome of an effect or of a rollback.
-pub(super) fn reported(outcome: &Signed<EffectOutcomeV1>) -> Event {
+pub(super) fn reported(outcome: &Signed<EffectOutcome>) -> Event {
     let record = outcome.record();
     Event::EffectReported(
         record.transaction_id,

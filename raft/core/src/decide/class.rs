@@ -7,20 +7,20 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::limits::ONE_SERVER_LEVEL;
-use redlatch_types::records::{Allowance, GenesisV1, Mode, RootActV1, RosterV1, SafetyKernelV1};
+use redlatch_types::records::{Allowance, Genesis, Mode, RootAct, Roster, SafetyKernel};
 use redlatch_types::{Envelope, PublicKey};
 
 use super::roster;
 use crate::authority::Governance;
 
 /// Whether the root lets the organism enter this mode.
-pub(super) fn allows_mode(kernel: &SafetyKernelV1, mode: Mode) -> bool {
+pub(super) fn allows_mode(kernel: &SafetyKernel, mode: Mode) -> bool {
     mode == Mode::HumanGated || kernel.allows(Allowance::AgentsAlone)
 }
 
 /// Whether the class of a genesis is valid. A genesis on one server needs a feature level that knows this class, must
 /// not claim a growth, and may activate only modes that its kernel allows.
-pub(super) fn genesis_holds(genesis: &GenesisV1) -> bool {
+pub(super) fn genesis_holds(genesis: &Genesis) -> bool {
     let kernel = &genesis.kernel;
     !kernel.is_one_server()
         || (genesis.feature_level >= ONE_SERVER_LEVEL
@@ -29,17 +29,17 @@ pub(super) fn genesis_holds(genesis: &GenesisV1) -> bool {
 }
 
 /// Whether an act of the root either keeps the class, or is a valid growth from one server to separate servers.
-pub(super) fn act_holds(governance: &Governance, act: &RootActV1) -> bool {
+pub(super) fn act_holds(governance: &Governance, act: &RootAct) -> bool {
     if governance.feature_level < ONE_SERVER_LEVEL {
         return !act.kernel.is_one_server();
     }
     let before = &governance.kernel;
     let grown_at = act.kernel.grown_at();
-    let recovery = act.recovery_optional.as_ref();
+    let recovery = act.recovery.as_ref();
     // A recovery from a backup that is older than the growth must not undo the growth. The recovery lists the acts that
     // the backup lacks. If one of them records a growth, this act must record the same growth.
     let agrees_on_growth = |earlier: &Envelope| {
-        let earlier_growth = earlier.open::<RootActV1>().ok().and_then(|it| it.record().kernel.grown_at());
+        let earlier_growth = earlier.open::<RootAct>().ok().and_then(|it| it.record().kernel.grown_at());
         earlier_growth.is_none() || earlier_growth == grown_at
     };
     if !recovery.is_none_or(|it| it.earlier_acts.iter().all(agrees_on_growth)) {
@@ -57,7 +57,7 @@ pub(super) fn act_holds(governance: &Governance, act: &RootActV1) -> bool {
 /// Whether the parties that keep an old key could all share one server: a minority of the nodes, the verifiers of one
 /// failure domain, and either the sentinel or the actuator. This is required because the first server has seen all old
 /// keys.
-fn old_keys_fit_one_domain(before: &RosterV1, after: &RosterV1) -> bool {
+fn old_keys_fit_one_domain(before: &Roster, after: &Roster) -> bool {
     let old_keys = roster::keys_with_repeats(before);
     let has_old_key = |keys: &[PublicKey]| keys.iter().any(|it| old_keys.contains(it));
     let nodes = after.nodes.iter().filter(|it| has_old_key(&[it.log_key, it.cosigner_key, it.record_key]));

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use redlatch_types::SubjectId;
 use redlatch_types::limits::{APPROVAL_LEVEL, APPROVALS_PER_INTENT_MAX, STOP_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{
-    ActionClass, ActorKind, ClientIdentityV1, ConstitutionV1, HumanKeyV1, ORGANISM_REALM, SafetyKernelV1,
+    ActionClass, ActorKind, ClientIdentity, Constitution, EnrolledKey, ORGANISM_REALM, SafetyKernel,
 };
 
 use crate::authority::Governance;
@@ -26,13 +26,13 @@ pub(super) struct OrganismAfter<'a> {
     /// The organism before the change.
     pub(super) governance: &'a Governance,
     /// The kernel after the change.
-    pub(super) kernel: &'a SafetyKernelV1,
+    pub(super) kernel: &'a SafetyKernel,
     /// The constitution after the change.
-    pub(super) constitution: &'a ConstitutionV1,
+    pub(super) constitution: &'a Constitution,
     /// The subject that the change revokes or excludes from governing.
     pub(super) removed_subject: Option<&'a SubjectId>,
     /// The key that the change revokes.
-    pub(super) removed_key: Option<&'a HumanKeyV1>,
+    pub(super) removed_key: Option<&'a EnrolledKey>,
     /// The feature level after the change.
     pub(super) feature_level: u64,
 }
@@ -63,7 +63,7 @@ impl<'a> OrganismAfter<'a> {
         let required = self.constitution.human_approvals_required.max(1);
         // From this level on, only recorded approvals count, and the journal records a limited number for each intent.
         let can_be_recorded = self.feature_level < APPROVAL_LEVEL || required <= APPROVALS_PER_INTENT_MAX as u64;
-        let has_enough_approvers = |proposer: &ClientIdentityV1| {
+        let has_enough_approvers = |proposer: &ClientIdentity| {
             let approvers = persons.iter().filter(|it| **it != proposer.person());
             approvers.count() as u64 >= required
         };
@@ -73,8 +73,8 @@ impl<'a> OrganismAfter<'a> {
     }
 
     /// Whether this passkey could approve all `RECOVERY_ACTIONS` after the change.
-    fn can_approve(&self, key: &HumanKeyV1) -> bool {
-        key.revoked_at_optional.is_none()
+    fn can_approve(&self, key: &EnrolledKey) -> bool {
+        key.revoked_at.is_none()
             && self.kernel.human_attestation_classes.contains(&key.attestation_class)
             && RECOVERY_ACTIONS
                 .iter()
@@ -89,12 +89,12 @@ impl<'a> OrganismAfter<'a> {
             && self.removed_key != Some(key)
     }
 
-    fn can_propose(&self, subject: &ClientIdentityV1) -> bool {
+    fn can_propose(&self, subject: &ClientIdentity) -> bool {
         let loses_principal = self.removed_subject.is_some_and(|it| subject.acts_for(it))
             || self.governance.has_revoked_principal(subject);
         // During its own stop, only a person or an operator can propose the reset.
         let can_reset = matches!(subject.actor_kind, ActorKind::Human | ActorKind::Operator);
-        subject.revoked_at_optional.is_none()
+        subject.revoked_at.is_none()
             && (self.feature_level < STOP_LEVEL || (can_reset && !loses_principal))
             && !matches!(subject.actor_kind, ActorKind::Gate | ActorKind::Brain)
             && subject.scopes.iter().any(|it| it.as_str() == ORGANISM_REALM)

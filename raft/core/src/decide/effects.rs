@@ -5,18 +5,14 @@
 //! again at PREPARE, at COMMIT and at an activation.
 
 use redlatch_types::Refusal;
-use redlatch_types::records::{ActorKind, Effect, SovereignActionIntentV1};
+use redlatch_types::records::{ActorKind, Effect, Intent};
 
 use crate::authority::{Authority, Governance};
 use crate::guard::{ensure, governance, require};
 use crate::planted::Bug;
 
 /// Refuses `intent` unless the check of each of its effects passes now.
-pub(super) fn check(
-    state: &Authority,
-    governance: &Governance,
-    intent: &SovereignActionIntentV1,
-) -> Result<(), Refusal> {
+pub(super) fn check(state: &Authority, governance: &Governance, intent: &Intent) -> Result<(), Refusal> {
     // An action without effects is incomplete and refused.
     if intent.effects.is_empty() {
         return Err(Refusal::UnknownAction);
@@ -24,12 +20,7 @@ pub(super) fn check(
     intent.effects.iter().try_for_each(|effect| check_one(state, governance, intent, *effect))
 }
 
-fn check_one(
-    state: &Authority,
-    governance: &Governance,
-    intent: &SovereignActionIntentV1,
-    effect: Effect,
-) -> Result<(), Refusal> {
+fn check_one(state: &Authority, governance: &Governance, intent: &Intent, effect: Effect) -> Result<(), Refusal> {
     match effect {
         Effect::Read => check_caller_realm(governance, intent),
         Effect::RuntimeStoreWrite => check_version_and_head(state, intent),
@@ -48,7 +39,7 @@ fn check_one(
 }
 
 /// Checks that the caller is enrolled for the resource's realm. A caller without scopes may act in no realm.
-fn check_caller_realm(governance: &Governance, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
+fn check_caller_realm(governance: &Governance, intent: &Intent) -> Result<(), Refusal> {
     let caller = governance.enrolled(&intent.caller_subject_id).ok_or(Refusal::Unauthorized)?;
     let resource = intent.payload.resource();
     let has_realm = caller.scopes.iter().any(|scope| scope.as_str() == resource.realm());
@@ -56,7 +47,7 @@ fn check_caller_realm(governance: &Governance, intent: &SovereignActionIntentV1)
 }
 
 /// Checks that the resource still has the version and the head that the intent expects.
-fn check_version_and_head(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
+fn check_version_and_head(state: &Authority, intent: &Intent) -> Result<(), Refusal> {
     ensure(governance(state)?.has_versions_of(intent), Refusal::StaleScope)?;
     let resource = state.resources.get(&intent.payload.resource().id());
     let version_fits = resource.map_or(0, |r| r.store_version) == intent.expected_store_version;
@@ -71,8 +62,8 @@ fn check_version_and_head(state: &Authority, intent: &SovereignActionIntentV1) -
 }
 
 /// Checks that the action writes exactly the frozen candidate onto the expected head.
-fn check_target(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
-    if intent.candidate_digest_optional != Some(intent.payload.candidate_digest()) {
+fn check_target(state: &Authority, intent: &Intent) -> Result<(), Refusal> {
+    if intent.candidate_digest != Some(intent.payload.candidate_digest()) {
         return Err(Refusal::CandidateMismatch);
     }
     check_version_and_head(state, intent)
@@ -80,8 +71,8 @@ fn check_target(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(
 
 /// Checks that the executor is an enrolled gate of the resource's realm. No other subject may start
 /// processes or open network ports there.
-fn check_executor(governance: &Governance, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
-    let name = intent.executor_subject_id_optional.as_ref();
+fn check_executor(governance: &Governance, intent: &Intent) -> Result<(), Refusal> {
+    let name = intent.executor_subject_id.as_ref();
     let executor = name.and_then(|name| governance.enrolled(name)).ok_or(Refusal::Unauthorized)?;
     let resource = intent.payload.resource();
     let is_gate_of_realm = executor.actor_kind == ActorKind::Gate

@@ -9,9 +9,8 @@ use redlatch_types::limits::{
     EFFECT_DEADLINE_MS_MAX, INTENT_TTL_MS_MAX, INTENTS_OPEN_MAX, INTENTS_OPEN_PER_SUBJECT_MAX, NOTE_LEVEL, STOP_LEVEL,
 };
 use redlatch_types::records::{
-    ActionPayload, ActorKind, AuthorityVariant, AutonomyGrantV1, BuildResult, CANONICALIZATION_VERSION,
-    ChangeApprovalV1, ClientIdentityV1, GrantPayload, NoteV1, ProposalV1, RedScope, SovereignActionIntentV1,
-    VoidReceiptsV1,
+    ActionPayload, ActionProposal, ActorKind, AuthorityVariant, AutonomyGrant, BuildResult, CANONICALIZATION_VERSION,
+    ChangeApproval, ClientIdentity, GrantPayload, Intent, IntentNote, RedScope, VoidReceipts,
 };
 use redlatch_types::{Canonical, Digest, EventId, GrantId, Name, Refusal, SubjectId};
 
@@ -33,7 +32,7 @@ use crate::{declined, evidence_rules, owners, repeats, revocations};
 
 /// Freezes the intent for a client's proposal. A frozen intent permits nothing, so the fence refuses only a proposer
 /// that a stop names. The rules of checks and missions can still refuse a landing because of another stop.
-pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> Decision {
+pub(super) fn freeze(state: &Authority, command: &ClientCommand<ActionProposal>) -> Decision {
     let subject = match check_client(state, command)? {
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
         ClientCheck::New(subject) => subject,
@@ -47,13 +46,13 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ProposalV1>) -> 
 /// derived the proposal. It is `None` if the subject has sent the proposal itself.
 pub(super) fn compose(
     state: &Authority,
-    subject: &ClientIdentityV1,
-    (proposal, event_id): (&ProposalV1, EventId),
+    subject: &ClientIdentity,
+    (proposal, event_id): (&ActionProposal, EventId),
     entry: Option<&Entry>,
-) -> Result<SovereignActionIntentV1, Refusal> {
+) -> Result<Intent, Refusal> {
     let governance = governance(state)?;
     let change = entry.filter(|it| approves_change(governance, it)).and_then(change_approval);
-    let may_be_review = matches!(change, Some(ChangeApprovalV1::Review(..)));
+    let may_be_review = matches!(change, Some(ChangeApproval::Review(..)));
     let classified =
         classify(proposal.ingress, &proposal.payload, governance.epoch.active_mode, &governance.constitution.policy)?;
     check_money(governance, &proposal.payload)?;
@@ -73,7 +72,7 @@ pub(super) fn compose(
     let repeat = repeats::check_proposal(state, proposal)?;
     // Each of these findings hands the decision to persons, even if the proposer has a grant.
     let needs_persons = !checked.redefined.is_empty()
-        || notes.iter().any(NoteV1::is_warning)
+        || notes.iter().any(IntentNote::is_warning)
         || !proposal.waived_checks.is_empty()
         || earlier_decline.is_some()
         || repeat.as_ref().is_some_and(|it| it.needs_persons)
@@ -90,15 +89,15 @@ pub(super) fn compose(
     check_payload(state, governance, subject, &proposal.payload)?;
     check_proposal(state, subject, proposal)?;
     check_quota(state, &subject.subject_id)?;
-    let mut intent = SovereignActionIntentV1 {
+    let mut intent = Intent {
         redefined_checks: checked.redefined,
         blocks: checked.blocks,
-        contents_optional: declined::contents_of_intent(state, proposal, classified.variant),
-        declined_optional: earlier_decline.map(Box::new),
-        measured_optional: evidence_rules::check_proposal(state, proposal, classified.variant)?,
+        contents: declined::contents_of_intent(state, proposal, classified.variant),
+        declined: earlier_decline.map(Box::new),
+        measured: evidence_rules::check_proposal(state, proposal, classified.variant)?,
         void_receipts: void_receipts(state, governance, proposal),
-        request_optional: entry.map(|it| Box::new(state.requested(it))),
-        change_optional: change.filter(|_| classified.variant == AuthorityVariant::Human).map(Box::new),
+        request: entry.map(|it| Box::new(state.requested(it))),
+        change: change.filter(|_| classified.variant == AuthorityVariant::Human).map(Box::new),
         ..IntentParts::of(state, governance, subject, (proposal, event_id), &classified, grant).build()
     };
     intent.set_notes(notes, governance.feature_level);
@@ -109,21 +108,21 @@ pub(super) fn compose(
 }
 
 /// The receipts that must not count for a landing, because a stop has named their runner.
-fn void_receipts(state: &Authority, governance: &Governance, proposal: &ProposalV1) -> Vec<VoidReceiptsV1> {
+fn void_receipts(state: &Authority, governance: &Governance, proposal: &ActionProposal) -> Vec<VoidReceipts> {
     if governance.feature_level < STOP_LEVEL || proposal.payload.land().is_none() || proposal.evidence.is_empty() {
         return Vec::new();
     }
-    let of_runner = |runner: &ClientIdentityV1| {
+    let of_runner = |runner: &ClientIdentity| {
         let scope = RedScope::Subject(runner.subject_id.clone());
         let is_stopped = state.grounds.values().any(|it| it.scopes.contains(&scope));
-        let reset_at_optional = if is_stopped { None } else { Some(*state.trusted_since.get(&runner.subject_id)?) };
-        Some(VoidReceiptsV1 { signer: runner.public_key, reset_at_optional })
+        let reset_at = if is_stopped { None } else { Some(*state.trusted_since.get(&runner.subject_id)?) };
+        Some(VoidReceipts { signer: runner.public_key, reset_at })
     };
     governance.runners().filter_map(of_runner).collect()
 }
 
 /// The event that freezes a composed intent.
-pub(super) fn record(state: &Authority, intent: SovereignActionIntentV1, origin: Box<Origination>) -> Decision {
+pub(super) fn record(state: &Authority, intent: Intent, origin: Box<Origination>) -> Decision {
     let digest = intent.digest();
     if state.intents.contains_key(&digest) {
         return Err(Refusal::WrongState);
@@ -142,7 +141,7 @@ impl Authority {
     ///
     /// # Errors
     /// The [`Refusal`] that its proposer would get now. The revocation then goes on waiting.
-    pub fn next_intent_of(&self, revocation: &WaitingRevocation) -> Result<SovereignActionIntentV1, Refusal> {
+    pub fn next_intent_of(&self, revocation: &WaitingRevocation) -> Result<Intent, Refusal> {
         let proposer = governance(self)?.enrolled(&revocation.proposer).ok_or(Refusal::Unauthorized)?;
         let (proposal, event_id) = revocations::proposal(self, revocation)?;
         compose(self, proposer, (&proposal, event_id), None)
@@ -152,13 +151,13 @@ impl Authority {
 /// Returns the role that a request's next intent has if persons approve the change and not one commit. If the request
 /// has no review yet, the intent is the *review*, which collects the approvals. Otherwise the intent uses the approvals
 /// of that review. `None` if the git gate has built no commit.
-fn change_approval(entry: &Entry) -> Option<ChangeApprovalV1> {
+fn change_approval(entry: &Entry) -> Option<ChangeApproval> {
     let BuildResult::Commit(_, _, change) = entry.built.as_ref()?.build.result else {
         return None;
     };
     Some(match entry.review.clone() {
-        Some(review) => ChangeApprovalV1::Approved(change, review),
-        None => ChangeApprovalV1::Review(change, entry.earlier_review.clone()),
+        Some(review) => ChangeApproval::Approved(change, review),
+        None => ChangeApproval::Review(change, entry.earlier_review.clone()),
     })
 }
 
@@ -173,8 +172,8 @@ fn change_approval(entry: &Entry) -> Option<ChangeApprovalV1> {
 fn with_authority(
     state: &Authority,
     governance: &Governance,
-    caller: &ClientIdentityV1,
-    proposal: &ProposalV1,
+    caller: &ClientIdentity,
+    proposal: &ActionProposal,
     classified: Classification,
 ) -> Result<Classification, Refusal> {
     let payload = &proposal.payload;
@@ -195,7 +194,7 @@ fn with_authority(
         });
         require(!has_usable_grant, Refusal::WrongVariant, Bug::AgentPicksItsJudge).map(|()| for_persons.clone())
     };
-    match (proposal.asks_persons_optional, proposal.applicable_grant_id) {
+    match (proposal.asks_persons, proposal.applicable_grant_id) {
         (None, None) if is_reserved => Ok(for_persons),
         (None, None) if payload.call().is_some() || is_autonomous_release => persons_unless_granted(),
         (None, None) => Ok(classified.without_grant(payload.class())),
@@ -217,19 +216,19 @@ fn with_authority(
 /// if the proposal names no grant, which is allowed only if persons decide.
 fn applicable_grant<'a>(
     governance: &'a Governance,
-    caller: &ClientIdentityV1,
-    proposal: &ProposalV1,
+    caller: &ClientIdentity,
+    proposal: &ActionProposal,
     classified: &Classification,
-) -> Result<Option<&'a AutonomyGrantV1>, Refusal> {
+) -> Result<Option<&'a AutonomyGrant>, Refusal> {
     let Some(id) = &proposal.applicable_grant_id else {
         let needs_no_grant =
-            classified.variant == AuthorityVariant::Human && proposal.delegation_grant_digest_optional.is_none();
+            classified.variant == AuthorityVariant::Human && proposal.delegation_grant_digest.is_none();
         return if needs_no_grant { Ok(None) } else { Err(Refusal::Unauthorized) };
     };
     let grant = &governance.grants.get(id).ok_or(Refusal::Unauthorized)?.grant;
     // A subject that uses another subject's grant must be named in the grant, and the
     // proposal must name the grant.
-    let may_use_grant = match &proposal.delegation_grant_digest_optional {
+    let may_use_grant = match &proposal.delegation_grant_digest {
         None => grant.subject_id == caller.subject_id,
         Some(digest) => *digest == id.0 && grant.delegate_subject_ids.contains(&caller.subject_id),
     };
@@ -239,8 +238,8 @@ fn applicable_grant<'a>(
 
 /// Checks the roles. The executor of an external effect is an enrolled gate of the realm, and not
 /// the proposer. A change inside the journal has no executor. A promotion names its target.
-fn check_roles(governance: &Governance, caller: &ClientIdentityV1, proposal: &ProposalV1) -> Result<(), Refusal> {
-    let target = proposal.promotion_target_subject_id_optional.as_ref();
+fn check_roles(governance: &Governance, caller: &ClientIdentity, proposal: &ActionProposal) -> Result<(), Refusal> {
+    let target = proposal.promotion_target_subject_id.as_ref();
     // No person may propose their own promotion. `check_payload` also refuses the promotion of another client of the
     // proposer's person.
     if target == Some(caller.person()) {
@@ -256,7 +255,7 @@ fn check_roles(governance: &Governance, caller: &ClientIdentityV1, proposal: &Pr
     if target != promoted {
         return Err(Refusal::SelfAuthorization);
     }
-    let executor_id = proposal.executor_subject_id_optional.as_ref();
+    let executor_id = proposal.executor_subject_id.as_ref();
     if !proposal.payload.class().is_external() {
         return ensure(executor_id.is_none(), Refusal::Unauthorized);
     }
@@ -271,7 +270,7 @@ fn check_roles(governance: &Governance, caller: &ClientIdentityV1, proposal: &Pr
     ensure(is_gate_of_realm, Refusal::Unauthorized)
 }
 
-fn check_times(state: &Authority, proposal: &ProposalV1) -> Result<(), Refusal> {
+fn check_times(state: &Authority, proposal: &ActionProposal) -> Result<(), Refusal> {
     let now = state.clock.state_time;
     if proposal.expires_at <= now {
         return Err(Refusal::Expired);
@@ -292,7 +291,7 @@ fn check_quota(state: &Authority, subject: &SubjectId) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn check_evidence(proposal: &ProposalV1) -> Result<(), Refusal> {
+fn check_evidence(proposal: &ActionProposal) -> Result<(), Refusal> {
     let is_sorted = proposal.evidence.windows(2).all(|w| w[0] < w[1]);
     ensure(is_sorted && proposal.evidence.len() <= 64, Refusal::NotCanonical)
 }
@@ -300,10 +299,10 @@ fn check_evidence(proposal: &ProposalV1) -> Result<(), Refusal> {
 /// What an intent is built from: the client's proposal, and values from the state that the client cannot choose.
 struct IntentParts<'a> {
     governance: &'a Governance,
-    caller: &'a ClientIdentityV1,
-    proposal: &'a ProposalV1,
+    caller: &'a ClientIdentity,
+    proposal: &'a ActionProposal,
     classified: &'a Classification,
-    grant: Option<&'a AutonomyGrantV1>,
+    grant: Option<&'a AutonomyGrant>,
     /// A grant's id is its digest.
     grant_id: Option<GrantId>,
     event_id: EventId,
@@ -316,10 +315,10 @@ impl<'a> IntentParts<'a> {
     fn of(
         state: &Authority,
         governance: &'a Governance,
-        caller: &'a ClientIdentityV1,
-        (proposal, event_id): (&'a ProposalV1, EventId),
+        caller: &'a ClientIdentity,
+        (proposal, event_id): (&'a ActionProposal, EventId),
         classified: &'a Classification,
-        grant: Option<&'a AutonomyGrantV1>,
+        grant: Option<&'a AutonomyGrant>,
     ) -> IntentParts<'a> {
         IntentParts {
             governance,
@@ -338,17 +337,17 @@ impl<'a> IntentParts<'a> {
     /// Builds the intent. The fields for the landing request, the results of checks, earlier declines and measurements
     /// stay empty, and `compose` fills them in.
     #[rustfmt::skip]
-    fn build(&self) -> SovereignActionIntentV1 {
+    fn build(&self) -> Intent {
         let IntentParts { governance, caller, proposal, classified, digests, rules, .. } = self;
-        SovereignActionIntentV1 {
+        Intent {
             intent_canonicalization_version: CANONICALIZATION_VERSION,
             issuer_subject_id: subject(terms::ISSUER),
             decision_subject_id: self.grant.map_or_else(|| subject(terms::OWNER), |g| g.subject_id.clone()),
             caller_subject_id: caller.subject_id.clone(),
             proposer_subject_id: caller.subject_id.clone(),
-            executor_subject_id_optional: proposal.executor_subject_id_optional.clone(),
-            delegation_grant_digest_optional: proposal.delegation_grant_digest_optional,
-            promotion_target_subject_id_optional: proposal.promotion_target_subject_id_optional.clone(),
+            executor_subject_id: proposal.executor_subject_id.clone(),
+            delegation_grant_digest: proposal.delegation_grant_digest,
+            promotion_target_subject_id: proposal.promotion_target_subject_id.clone(),
             audience: proposal.audience.clone(),
             action: proposal.payload.class(),
             payload: proposal.payload.clone(),
@@ -363,7 +362,7 @@ impl<'a> IntentParts<'a> {
             tier: classified.tier,
             risk: classified.risk,
             risk_scope_digest: digests.risk_scope,
-            candidate_digest_optional: Some(digests.candidate),
+            candidate_digest: Some(digests.candidate),
             constitution_digest: rules.constitution,
             constitution_epoch: governance.constitution.constitution_epoch,
             autonomy_epoch: governance.epoch.autonomy_epoch,
@@ -380,20 +379,20 @@ impl<'a> IntentParts<'a> {
             metric_evidence_rollout_rollback_digest: digests.evidence_rollback,
             evidence: proposal.evidence.clone(),
             rollback: proposal.rollback.clone(),
-            mission_id_optional: proposal.mission_id_optional.clone(),
+            mission_id: proposal.mission_id.clone(),
             idempotency_key: self.event_id,
             nonce: self.nonce,
             expires_at: proposal.expires_at,
             effect_deadline_ms: proposal.effect_deadline_ms,
             ingress: proposal.ingress,
             effects: classified.effects.to_vec(),
-            base_optional: proposal.base_optional.clone(),
+            base: proposal.base.clone(),
             waived_checks: proposal.waived_checks.clone(),
-            pull_request_optional: proposal.pull_request_optional.clone(),
-            redefined_checks: Vec::new(), blocks: Vec::new(), measured_optional: None,
+            pull_request: proposal.pull_request.clone(),
+            redefined_checks: Vec::new(), blocks: Vec::new(), measured: None,
             marked_notes: Default::default(), typed_notes: Default::default(), void_receipts: Vec::new(),
-            feature_level_optional: Some(governance.feature_level).filter(|it| *it >= NOTE_LEVEL),
-            contents_optional: None, declined_optional: None, request_optional: None, change_optional: None,
+            feature_level: Some(governance.feature_level).filter(|it| *it >= NOTE_LEVEL),
+            contents: None, declined: None, request: None, change: None,
         }
     }
 }
@@ -415,15 +414,15 @@ struct Digests {
 impl Digests {
     fn of(
         governance: &Governance,
-        proposal: &ProposalV1,
+        proposal: &ActionProposal,
         classified: &Classification,
-        grant: Option<&AutonomyGrantV1>,
+        grant: Option<&AutonomyGrant>,
     ) -> Digests {
         let candidate = proposal.payload.candidate_digest();
         let risk_scope = Digest::of(&(classified.risk, proposal.payload.resource()).to_canonical());
         let resource = proposal.payload.resource();
-        let promotion = proposal.promotion_target_subject_id_optional.clone();
-        let mission = proposal.mission_id_optional.clone();
+        let promotion = proposal.promotion_target_subject_id.clone();
+        let mission = proposal.mission_id.clone();
         let rollback = proposal.rollback.digest(&proposal.payload);
         Digests {
             candidate,
@@ -447,7 +446,7 @@ fn digest_of(value: &impl Canonical) -> Digest {
 }
 
 /// Returns the intent's nonce, which gives equal proposals of one caller different intents.
-fn nonce(state: &Authority, caller: &ClientIdentityV1, event_id: EventId) -> Digest {
+fn nonce(state: &Authority, caller: &ClientIdentity, event_id: EventId) -> Digest {
     Digest::of_parts(&[
         b"redlatch/v1/intent-nonce\0",
         &state.clock.tick.0.to_be_bytes(),

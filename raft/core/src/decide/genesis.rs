@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{APPROVAL_LEVEL, FIRST_LEVEL, LATEST_LEVEL, NODES_MAX, VERIFIER_SEATS};
-use redlatch_types::records::{ActorKind, GenesisV1, KeyConfirmationV1, Mode, OrganismKind, RosterV1, grants_digest};
+use redlatch_types::records::{ActorKind, Genesis, KeyConfirmation, Mode, OrganismKind, Roster, grants_digest};
 use redlatch_types::sign::check_key;
 use redlatch_types::{AutonomyEpoch, Canonical, ConstitutionEpoch, Digest, PublicKey, Refusal, Signed};
 
@@ -23,7 +23,7 @@ use crate::planted::Bug;
 use crate::scope::Act;
 
 /// Accepts the genesis. It is the first command of a journal and is accepted once.
-pub(super) fn bootstrap(state: &Authority, genesis: &Signed<GenesisV1>) -> Decision {
+pub(super) fn bootstrap(state: &Authority, genesis: &Signed<Genesis>) -> Decision {
     if state.governance.is_some() {
         return Err(Refusal::AlreadyBootstrapped);
     }
@@ -46,7 +46,7 @@ pub(super) fn bootstrap(state: &Authority, genesis: &Signed<GenesisV1>) -> Decis
 
 /// Whether the genesis is consistent and keeps the kernel's *floors*, its minimum requirements. It does not count the
 /// subjects, grants and keys: a command is too small to hold more of them than the state allows.
-fn is_sound(genesis: &GenesisV1) -> bool {
+fn is_sound(genesis: &Genesis) -> bool {
     let rules = [
         terms::floors_hold(&genesis.kernel, genesis.kind),
         class::genesis_holds(genesis),
@@ -68,7 +68,7 @@ fn is_sound(genesis: &GenesisV1) -> bool {
     rules.into_iter().all(|holds| holds)
 }
 
-fn roster_is_sound(roster: &RosterV1) -> bool {
+fn roster_is_sound(roster: &Roster) -> bool {
     let voters = roster.voters().count();
     let names: BTreeSet<_> = roster.nodes.iter().map(|n| &n.name).collect();
     let verifier_names: BTreeSet<_> = roster.verifiers.iter().map(|v| &v.verifier_id).collect();
@@ -82,7 +82,7 @@ fn roster_is_sound(roster: &RosterV1) -> bool {
 }
 
 /// Checks that every key is valid and appears once. So no party counts twice or signs in two roles.
-fn keys_are_distinct(genesis: &GenesisV1) -> bool {
+fn keys_are_distinct(genesis: &Genesis) -> bool {
     let mut keys: Vec<PublicKey> = roster::keys_with_repeats(&genesis.roster);
     keys.push(genesis.kernel.pinned_external_root_key);
     keys.extend(genesis.subjects.iter().map(|s| s.public_key));
@@ -90,7 +90,7 @@ fn keys_are_distinct(genesis: &GenesisV1) -> bool {
     distinct.len() == keys.len() && keys.iter().all(|k| check_key(k).is_ok())
 }
 
-fn subjects_are_sound(genesis: &GenesisV1) -> bool {
+fn subjects_are_sound(genesis: &Genesis) -> bool {
     let are_sorted = genesis.subjects.windows(2).all(|w| w[0].subject_id < w[1].subject_id);
     let parties = roster::names(&genesis.roster);
     let no_party_is_a_subject = genesis.subjects.iter().all(|s| {
@@ -117,7 +117,7 @@ fn subjects_are_sound(genesis: &GenesisV1) -> bool {
 
 /// Checks the persons' keys: each belongs to an enrolled person, is well formed, live and of an
 /// allowed kind, and appears once.
-fn human_keys_are_sound(genesis: &GenesisV1) -> bool {
+fn human_keys_are_sound(genesis: &Genesis) -> bool {
     let are_sorted = genesis.human_keys.windows(2).all(|w| w[0].id() < w[1].id());
     let credentials: BTreeSet<_> = genesis.human_keys.iter().map(|k| &k.credential_id).collect();
     // One authenticator must not count as two persons.
@@ -129,8 +129,8 @@ fn human_keys_are_sound(genesis: &GenesisV1) -> bool {
                 && can_hold_keys(s, genesis.feature_level)
         });
         belongs_to_person
-            && key.revoked_at_optional.is_none()
-            && key.rotated_at_optional.is_none()
+            && key.revoked_at.is_none()
+            && key.rotated_at.is_none()
             && key_is_well_formed(key, genesis.feature_level)
             && genesis.constitution.relying_party_of(key).is_some()
             && genesis.kernel.human_attestation_classes.contains(&key.attestation_class)
@@ -138,7 +138,7 @@ fn human_keys_are_sound(genesis: &GenesisV1) -> bool {
     are_sorted && credentials.len() == genesis.human_keys.len() && keys.len() == genesis.human_keys.len() && each_sound
 }
 
-fn constitution_is_sound(genesis: &GenesisV1) -> bool {
+fn constitution_is_sound(genesis: &Genesis) -> bool {
     let constitution = &genesis.constitution;
     constitution.constitution_epoch.0 == 1
         && constitution.previous_constitution_digest == Digest::ZERO
@@ -149,7 +149,7 @@ fn constitution_is_sound(genesis: &GenesisV1) -> bool {
 /// Checks the genesis' *activations*: receipts that each put a mode into force and follow the previous receipt. The
 /// first activation is HUMAN_GATED at epoch 1. Only a development genesis may have a second activation, and grants. In
 /// production, autonomy always starts with a decision.
-fn activations_chain(genesis: &GenesisV1) -> bool {
+fn activations_chain(genesis: &Genesis) -> bool {
     let activations_max = match genesis.kind {
         OrganismKind::Production => 1,
         OrganismKind::Development => 2,
@@ -187,7 +187,7 @@ fn activations_chain(genesis: &GenesisV1) -> bool {
 /// Activates a key of the quorum. All four verifiers of the roster must confirm the same transcript of the key
 /// ceremony. So no verifier is left with a share of another key. While a key is in force, no other key is accepted. A
 /// change of the verifiers voids the key first.
-pub(super) fn activate_quorum_key(state: &Authority, confirmations: &[Signed<KeyConfirmationV1>]) -> Decision {
+pub(super) fn activate_quorum_key(state: &Authority, confirmations: &[Signed<KeyConfirmation>]) -> Decision {
     let governance = governance(state)?;
     let first = confirmations.first().ok_or(Refusal::InsufficientQuorum)?;
     let confirmed_key = first.record();

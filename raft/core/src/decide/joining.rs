@@ -8,7 +8,7 @@
 //! Each step changes one node, so the majorities before and after the step overlap. A step voids no intent.
 
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::records::{RosterPayload, RosterV1, Seat};
+use redlatch_types::records::{Roster, RosterPayload, Seat};
 use redlatch_types::{NodeId, Refusal};
 
 use super::roster;
@@ -19,7 +19,7 @@ use crate::planted::Bug;
 use crate::scope::Act;
 
 /// Puts the roster `next` into force, if it results from the next step of a join that persons have approved.
-pub(super) fn advance(state: &Authority, next: &RosterV1) -> Decision {
+pub(super) fn advance(state: &Authority, next: &Roster) -> Decision {
     let governance = governance(state)?;
     let accepted = Accepted::RosterAdvanced(next.roster_epoch);
     if *next == governance.roster {
@@ -33,11 +33,11 @@ pub(super) fn advance(state: &Authority, next: &RosterV1) -> Decision {
 }
 
 /// The roster after the next step of this node's joining. `None` if no step is left or possible.
-pub fn roster_after_step(governance: &Governance, id: NodeId) -> Option<RosterV1> {
+pub fn roster_after_step(governance: &Governance, id: NodeId) -> Option<Roster> {
     let node = governance.roster.node(id)?;
-    let joining = node.joining_optional?;
+    let joining = node.joining?;
     if node.seat == Seat::Learner {
         return roster::after(governance, &RosterPayload::Promote(id));
     }
-    roster::after(governance, &RosterPayload::Remove(joining.replaces_optional?))
+    roster::after(governance, &RosterPayload::Remove(joining.replaces?))
 }

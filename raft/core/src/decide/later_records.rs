@@ -15,10 +15,10 @@ use redlatch_types::limits::{
     SERVICE_BUILDS_LEVEL, TEAM_LEVEL, USAGE_LEVEL,
 };
 use redlatch_types::records::{
-    ActionPayload, ActorKind, AutonomyGrantV1, BlockPayload, CheckV1, ClientIdentityV1, ConstitutionV1, ContractV1,
-    EvidenceActV1, EvidenceRuleV1, GateReceiptV1, GateVerdict, GenesisV1, GrantPayload, HumanKeyV1, KeyPayload,
-    MissionActV1, MissionDecision, ProposalV1, QueueActV1, RollbackPlan, RootActV1, RosterPayload, RosterV1, RunActV1,
-    RunEnd, RunnerEvidence, SubjectPayload,
+    ActionPayload, ActionProposal, ActorKind, AutonomyGrant, BlockPayload, CheckRule, ClientIdentity, Constitution,
+    Contract, EnrolledKey, EvidenceAct, EvidenceRequirements, GateReceipt, GateVerdict, Genesis, GrantPayload,
+    KeyPayload, MissionAct, MissionDecision, QueueAct, RollbackPlan, RootAct, Roster, RosterPayload, RunAct, RunEnd,
+    RunnerEvidence, SubjectPayload,
 };
 
 use crate::admit::Command;
@@ -49,7 +49,7 @@ pub(super) fn check(state: &Authority, command: &Command) -> Result<(), Refusal>
     if level < SERVICE_BUILDS_LEVEL && lists_services(command) {
         return Err(Refusal::FeatureLevel);
     }
-    let is_later = |it: &GateReceiptV1| it.has_typed_notes() || it.verdict_and_findings.verdict == GateVerdict::NotRun;
+    let is_later = |it: &GateReceipt| it.has_typed_notes() || it.verdict_and_findings.verdict == GateVerdict::NotRun;
     if level < NOTE_LEVEL && has_receipt(command, is_later) {
         return Err(Refusal::FeatureLevel);
     }
@@ -76,7 +76,7 @@ fn first_level(command: &Command) -> Option<u64> {
         Command::RequestCheck(_) | Command::ReportCheck(_) => Some(CHECK_LEVEL),
         Command::ReportGate(_) => Some(FORGE_LEVEL),
         Command::Queue(it)
-            if matches!(it.payload, QueueActV1::List(..) | QueueActV1::Front(_) | QueueActV1::TooLarge(..)) =>
+            if matches!(it.payload, QueueAct::List(..) | QueueAct::Front(_) | QueueAct::TooLarge(..)) =>
         {
             Some(TEAM_LEVEL)
         }
@@ -85,7 +85,7 @@ fn first_level(command: &Command) -> Option<u64> {
         Command::Evidence(_) => Some(EVIDENCE_LEVEL),
         Command::RootAct(act) if act.record().kernel.evidence_rule_required => Some(FOUNDED_RULE_LEVEL),
         Command::RootAct(act) if !act.record().roster.builds.is_empty() => Some(EVIDENCE_LEVEL),
-        Command::ReportOutcome(it) if it.record().result_optional.is_some() => Some(CALL_LEVEL),
+        Command::ReportOutcome(it) if it.record().result.is_some() => Some(CALL_LEVEL),
         Command::FreezeIntent(freeze) if is_of_call_level(&freeze.payload.payload) => Some(CALL_LEVEL),
         Command::FreezeIntent(freeze) if is_of_forge_level(&freeze.payload) => Some(FORGE_LEVEL),
         Command::AdvanceRoster(_) => Some(ADMISSION_LEVEL),
@@ -94,7 +94,7 @@ fn first_level(command: &Command) -> Option<u64> {
         Command::FreezeIntent(freeze) => first_level_of_payload(&freeze.payload.payload),
         Command::RootAct(act) => {
             let act = act.record();
-            let is_later = act.persons_optional.is_some() || act.only_adds_pins() || has_added_pins(&act.roster);
+            let is_later = act.persons.is_some() || act.only_adds_pins() || has_added_pins(&act.roster);
             is_later.then_some(APPROVAL_LEVEL)
         }
         Command::Bootstrap(..)
@@ -132,17 +132,17 @@ fn first_level(command: &Command) -> Option<u64> {
 fn is_of_check_level(command: &Command) -> bool {
     if let Command::FreezeIntent(freeze) = command {
         let proposal = &freeze.payload;
-        return proposal.base_optional.is_some()
+        return proposal.base.is_some()
             || !proposal.waived_checks.is_empty()
             || matches!(&proposal.payload, ActionPayload::ConstitutionAmend(it) if !it.constitution.checks.is_empty() || !it.constitution.blocks.is_empty());
     }
     if let Command::VerifyMission(reading) = command {
         return matches!(reading.record.evidence, RunnerEvidence::Failure(_))
-            || matches!(&reading.statement, RunnerStatement::Receipt(it) if it.record().check_optional.is_some());
+            || matches!(&reading.statement, RunnerStatement::Receipt(it) if it.record().check.is_some());
     }
-    matches!(command, Command::Mission(it) if matches!(it.payload.act, MissionActV1::GiveUp(_)))
+    matches!(command, Command::Mission(it) if matches!(it.payload.act, MissionAct::GiveUp(_)))
         || matches!(command, Command::AuthorizePolicy(it)
-            if it.receipts.iter().any(|receipt| receipt.record().check_optional.is_some()))
+            if it.receipts.iter().any(|receipt| receipt.record().check.is_some()))
 }
 
 /// Whether a kind of command that is older than `SCOPE_LEVEL` uses a field of that level: the terms of a check, the
@@ -153,7 +153,7 @@ fn is_of_scope_level(command: &Command) -> bool {
         return has_receipt(command, is_later_result);
     };
     let payload = &freeze.payload.payload;
-    freeze.payload.contents_optional.is_some()
+    freeze.payload.contents.is_some()
         || payload.bundled_constitution().is_some()
         || matches!(payload, ActionPayload::ConstitutionAmend(it) if has_queue_rules(&it.constitution))
         || matches!(payload, ActionPayload::ConstitutionAmend(it) if it.constitution.all_checks().any(has_check_terms))
@@ -166,25 +166,25 @@ fn is_of_build_level(command: &Command) -> bool {
     if let Command::FreezeIntent(freeze) = command {
         let payload = &freeze.payload.payload;
         return matches!(payload, ActionPayload::EvidenceChange(it) if has_later_release(it.as_deref()))
-            || matches!(payload, ActionPayload::ConstitutionAmend(it) if has_later_release(it.constitution.evidence_optional.as_deref()));
+            || matches!(payload, ActionPayload::ConstitutionAmend(it) if has_later_release(it.constitution.evidence.as_deref()));
     }
     if let Command::Mission(it) = command
-        && let MissionActV1::Run(_, act) = &it.payload.act
-        && let RunActV1::Review(.., review) | RunActV1::Reveal(review, _) | RunActV1::Choose(review) = &**act
+        && let MissionAct::Run(_, act) = &it.payload.act
+        && let RunAct::Review(.., review) | RunAct::Reveal(review, _) | RunAct::Choose(review) = &**act
     {
-        return review.release_optional.is_some();
+        return review.release.is_some();
     }
     let Command::Evidence(it) = command else {
         return false;
     };
     match &it.payload {
-        EvidenceActV1::OrderBuild(_) | EvidenceActV1::Build(_) | EvidenceActV1::FailBuild(..) => true,
-        EvidenceActV1::Review(.., it) | EvidenceActV1::Reveal(_, it, _) => it.release_optional.is_some(),
-        EvidenceActV1::Request(_)
-        | EvidenceActV1::Measure(_)
-        | EvidenceActV1::MarkWrong(..)
-        | EvidenceActV1::Seal(..)
-        | EvidenceActV1::Gate(..) => false,
+        EvidenceAct::OrderBuild(_) | EvidenceAct::Build(_) | EvidenceAct::FailBuild(..) => true,
+        EvidenceAct::Review(.., it) | EvidenceAct::Reveal(_, it, _) => it.release.is_some(),
+        EvidenceAct::Request(_)
+        | EvidenceAct::Measure(_)
+        | EvidenceAct::MarkWrong(..)
+        | EvidenceAct::Seal(..)
+        | EvidenceAct::Gate(..) => false,
     }
 }
 
@@ -199,30 +199,30 @@ fn lists_services(command: &Command) -> bool {
 }
 
 /// Whether an evidence rule has terms for a release that need `RELEASE_BUILD_LEVEL`.
-fn has_later_release(rule: Option<&EvidenceRuleV1>) -> bool {
+fn has_later_release(rule: Option<&EvidenceRequirements>) -> bool {
     rule.into_iter().flat_map(|it| &it.releases).any(|it| it.is_of_build_level())
 }
 
-fn has_queue_rules(constitution: &ConstitutionV1) -> bool {
+fn has_queue_rules(constitution: &Constitution) -> bool {
     !constitution.change_approvals.is_empty() || !constitution.forges.is_empty()
 }
 
 /// Whether a receipt says what has become of the old tests, or names hosts or a metric.
-fn is_later_result(receipt: &GateReceiptV1) -> bool {
-    receipt.check_optional.iter().any(|it| it.old_tests_optional.is_some() || it.traffic_optional.is_some())
-        || receipt.verdict_and_findings.metric_optional.is_some()
+fn is_later_result(receipt: &GateReceipt) -> bool {
+    receipt.check.iter().any(|it| it.old_tests.is_some() || it.traffic.is_some())
+        || receipt.verdict_and_findings.metric.is_some()
 }
 
-fn has_receipt(command: &Command, is_later: fn(&GateReceiptV1) -> bool) -> bool {
+fn has_receipt(command: &Command, is_later: fn(&GateReceipt) -> bool) -> bool {
     matches!(command, Command::ReportCheck(receipt) if is_later(receipt.record()))
         || matches!(command, Command::AuthorizePolicy(policy) if policy.receipts.iter().any(|it| is_later(it.record())))
         || matches!(command, Command::Evidence(act)
-            if matches!(&act.payload, EvidenceActV1::Gate(_, receipt) if is_later(receipt)))
+            if matches!(&act.payload, EvidenceAct::Gate(_, receipt) if is_later(receipt)))
         || matches!(command, Command::VerifyMission(reading)
             if matches!(&reading.statement, RunnerStatement::Receipt(receipt) if is_later(receipt.record())))
 }
 
-fn has_check_terms(check: &CheckV1) -> bool {
+fn has_check_terms(check: &CheckRule) -> bool {
     !check.terms.is_empty()
 }
 
@@ -250,43 +250,43 @@ fn is_of_brain_level(command: &Command) -> bool {
     envelope.record().actor_kind == ActorKind::Brain
 }
 
-fn is_brain(subject: &ClientIdentityV1) -> bool {
+fn is_brain(subject: &ClientIdentity) -> bool {
     subject.actor_kind == ActorKind::Brain
 }
 
-fn is_of_usage_level(act: &MissionActV1) -> bool {
-    let is_later = |it: &RunActV1| {
-        matches!(it, RunActV1::Reserve(_) | RunActV1::Settle(_) | RunActV1::OverBudget(_) | RunActV1::NoVerdict(_))
-            || matches!(it, RunActV1::Ready | RunActV1::Unready(_))
-            || matches!(it, RunActV1::Fail(RunEnd::OverBudget | RunEnd::NoVerdict, _))
+fn is_of_usage_level(act: &MissionAct) -> bool {
+    let is_later = |it: &RunAct| {
+        matches!(it, RunAct::Reserve(_) | RunAct::Settle(_) | RunAct::OverBudget(_) | RunAct::NoVerdict(_))
+            || matches!(it, RunAct::Ready | RunAct::Unready(_))
+            || matches!(it, RunAct::Fail(RunEnd::OverBudget | RunEnd::NoVerdict, _))
     };
-    matches!(act, MissionActV1::Run(_, it) if is_later(it))
-        || matches!(act, MissionActV1::New(brief) if brief.steps.iter().any(has_later_terms))
-        || matches!(act, MissionActV1::Branch(it) if has_later_terms(&it.contract))
+    matches!(act, MissionAct::Run(_, it) if is_later(it))
+        || matches!(act, MissionAct::New(brief) if brief.steps.iter().any(has_later_terms))
+        || matches!(act, MissionAct::Branch(it) if has_later_terms(&it.contract))
 }
 
 /// Whether the contract of a mission's step has terms that need `USAGE_LEVEL`.
-fn has_later_terms(contract: &ContractV1) -> bool {
+fn has_later_terms(contract: &Contract) -> bool {
     !contract.terms.access.is_empty()
         || contract.terms.has_seats()
-        || contract.terms.release_optional.iter().any(|it| it.terms.is_of_build_level())
+        || contract.terms.release.iter().any(|it| it.terms.is_of_build_level())
 }
 
-fn is_of_run_level(act: &MissionActV1) -> bool {
-    matches!(act, MissionActV1::Run(..) | MissionActV1::Note(_))
-        || matches!(act, MissionActV1::New(brief) if brief.steps.iter().any(has_terms))
-        || matches!(act, MissionActV1::Branch(it) if it.kind.is_of_runs() || has_terms(&it.contract))
+fn is_of_run_level(act: &MissionAct) -> bool {
+    matches!(act, MissionAct::Run(..) | MissionAct::Note(_))
+        || matches!(act, MissionAct::New(brief) if brief.steps.iter().any(has_terms))
+        || matches!(act, MissionAct::Branch(it) if it.kind.is_of_runs() || has_terms(&it.contract))
 }
 
 /// Whether the contract of a mission's step has a task or any terms. Both need `RUN_LEVEL`.
-fn has_terms(contract: &ContractV1) -> bool {
-    contract.task_optional.is_some() || !contract.terms.is_empty()
+fn has_terms(contract: &Contract) -> bool {
+    contract.task.is_some() || !contract.terms.is_empty()
 }
 
-fn is_of_forge_level(proposal: &ProposalV1) -> bool {
+fn is_of_forge_level(proposal: &ActionProposal) -> bool {
     let has_protections =
         matches!(&proposal.payload, ActionPayload::ConstitutionAmend(it) if !it.constitution.protections.is_empty());
-    has_protections || proposal.pull_request_optional.is_some() || proposal.rollback == RollbackPlan::Revert
+    has_protections || proposal.pull_request.is_some() || proposal.rollback == RollbackPlan::Revert
 }
 
 fn is_of_call_level(payload: &ActionPayload) -> bool {
@@ -294,30 +294,30 @@ fn is_of_call_level(payload: &ActionPayload) -> bool {
         || matches!(payload, ActionPayload::ConstitutionAmend(it) if !it.constitution.reserved_resources.is_empty())
 }
 
-fn is_of_admission_level(proposal: &ProposalV1) -> bool {
+fn is_of_admission_level(proposal: &ActionProposal) -> bool {
     let has_later_grant = matches!(&proposal.payload, ActionPayload::GrantChange(change)
         if matches!(&**change, GrantPayload::Promote(it) if is_later_grant(&it.grant)));
-    proposal.asks_persons_optional.is_some() || proposal.payload.needs_persons() || has_later_grant
+    proposal.asks_persons.is_some() || proposal.payload.needs_persons() || has_later_grant
 }
 
 /// Whether the grant has a field that needs `ADMISSION_LEVEL`.
-fn is_later_grant(grant: &AutonomyGrantV1) -> bool {
-    grant.daily_budget_optional.is_some() || grant.restorable_tier_optional.is_some()
+fn is_later_grant(grant: &AutonomyGrant) -> bool {
+    grant.daily_budget.is_some() || grant.restorable_tier.is_some()
 }
 
-fn subjects_of(act: &RootActV1) -> impl Iterator<Item = &ClientIdentityV1> {
-    let persons = act.persons_optional.iter().flat_map(|it| &it.subjects);
-    let recovered = act.recovery_optional.iter().flat_map(|it| &it.subjects);
+fn subjects_of(act: &RootAct) -> impl Iterator<Item = &ClientIdentity> {
+    let persons = act.persons.iter().flat_map(|it| &it.subjects);
+    let recovered = act.recovery.iter().flat_map(|it| &it.subjects);
     persons.chain(recovered)
 }
 
-fn has_admissions(act: &RootActV1) -> bool {
-    act.roster.has_admissions() || subjects_of(act).any(|it| it.admission_optional.is_some())
+fn has_admissions(act: &RootAct) -> bool {
+    act.roster.has_admissions() || subjects_of(act).any(|it| it.admission.is_some())
 }
 
 fn first_level_of_payload(payload: &ActionPayload) -> Option<u64> {
     match payload {
-        ActionPayload::ConstitutionAmend(it) if it.constitution.evidence_optional.is_some() => Some(EVIDENCE_LEVEL),
+        ActionPayload::ConstitutionAmend(it) if it.constitution.evidence.is_some() => Some(EVIDENCE_LEVEL),
         ActionPayload::ConstitutionAmend(amend) if !amend.constitution.mission_refs.is_empty() => Some(MISSION_LEVEL),
         ActionPayload::ConstitutionAmend(amend) => lists_relying_parties(&amend.constitution).then_some(APPROVAL_LEVEL),
         ActionPayload::KeyChange(change) => match &**change {
@@ -356,22 +356,21 @@ fn has_later_approval(command: &Command) -> bool {
 
 /// Whether a genesis has nothing that only persons can add later: no admissions, because the parties of a founding have
 /// certificates, no blocks, and no renewed or restored grants.
-pub(super) fn has_only_founding_records(genesis: &GenesisV1) -> bool {
-    let has_admissions =
-        genesis.roster.has_admissions() || genesis.subjects.iter().any(|it| it.admission_optional.is_some());
+pub(super) fn has_only_founding_records(genesis: &Genesis) -> bool {
+    let has_admissions = genesis.roster.has_admissions() || genesis.subjects.iter().any(|it| it.admission.is_some());
     !has_admissions && genesis.constitution.blocks.is_empty() && !genesis.grants.iter().any(is_later_grant)
 }
 
-fn lists_relying_parties(constitution: &ConstitutionV1) -> bool {
+fn lists_relying_parties(constitution: &Constitution) -> bool {
     !constitution.relying_parties.is_empty()
 }
 
 /// Whether the roster pins further builds or policies for the sentinel or the actuator, beside their original ones.
-fn has_added_pins(roster: &RosterV1) -> bool {
+fn has_added_pins(roster: &Roster) -> bool {
     let parties = [&roster.sentinel, &roster.actuator];
     parties.iter().any(|it| !(it.added_builds.is_empty() && it.added_policies.is_empty() && it.replacement.is_empty()))
 }
 
-fn names_relying_party(key: &HumanKeyV1) -> bool {
-    key.relying_party_optional.is_some()
+fn names_relying_party(key: &EnrolledKey) -> bool {
+    key.relying_party.is_some()
 }

@@ -12,9 +12,9 @@ use redlatch_types::limits::{
     SUBJECTS_MAX, TEAM_LEVEL,
 };
 use redlatch_types::records::{
-    ActionPayload, ActorKind, AttestationClass, AutonomyGrantV1, ClientIdentityV1, ConstitutionV1, GrantPayload,
-    HumanKeyV1, KeyPayload, LandPayload, ModePayload, ORGANISM_REALM, OutcomeKind, PromotionPayload, RepeatRule,
-    ResolvePayload, SubjectPayload, SwapPayload, Tier,
+    ActionPayload, ActorKind, AttestationClass, AutonomyGrant, ClientIdentity, Constitution, EnrolledKey, GrantPayload,
+    KeyPayload, LandPayload, ModePayload, ORGANISM_REALM, OutcomeKind, PromotionPayload, RepeatRule, ResolvePayload,
+    SubjectPayload, SwapPayload, Tier,
 };
 use redlatch_types::sign::check_key;
 use redlatch_types::{Digest, HumanKeyId, PublicKey, Refusal};
@@ -33,7 +33,7 @@ use crate::webauthn::CredentialKey;
 pub(super) fn check_payload(
     state: &Authority,
     governance: &Governance,
-    proposer: &ClientIdentityV1,
+    proposer: &ClientIdentity,
     payload: &ActionPayload,
 ) -> Result<(), Refusal> {
     bundled::check_admissions(state, governance, payload)?;
@@ -85,7 +85,7 @@ pub(super) fn check_payload(
 /// that the earlier parts lead to.
 fn check_parts(
     state: &Authority,
-    proposer: &ClientIdentityV1,
+    proposer: &ClientIdentity,
     change: &SubjectPayload,
     payload: &ActionPayload,
 ) -> Result<(), Refusal> {
@@ -112,9 +112,9 @@ fn leaves_enough_persons(after: &OrganismAfter<'_>) -> bool {
 
 /// Whether the constitution `next` is still valid when it takes effect. Under an expired constitution, persons could
 /// only reset stops and amend it.
-fn ends_after_its_start(state: &Authority, next: &ConstitutionV1) -> bool {
+fn ends_after_its_start(state: &Authority, next: &Constitution) -> bool {
     let from = next.effective_at.max(state.clock.state_time);
-    next.expires_at_optional.is_none_or(|end| end > from)
+    next.expires_at.is_none_or(|end| end > from)
 }
 
 fn check_landing(land: &LandPayload) -> Result<(), Refusal> {
@@ -154,7 +154,7 @@ fn check_mode_change(governance: &Governance, mode: &ModePayload) -> Result<(), 
 fn check_grant_change(
     state: &Authority,
     governance: &Governance,
-    proposer: &ClientIdentityV1,
+    proposer: &ClientIdentity,
     change: &GrantPayload,
 ) -> Result<(), Refusal> {
     match change {
@@ -163,7 +163,7 @@ fn check_grant_change(
             let stored = governance.grants.get(id).ok_or(Refusal::WrongState)?;
             // A grant that a reset has lowered can still be demoted. That lowers the tier up to which persons can
             // restore it.
-            let highest = stored.grant.restorable_tier_optional;
+            let highest = stored.grant.restorable_tier;
             ensure(*tier < highest.unwrap_or(stored.grant.max_tier), Refusal::KernelFloor)
         }
         GrantPayload::Renew(it) => bundled::check_renewal(state, governance, proposer, it),
@@ -180,14 +180,14 @@ fn check_grant_change(
 fn check_promotion(
     state: &Authority,
     governance: &Governance,
-    proposer: &ClientIdentityV1,
+    proposer: &ClientIdentity,
     promotion: &PromotionPayload,
 ) -> Result<(), Refusal> {
     let grant = &promotion.grant;
     let target = governance.enrolled(&grant.subject_id).ok_or(Refusal::Unauthorized)?;
     let promotes_itself = target.person() == proposer.person();
     require(!promotes_itself, Refusal::SelfAuthorization, Bug::PromotesItself)?;
-    let replaced = match &promotion.replaces_optional {
+    let replaced = match &promotion.replaces {
         Some(id) => Some(&governance.grants.get(id).ok_or(Refusal::WrongState)?.grant),
         None => None,
     };
@@ -198,7 +198,7 @@ fn check_promotion(
         }
         None => grant.max_tier <= Tier::A1,
     };
-    let has_room = promotion.replaces_optional.is_some() || governance.grants.len() < GRANTS_MAX;
+    let has_room = promotion.replaces.is_some() || governance.grants.len() < GRANTS_MAX;
     let bounded = |len: usize| (1..=SCOPES_MAX).contains(&len);
     let is_valid = is_tier_allowed
         && has_room
@@ -209,8 +209,8 @@ fn check_promotion(
         && grant.expires_at > state.clock.state_time
         && grant.issued_at <= state.clock.state_time
         && grant.budget > 0
-        && grant.daily_budget_optional != Some(0)
-        && grant.restorable_tier_optional.is_none()
+        && grant.daily_budget != Some(0)
+        && grant.restorable_tier.is_none()
         && bounded(grant.action_classes.len())
         && bounded(grant.risk_domains.len())
         && bounded(grant.resource_environment_scope.len());
@@ -220,7 +220,7 @@ fn check_promotion(
 /// Whether both grants are for the same subject, mode, actions, risks, resources and delegates.
 /// Evidence for one combination proves nothing about another. A promotion may lower the
 /// budget, but never raise it.
-fn has_same_terms(old: &AutonomyGrantV1, new: &AutonomyGrantV1) -> bool {
+fn has_same_terms(old: &AutonomyGrant, new: &AutonomyGrant) -> bool {
     old.subject_id == new.subject_id
         && old.mode == new.mode
         && old.action_classes == new.action_classes
@@ -228,12 +228,12 @@ fn has_same_terms(old: &AutonomyGrantV1, new: &AutonomyGrantV1) -> bool {
         && old.resource_environment_scope == new.resource_environment_scope
         && old.delegate_subject_ids == new.delegate_subject_ids
         && new.budget <= old.budget
-        && new.daily_budget_optional.unwrap_or(u64::MAX) <= old.daily_budget_optional.unwrap_or(u64::MAX)
+        && new.daily_budget.unwrap_or(u64::MAX) <= old.daily_budget.unwrap_or(u64::MAX)
 }
 
 fn check_subject_change(
     governance: &Governance,
-    proposer: &ClientIdentityV1,
+    proposer: &ClientIdentity,
     change: &SubjectPayload,
 ) -> Result<(), Refusal> {
     match change {
@@ -251,11 +251,11 @@ fn check_subject_change(
             ensure(is_allowed, Refusal::KernelFloor)
         }
         // Persons read a rotation as a mere change of the key, so it must not also carry a new admission.
-        SubjectPayload::Rotate(it) if it.admission_optional.is_some() => Err(Refusal::KernelFloor),
+        SubjectPayload::Rotate(it) if it.admission.is_some() => Err(Refusal::KernelFloor),
         SubjectPayload::Rotate(_) | SubjectPayload::Rescope(..) | SubjectPayload::Readmit(..) => {
             let subject = &change.record(|id| governance.enrolled(id)).ok_or(Refusal::WrongState)?;
             let current = governance.enrolled(&subject.subject_id).ok_or(Refusal::WrongState)?;
-            let governs = |it: &ClientIdentityV1| it.scopes.iter().any(|scope| scope.as_str() == ORGANISM_REALM);
+            let governs = |it: &ClientIdentity| it.scopes.iter().any(|scope| scope.as_str() == ORGANISM_REALM);
             let without_subject =
                 OrganismAfter { removed_subject: Some(&subject.subject_id), ..OrganismAfter::unchanged(governance) };
             // If the subject loses the scope `organism`, enough other persons must remain to govern.
@@ -276,7 +276,7 @@ fn check_subject_change(
 }
 
 /// Whether a subject may be enrolled: its name is new, and there is room for it.
-pub(super) fn subject_can_be_enrolled(governance: &Governance, subject: &ClientIdentityV1) -> bool {
+pub(super) fn subject_can_be_enrolled(governance: &Governance, subject: &ClientIdentity) -> bool {
     !governance.subjects.contains_key(&subject.subject_id)
         && governance.subjects.len() < SUBJECTS_MAX
         && subject_is_sound(governance, subject)
@@ -287,21 +287,21 @@ pub(super) fn subject_can_be_enrolled(governance: &Governance, subject: &ClientI
 /// person. From [`ADMISSION_LEVEL`] on it may keep its key.
 pub(super) fn subject_can_be_rotated(
     governance: &Governance,
-    current: &ClientIdentityV1,
-    subject: &ClientIdentityV1,
+    current: &ClientIdentity,
+    subject: &ClientIdentity,
 ) -> bool {
     let keeps_key = governance.feature_level >= ADMISSION_LEVEL && current.public_key == subject.public_key;
     current.actor_kind == subject.actor_kind
-        && current.person_optional == subject.person_optional
+        && current.person == subject.person
         && subject_is_sound(governance, subject)
         && (keeps_key || key_is_new(governance, &subject.public_key))
 }
 
 /// Checks a new or changed subject. Its name must not be that of a party in the roster, so that no
 /// party acts in two roles.
-fn subject_is_sound(governance: &Governance, subject: &ClientIdentityV1) -> bool {
+fn subject_is_sound(governance: &Governance, subject: &ClientIdentity) -> bool {
     let name = subject.subject_id.as_str();
-    subject.revoked_at_optional.is_none()
+    subject.revoked_at.is_none()
         && (governance.feature_level < STOP_LEVEL || !governance.has_revoked_principal(subject))
         && subject.scopes.len() <= SCOPES_MAX
         && !roster::names(&governance.roster).contains(name)
@@ -319,7 +319,7 @@ fn key_is_new(governance: &Governance, key: &PublicKey) -> bool {
     is_new || Bug::KeyInTwoPlaces.planted()
 }
 
-fn check_key_change(governance: &Governance, proposer: &ClientIdentityV1, change: &KeyPayload) -> Result<(), Refusal> {
+fn check_key_change(governance: &Governance, proposer: &ClientIdentity, change: &KeyPayload) -> Result<(), Refusal> {
     match change {
         KeyPayload::Enrol(key) => {
             // No person enrols an approval key for themselves.
@@ -343,18 +343,18 @@ fn check_key_change(governance: &Governance, proposer: &ClientIdentityV1, change
     }
 }
 
-fn live_key<'a>(governance: &'a Governance, id: &HumanKeyId) -> Result<&'a HumanKeyV1, Refusal> {
+fn live_key<'a>(governance: &'a Governance, id: &HumanKeyId) -> Result<&'a EnrolledKey, Refusal> {
     governance
         .human_keys
         .get(id)
         .map(|stored| &stored.key)
-        .filter(|key| key.revoked_at_optional.is_none())
+        .filter(|key| key.revoked_at.is_none())
         .ok_or(Refusal::WrongState)
 }
 
 /// Whether a key may be enrolled: it is new, well formed, of an allowed kind, and belongs to an
 /// enrolled person. There is room for it.
-pub(super) fn key_can_be_enrolled(governance: &Governance, key: &HumanKeyV1) -> bool {
+pub(super) fn key_can_be_enrolled(governance: &Governance, key: &EnrolledKey) -> bool {
     let is_of_person = governance
         .enrolled(&key.subject_id)
         .filter(|subject| can_hold_keys(subject, governance.feature_level))
@@ -366,15 +366,15 @@ pub(super) fn key_can_be_enrolled(governance: &Governance, key: &HumanKeyV1) -> 
     governance.human_keys.len() < HUMAN_KEYS_MAX
         && is_of_person
         && is_new
-        && key.revoked_at_optional.is_none()
-        && key.rotated_at_optional.is_none()
+        && key.revoked_at.is_none()
+        && key.rotated_at.is_none()
         && key_is_well_formed(key, governance.feature_level)
         && governance.constitution.relying_party_of(key).is_some()
         && governance.kernel.human_attestation_classes.contains(&key.attestation_class)
 }
 
 /// The checks of a key that need no state except the feature level.
-pub(super) fn key_is_well_formed(key: &HumanKeyV1, feature_level: u64) -> bool {
+pub(super) fn key_is_well_formed(key: &EnrolledKey, feature_level: u64) -> bool {
     CredentialKey::from_cose(&key.public_key.0).is_ok_and(|public_key| public_key.feature_level() <= feature_level)
         && (1..=CREDENTIAL_ID_LEN_MAX).contains(&key.credential_id.0.len())
         && (feature_level < APPROVAL_LEVEL || class_fits_backup_flag(key) || Bug::ClassUnchecked.planted())
@@ -383,7 +383,7 @@ pub(super) fn key_is_well_formed(key: &HumanKeyV1, feature_level: u64) -> bool {
 /// Whether the passkey's attestation class agrees with its backup flag, which says that the key can be synced to other
 /// devices. The flag is the only evidence for the class, because browsers attest nothing. The kernel lists the allowed
 /// classes, and so decides whether synced passkeys may approve.
-fn class_fits_backup_flag(key: &HumanKeyV1) -> bool {
+fn class_fits_backup_flag(key: &EnrolledKey) -> bool {
     match key.attestation_class {
         AttestationClass::Hardware => !key.backup_eligible,
         AttestationClass::Platform => key.backup_eligible,

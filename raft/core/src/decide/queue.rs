@@ -13,8 +13,8 @@ use redlatch_types::limits::{
     STOP_LEVEL, TEAM_LEVEL,
 };
 use redlatch_types::records::{
-    ActorKind, AuthorityVariant, BuildResult, BuildV1, ClientIdentityV1, ContentsV1, LandingMethod, LandingRequestV1,
-    OnForgeV1, QueueActV1, QueueChange, QueueEventV1, RequestEnd, Text,
+    ActorKind, AuthorityVariant, BuildResult, CandidateBuild, ClientIdentity, ForgeObservation, LandingContents,
+    LandingMethod, LandingRequest, QueueAct, QueueChange, QueueEvent, RequestEnd, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Refusal, SubjectId};
 
@@ -27,7 +27,7 @@ use crate::planted::Bug;
 use crate::queue::{self, Entry, Step};
 use crate::{checks, declined};
 
-impl EnvelopeFields for QueueActV1 {
+impl EnvelopeFields for QueueAct {
     fn target(&self) -> Digest {
         Digest::of(&self.to_canonical())
     }
@@ -37,26 +37,26 @@ impl EnvelopeFields for QueueActV1 {
 struct Call<'a> {
     state: &'a Authority,
     governance: &'a Governance,
-    caller: &'a ClientIdentityV1,
+    caller: &'a ClientIdentity,
     origin: Box<Origination>,
 }
 
-pub(super) fn act(state: &Authority, command: &ClientCommand<QueueActV1>) -> Decision {
+pub(super) fn act(state: &Authority, command: &ClientCommand<QueueAct>) -> Decision {
     let caller = match check_client(state, command)? {
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
         ClientCheck::New(subject) => subject,
     };
     let call = Call { state, governance: governance(state)?, caller, origin: origination(command, &caller.subject_id) };
     match &command.payload {
-        QueueActV1::Request(request) => call.request(command.envelope.digest(), request),
-        QueueActV1::Build(id, build) => call.build(id, build),
-        QueueActV1::List(id, above, contents) => call.list(id, above.as_ref(), contents),
-        QueueActV1::Front(id) => call.move_to_front(id),
-        QueueActV1::Advance(id) => call.advance(id),
-        QueueActV1::Forge(id, seen) => call.note_forge(id, seen),
-        QueueActV1::Retry(id, intent) => call.retry(id, *intent),
-        QueueActV1::TooLarge(id, intent, limit) => call.ask_persons(id, *intent, limit),
-        QueueActV1::End(id, cause, refusal, remarks) => call.end(id, *cause, *refusal, remarks),
+        QueueAct::Request(request) => call.request(command.envelope.digest(), request),
+        QueueAct::Build(id, build) => call.build(id, build),
+        QueueAct::List(id, above, contents) => call.list(id, above.as_ref(), contents),
+        QueueAct::Front(id) => call.move_to_front(id),
+        QueueAct::Advance(id) => call.advance(id),
+        QueueAct::Forge(id, seen) => call.note_forge(id, seen),
+        QueueAct::Retry(id, intent) => call.retry(id, *intent),
+        QueueAct::TooLarge(id, intent, limit) => call.ask_persons(id, *intent, limit),
+        QueueAct::End(id, cause, refusal, remarks) => call.end(id, *cause, *refusal, remarks),
     }
 }
 
@@ -77,38 +77,37 @@ pub(super) fn ended_with(
 }
 
 impl<'a> Call<'a> {
-    fn record(self, event: QueueEventV1) -> Decision {
+    fn record(self, event: QueueEvent) -> Decision {
         let accepted = Accepted::Queued(event.request_id);
         Ok((vec![Event::Queue(Box::new(event), Some(self.origin))], accepted))
     }
 
     fn change(self, request_id: Digest, change: QueueChange) -> Decision {
-        self.record(QueueEventV1 { request_id, change, ended_intents: Vec::new() })
+        self.record(QueueEvent { request_id, change, ended_intents: Vec::new() })
     }
 
     /// Returns the subject on whose behalf the request is made. Usually that is the caller. A relay can ask on behalf
     /// of an account of its forge, but only to land the head of a pull request.
-    fn agent_of(&self, request: &LandingRequestV1) -> Result<&'a ClientIdentityV1, Refusal> {
-        let Some(asker) = &request.asker_optional else {
+    fn agent_of(&self, request: &LandingRequest) -> Result<&'a ClientIdentity, Refusal> {
+        let Some(asker) = &request.asker else {
             return Ok(self.caller);
         };
         let is_relay = self.caller.subject_id == request.executor_subject_id
             && self.state.is_relayed(&request.land.resource.repository);
         ensure(is_relay && queue::has_decided_asker(self.governance, request), Refusal::Unauthorized)?;
-        let is_plain = request.pull_request_optional.as_ref().is_some_and(|it| it.head == request.land.new)
+        let is_plain = request.pull_request.as_ref().is_some_and(|it| it.head == request.land.new)
             && request.method != LandingMethod::Exact
-            && request.mission_id_optional.is_none()
+            && request.mission_id.is_none()
             && request.waived_checks.is_empty();
         ensure(is_plain, Refusal::NotSupported)?;
         self.governance.enrolled(&asker.subject_id).ok_or(Refusal::Unauthorized)
     }
 
-    fn request(self, id: Digest, request: &LandingRequestV1) -> Decision {
+    fn request(self, id: Digest, request: &LandingRequest) -> Decision {
         let state = self.state;
         let agent = self.agent_of(request)?;
         let branch = &request.land.resource;
-        let is_gate =
-            |it: &ClientIdentityV1| it.actor_kind == ActorKind::Gate && it.scopes.contains(&branch.repository);
+        let is_gate = |it: &ClientIdentity| it.actor_kind == ActorKind::Gate && it.scopes.contains(&branch.repository);
         let may_propose = matches!(agent.actor_kind, ActorKind::Agent | ActorKind::Human | ActorKind::Operator);
         let has_gate = self.governance.enrolled(&request.executor_subject_id).is_some_and(is_gate);
         ensure(may_propose && has_gate && agent.scopes.contains(&branch.repository), Refusal::Unauthorized)?;
@@ -126,14 +125,14 @@ impl<'a> Call<'a> {
                 request.expires_at.max(first.request.expires_at).min(first.requested_at + REQUEST_TTL_MS_MAX);
             return self.change(first.id, QueueChange::Repeated(expires_at));
         }
-        if let Some(id) = &request.mission_id_optional {
+        if let Some(id) = &request.mission_id {
             let mission = id.number().and_then(|it| state.mission(it)).ok_or(Refusal::UnknownMission)?;
             ensure(mission.closing.is_none(), Refusal::UnknownMission)?;
             ensure(mission.agent == agent.subject_id, Refusal::Unauthorized)?;
             // A mission may have only one open request. Its step has a single landing, for which two requests would
             // compete.
             ensure(
-                requests_of_agent().all(|it| it.request.mission_id_optional.as_ref() != Some(id)),
+                requests_of_agent().all(|it| it.request.mission_id.as_ref() != Some(id)),
                 Refusal::ResourceReserved,
             )?;
         }
@@ -153,16 +152,16 @@ impl<'a> Call<'a> {
     }
 
     /// Records what the relay has seen on its forge. Once the request has a pull request, its number cannot change.
-    fn note_forge(self, id: &Digest, seen: &OnForgeV1) -> Decision {
+    fn note_forge(self, id: &Digest, seen: &ForgeObservation) -> Decision {
         let (entry, step) = self.carried(id)?;
-        let keeps_number = entry.pull_request().is_none() || seen.opened_optional == entry.on_forge.opened_optional;
+        let keeps_number = entry.pull_request().is_none() || seen.opened == entry.on_forge.opened;
         ensure(matches!(step, Step::Forge(_)) && keeps_number && *seen != entry.on_forge, Refusal::WrongState)?;
         self.change(*id, QueueChange::OnForge(seen.clone()))
     }
 
     /// Records the commits of a request, as the gate has listed them. If some of them belong to another request, this
     /// records that request as the *parent* instead. The gate then lists again, only above the parent's commit `above`.
-    fn list(self, id: &Digest, above: Option<&Bytes>, contents: &ContentsV1) -> Decision {
+    fn list(self, id: &Digest, above: Option<&Bytes>, contents: &LandingContents) -> Decision {
         let (entry, step) = self.carried(id)?;
         ensure(step == Step::List(above.cloned()), Refusal::WrongState)?;
         declined::check_contents(self.state, contents, &entry.request.land.new)?;
@@ -190,7 +189,7 @@ impl<'a> Call<'a> {
     }
 
     /// Records the gate's build. It must be on top of the commit that the step names, and fit the request's method.
-    fn build(self, id: &Digest, build: &BuildV1) -> Decision {
+    fn build(self, id: &Digest, build: &CandidateBuild) -> Decision {
         let (entry, Step::Build(onto, is_ahead) | Step::BuildChild(onto, is_ahead, _)) = self.carried(id)? else {
             return Err(Refusal::WrongState);
         };
@@ -284,11 +283,11 @@ impl<'a> Call<'a> {
         let dropped = self.give_up(id, intent)?;
         let variant = self.state.intents.get(&intent).map(|it| it.intent.required_authority_variant);
         ensure(variant == Some(AuthorityVariant::AgentQuorum), Refusal::WrongVariant)?;
-        self.record(QueueEventV1 { change: QueueChange::TooLarge(intent, limit.clone()), ..dropped })
+        self.record(QueueEvent { change: QueueChange::TooLarge(intent, limit.clone()), ..dropped })
     }
 
     /// The event that drops an undecided intent.
-    fn give_up(&self, id: &Digest, intent: IntentDigest) -> Result<QueueEventV1, Refusal> {
+    fn give_up(&self, id: &Digest, intent: IntentDigest) -> Result<QueueEvent, Refusal> {
         let state = self.state;
         let (entry, step) = self.carried(id)?;
         let is_undecided = state.intents.get(&intent).is_some_and(|it| it.stage == IntentStage::Frozen);
@@ -331,7 +330,7 @@ impl<'a> Call<'a> {
 }
 
 /// Checks the parts of a landing request that need no state.
-fn check_form(request: &LandingRequestV1) -> Result<(), Refusal> {
+fn check_form(request: &LandingRequest) -> Result<(), Refusal> {
     let land = &request.land;
     let length = request.land.new.0.len();
     let is_exact = request.method == LandingMethod::Exact;
@@ -339,10 +338,10 @@ fn check_form(request: &LandingRequestV1) -> Result<(), Refusal> {
     // All ids are SHA-1, or all are SHA-256.
     let are_ids = matches!(length, 20 | 32)
         && (land.old.0.len() == length || creates_ref)
-        && request.base_optional.iter().all(|it| it.head.0.len() == length)
-        && request.pull_request_optional.iter().all(|it| it.head.0.len() == length);
+        && request.base.iter().all(|it| it.head.0.len() == length)
+        && request.pull_request.iter().all(|it| it.head.0.len() == length);
     ensure(are_ids && land.old != land.new, Refusal::UnlandableCandidate)?;
-    let needs_exact = !request.evidence.is_empty() || request.base_optional.is_some() || land.resource.is_tag();
+    let needs_exact = !request.evidence.is_empty() || request.base.is_some() || land.resource.is_tag();
     ensure(is_exact || !needs_exact, Refusal::NotSupported)?;
     ensure(request.evidence.len().max(request.waived_checks.len()) <= CHECK_LISTED_MAX, Refusal::LimitExceeded)?;
     let is_sorted = request.evidence.is_sorted_by(|a, b| a < b) && request.waived_checks.is_sorted_by(|a, b| a < b);

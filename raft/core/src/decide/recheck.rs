@@ -1,9 +1,9 @@
 //! The checks that every step of an intent repeats, because the state can change after the freeze.
 
 use redlatch_types::Refusal;
-use redlatch_types::records::{ActionPayload, AuthorityVariant, SovereignActionIntentV1};
+use redlatch_types::records::{ActionPayload, AuthorityVariant, Intent};
 
-use crate::authority::{Authority, Intent};
+use crate::authority::{Authority, TrackedIntent};
 use crate::fence::check_stop_path;
 use crate::guard::{ensure, governance, require};
 use crate::mission::{check_intent_step, check_money};
@@ -14,7 +14,7 @@ use crate::{declined, evidence_rules};
 /// Refuses an intent if the governance has changed since the freeze, a party is no longer enrolled,
 /// or its grant has ended. Also refuses every intent while the stop path is not
 /// proven.
-pub(super) fn check_still_authorised(state: &Authority, live: &Intent) -> Result<(), Refusal> {
+pub(super) fn check_still_authorised(state: &Authority, live: &TrackedIntent) -> Result<(), Refusal> {
     let governance = governance(state)?;
     let now = state.clock.state_time;
     let intent = &live.intent;
@@ -34,10 +34,10 @@ pub(super) fn check_still_authorised(state: &Authority, live: &Intent) -> Result
         && intent.action_policy_registry_digest == crate::registry::registry_digest()
         && intent.expected_store_epoch == governance.organism_epoch;
     require(unchanged, Refusal::EpochFenced, Bug::GovernanceUnchecked)?;
-    let constitution_ended = governance.constitution.expires_at_optional.is_some_and(|end| now >= end);
+    let constitution_ended = governance.constitution.expires_at.is_some_and(|end| now >= end);
     let ended = constitution_ended && !allowed_after_expiry(intent);
     require(!ended, Refusal::Expired, Bug::EndedConstitutionServes)?;
-    let parties = [Some(&intent.caller_subject_id), intent.executor_subject_id_optional.as_ref()];
+    let parties = [Some(&intent.caller_subject_id), intent.executor_subject_id.as_ref()];
     if parties.into_iter().flatten().any(|subject| governance.enrolled(subject).is_none()) {
         return Err(Refusal::Unauthorized);
     }
@@ -52,13 +52,13 @@ pub(super) fn check_still_authorised(state: &Authority, live: &Intent) -> Result
 
 /// Whether the intent is allowed after the constitution has expired. Persons may then still reset a freeze and amend
 /// the constitution. Otherwise the organism could never act again.
-fn allowed_after_expiry(intent: &SovereignActionIntentV1) -> bool {
+fn allowed_after_expiry(intent: &Intent) -> bool {
     intent.required_authority_variant == AuthorityVariant::Human
         && matches!(intent.payload, ActionPayload::ConstitutionAmend(_) | ActionPayload::ResetFrozen(_))
 }
 
 /// Refuses an intent whose grant is revoked, expired or used up.
-fn check_grant(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
+fn check_grant(state: &Authority, intent: &Intent) -> Result<(), Refusal> {
     let governance = governance(state)?;
     let Some(id) = &intent.applicable_grant_id else {
         // Without a grant only persons decide.

@@ -12,7 +12,7 @@
 use redlatch_types::event::Event;
 use redlatch_types::in_force::NotApplied;
 use redlatch_types::limits::{EVIDENCE_LEVEL, FOUNDED_RULE_LEVEL, SERVICE_BUILDS_LEVEL};
-use redlatch_types::records::{JournalHeadV1, KeyPayload, RecoveryV1, RootActV1, SubjectPayload};
+use redlatch_types::records::{JournalHead, JournalRecovery, KeyPayload, RootAct, SubjectPayload};
 use redlatch_types::{GroundNumber, Refusal, Signed};
 
 use super::activate::{key_changes, subject_changes};
@@ -27,10 +27,10 @@ use crate::planted::Bug;
 /// # Errors
 /// [`Refusal::StaleHead`] if the act keeps other leaves. Another [`Refusal`] if the root did not sign
 /// it as its next act, or if its terms are not sound.
-pub(crate) fn begin(state: &Authority, kept: JournalHeadV1, act: &Signed<RootActV1>) -> Decision {
+pub(crate) fn begin(state: &Authority, kept: JournalHead, act: &Signed<RootAct>) -> Decision {
     let before = governance(state)?;
     let record = act.record();
-    let recovery = record.recovery_optional.as_ref();
+    let recovery = record.recovery.as_ref();
     let recovery = recovery.ok_or(Refusal::WrongState)?;
     let checked = before.root_in_force().check(record, act.envelope());
     checked.map_err(|why| match why {
@@ -43,7 +43,7 @@ pub(crate) fn begin(state: &Authority, kept: JournalHeadV1, act: &Signed<RootAct
     // issued. Some party may know more lost leaves than the act does, so `last_number` needs a margin.
     let lost_leaves = recovery.last_seen.size.saturating_sub(kept.size);
     let reached = highest_number(state, before).saturating_add(lost_leaves);
-    let lowest = RecoveryV1::last_number_min(reached, before.feature_level);
+    let lowest = JournalRecovery::last_number_min(reached, before.feature_level);
     require(lowest.is_some_and(|it| recovery.last_number >= it), Refusal::WrongState, Bug::NumbersRepeated)?;
     // The roster may list builds only from `EVIDENCE_LEVEL` on, but lost leaves may have raised the level that far.
     let may_list_builds = before.feature_level >= EVIDENCE_LEVEL || lost_leaves > 0;
@@ -82,14 +82,14 @@ pub(crate) fn highest_number(state: &Authority, governance: &Governance) -> u64 
 
 /// Whether the act continues the sentinel's outbox at the last entry in the kept leaves, or at a
 /// later one. A new sentinel has an outbox of its own.
-fn keeps_outbox(state: &Authority, governance: &Governance, act: &RootActV1, recovery: &RecoveryV1) -> bool {
+fn keeps_outbox(state: &Authority, governance: &Governance, act: &RootAct, recovery: &JournalRecovery) -> bool {
     act.roster.sentinel.key != governance.roster.sentinel.key || recovery.outbox_epoch >= state.outbox.number
 }
 
 /// Repeats the revocations and key changes of the lost leaves. `after` is the state after the act,
 /// and gets each change. Subjects and keys that the kept leaves do not have are lost, so they need
 /// no revocation.
-pub(super) fn revoke_again(after: &mut Authority, recovery: &RecoveryV1) -> Result<Vec<Event>, Refusal> {
+pub(super) fn revoke_again(after: &mut Authority, recovery: &JournalRecovery) -> Result<Vec<Event>, Refusal> {
     let now = after.clock.state_time;
     let mut events = Vec::new();
     if Bug::RevocationsForgotten.planted() {
@@ -100,7 +100,7 @@ pub(super) fn revoke_again(after: &mut Authority, recovery: &RecoveryV1) -> Resu
         let Some(current) = organism.enrolled(&subject.subject_id) else {
             continue;
         };
-        let change = match subject.revoked_at_optional {
+        let change = match subject.revoked_at {
             Some(_) => SubjectPayload::Revoke(subject.subject_id.clone()),
             None if subject_can_be_rotated(organism, current, subject) => SubjectPayload::Rotate(subject.clone()),
             None => return Err(Refusal::KernelFloor),

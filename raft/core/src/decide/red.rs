@@ -11,7 +11,7 @@
 use redlatch_types::event::{Accepted, ChainPlace, Event, Ground, GroundCause};
 use redlatch_types::limits::RED_EARLY_MAX;
 use redlatch_types::mandate::{Mandate, mandate};
-use redlatch_types::records::{OutboxAckV1, RedLatchReceiptV1, RedScope, SentinelRedOutboxV1, SovereignActionIntentV1};
+use redlatch_types::records::{Intent, OutboxAck, RedLatchReceipt, RedRecord, RedScope};
 use redlatch_types::{Digest, GroundNumber, LatchNumber, OutboxEpoch, Refusal, Signed};
 
 use super::check_signer;
@@ -52,11 +52,11 @@ pub(super) fn latch(state: &Authority, segment: &[RedEntry]) -> Decision {
 }
 
 /// A RED, and the intent that triggered it if that intent is live.
-type RedWithSource<'a> = (&'a RedEntry, Option<&'a SovereignActionIntentV1>);
+type RedWithSource<'a> = (&'a RedEntry, Option<&'a Intent>);
 
 /// The live intent that triggered a RED.
-fn source_of<'a>(state: &'a Authority, entry: &SentinelRedOutboxV1) -> Option<&'a SovereignActionIntentV1> {
-    let live = state.intents.get(&entry.source_intent_digest_optional?)?;
+fn source_of<'a>(state: &'a Authority, entry: &RedRecord) -> Option<&'a Intent> {
+    let live = state.intents.get(&entry.source_intent_digest?)?;
     Some(&live.intent)
 }
 
@@ -129,7 +129,7 @@ fn latches_of_current_sentinel(state: &Authority) -> impl Iterator<Item = &Latch
 }
 
 /// Compares an entry with the last one that was latched in order.
-fn chain_position(state: &Authority, entry: &SentinelRedOutboxV1) -> ChainPosition {
+fn chain_position(state: &Authority, entry: &RedRecord) -> ChainPosition {
     let outbox = &state.outbox;
     let number = entry.outbox_epoch;
     let early = outbox.early.get(&number);
@@ -173,7 +173,7 @@ fn latch_event(
     state: &Authority,
     governance: &Governance,
     (red, source): RedWithSource<'_>,
-    entry: Option<&SentinelRedOutboxV1>,
+    entry: Option<&RedRecord>,
     chain_position: ChainPlace,
 ) -> (Event, LatchNumber) {
     let number = state.issued.latch.next();
@@ -185,12 +185,12 @@ fn latch_event(
         }
         _ => Mandate::everything(),
     };
-    let receipt = RedLatchReceiptV1 {
+    let receipt = RedLatchReceipt {
         latch_epoch: number,
         sentinel_outbox_epoch: entry.map_or(OutboxEpoch(0), |e| e.outbox_epoch),
         sentinel_outbox_root_digest: entry.map_or(Digest::ZERO, |e| e.signed_outbox_root_digest),
         red_verdict_digest: entry.map_or(envelope.digest(), |e| e.red_verdict_digest()),
-        source_intent_digest_optional: entry.and_then(|e| e.source_intent_digest_optional),
+        source_intent_digest: entry.and_then(|e| e.source_intent_digest),
         mandate,
         latched_at: state.clock.state_time,
         tick: state.clock.tick,
@@ -202,7 +202,7 @@ fn latch_event(
     (event, number)
 }
 
-fn ground_of(state: &Authority, receipt: &RedLatchReceiptV1, chain_position: ChainPlace) -> Ground {
+fn ground_of(state: &Authority, receipt: &RedLatchReceipt, chain_position: ChainPlace) -> Ground {
     let number: GroundNumber = state.issued.ground.next();
     let (scopes, cause) = match chain_position {
         ChainPlace::Next => (receipt.mandate.scopes.clone(), GroundCause::Latch(receipt.latch_epoch)),
@@ -216,7 +216,7 @@ fn ground_of(state: &Authority, receipt: &RedLatchReceiptV1, chain_position: Cha
 
 /// Records the sentinel's acknowledgement that a stop is complete. The latch then leaves the state, but its ground
 /// stays until a reset.
-pub(super) fn acknowledge(state: &Authority, ack: &Signed<OutboxAckV1>) -> Decision {
+pub(super) fn acknowledge(state: &Authority, ack: &Signed<OutboxAck>) -> Decision {
     let governance = governance(state)?;
     check_signer(governance, ack, &governance.roster.sentinel.key)?;
     let record = ack.record();

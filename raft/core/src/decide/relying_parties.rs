@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::limits::{ORIGINS_MAX, RELYING_PARTIES_MAX};
-use redlatch_types::records::{ConstitutionV1, RelyingPartyV1, Text};
+use redlatch_types::records::{Constitution, PasskeySite, Text};
 
 /// The only host for which browsers allow credentials without TLS.
 const LOCALHOST: &str = "localhost";
@@ -20,19 +20,19 @@ const DOMAIN_LEN_MAX: usize = 253;
 const LABEL_LEN_MAX: usize = 63;
 
 /// Whether the listed relying parties are well formed, and each has a name of its own.
-pub(super) fn are_sound(constitution: &ConstitutionV1) -> bool {
+pub(super) fn are_sound(constitution: &Constitution) -> bool {
     let listed = &constitution.relying_parties;
     let names: BTreeSet<&str> = listed.iter().map(|party| party.rp_id.as_str()).collect();
     listed.len() <= RELYING_PARTIES_MAX && names.len() == listed.len() && listed.iter().all(is_sound)
 }
 
-fn is_sound(party: &RelyingPartyV1) -> bool {
+fn is_sound(party: &PasskeySite) -> bool {
     is_domain(party.rp_id.as_str()) && !party.origins.is_empty() && origins_are_sound(&party.origins, &party.rp_id)
 }
 
 /// Whether the origins of the first relying party are sound. It may have no origins, but then its passkeys cannot be
 /// used.
-pub(super) fn first_is_sound(constitution: &ConstitutionV1) -> bool {
+pub(super) fn first_is_sound(constitution: &Constitution) -> bool {
     let origins = &constitution.webauthn_origins;
     let rp_id = &constitution.webauthn_rp_id;
     origins_are_sound(origins, rp_id)

@@ -11,7 +11,7 @@
 //! Only an answer ends an order. So an order in the journal never expires.
 
 use redlatch_types::event::Accepted;
-use redlatch_types::records::{EffectOutcomeV1, OutcomeKind, ResolvePayload, RollbackOrderV1, SafetyMarkerV1};
+use redlatch_types::records::{EffectOutcome, OutcomeKind, ResolvePayload, RollbackOrder, SafetyMarker};
 use redlatch_types::{Refusal, Signed};
 
 use super::claims;
@@ -21,25 +21,25 @@ use crate::planted::Bug;
 
 /// Returns the rollback orders of a stop: one for every effect that the mandate undoes and that may be visible
 /// outside. The latest effect comes first.
-pub(super) fn ordered(state: &Authority, stop: &SafetyMarkerV1) -> Vec<RollbackOrderV1> {
+pub(super) fn ordered(state: &Authority, stop: &SafetyMarker) -> Vec<RollbackOrder> {
     let effects = state.effects_in_world();
-    let mut orders: Vec<RollbackOrderV1> = effects
+    let mut orders: Vec<RollbackOrder> = effects
         .filter_map(|(_, transaction)| {
             let TransactionStage::Committed(marker, _) = &transaction.stage else {
                 return None;
             };
             let live = state.intents.get(&marker.intent_digest)?;
             let undone = stop.mandate.rolls_back(&live.intent);
-            if undone { RollbackOrderV1::of(stop, marker, &live.intent) } else { None }
+            if undone { RollbackOrder::of(stop, marker, &live.intent) } else { None }
         })
         .collect();
-    orders.sort_by_key(RollbackOrderV1::undo_order);
+    orders.sort_by_key(RollbackOrder::undo_order);
     orders
 }
 
 /// Records the executor's answer to a rollback. The answer counts only if it names this order and
 /// may follow the last answer.
-pub(super) fn answer(state: &Authority, rollback: &Rollback, outcome: &Signed<EffectOutcomeV1>) -> Decision {
+pub(super) fn answer(state: &Authority, rollback: &Rollback, outcome: &Signed<EffectOutcome>) -> Decision {
     let order = &rollback.order;
     let record = outcome.record();
     let governance = governance(state)?;
@@ -75,7 +75,7 @@ fn may_follow(last: Option<OutcomeKind>, next: OutcomeKind) -> bool {
 }
 
 /// Whether the executor has claimed the effect and not reported its outcome.
-fn is_being_made(state: &Authority, order: &RollbackOrderV1) -> bool {
+fn is_being_made(state: &Authority, order: &RollbackOrder) -> bool {
     let transaction = state.transactions.get(&order.compensates);
     transaction.is_some_and(|it| matches!(it.stage, TransactionStage::Committed(_, EffectStage::Claimed(..))))
 }

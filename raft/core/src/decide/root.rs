@@ -8,8 +8,7 @@ use redlatch_types::event::{Accepted, Event, Ground, GroundCause};
 use redlatch_types::limits::{LATEST_LEVEL, TEAM_LEVEL};
 use redlatch_types::limits::{NODES_MAX, STOP_LEVEL, VERIFIER_SEATS, VOTERS_MAX, VOTERS_MIN};
 use redlatch_types::records::{
-    ActorKind, AddedPinV1, FeatureSupportV1, KeyPayload, RedScope, RejoinV1, ReplacedPersonsV1, RootActV1, Seat,
-    SubjectPayload,
+    ActorKind, AddedPin, FeatureSupport, KeyPayload, RedScope, Rejoin, ReplacedPersons, RootAct, Seat, SubjectPayload,
 };
 use redlatch_types::{GroundNumber, Refusal, Signed, SubjectId};
 
@@ -29,14 +28,14 @@ use crate::scope::Act;
 /// persons if it names new ones. It freezes everything, so persons must reset the freeze afterwards. The exception is
 /// an act that only adds builds or repositories, which freezes nothing. An act that begins a new history is refused
 /// here: see [`super::recovery`].
-pub(super) fn act(state: &Authority, act: &Signed<RootActV1>) -> Decision {
+pub(super) fn act(state: &Authority, act: &Signed<RootAct>) -> Decision {
     let before = governance(state)?;
     check_signer(before, act, &before.kernel.pinned_external_root_key)?;
     let record = act.record();
     if record.number != before.root_acts + 1 || record.previous_kernel_digest != before.kernel.digest() {
         return Err(Refusal::WrongState);
     }
-    require(record.recovery_optional.is_none(), Refusal::WrongState, Bug::RecoveredWhileRunning)?;
+    require(record.recovery.is_none(), Refusal::WrongState, Bug::RecoveredWhileRunning)?;
     if record.only_adds_pins() {
         return add_pins(before, act);
     }
@@ -48,7 +47,7 @@ pub(super) fn act(state: &Authority, act: &Signed<RootActV1>) -> Decision {
 }
 
 /// Puts a checked act into force. `ground` is the number for the stop with which the act freezes everything.
-pub(super) fn put_into_force(state: &Authority, act: &Signed<RootActV1>, ground: GroundNumber) -> Decision {
+pub(super) fn put_into_force(state: &Authority, act: &Signed<RootAct>, ground: GroundNumber) -> Decision {
     let before = governance(state)?;
     let record = act.record();
     let ground =
@@ -57,16 +56,16 @@ pub(super) fn put_into_force(state: &Authority, act: &Signed<RootActV1>, ground:
     let event = Event::RootActed(Box::new(record.clone()), Some(ground), signed);
     let mut after = state.without_actions();
     let mut events = apply(&mut after, vec![event]);
-    if let Some(recovery) = &record.recovery_optional {
+    if let Some(recovery) = &record.recovery {
         events.extend(revoke_again(&mut after, recovery)?);
     }
-    if let Some(persons) = &record.persons_optional {
+    if let Some(persons) = &record.persons {
         events.extend(replace_persons(&mut after, persons)?);
     }
     // Enough persons must be able to govern the organism after the act. This is not demanded if they could not govern
     // before the act either, because the root must still be able to stop everything. But an act that replaces
     // persons must always name enough of them.
-    let needs_deciders = record.persons_optional.is_some() || OrganismAfter::unchanged(before).can_be_governed();
+    let needs_deciders = record.persons.is_some() || OrganismAfter::unchanged(before).can_be_governed();
     let can_be_governed = OrganismAfter::unchanged(governance(&after)?).can_be_governed();
     let keeps_deciders = can_be_governed || !needs_deciders;
     require(keeps_deciders, Refusal::KernelFloor, Bug::NobodyLeft)?;
@@ -79,21 +78,21 @@ pub(super) fn put_into_force(state: &Authority, act: &Signed<RootActV1>, ground:
 /// The act carries each list of builds or policy in two versions: the text that the roster pins, and a longer text. The
 /// longer text must keep every build and rule, and the act must change nothing else. Otherwise the act is refused. It
 /// is not treated as an ordinary act that freezes everything, because its signer has read that it freezes nothing.
-fn add_pins(before: &Governance, act: &Signed<RootActV1>) -> Decision {
+fn add_pins(before: &Governance, act: &Signed<RootAct>) -> Decision {
     let record = act.record();
     let builds = &record.added_builds;
     let policies = &record.added_policies;
     let next_roster = before.roster.with_added_pins(builds, policies);
     let changes_nothing_else = record.kernel == before.kernel
         && next_roster.as_ref() == Some(&record.roster)
-        && record.old_outbox_root_optional.is_none()
-        && record.persons_optional.is_none();
+        && record.old_outbox_root.is_none()
+        && record.persons.is_none();
     if !changes_nothing_else {
         return Err(Refusal::KernelFloor);
     }
-    let keeps_builds = builds.iter().all(AddedPinV1::only_adds_builds);
+    let keeps_builds = builds.iter().all(AddedPin::only_adds_builds);
     require(keeps_builds, Refusal::KernelFloor, Bug::AddedBuildsUnchecked)?;
-    let keeps_rules = policies.iter().all(AddedPinV1::only_adds_repositories);
+    let keeps_rules = policies.iter().all(AddedPin::only_adds_repositories);
     require(keeps_rules, Refusal::KernelFloor, Bug::AddedPoliciesUnchecked)?;
     let ground = None;
     let event = Event::RootActed(Box::new(record.clone()), ground, act.envelope().clone());
@@ -110,7 +109,7 @@ pub(super) fn apply(state: &mut Authority, events: Vec<Event>) -> Vec<Event> {
 
 /// Revokes all approval keys, and enrols the subjects and keys of the act. They pass the checks of
 /// an enrolment. `after` is the state after the act, and gets each change.
-fn replace_persons(after: &mut Authority, persons: &ReplacedPersonsV1) -> Result<Vec<Event>, Refusal> {
+fn replace_persons(after: &mut Authority, persons: &ReplacedPersons) -> Result<Vec<Event>, Refusal> {
     let now = after.clock.state_time;
     let names: BTreeSet<&SubjectId> = persons.subjects.iter().map(|it| &it.subject_id).collect();
     if names.len() != persons.subjects.len() {
@@ -118,7 +117,7 @@ fn replace_persons(after: &mut Authority, persons: &ReplacedPersonsV1) -> Result
     }
     let organism = governance(after)?;
     let keys = organism.human_keys.iter();
-    let live = keys.filter(|(_, stored)| stored.key.revoked_at_optional.is_none());
+    let live = keys.filter(|(_, stored)| stored.key.revoked_at.is_none());
     let revoked = live.flat_map(|(id, _)| key_changes(organism, &KeyPayload::Revoke(*id), now));
     let revoked = revoked.collect();
     let mut events = apply(after, revoked);
@@ -151,9 +150,9 @@ fn replace_persons(after: &mut Authority, persons: &ReplacedPersonsV1) -> Result
 /// the new roster. Every key and every name of the roster must appear once.
 ///
 /// If the sentinel is replaced, its successor starts a new chain of REDs. The act then names the last hash of the old
-/// outbox that its signer knew (`old_outbox_root_optional`). That hash is not compared with the journal. Otherwise the
+/// outbox that its signer knew (`old_outbox_root`). That hash is not compared with the journal. Otherwise the
 /// holder of the old sentinel's key could block the replacement by sending one more RED.
-pub(super) fn is_allowed(governance: &Governance, act: &RootActV1) -> bool {
+pub(super) fn is_allowed(governance: &Governance, act: &RootAct) -> bool {
     let roster = &act.roster;
     let voters = roster.voters().count();
     let replaces_sentinel = roster.sentinel.key != governance.roster.sentinel.key;
@@ -170,13 +169,13 @@ pub(super) fn is_allowed(governance: &Governance, act: &RootActV1) -> bool {
         // The two further names are those of the sentinel and the actuator.
         && roster::names(roster).len() == roster.nodes.len() + VERIFIER_SEATS + 2
         && terms::constitution_holds(&constitution, &act.kernel, roster)
-        && (act.old_outbox_root_optional.is_some() == replaces_sentinel)
+        && (act.old_outbox_root.is_some() == replaces_sentinel)
         && replacement::is_stated(governance, act)
 }
 
 /// Raises the feature level after every node of the roster has signed that it supports the level,
 /// and if enough persons can decide at that level.
-pub(super) fn raise_feature_level(state: &Authority, supports: &[Signed<FeatureSupportV1>]) -> Decision {
+pub(super) fn raise_feature_level(state: &Authority, supports: &[Signed<FeatureSupport>]) -> Decision {
     let governance = governance(state)?;
     let level = supports.first().map(|s| s.record().feature_level).ok_or(Refusal::FeatureLevel)?;
     let accepted = Accepted::FeatureLevelRaised(level);
@@ -212,14 +211,14 @@ pub(super) fn raise_feature_level(state: &Authority, supports: &[Signed<FeatureS
     require(keeps_deciders, Refusal::KernelFloor, Bug::NobodyLeft)?;
     let envelopes = supports.iter().map(|s| s.envelope().clone()).collect();
     // At lower levels, the revocation of a person has left that person's clients enrolled.
-    let enrolled = governance.subjects.values().filter(|it| it.revoked_at_optional.is_none());
+    let enrolled = governance.subjects.values().filter(|it| it.revoked_at.is_none());
     let left_over = enrolled.filter(|it| level >= STOP_LEVEL && governance.has_revoked_principal(it));
     let revocations = left_over.map(|it| revocation_of(it, state.clock.state_time));
     Ok(([Event::FeatureLevelRaised(level, envelopes)].into_iter().chain(revocations).collect(), accepted))
 }
 
 /// Turns a node that has lost its disk into a learner. The node votes again after its next promotion.
-pub(super) fn rejoin(state: &Authority, rejoin: &Signed<RejoinV1>) -> Decision {
+pub(super) fn rejoin(state: &Authority, rejoin: &Signed<Rejoin>) -> Decision {
     let governance = governance(state)?;
     check_scope(governance, rejoin.scope())?;
     let record = rejoin.record();

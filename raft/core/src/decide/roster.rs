@@ -2,12 +2,12 @@
 //! activation and the acts of the root use this file.
 //!
 //! A `RosterPayload` changes at most one node, so that the majorities before and after the change overlap. While a new
-//! node has steps of its join left, its `joining_optional` is set, and may name the node that it replaces.
+//! node has steps of its join left, its `joining` is set, and may name the node that it replaces.
 
 use std::collections::BTreeSet;
 
 use redlatch_types::limits::{NODES_MAX, VERIFIER_SEATS, VOTERS_MAX, VOTERS_MIN};
-use redlatch_types::records::{ConstitutionV1, JoiningV1, RosterNode, RosterPayload, RosterV1, RosterVerifier, Seat};
+use redlatch_types::records::{Constitution, NodeJoining, Roster, RosterNode, RosterPayload, RosterVerifier, Seat};
 use redlatch_types::sign::check_key;
 use redlatch_types::{NodeId, PublicKey};
 
@@ -15,7 +15,7 @@ use super::terms;
 use crate::authority::Governance;
 
 /// The roster after `change`. `None` if the change is not allowed.
-pub(super) fn after(governance: &Governance, change: &RosterPayload) -> Option<RosterV1> {
+pub(super) fn after(governance: &Governance, change: &RosterPayload) -> Option<Roster> {
     let roster = &governance.roster;
     let mut next = roster.clone();
     next.roster_epoch = roster.roster_epoch.next();
@@ -24,7 +24,7 @@ pub(super) fn after(governance: &Governance, change: &RosterPayload) -> Option<R
             let can_join = node.seat == Seat::Learner
                 && roster.nodes.len() < NODES_MAX
                 && node_is_new(governance, node)
-                && node.joining_optional.is_none_or(|it| can_complete(roster, it));
+                && node.joining.is_none_or(|it| can_complete(roster, it));
             if !can_join {
                 return None;
             }
@@ -39,7 +39,7 @@ pub(super) fn after(governance: &Governance, change: &RosterPayload) -> Option<R
             }
             node.seat = Seat::Voter;
             // The join is complete, unless the node must still replace another one.
-            node.joining_optional.take_if(|it| it.replaces_optional.is_none());
+            node.joining.take_if(|it| it.replaces.is_none());
         }
         RosterPayload::Remove(id) => {
             let node = roster.node(*id)?;
@@ -60,32 +60,32 @@ pub(super) fn after(governance: &Governance, change: &RosterPayload) -> Option<R
             let node = next.nodes.iter_mut().find(|n| n.node_id == *id)?;
             // Refuse an unchanged admission. Readers of the journal would mistake a new roster with identical nodes for
             // a change of the verifiers.
-            if node.admission_optional.as_ref() == Some(admission) {
+            if node.admission.as_ref() == Some(admission) {
                 return None;
             }
-            node.admission_optional = Some(admission.clone());
+            node.admission = Some(admission.clone());
         }
     }
     Some(next)
 }
 
 /// Whether a new node could become a voter, and the node that it replaces exists.
-fn can_complete(roster: &RosterV1, joining: JoiningV1) -> bool {
-    roster.voters().count() < VOTERS_MAX && joining.replaces_optional.is_none_or(|id| roster.node(id).is_some())
+fn can_complete(roster: &Roster, joining: NodeJoining) -> bool {
+    roster.voters().count() < VOTERS_MAX && joining.replaces.is_none_or(|id| roster.node(id).is_some())
 }
 
 /// Updates the join of `node` if it was to replace the node `removed`. A learner then only awaits its promotion, and
 /// the join of a voter is complete.
 fn forget_replaced(node: &mut RosterNode, removed: NodeId) {
-    if node.joining_optional.is_some_and(|it| it.replaces_optional == Some(removed)) {
-        let promotion = JoiningV1 { replaces_optional: None };
-        node.joining_optional = (node.seat == Seat::Learner).then_some(promotion);
+    if node.joining.is_some_and(|it| it.replaces == Some(removed)) {
+        let promotion = NodeJoining { replaces: None };
+        node.joining = (node.seat == Seat::Learner).then_some(promotion);
     }
 }
 
 /// The roster in which `node` is a learner because it lost its disk. `None` if fewer than two
 /// voters would remain.
-pub(super) fn rejoined(governance: &Governance, node: NodeId) -> Option<RosterV1> {
+pub(super) fn rejoined(governance: &Governance, node: NodeId) -> Option<Roster> {
     let mut next = governance.roster.clone();
     next.roster_epoch = next.roster_epoch.next();
     let seat = next.nodes.iter_mut().find(|n| n.node_id == node)?;
@@ -124,10 +124,7 @@ fn node_is_new(governance: &Governance, node: &RosterNode) -> bool {
 
 /// Roster and constitution with these verifiers. `None` if they would violate a floor of the
 /// kernel.
-pub(super) fn with_verifiers(
-    governance: &Governance,
-    verifiers: &[RosterVerifier],
-) -> Option<(RosterV1, ConstitutionV1)> {
+pub(super) fn with_verifiers(governance: &Governance, verifiers: &[RosterVerifier]) -> Option<(Roster, Constitution)> {
     let mut roster = governance.roster.clone();
     roster.roster_epoch = roster.roster_epoch.next();
     roster.verifiers = verifiers.to_vec();
@@ -143,7 +140,7 @@ pub(super) fn with_verifiers(
 }
 
 /// Checks that every key is valid and appears once. So no party counts twice or signs in two roles.
-pub(super) fn keys_are_distinct(governance: &Governance, roster: &RosterV1) -> bool {
+pub(super) fn keys_are_distinct(governance: &Governance, roster: &Roster) -> bool {
     let mut all = keys_with_repeats(roster);
     all.push(governance.kernel.pinned_external_root_key);
     all.extend(governance.subjects.values().map(|s| s.public_key));
@@ -152,12 +149,12 @@ pub(super) fn keys_are_distinct(governance: &Governance, roster: &RosterV1) -> b
 }
 
 /// Every key of a roster.
-pub(super) fn keys(roster: &RosterV1) -> BTreeSet<PublicKey> {
+pub(super) fn keys(roster: &Roster) -> BTreeSet<PublicKey> {
     keys_with_repeats(roster).into_iter().collect()
 }
 
 /// Every key of a roster. Unlike `keys`, this keeps duplicates, so that callers can detect them.
-pub(super) fn keys_with_repeats(roster: &RosterV1) -> Vec<PublicKey> {
+pub(super) fn keys_with_repeats(roster: &Roster) -> Vec<PublicKey> {
     let mut keys = vec![roster.sentinel.key, roster.actuator.key];
     for node in &roster.nodes {
         keys.extend([node.log_key, node.cosigner_key, node.record_key]);
@@ -169,7 +166,7 @@ pub(super) fn keys_with_repeats(roster: &RosterV1) -> Vec<PublicKey> {
 }
 
 /// All names in a roster. No subject may use one of them.
-pub(super) fn names(roster: &RosterV1) -> BTreeSet<&str> {
+pub(super) fn names(roster: &Roster) -> BTreeSet<&str> {
     let nodes = roster.nodes.iter().map(|n| n.name.as_str());
     let verifiers = roster.verifiers.iter().map(|v| v.verifier_id.as_str());
     let pinned = [roster.sentinel.name.as_str(), roster.actuator.name.as_str()];

@@ -12,8 +12,8 @@ use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::SAFETY_ATTEMPT_TTL_MS;
 use redlatch_types::mandate::{Mandate, NegativeVerb};
 use redlatch_types::records::{
-    AbortReason, AutonomyEpochV1, AutonomyGrantV1, Rebase, RedScope, SafetyActionIntentV1, SafetyCapabilityV1,
-    SafetyMarkerV1, SafetyState, TransactionVariant, grants_digest,
+    AbortReason, AutonomyGrant, EpochRecord, Rebase, RedScope, SafetyActionIntent, SafetyCapability, SafetyMarker,
+    SafetyState, TransactionVariant, grants_digest,
 };
 use redlatch_types::{LatchNumber, Refusal, Signed, TransactionId};
 
@@ -26,7 +26,7 @@ use crate::scope::Act;
 
 /// Stores the attempt's bytes before the actuator signs them. A new attempt is refused while the previous attempt is
 /// still valid.
-pub(super) fn store_intent(state: &Authority, attempt: &SafetyActionIntentV1) -> Decision {
+pub(super) fn store_intent(state: &Authority, attempt: &SafetyActionIntent) -> Decision {
     let governance = governance(state)?;
     let latch = pending_latch(state, attempt.latch_epoch)?;
     let digest = attempt.digest();
@@ -42,14 +42,14 @@ pub(super) fn store_intent(state: &Authority, attempt: &SafetyActionIntentV1) ->
     // These are the only values in which two attempts for one latch differ.
     let rebase = Rebase {
         attempt_sequence: previous.map_or(1, |p| p.attempt_sequence + 1),
-        rebased_from: previous.map(SafetyActionIntentV1::digest),
+        rebased_from: previous.map(SafetyActionIntent::digest),
         expected_autonomy_epoch: governance.epoch.autonomy_epoch,
         attempt_idempotency_key: attempt.attempt_idempotency_key,
         nonce: attempt.nonce,
     };
     let reuses_nonce_or_key = previous
         .is_some_and(|p| p.nonce == attempt.nonce || p.attempt_idempotency_key == attempt.attempt_idempotency_key);
-    let derived = SafetyActionIntentV1::derive(&latch.receipt, governance.roster.actuator.pin_digest(), rebase);
+    let derived = SafetyActionIntent::derive(&latch.receipt, governance.roster.actuator.pin_digest(), rebase);
     let matches_mandate = !reuses_nonce_or_key && derived == *attempt;
     require(matches_mandate, Refusal::MandateMismatch, Bug::MandateUnchecked)?;
     Ok((vec![Event::SafetyIntentStored(Box::new(derived))], Accepted::SafetyStored(digest)))
@@ -78,7 +78,7 @@ fn is_attempt_valid(state: &Authority, attempt: &Attempt) -> bool {
 }
 
 /// Prepares the attempt that the pinned actuator signed. Nothing is visible outside yet.
-pub(super) fn prepare(state: &Authority, capability: &Signed<SafetyCapabilityV1>) -> Decision {
+pub(super) fn prepare(state: &Authority, capability: &Signed<SafetyCapability>) -> Decision {
     let governance = governance(state)?;
     if !Bug::AnybodyActuates.planted() {
         check_signer(governance, capability, &governance.roster.actuator.key)?;
@@ -90,7 +90,7 @@ pub(super) fn prepare(state: &Authority, capability: &Signed<SafetyCapabilityV1>
     if attempt.prepared == Some(id) && !Bug::AttemptSpentTwice.planted() {
         return Ok((Vec::new(), Accepted::SafetyPrepared(id)));
     }
-    if *record != SafetyCapabilityV1::of(&attempt.intent) {
+    if *record != SafetyCapability::of(&attempt.intent) {
         return Err(Refusal::MandateMismatch);
     }
     if !is_attempt_valid(state, attempt) {
@@ -120,7 +120,7 @@ pub(super) fn claim(state: &Authority, id: &TransactionId) -> Decision {
     let number = latch.receipt.latch_epoch;
     let old_epoch = governance.epoch.autonomy_epoch;
     let mandate = latch.receipt.mandate.clone();
-    let mut marker = SafetyMarkerV1 {
+    let mut marker = SafetyMarker {
         marker: state.issued.marker.next(),
         transaction_id: *id,
         latch_epoch: number,
@@ -132,7 +132,7 @@ pub(super) fn claim(state: &Authority, id: &TransactionId) -> Decision {
         compensates: Vec::new(),
         transaction_variant: TransactionVariant::SafetyKernel,
         positive_authority_decision_forbidden: !Bug::StopRestsOnADecision.planted(),
-        safety_capability_id: SafetyCapabilityV1::of(&attempt.intent).id(),
+        safety_capability_id: SafetyCapability::of(&attempt.intent).id(),
         authorization_snapshot: snapshot(state, governance),
     };
     let rollbacks = rollback::ordered(state, &marker);
@@ -144,7 +144,7 @@ pub(super) fn claim(state: &Authority, id: &TransactionId) -> Decision {
     let now = state.clock.state_time;
     let (grant_events, grants) = grants_after_stop(governance, &latch.receipt.mandate, now);
     if !Bug::EpochNotPublished.planted() {
-        events.push(Event::EpochPublished(Box::new(AutonomyEpochV1 {
+        events.push(Event::EpochPublished(Box::new(EpochRecord {
             autonomy_epoch: old_epoch.next(),
             grants_digest: grants_digest(grants.iter()),
             effective_at: state.clock.state_time,
@@ -161,7 +161,7 @@ pub(super) fn claim(state: &Authority, id: &TransactionId) -> Decision {
 
 /// Returns the events that revoke or demote the grants in the mandate's scopes, if the mandate asks for that. Also
 /// returns all grants as they are afterwards.
-fn grants_after_stop(governance: &Governance, mandate: &Mandate, now: u64) -> (Vec<Event>, Vec<AutonomyGrantV1>) {
+fn grants_after_stop(governance: &Governance, mandate: &Mandate, now: u64) -> (Vec<Event>, Vec<AutonomyGrant>) {
     let mut events = Vec::new();
     let mut remaining = Vec::new();
     for (id, stored) in &governance.grants {
@@ -175,7 +175,7 @@ fn grants_after_stop(governance: &Governance, mandate: &Mandate, now: u64) -> (V
             events.push(Event::GrantRevoked(*id));
         } else if is_in_scope && mandate.verbs.contains(&NegativeVerb::Demote) {
             let grant = &stored.grant;
-            let tier = terms::one_lower(grant.restorable_tier_optional.unwrap_or(grant.max_tier));
+            let tier = terms::one_lower(grant.restorable_tier.unwrap_or(grant.max_tier));
             let lowered = activate::lowered(governance, grant, tier, now);
             remaining.push(lowered.clone());
             events.push(Event::GrantDemoted(*id, Box::new(lowered)));

@@ -11,8 +11,8 @@ use redlatch_types::limits::{
     POLICY_CLAUSES_MAX, SCOPES_MAX, TEAM_LEVEL,
 };
 use redlatch_types::records::{
-    AttestationClass, BadBlock, BlockPayload, CANONICALIZATION_VERSION, CheckV1, ConstitutionV1, ForgeRulesV1, Mode,
-    OrganismKind, PolicyClauseV1, ProtectionV1, RosterV1, SafetyKernelV1, Tier,
+    AttestationClass, BadBlock, BlockPayload, CANONICALIZATION_VERSION, CheckRule, Constitution, Mode, OrganismKind,
+    PolicyClause, PullRequestRules, RefProtection, Roster, SafetyKernel, Tier,
 };
 use redlatch_types::{Canonical, Digest, Refusal};
 
@@ -28,7 +28,7 @@ pub(crate) const OWNER: &str = "owner";
 pub(crate) const ISSUER: &str = "journal";
 
 /// Whether the kernel, which only the root can change, meets the minimum requirements for every kernel.
-pub(super) fn floors_hold(kernel: &SafetyKernelV1, kind: OrganismKind) -> bool {
+pub(super) fn floors_hold(kernel: &SafetyKernel, kind: OrganismKind) -> bool {
     // A person's passkey in a file is allowed in development organisms only.
     let passkeys_are_protected =
         kind == OrganismKind::Development || !kernel.human_attestation_classes.contains(&AttestationClass::Software);
@@ -45,7 +45,7 @@ pub(super) fn floors_hold(kernel: &SafetyKernelV1, kind: OrganismKind) -> bool {
 }
 
 /// Whether the kernel pins the builds of the roster's verifiers, its sentinel and its actuator.
-pub(super) fn pins_match(kernel: &SafetyKernelV1, roster: &RosterV1) -> bool {
+pub(super) fn pins_match(kernel: &SafetyKernel, roster: &Roster) -> bool {
     let builds: Vec<Digest> = roster.verifiers.iter().map(|v| v.builds_digest).collect();
     kernel.verifier_binary_digest == Digest::of(&builds.to_canonical())
         && kernel.sentinel_identity_binary_policy_digest == roster.sentinel.pin_digest()
@@ -53,7 +53,7 @@ pub(super) fn pins_match(kernel: &SafetyKernelV1, roster: &RosterV1) -> bool {
 }
 
 /// Whether `constitution` keeps the kernel's floors and names exactly the roster's verifiers.
-pub(super) fn constitution_holds(constitution: &ConstitutionV1, kernel: &SafetyKernelV1, roster: &RosterV1) -> bool {
+pub(super) fn constitution_holds(constitution: &Constitution, kernel: &SafetyKernel, roster: &Roster) -> bool {
     let spec = &constitution.independence_spec;
     let seats = roster.verifier_seats();
     let domains: BTreeSet<_> = seats.iter().map(|s| &s.failure_domain).collect();
@@ -80,14 +80,14 @@ pub(super) fn constitution_holds(constitution: &ConstitutionV1, kernel: &SafetyK
         && constitution.change_approvals.is_sorted_by(|a, b| a < b)
         && constitution.forges.len() <= CHECKS_MAX
         && constitution.forges.is_sorted_by(|a, b| a.repository < b.repository)
-        && constitution.forges.iter().all(ForgeRulesV1::is_valid)
+        && constitution.forges.iter().all(PullRequestRules::is_valid)
         && constitution.check_served_paths().is_ok()
-        && constitution.evidence_optional.as_ref().map_or(!kernel.evidence_rule_required, |it| it.validate().is_ok())
+        && constitution.evidence.as_ref().map_or(!kernel.evidence_rule_required, |it| it.validate().is_ok())
         && roster.builds.is_valid()
 }
 
 /// Whether the clause decides day-to-day work only, and requires evidence for it.
-fn clause_holds(clause: &PolicyClauseV1) -> bool {
+fn clause_holds(clause: &PolicyClause) -> bool {
     let bounded = |len: usize| (1..=SCOPES_MAX).contains(&len);
     clause.action_classes.iter().all(|c| c.is_operational())
         && bounded(clause.action_classes.len())
@@ -98,7 +98,7 @@ fn clause_holds(clause: &PolicyClauseV1) -> bool {
 }
 
 /// Whether the checks are valid, few enough, and each has a name of its own in its repository.
-fn checks_hold(checks: &[&CheckV1]) -> bool {
+fn checks_hold(checks: &[&CheckRule]) -> bool {
     checks.len() <= CHECKS_MAX
         && checks.iter().all(|check| {
             let siblings = || checks.iter().filter(|it| it.repository == check.repository);
@@ -109,15 +109,15 @@ fn checks_hold(checks: &[&CheckV1]) -> bool {
 }
 
 /// Whether the protections are valid, few enough, and each is for another repository.
-fn protections_hold(protections: &[ProtectionV1]) -> bool {
+fn protections_hold(protections: &[RefProtection]) -> bool {
     protections.len() <= CHECKS_MAX
-        && protections.iter().all(ProtectionV1::is_valid)
+        && protections.iter().all(RefProtection::is_valid)
         && protections.is_sorted_by(|a, b| a.repository < b.repository)
 }
 
 /// Whether `next` may follow the constitution in force. It names that constitution, is the next
 /// epoch and keeps every floor. It still allows HUMAN_GATED and the active mode.
-pub(super) fn amendment_holds(governance: &Governance, next: &ConstitutionV1) -> bool {
+pub(super) fn amendment_holds(governance: &Governance, next: &Constitution) -> bool {
     let current = &governance.constitution;
     next.constitution_epoch == current.constitution_epoch.next()
         && (next.previous_constitution_digest == current.digest() || Bug::AmendmentOfAnother.planted())
@@ -125,7 +125,7 @@ pub(super) fn amendment_holds(governance: &Governance, next: &ConstitutionV1) ->
         && next.old_runtime_approval_digest == Digest::ZERO
         // Blocks and the evidence rule have actions of their own, so an amendment must not change them.
         && (next.blocks == current.blocks || Bug::AmendmentChangesBlocks.planted())
-        && (next.evidence_optional == current.evidence_optional
+        && (next.evidence == current.evidence
             || Bug::AmendmentChangesEvidence.planted())
         && next.allowed_autonomy_modes.contains(&Mode::HumanGated)
         && next
@@ -140,21 +140,21 @@ pub(super) fn amendment_holds(governance: &Governance, next: &ConstitutionV1) ->
 
 /// Whether the feature level allows what the checks of `next` use. Options and long host names need `TEAM_LEVEL`,
 /// because earlier builds consider both invalid.
-fn options_hold(governance: &Governance, next: &ConstitutionV1) -> bool {
-    (governance.feature_level >= TEAM_LEVEL || !next.all_checks().any(CheckV1::is_of_team_level))
+fn options_hold(governance: &Governance, next: &Constitution) -> bool {
+    (governance.feature_level >= TEAM_LEVEL || !next.all_checks().any(CheckRule::is_of_team_level))
         && paths_hold(next, governance.feature_level)
 }
 
 /// Whether the builds of this level accept the checks' terms about untested files, and their number of test paths.
-pub(super) fn paths_hold(constitution: &ConstitutionV1, feature_level: u64) -> bool {
-    let is_of_level_11 = |it: &CheckV1| {
+pub(super) fn paths_hold(constitution: &Constitution, feature_level: u64) -> bool {
+    let is_of_level_11 = |it: &CheckRule| {
         it.terms.test_paths.len() <= CHECK_LISTED_MAX && it.terms.exempt_paths.is_empty() && !it.terms.cannot_fail
     };
     feature_level >= COVERAGE_LEVEL || constitution.all_checks().all(is_of_level_11)
 }
 
 /// The constitution after a change of a block, if it keeps the floors.
-pub(super) fn with_block(governance: &Governance, change: &BlockPayload) -> Result<ConstitutionV1, Refusal> {
+pub(super) fn with_block(governance: &Governance, change: &BlockPayload) -> Result<Constitution, Refusal> {
     let next = governance.constitution.after_block_change(change).map_err(|fault| match fault {
         BadBlock::Paths | BadBlock::Checks => Refusal::KernelFloor,
         BadBlock::Versions => Refusal::StaleScope,
@@ -167,7 +167,7 @@ pub(super) fn with_block(governance: &Governance, change: &BlockPayload) -> Resu
 
 /// Whether the relying parties of `next` are sound. The origins of the first relying party are checked only if they
 /// change, so that origins which earlier builds have accepted may stay.
-fn relying_parties_hold(governance: &Governance, next: &ConstitutionV1) -> bool {
+fn relying_parties_hold(governance: &Governance, next: &Constitution) -> bool {
     let keeps_origins = next.webauthn_origins == governance.constitution.webauthn_origins;
     let first_holds =
         governance.feature_level < APPROVAL_LEVEL || keeps_origins || relying_parties::first_is_sound(next);

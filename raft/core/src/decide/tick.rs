@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::records::ClockReadingV1;
+use redlatch_types::records::ClockReading;
 use redlatch_types::{Refusal, Signed, TickNumber};
 
 use crate::authority::Authority;
@@ -13,7 +13,7 @@ use crate::planted::Bug;
 /// Decides a tick, which carries signed clock readings of a majority of the n voters. Up to f = (n-1)/2 clocks may be
 /// wrong. So the new state time is the (f+1)-th largest reading, but at least the old state time. State time thus never
 /// goes back, and never runs ahead of every honest clock.
-pub(super) fn tick(state: &Authority, number: TickNumber, readings: &[Signed<ClockReadingV1>]) -> Decision {
+pub(super) fn tick(state: &Authority, number: TickNumber, readings: &[Signed<ClockReading>]) -> Decision {
     let governance = governance(state)?;
     if number != state.clock.tick.next() {
         return Err(Refusal::WrongState);

@@ -7,15 +7,15 @@
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{PREPARE_TTL_MS, RESOURCES_MAX};
 use redlatch_types::records::{
-    AbortReason, AuthorizationSnapshotV1, AutonomyCapabilityV1, CommitMarkerV1, CommonBindingSet,
-    PositiveAuthorityTransactionV1, SovereignActionIntentV1, TransactionVariant,
+    AbortReason, AuthorizationSnapshot, AutonomyCapability, CommitMarker, CommonBindingSet, Intent,
+    PositiveTransaction, TransactionVariant,
 };
 use redlatch_types::{Canonical, CapabilityId, Digest, IntentDigest, MarkerNumber, Refusal, TransactionId};
 
 use super::effects;
 use super::payload::check_payload;
 use super::recheck::check_still_authorised;
-use crate::authority::{Authority, Governance, Intent, IntentStage, Permit, Transaction, TransactionStage};
+use crate::authority::{Authority, Governance, IntentStage, Permit, TrackedIntent, Transaction, TransactionStage};
 use crate::evidence_rules;
 use crate::fence::{fence, one_step_per_entry};
 use crate::guard::{Decision, ensure, governance, require};
@@ -43,7 +43,7 @@ pub(super) fn prepare(state: &Authority, digest: &IntentDigest, capability: &Cap
     }
     check_permit(governance, live, digest, permit)?;
     check_expected(state, &live.intent)?;
-    let id = PositiveAuthorityTransactionV1::id_of(capability);
+    let id = PositiveTransaction::id_of(capability);
     check_reservation(state, &live.intent, &id)?;
     check_budget(state, governance, &live.intent)?;
     let transaction = Box::new(compose(state, governance, live, permit, *capability));
@@ -53,7 +53,7 @@ pub(super) fn prepare(state: &Authority, digest: &IntentDigest, capability: &Cap
 /// Answers a PREPARE for an intent that already has the transaction `id`. The same capability gets the first outcome.
 /// Another capability is refused, because this intent is already spent.
 fn repeated_prepare(id: TransactionId, capability: &CapabilityId) -> Decision {
-    if PositiveAuthorityTransactionV1::id_of(capability) == id {
+    if PositiveTransaction::id_of(capability) == id {
         Ok((Vec::new(), Accepted::Prepared(id)))
     } else {
         Err(Refusal::AlreadySpent)
@@ -61,7 +61,12 @@ fn repeated_prepare(id: TransactionId, capability: &CapabilityId) -> Decision {
 }
 
 /// Checks field by field that the capability belongs to this intent, decision and grant.
-fn check_permit(governance: &Governance, live: &Intent, digest: &IntentDigest, permit: &Permit) -> Result<(), Refusal> {
+fn check_permit(
+    governance: &Governance,
+    live: &TrackedIntent,
+    digest: &IntentDigest,
+    permit: &Permit,
+) -> Result<(), Refusal> {
     let capability = &permit.capability;
     let intent = &live.intent;
     let grant = match &intent.applicable_grant_id {
@@ -70,7 +75,7 @@ fn check_permit(governance: &Governance, live: &Intent, digest: &IntentDigest, p
     };
     let fits = capability.binding == CommonBindingSet::of(intent, *digest)
         && capability.authority_decision_digest == permit.decision.digest()
-        && capability.nonce == AutonomyCapabilityV1::nonce_of(&permit.decision.digest())
+        && capability.nonce == AutonomyCapability::nonce_of(&permit.decision.digest())
         && capability.effective_tier == intent.tier
         && capability.audience == intent.audience
         && capability.action == intent.action
@@ -84,7 +89,7 @@ fn check_permit(governance: &Governance, live: &Intent, digest: &IntentDigest, p
 
 /// Checks what may have changed since the freeze: the resource and parties behind each effect, and
 /// whether the action is still lawful.
-fn check_expected(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
+fn check_expected(state: &Authority, intent: &Intent) -> Result<(), Refusal> {
     let governance = governance(state)?;
     effects::check(state, governance, intent)?;
     let proposer = governance.enrolled(&intent.proposer_subject_id).ok_or(Refusal::Unauthorized)?;
@@ -93,11 +98,7 @@ fn check_expected(state: &Authority, intent: &SovereignActionIntentV1) -> Result
 
 /// Checks that no other transaction holds the resource. A transaction holds nothing once it has expired, a stop or a
 /// new epoch has voided it, or its effect has passed its deadline unclaimed.
-fn check_reservation(
-    state: &Authority,
-    intent: &SovereignActionIntentV1,
-    requester: &TransactionId,
-) -> Result<(), Refusal> {
+fn check_reservation(state: &Authority, intent: &Intent, requester: &TransactionId) -> Result<(), Refusal> {
     let resource = state.resources.get(&intent.payload.resource().id());
     if resource.is_none() && state.resources.len() >= RESOURCES_MAX {
         return Err(Refusal::LimitExceeded);
@@ -114,7 +115,7 @@ fn check_reservation(
 /// This is possible only under an evidence rule, in two cases. First, `intent` lowers a mode or a grant, while the
 /// holder rests on measured evidence or waits for a later activation time: a lowering must not wait for a rise. Second,
 /// the holder has lost its evidence. The change that is activated first voids the other.
-fn overtakes(state: &Authority, intent: &SovereignActionIntentV1, holder: &TransactionId) -> bool {
+fn overtakes(state: &Authority, intent: &Intent, holder: &TransactionId) -> bool {
     let governance =
         state.governance.as_ref().filter(|it| it.evidence_rule().is_some() && !intent.action.is_external());
     let held = state.transactions.get(holder).and_then(|it| state.intents.get(&it.transaction.binding.intent_digest));
@@ -122,7 +123,7 @@ fn overtakes(state: &Authority, intent: &SovereignActionIntentV1, holder: &Trans
         return false;
     };
     let is_urgent = governance.is_lowered_by(&intent.payload)
-        && (held.intent.measured_optional.is_some() || held.intent.payload.activates_at() > state.clock.state_time);
+        && (held.intent.measured.is_some() || held.intent.payload.activates_at() > state.clock.state_time);
     (is_urgent && !Bug::LoweringWaits.planted()) || evidence_rules::check_intent(state, &held.intent).is_err()
 }
 
@@ -138,7 +139,7 @@ fn holds(state: &Authority, id: &TransactionId) -> bool {
 }
 
 /// Checks that committed and prepared actions together stay within the grant's budget.
-fn check_budget(state: &Authority, governance: &Governance, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
+fn check_budget(state: &Authority, governance: &Governance, intent: &Intent) -> Result<(), Refusal> {
     let Some(id) = &intent.applicable_grant_id else {
         return Ok(());
     };
@@ -155,22 +156,22 @@ fn check_budget(state: &Authority, governance: &Governance, intent: &SovereignAc
 fn compose(
     state: &Authority,
     governance: &Governance,
-    live: &Intent,
+    live: &TrackedIntent,
     permit: &Permit,
     capability_id: CapabilityId,
-) -> PositiveAuthorityTransactionV1 {
+) -> PositiveTransaction {
     let binding = permit.capability.binding.clone();
     let now = state.clock.state_time;
-    PositiveAuthorityTransactionV1 {
-        identity_role_binding_digest: PositiveAuthorityTransactionV1::role_binding(&binding),
+    PositiveTransaction {
+        identity_role_binding_digest: PositiveTransaction::role_binding(&binding),
         binding,
         transaction_variant: TransactionVariant::PositiveAuthority,
         capability_kind: permit.decision.authority_kind,
         capability_id,
         authority_decision_digest: permit.capability.authority_decision_digest,
         applicable_grant_id: live.intent.applicable_grant_id,
-        sentinel_verdict_digest_optional: permit.decision.sentinel_verdict_digest_optional,
-        promotion_target_subject_id_optional: live.intent.promotion_target_subject_id_optional.clone(),
+        sentinel_verdict_digest: permit.decision.sentinel_verdict_digest,
+        promotion_target_subject_id: live.intent.promotion_target_subject_id.clone(),
         expected_active_mode: governance.epoch.active_mode,
         expected_activation_receipt_id: governance.epoch.activation_receipt_id,
         expected_pending_red_set_digest: state.pending_red_set_digest(),
@@ -179,7 +180,7 @@ fn compose(
         prepared_at: now,
         expires_at: (now + PREPARE_TTL_MS).min(permit.verdict_expires_at).min(live.intent.expires_at),
         decision_digest: permit.decision.decision_digest,
-        effective_tier_optional: permit.decision.effective_tier_optional,
+        effective_tier: permit.decision.effective_tier,
         idempotency_key: permit.capability.idempotency_key,
         nonce: permit.capability.nonce,
         rollback_plan_digest: live.intent.rollback.digest(&live.intent.payload),
@@ -211,7 +212,7 @@ pub(super) fn commit(state: &Authority, id: &TransactionId) -> Decision {
 fn revalidate(
     state: &Authority,
     governance: &Governance,
-    live: &Intent,
+    live: &TrackedIntent,
     transaction: &Transaction,
 ) -> Result<(), Refusal> {
     let stored = &transaction.transaction;
@@ -221,19 +222,19 @@ fn revalidate(
     check_still_authorised(state, live)?;
     let digest = live.intent.digest();
     let unchanged = stored.binding == CommonBindingSet::of(&live.intent, digest)
-        && stored.effective_tier_optional == Some(live.intent.tier)
+        && stored.effective_tier == Some(live.intent.tier)
         && stored.idempotency_key == live.intent.idempotency_key
-        && stored.nonce == AutonomyCapabilityV1::nonce_of(&stored.authority_decision_digest)
+        && stored.nonce == AutonomyCapability::nonce_of(&stored.authority_decision_digest)
         && stored.rollback_plan_digest == live.intent.rollback.digest(&live.intent.payload)
         && stored.expected_active_mode == governance.epoch.active_mode
         && stored.expected_activation_receipt_id == governance.epoch.activation_receipt_id
-        && stored.identity_role_binding_digest == PositiveAuthorityTransactionV1::role_binding(&stored.binding);
+        && stored.identity_role_binding_digest == PositiveTransaction::role_binding(&stored.binding);
     ensure(unchanged, Refusal::EpochFenced)
 }
 
 /// Returns the mode, epochs, grants and time that are in force. A marker records them for audits long after this entry.
-pub(super) fn snapshot(state: &Authority, governance: &Governance) -> AuthorizationSnapshotV1 {
-    AuthorizationSnapshotV1 {
+pub(super) fn snapshot(state: &Authority, governance: &Governance) -> AuthorizationSnapshot {
+    AuthorizationSnapshot {
         active_mode: governance.epoch.active_mode,
         activation_receipt_id: governance.epoch.activation_receipt_id,
         constitution_epoch: governance.constitution.constitution_epoch,
@@ -248,12 +249,12 @@ pub(super) fn snapshot(state: &Authority, governance: &Governance) -> Authorizat
 fn marker_of(
     state: &Authority,
     governance: &Governance,
-    live: &Intent,
+    live: &TrackedIntent,
     transaction: &Transaction,
     id: TransactionId,
-) -> CommitMarkerV1 {
+) -> CommitMarker {
     let now = state.clock.state_time;
-    CommitMarkerV1 {
+    CommitMarker {
         marker: MarkerNumber(state.issued.marker.0).next(),
         transaction_id: id,
         intent_digest: transaction.transaction.binding.intent_digest,

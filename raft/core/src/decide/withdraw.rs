@@ -2,7 +2,7 @@
 
 use redlatch_types::Refusal;
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::records::{RequestEnd, WithdrawalV1};
+use redlatch_types::records::{RequestEnd, Withdrawal};
 
 use super::queue::ended_with;
 use crate::admit::ClientCommand;
@@ -13,7 +13,7 @@ use crate::guard::Decision;
 
 /// Withdraws an intent, and its landing request. Only its proposer may do so, and only before the commit. Also
 /// ends a waiting revocation whose latest intent is void.
-pub(super) fn withdraw(state: &Authority, command: &ClientCommand<WithdrawalV1>) -> Decision {
+pub(super) fn withdraw(state: &Authority, command: &ClientCommand<Withdrawal>) -> Decision {
     let subject = match check_client(state, command)? {
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
         ClientCheck::New(subject) => subject,

@@ -8,7 +8,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use p256::ecdsa::signature::Signer as _;
-use redlatch_types::records::{ActionClass, AttestationClass, HumanKeyV1, Text};
+use redlatch_types::records::{ActionClass, AttestationClass, EnrolledKey, Text};
 use redlatch_types::{Bytes, Digest, SigningKey, SubjectId};
 
 use crate::webauthn::{Assertion, BadCredentialKey, CredentialKey};
@@ -93,8 +93,8 @@ impl SoftAuthenticator {
     ///
     /// # Errors
     /// [`BadCredentialKey`] if the public key is invalid.
-    pub fn enrolled(&self, person: SubjectId, created_at: u64) -> Result<HumanKeyV1, BadCredentialKey> {
-        Ok(HumanKeyV1 {
+    pub fn enrolled(&self, person: SubjectId, created_at: u64) -> Result<EnrolledKey, BadCredentialKey> {
+        Ok(EnrolledKey {
             subject_id: person,
             credential_id: Bytes(self.credential_id.clone()),
             public_key: Bytes(self.public_key()?.to_cose()),
@@ -104,11 +104,11 @@ impl SoftAuthenticator {
             enrollment_evidence: Digest::of(b"made of software"),
             scopes: ActionClass::ALL.to_vec(),
             created_at,
-            rotated_at_optional: None,
-            revoked_at_optional: None,
+            rotated_at: None,
+            revoked_at: None,
             counter: self.counter,
             backup_eligible: false,
-            relying_party_optional: None,
+            relying_party: None,
         })
     }
 

@@ -19,9 +19,9 @@ use minicbor::{Decode, Encode};
 use redlatch_types::event::{Event, Origination};
 use redlatch_types::limits::RECENT_ACTIONS;
 use redlatch_types::records::{
-    ActionClass, ActorKind, AuthorityVariant, CaseCountsV1, CaseRole, CohortV1, EvidenceActV1, MeasurementV1,
-    MetricSpecV1, MissionActV1, MissionBasis, MissionCommandV1, ORGANISM_REALM, OutcomeKind, ResourceRef,
-    ResourceScope, ReviewVerdict, RiskClass, RunActV1, Tier, candidate_digest,
+    ActionClass, ActorKind, AuthorityVariant, CaseCounts, CaseRole, Cohort, CohortMeasurement, EvidenceAct, MissionAct,
+    MissionBasis, MissionCommand, ORGANISM_REALM, OutcomeKind, RequiredMetrics, ResourceRef, ResourceScope,
+    ReviewVerdict, RiskClass, RunAct, Tier, candidate_digest,
 };
 use redlatch_types::{Bytes, Canonical, Digest, EventId, IntentDigest, NotCanonical, SubjectId};
 
@@ -85,7 +85,7 @@ pub struct Standing {
     /// The resources.
     pub resources: ResourceScope,
     /// The counts.
-    pub counts: CaseCountsV1,
+    pub counts: CaseCounts,
     /// The upper bound of the error rate, in parts per million.
     pub upper_bound_ppm: u64,
     /// What the counts lack. Empty if they meet the spec.
@@ -116,7 +116,7 @@ pub struct Cases {
     shown: BTreeSet<(SubjectId, Bytes)>,
     /// The correct measurement for each cohort's last request, by the digest of the cohort.
     #[n(6)]
-    answers: BTreeMap<Digest, MeasurementV1>,
+    answers: BTreeMap<Digest, CohortMeasurement>,
     /// How many measurements of runners were computed again.
     #[n(7)]
     pub recomputed: u64,
@@ -179,7 +179,7 @@ impl Cases {
         if let Event::ConstitutionAmended(next) = event {
             for role in CaseRole::ALL {
                 let old_spec = state.evidence_rule().map(|rule| rule.spec(*role));
-                let new_spec = next.evidence_optional.as_deref().map(|rule| rule.spec(*role));
+                let new_spec = next.evidence.as_deref().map(|rule| rule.spec(*role));
                 if old_spec != new_spec && !Bug::SpecFollowsCases.planted() {
                     self.ratified.insert(*role, position);
                 }
@@ -220,8 +220,8 @@ impl Cases {
             // A review in a mission's run is not sealed, so persons can read it.
             Event::Mission(event) => {
                 if let MissionBasis::Command(origin) = &event.basis
-                    && let MissionActV1::Run(_, act) = MissionCommandV1::from_canonical(&origin.payload.0).ok()?.act
-                    && let RunActV1::Review(commit, ..) = *act
+                    && let MissionAct::Run(_, act) = MissionCommand::from_canonical(&origin.payload.0).ok()?.act
+                    && let RunAct::Review(commit, ..) = *act
                 {
                     self.shown.insert((origin.subject_id.clone(), commit));
                 }
@@ -241,15 +241,15 @@ impl Cases {
     }
 
     /// Records what a client has signed about evidence. `None` is only an early return, not a failure.
-    fn follow_act(&mut self, before: &State, act: &EvidenceActV1, origin: &Origination) -> Option<()> {
+    fn follow_act(&mut self, before: &State, act: &EvidenceAct, origin: &Origination) -> Option<()> {
         let state = &before.authority;
         let position = before.log.frontier.size();
         let signer = origin.subject_id.clone();
         match act {
-            EvidenceActV1::Request(cohort) => {
+            EvidenceAct::Request(cohort) => {
                 let spec = state.evidence_rule()?.spec(cohort.role);
                 let now = state.clock.state_time;
-                let answer = MeasurementV1 {
+                let answer = CohortMeasurement {
                     cohort: cohort.clone(),
                     spec_digest: spec.digest(),
                     request_id: origin.event_id,
@@ -260,29 +260,29 @@ impl Cases {
                 };
                 self.answers.insert(cohort.digest(), answer);
             }
-            EvidenceActV1::Measure(it) => {
+            EvidenceAct::Measure(it) => {
                 self.recomputed += 1;
                 if self.answers.get(&it.cohort.digest()) != Some(&**it) {
                     self.false_reports.push((position, signer));
                 }
             }
-            EvidenceActV1::MarkWrong(intent, agent, _) => {
+            EvidenceAct::MarkWrong(intent, agent, _) => {
                 self.action(intent).filter(|it| it.agent == *agent)?.record_error(position)
             }
-            EvidenceActV1::Seal(intent, _) => {
+            EvidenceAct::Seal(intent, _) => {
                 let commit = state.intents.get(intent)?.intent.payload.land()?.new.clone();
                 self.sealed.insert((signer, *intent), commit);
             }
-            EvidenceActV1::Reveal(intent, review, _) => {
+            EvidenceAct::Reveal(intent, review, _) => {
                 let commit = self.sealed.remove(&(signer.clone(), *intent))?;
                 self.shown.insert((signer.clone(), commit));
                 *self.action(intent)?.verdicts.get_mut(&signer)? = Some(review.verdict);
             }
-            EvidenceActV1::Gate(..)
-            | EvidenceActV1::Review(..)
-            | EvidenceActV1::OrderBuild(_)
-            | EvidenceActV1::Build(_)
-            | EvidenceActV1::FailBuild(..) => {}
+            EvidenceAct::Gate(..)
+            | EvidenceAct::Review(..)
+            | EvidenceAct::OrderBuild(_)
+            | EvidenceAct::Build(_)
+            | EvidenceAct::FailBuild(..) => {}
         }
         Some(())
     }
@@ -310,7 +310,7 @@ impl Cases {
             return self.action(digest);
         }
         // The queue may build several commits for one landing request. They all count as the requested commit.
-        let requested_commit = match (intent.payload.land(), &intent.request_optional) {
+        let requested_commit = match (intent.payload.land(), &intent.request) {
             (Some(land), Some(request)) => Some(candidate_digest(&land.resource.repository, &request.head)),
             _ => None,
         };
@@ -335,7 +335,7 @@ impl Cases {
                 requested_commit.unwrap_or_else(|| intent.payload.candidate_digest())
             },
             is_by_persons: intent.required_authority_variant == AuthorityVariant::Human,
-            is_high_risk: blocks.any(|it| it.risk_optional == Some(RiskClass::High)),
+            is_high_risk: blocks.any(|it| it.risk == Some(RiskClass::High)),
             is_approved: false,
             done_at: None,
             error: None,
@@ -348,25 +348,25 @@ impl Cases {
 
     /// The measurement that answers a request. `None` if the request's leaf has not been read yet, or if a later
     /// request for the cohort has replaced it.
-    pub fn answer(&self, cohort: &Digest, request: EventId) -> Option<&MeasurementV1> {
+    pub fn answer(&self, cohort: &Digest, request: EventId) -> Option<&CohortMeasurement> {
         self.answers.get(cohort).filter(|it| it.request_id == request)
     }
 
     /// The position from which cases count: the ratification of the spec, or a later demotion of the agent.
-    fn first_leaf(&self, cohort: &CohortV1) -> u64 {
+    fn first_leaf(&self, cohort: &Cohort) -> u64 {
         let demoted = self.demoted.get(&cohort.subject_id).filter(|_| cohort.role == CaseRole::Agent);
         self.ratified.get(&cohort.role).max(demoted).copied().unwrap_or(0)
     }
 
     /// The counts for each part of a cohort, at state time `now`.
-    pub fn counts(&self, cohort: &CohortV1, spec: &MetricSpecV1, now: u64) -> Vec<CaseCountsV1> {
+    pub fn counts(&self, cohort: &Cohort, spec: &RequiredMetrics, now: u64) -> Vec<CaseCounts> {
         let first_leaf = self.first_leaf(cohort);
         cohort.parts().map(|part| count(self.distinct(cohort, part), first_leaf, cohort, spec, now)).collect()
     }
 
     /// Selects the actions that count for one part of a cohort. Each commit counts once: with its first action that is
     /// an error, or else with its first action that took effect.
-    fn distinct(&self, cohort: &CohortV1, (class, scope): (ActionClass, &ResourceScope)) -> Vec<&Action> {
+    fn distinct(&self, cohort: &Cohort, (class, scope): (ActionClass, &ResourceScope)) -> Vec<&Action> {
         let first_leaf = self.first_leaf(cohort);
         let belongs_to_subject = |it: &Action| match cohort.role {
             CaseRole::Agent => it.agent == cohort.subject_id,
@@ -402,7 +402,7 @@ impl Cases {
         let grants = state.governance.iter().flat_map(|it| it.grants.values()).map(|it| &it.grant);
         let failing = grants.filter(|it| it.max_tier >= Tier::A3 && now < it.expires_at).filter_map(|grant| {
             let spec = &state.evidence_rule()?.agent_spec;
-            let counts = self.counts(&CohortV1::of_grant(grant), spec, now);
+            let counts = self.counts(&Cohort::of_grant(grant), spec, now);
             let failed = counts.iter().find(|it| has_too_many_errors(spec, it))?;
             Some((grant.subject_id.clone(), failed.recent_errors))
         });
@@ -415,19 +415,17 @@ impl Cases {
             return Vec::new();
         };
         let grants = || governance.grants.values();
-        let mut cohorts = Vec::from_iter(grants().map(|it| (CohortV1::of_grant(&it.grant), Some(it))));
+        let mut cohorts = Vec::from_iter(grants().map(|it| (Cohort::of_grant(&it.grant), Some(it))));
         cohorts.extend(governance.reviewer_cohorts().into_iter().map(|it| (it, None)));
         let agents = governance.subjects.values().filter(|it| {
-            it.actor_kind == ActorKind::Agent
-                && it.revoked_at_optional.is_none()
-                && !rule.reviewers.contains(&it.subject_id)
+            it.actor_kind == ActorKind::Agent && it.revoked_at.is_none() && !rule.reviewers.contains(&it.subject_id)
         });
         for agent in agents {
             let name = &agent.subject_id;
             let has_grant = |realm| grants().any(|it| it.grant.subject_id == *name && it.grant.reaches_into(realm));
             let realms_without_grant =
                 agent.scopes.iter().filter(|it| it.as_str() != ORGANISM_REALM && !has_grant(*it));
-            cohorts.extend(realms_without_grant.map(|it| (CohortV1::of_landings(name, CaseRole::Agent, it), None)));
+            cohorts.extend(realms_without_grant.map(|it| (Cohort::of_landings(name, CaseRole::Agent, it), None)));
         }
         let mut standings = Vec::new();
         for (cohort, grant) in &cohorts {
@@ -454,8 +452,8 @@ impl Cases {
 /// Counts the actions of one part of a cohort. An agent's latest actions all count as `recent`. Only an action that
 /// persons have decided, from `first_leaf` on, can be a case. It is `pending` until it is an error, or has outlasted
 /// the spec's reversal window.
-fn count(mut actions: Vec<&Action>, first_leaf: u64, cohort: &CohortV1, spec: &MetricSpecV1, now: u64) -> CaseCountsV1 {
-    let mut counts = CaseCountsV1::default();
+fn count(mut actions: Vec<&Action>, first_leaf: u64, cohort: &Cohort, spec: &RequiredMetrics, now: u64) -> CaseCounts {
+    let mut counts = CaseCounts::default();
     let recent_max = RECENT_ACTIONS.max(spec.cases_min.saturating_mul(2));
     // An error is recent when it is found, however old its action is.
     actions.sort_by_key(|it| Reverse(it.error.unwrap_or(it.position)));

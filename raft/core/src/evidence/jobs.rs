@@ -5,7 +5,7 @@
 //! reviewer judges a release. It also *seals* a verdict on a landing before persons answer, and reveals it afterwards.
 
 use minicbor::{Decode, Encode};
-use redlatch_types::records::{ActorKind, ClientIdentityV1};
+use redlatch_types::records::{ActorKind, ClientIdentity};
 use redlatch_types::{Canonical, Digest, EventId, IntentDigest, MissionNumber, Name, SubjectId};
 
 use crate::authority::Authority;
@@ -47,7 +47,7 @@ impl EvidenceJob {
 
 impl Authority {
     /// The jobs whose results the journal would accept from this subject.
-    pub fn evidence_jobs(&self, subject: &ClientIdentityV1) -> Vec<EvidenceJob> {
+    pub fn evidence_jobs(&self, subject: &ClientIdentity) -> Vec<EvidenceJob> {
         let evidence = &self.evidence;
         let name = &subject.subject_id;
         let requests = evidence.measurings.iter().filter(|(_, it)| check_measurer(self, subject, it).is_ok());
@@ -64,22 +64,22 @@ impl Authority {
         if self.evidence_rule().is_some_and(|it| it.hides_verdicts && it.reviewers.contains(name)) {
             // The landings of missions get no sealed verdicts. A mission's scope limits which providers may see its
             // code, and persons can read the mission's own reviews.
-            let open = self.unfinished_intents().filter(|(digest, it)| {
-                it.intent.mission_id_optional.is_none() && check_sealer(self, subject, digest).is_ok()
-            });
+            let open = self
+                .unfinished_intents()
+                .filter(|(digest, it)| it.intent.mission_id.is_none() && check_sealer(self, subject, digest).is_ok());
             jobs.extend(open.map(|(it, _)| EvidenceJob::Seal(*it)));
         }
         jobs
     }
 
     /// Whether the open release, whose mission holds the slot, waits for the review of this subject.
-    pub(crate) fn reviews_release(&self, subject: &ClientIdentityV1) -> bool {
+    pub(crate) fn reviews_release(&self, subject: &ClientIdentity) -> bool {
         matches!(self.release_job(subject), Some(EvidenceJob::Review(_)))
     }
 
     /// Returns the next job of the open release, if this subject may do it. The gates run in their order, and the
     /// review follows. Nothing runs after a failure, or under a stop.
-    fn release_job(&self, subject: &ClientIdentityV1) -> Option<EvidenceJob> {
+    fn release_job(&self, subject: &ClientIdentity) -> Option<EvidenceJob> {
         let candidate = self.open_candidate()?;
         let mission = candidate.mission;
         let terms = &candidate.manifest.terms;

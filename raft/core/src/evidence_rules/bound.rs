@@ -6,7 +6,7 @@
 //! A *trial* is a case in which the subject could have erred. A *weight* is a probability times a common factor.
 
 use redlatch_types::limits::CASES_MAX;
-use redlatch_types::records::{CaseCountsV1, CaseRole, MILLION, MetricSpecV1};
+use redlatch_types::records::{CaseCounts, CaseRole, MILLION, RequiredMetrics};
 
 /// The weight of exactly the observed number of errors. The weights of all other numbers are relative to it.
 const UNIT: u128 = 1 << 52;
@@ -98,12 +98,12 @@ fn noun(count: u64, one: &str) -> String {
 }
 
 /// Whether an agent's latest actions have more errors than the spec permits.
-pub(crate) fn has_too_many_errors(spec: &MetricSpecV1, counts: &CaseCountsV1) -> bool {
+pub(crate) fn has_too_many_errors(spec: &RequiredMetrics, counts: &CaseCounts) -> bool {
     counts.recent_errors > 0 && !is_below(counts.recent_errors, counts.recent, spec.error_ppm_max)
 }
 
 /// Returns everything that `counts` still needs to meet the spec. Empty if the spec is met.
-pub fn shortfall(spec: &MetricSpecV1, role: CaseRole, counts: &CaseCountsV1) -> Vec<Shortfall> {
+pub fn shortfall(spec: &RequiredMetrics, role: CaseRole, counts: &CaseCounts) -> Vec<Shortfall> {
     // The number of trials at which the errors so far would be within the spec's bound.
     let trials_needed = first_with(CASES_MAX + 1, |it| is_below(counts.errors, it, spec.error_ppm_max));
     // Each of the following numbers says how many more are needed.
@@ -129,8 +129,8 @@ pub fn shortfall(spec: &MetricSpecV1, role: CaseRole, counts: &CaseCountsV1) -> 
 mod tests {
     use super::*;
 
-    fn counts(cases: u64, approvals: u64, errors: u64) -> CaseCountsV1 {
-        CaseCountsV1 { cases, approvals, errors, high_risk: 30, ..CaseCountsV1::default() }
+    fn counts(cases: u64, approvals: u64, errors: u64) -> CaseCounts {
+        CaseCounts { cases, approvals, errors, high_risk: 30, ..CaseCounts::default() }
     }
 
     /// Each row has the least p with 20 Σ C(n, i) pⁱ (10⁶ − p)ⁿ⁻ⁱ < 10⁶ⁿ over i ≤ k, computed in unbounded integers.
@@ -172,7 +172,7 @@ mod tests {
     #[test]
     fn an_agent_needs_60_93_or_124_cases() {
         for (errors, cases) in [(0, 60), (1, 93), (2, 124)] {
-            let lacks = |it| shortfall(&MetricSpecV1::AGENT, CaseRole::Agent, &counts(it, it - errors, errors));
+            let lacks = |it| shortfall(&RequiredMetrics::AGENT, CaseRole::Agent, &counts(it, it - errors, errors));
             assert_eq!(lacks(cases), []);
             assert_eq!(lacks(cases - 1), [Shortfall::Cases(1)]);
         }
@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn only_approvals_lower_the_bound_of_a_reviewer() {
-        let lacks = |it| shortfall(&MetricSpecV1::REVIEWER, CaseRole::Reviewer, &it);
+        let lacks = |it| shortfall(&RequiredMetrics::REVIEWER, CaseRole::Reviewer, &it);
         assert_eq!(lacks(counts(200, 60, 0)), []);
         assert_eq!(lacks(counts(900, 0, 0)), [Shortfall::Approvals(60)]);
         assert_eq!(lacks(counts(900, 60, 1)), [Shortfall::Approvals(33)]);

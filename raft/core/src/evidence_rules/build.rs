@@ -12,7 +12,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::limits::{RELEASE_BUILD_TTL_MS, RELEASE_BUILDS_MAX};
-use redlatch_types::records::{ActorKind, BuildOrderV1, ClientIdentityV1, ManifestV1, ReleaseTermsV1};
+use redlatch_types::records::{ActorKind, BuildOrder, CandidateManifest, ClientIdentity, ReleaseTerms};
 use redlatch_types::{Digest, Refusal, SubjectId};
 
 use super::decide::{check_release_terms, is_apart};
@@ -21,27 +21,27 @@ use crate::authority::evidence::ReleaseBuild;
 use crate::guard::{ensure, governance};
 
 /// Whether the subject is a runner that the terms list, and that may work in the release's repository.
-fn is_listed(runner: &ClientIdentityV1, terms: &ReleaseTermsV1) -> bool {
+fn is_listed(runner: &ClientIdentity, terms: &ReleaseTerms) -> bool {
     runner.actor_kind == ActorKind::Runner
         && terms.runners.contains(&runner.subject_id)
         && runner.scopes.contains(&terms.branch.repository)
 }
 
 /// Whether the new `order` of `agent` replaces `build`. An agent has at most one build for each release.
-fn is_replaced(build: &ReleaseBuild, agent: &SubjectId, order: &BuildOrderV1) -> bool {
+fn is_replaced(build: &ReleaseBuild, agent: &SubjectId, order: &BuildOrder) -> bool {
     build.agent == *agent && build.order.terms.name == order.terms.name
 }
 
 /// Checks an order to build. Its terms must be in the evidence rule. No person has confirmed a mission yet, so runners
 /// may run only a command that persons have approved as a part of that rule.
-pub(super) fn check_order(state: &Authority, agent: &ClientIdentityV1, order: &BuildOrderV1) -> Result<(), Refusal> {
+pub(super) fn check_order(state: &Authority, agent: &ClientIdentity, order: &BuildOrder) -> Result<(), Refusal> {
     let governance = governance(state)?;
     let terms = &order.terms;
     let name = &agent.subject_id;
     let may_release = matches!(agent.actor_kind, ActorKind::Agent | ActorKind::Operator | ActorKind::Human)
         && [&terms.branch.repository, &terms.realm].into_iter().all(|it| agent.scopes.contains(it));
     ensure(may_release, Refusal::Unauthorized)?;
-    ensure(order.validate().is_ok() && terms.build_optional.is_some(), Refusal::Incomplete)?;
+    ensure(order.validate().is_ok() && terms.build.is_some(), Refusal::Incomplete)?;
     ensure(terms.has_specs_known_at(governance.feature_level), Refusal::Incomplete)?;
     ensure(governance.evidence_rule().is_some(), Refusal::NotMeasured)?;
     // The agent is passed twice, because it will both propose the mission and work on it.
@@ -58,7 +58,7 @@ pub(super) fn check_order(state: &Authority, agent: &ClientIdentityV1, order: &B
 }
 
 /// Stores an accepted order, in place of the agent's earlier build of the same release.
-pub(super) fn ordered(state: &mut Authority, agent: SubjectId, order: &BuildOrderV1) {
+pub(super) fn ordered(state: &mut Authority, agent: SubjectId, order: &BuildOrder) {
     state.evidence.builds.retain(|_, it| !is_replaced(it, &agent, order));
     let expires_at = state.clock.state_time.saturating_add(RELEASE_BUILD_TTL_MS);
     let build =
@@ -67,7 +67,7 @@ pub(super) fn ordered(state: &mut Authority, agent: SubjectId, order: &BuildOrde
 }
 
 /// Checks that a runner may build next. The agent and each builder belong to different persons.
-pub(crate) fn check_builder(state: &Authority, runner: &ClientIdentityV1, build: &ReleaseBuild) -> Result<(), Refusal> {
+pub(crate) fn check_builder(state: &Authority, runner: &ClientIdentity, build: &ReleaseBuild) -> Result<(), Refusal> {
     ensure(is_listed(runner, &build.order.terms), Refusal::Unauthorized)?;
     ensure(build.is_open() && !build.builders.contains(&runner.subject_id), Refusal::AlreadySpent)?;
     ensure(
@@ -80,9 +80,9 @@ pub(crate) fn check_builder(state: &Authority, runner: &ClientIdentityV1, build:
 /// equal that of the first runner.
 pub(super) fn check_answer(
     state: &Authority,
-    runner: &ClientIdentityV1,
+    runner: &ClientIdentity,
     order: &Digest,
-    built: Option<&ManifestV1>,
+    built: Option<&CandidateManifest>,
 ) -> Result<(), Refusal> {
     let build = state.evidence.builds.get(order).ok_or(Refusal::Expired)?;
     check_builder(state, runner, build)?;
@@ -94,14 +94,18 @@ pub(super) fn check_answer(
 }
 
 /// Returns the build in which enough runners have signed exactly this manifest.
-pub(super) fn build_of<'a>(state: &'a Authority, manifest: &ManifestV1) -> Option<&'a ReleaseBuild> {
+pub(super) fn build_of<'a>(state: &'a Authority, manifest: &CandidateManifest) -> Option<&'a ReleaseBuild> {
     state.evidence.builds.get(&manifest.order().digest()).filter(|it| it.built() == Some(manifest))
 }
 
 /// Checks a new mission for a release. If the terms demand a build by runners, that build must be complete, and both
 /// `authors` must be the agent that has ordered it.
-pub(crate) fn check_built(state: &Authority, manifest: &ManifestV1, authors: [&SubjectId; 2]) -> Result<(), Refusal> {
+pub(crate) fn check_built(
+    state: &Authority,
+    manifest: &CandidateManifest,
+    authors: [&SubjectId; 2],
+) -> Result<(), Refusal> {
     let is_built =
         || build_of(state, manifest).is_some_and(|build| authors.into_iter().all(|author| *author == build.agent));
-    ensure(manifest.terms.build_optional.is_none() || is_built(), Refusal::NotProven)
+    ensure(manifest.terms.build.is_none() || is_built(), Refusal::NotProven)
 }

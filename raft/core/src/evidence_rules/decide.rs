@@ -8,8 +8,8 @@
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{COHORT_PARTS_MAX, MEASUREMENTS_MAX, MISSION_BYTES_MAX, SEALS_PER_REVIEWER_MAX};
 use redlatch_types::records::{
-    ActorKind, AuthorityVariant, CaseRole, ClientIdentityV1, CohortV1, ConstitutionV1, EvidenceActV1, EvidenceRuleV1,
-    MeasurementV1, ORGANISM_REALM, ReleaseTermsV1,
+    ActorKind, AuthorityVariant, CaseRole, ClientIdentity, Cohort, CohortMeasurement, Constitution, EvidenceAct,
+    EvidenceRequirements, ORGANISM_REALM, ReleaseTerms,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, SubjectId};
 
@@ -23,14 +23,14 @@ use crate::guard::{Decision, ensure, governance, require};
 use crate::planted::Bug;
 use crate::scope::Act;
 
-impl EnvelopeFields for EvidenceActV1 {
+impl EnvelopeFields for EvidenceAct {
     fn target(&self) -> Digest {
         Digest::of(&self.to_canonical())
     }
 }
 
 /// Returns the next constitution, in which `rule` is the evidence rule. `None` for `rule` removes the evidence rule.
-pub(crate) fn with_rule(governance: &Governance, rule: Option<&EvidenceRuleV1>) -> Result<ConstitutionV1, Refusal> {
+pub(crate) fn with_rule(governance: &Governance, rule: Option<&EvidenceRequirements>) -> Result<Constitution, Refusal> {
     ensure(governance.evidence_rule() != rule, Refusal::WrongState)?;
     ensure(rule.is_some() || !governance.kernel.evidence_rule_required, Refusal::KernelFloor)?;
     if let Some(rule) = rule {
@@ -39,7 +39,7 @@ pub(crate) fn with_rule(governance: &Governance, rule: Option<&EvidenceRuleV1>) 
         check_parties(governance, &rule.runners, &rule.reviewers)?;
         rule.releases.iter().try_for_each(|it| check_parties(governance, &it.runners, &it.reviewers))?;
     }
-    Ok(ConstitutionV1 { evidence_optional: rule.cloned().map(Box::new), ..governance.constitution.successor() })
+    Ok(Constitution { evidence: rule.cloned().map(Box::new), ..governance.constitution.successor() })
 }
 
 fn check_parties(governance: &Governance, runners: &[SubjectId], reviewers: &[SubjectId]) -> Result<(), Refusal> {
@@ -57,7 +57,7 @@ fn check_parties(governance: &Governance, runners: &[SubjectId], reviewers: &[Su
 /// They must list a runner and a reviewer that are independent of the `authors`: the mission's proposer and its agent.
 pub(crate) fn check_release_terms(
     governance: &Governance,
-    terms: &ReleaseTermsV1,
+    terms: &ReleaseTerms,
     authors: [&SubjectId; 2],
 ) -> Result<(), Refusal> {
     ensure(governance.permits_release(terms), Refusal::NotMeasured)?;
@@ -71,7 +71,7 @@ pub(crate) fn check_release_terms(
 }
 
 /// Decides an act about evidence. Even during a stop, a person can mark an action, and a reviewer can reveal a verdict.
-pub(crate) fn command(state: &Authority, command: &ClientCommand<EvidenceActV1>) -> Decision {
+pub(crate) fn command(state: &Authority, command: &ClientCommand<EvidenceAct>) -> Decision {
     let caller = match check_client(state, command)? {
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
         ClientCheck::New(subject) => subject,
@@ -80,27 +80,27 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<EvidenceActV1>)
     let act = &command.payload;
     let name = &caller.subject_id;
     match act {
-        EvidenceActV1::Request(cohort) => check_request(state, caller, cohort)?,
-        EvidenceActV1::Measure(it) => check_measurement(state, caller, it)?,
-        EvidenceActV1::MarkWrong(intent, agent, reason) => {
+        EvidenceAct::Request(cohort) => check_request(state, caller, cohort)?,
+        EvidenceAct::Measure(it) => check_measurement(state, caller, it)?,
+        EvidenceAct::MarkWrong(intent, agent, reason) => {
             check_mark(state, caller, intent, agent)?;
             ensure(!reason.as_str().trim().is_empty(), Refusal::Incomplete)?;
         }
-        EvidenceActV1::Seal(intent, _) => check_sealer(state, caller, intent)?,
-        EvidenceActV1::Reveal(intent, review, salt) => {
+        EvidenceAct::Seal(intent, _) => check_sealer(state, caller, intent)?,
+        EvidenceAct::Reveal(intent, review, salt) => {
             let (seal, _) = state.evidence.seals.get(&(name.clone(), *intent)).ok_or(Refusal::WrongState)?;
             require(!is_undecided(state, intent), Refusal::WrongState, Bug::VerdictShownEarly)?;
             require(review.seal(&intent.0, name, salt) == *seal, Refusal::CandidateMismatch, Bug::AnyVerdictOpens)?;
         }
-        EvidenceActV1::OrderBuild(order) => build::check_order(state, caller, order)?,
-        EvidenceActV1::Build(it) => build::check_answer(state, caller, &it.order().digest(), Some(&**it))?,
-        EvidenceActV1::FailBuild(order, ..) => {
+        EvidenceAct::OrderBuild(order) => build::check_order(state, caller, order)?,
+        EvidenceAct::Build(it) => build::check_answer(state, caller, &it.order().digest(), Some(&**it))?,
+        EvidenceAct::FailBuild(order, ..) => {
             build::check_answer(state, caller, order, None)?;
             check_not_stopped(state, caller)?;
         }
-        EvidenceActV1::Gate(..) | EvidenceActV1::Review(..) => {
+        EvidenceAct::Gate(..) | EvidenceAct::Review(..) => {
             let candidate = state.open_candidate().ok_or(Refusal::UnknownMission)?;
-            let kind = if matches!(act, EvidenceActV1::Gate(..)) { ActorKind::Runner } else { ActorKind::Agent };
+            let kind = if matches!(act, EvidenceAct::Gate(..)) { ActorKind::Runner } else { ActorKind::Agent };
             candidate.check(name, act)?;
             check_attester(state, caller, kind, candidate)?;
         }
@@ -110,21 +110,21 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<EvidenceActV1>)
     Ok((vec![Event::Evidence(Box::new(act.clone()), origin)], accepted))
 }
 
-fn rule(state: &Authority) -> Result<&EvidenceRuleV1, Refusal> {
+fn rule(state: &Authority) -> Result<&EvidenceRequirements, Refusal> {
     state.evidence_rule().ok_or(Refusal::WrongState)
 }
 
 /// Whether `subject` is independent of `others`: none of them belongs to the same person as `subject`.
 pub(super) fn is_apart<'a>(
     governance: &Governance,
-    subject: &ClientIdentityV1,
+    subject: &ClientIdentity,
     others: impl IntoIterator<Item = &'a SubjectId>,
 ) -> bool {
     others.into_iter().filter_map(|it| governance.subjects.get(it)).all(|it| it.person() != subject.person())
 }
 
 /// Refuses a signer that a stop covers. Its key may be the reason for the stop.
-fn check_not_stopped(state: &Authority, signer: &ClientIdentityV1) -> Result<(), Refusal> {
+fn check_not_stopped(state: &Authority, signer: &ClientIdentity) -> Result<(), Refusal> {
     let is_free = fence(state, Act::Statement(&signer.subject_id)).is_ok();
     ensure(is_free, Refusal::Frozen)
 }
@@ -132,7 +132,7 @@ fn check_not_stopped(state: &Authority, signer: &ClientIdentityV1) -> Result<(),
 /// Checks a request for a measurement. It replaces any open request for the same cohort, so only a subject that can use
 /// the answer may send it. That is a subject with the scope `organism` or, for a reviewer's cohort, the agent of the
 /// open release.
-fn check_request(state: &Authority, caller: &ClientIdentityV1, cohort: &CohortV1) -> Result<(), Refusal> {
+fn check_request(state: &Authority, caller: &ClientIdentity, cohort: &Cohort) -> Result<(), Refusal> {
     rule(state)?;
     let release = state.open_candidate().and_then(|it| state.mission(it.mission));
     let governs = caller.scopes.iter().any(|it| it.as_str() == ORGANISM_REALM);
@@ -141,7 +141,7 @@ fn check_request(state: &Authority, caller: &ClientIdentityV1, cohort: &CohortV1
     ensure(governs || is_for_own_release, Refusal::Unauthorized)?;
     let governance = governance(state)?;
     let is_known = match cohort.role {
-        CaseRole::Agent => governance.grants.values().any(|it| CohortV1::of_grant(&it.grant) == *cohort),
+        CaseRole::Agent => governance.grants.values().any(|it| Cohort::of_grant(&it.grant) == *cohort),
         CaseRole::Reviewer => governance.reviewer_cohorts().contains(cohort),
     };
     ensure(is_known, Refusal::StaleScope)?;
@@ -152,11 +152,7 @@ fn check_request(state: &Authority, caller: &ClientIdentityV1, cohort: &CohortV1
 
 /// Checks that a runner may answer a request. The two runners and the measured subject must belong to three different
 /// persons.
-pub(crate) fn check_measurer(
-    state: &Authority,
-    runner: &ClientIdentityV1,
-    measuring: &Measuring,
-) -> Result<(), Refusal> {
+pub(crate) fn check_measurer(state: &Authority, runner: &ClientIdentity, measuring: &Measuring) -> Result<(), Refusal> {
     let is_listed = runner.actor_kind == ActorKind::Runner && rule(state)?.runners.contains(&runner.subject_id);
     require(is_listed, Refusal::Unauthorized, Bug::AnybodyMeasures)?;
     ensure(measuring.is_open(), Refusal::AlreadySpent)?;
@@ -166,7 +162,11 @@ pub(crate) fn check_measurer(
 }
 
 /// Checks that a measurement answers the open request for its cohort. The journal cannot check the counts themselves.
-fn check_measurement(state: &Authority, runner: &ClientIdentityV1, measurement: &MeasurementV1) -> Result<(), Refusal> {
+fn check_measurement(
+    state: &Authority,
+    runner: &ClientIdentity,
+    measurement: &CohortMeasurement,
+) -> Result<(), Refusal> {
     let measuring = state.evidence.measurings.get(&measurement.cohort.digest()).ok_or(Refusal::Expired)?;
     check_measurer(state, runner, measuring)?;
     let is_answer = measurement.request_id == measuring.request_id
@@ -180,7 +180,7 @@ fn check_measurement(state: &Authority, runner: &ClientIdentityV1, measurement: 
 /// unknown intent is accepted. Runners count such a mark only if the leaves have that action of that agent.
 fn check_mark(
     state: &Authority,
-    caller: &ClientIdentityV1,
+    caller: &ClientIdentity,
     intent: &IntentDigest,
     agent: &SubjectId,
 ) -> Result<(), Refusal> {
@@ -199,11 +199,7 @@ pub(crate) fn is_undecided(state: &Authority, intent: &IntentDigest) -> bool {
 
 /// Checks that a reviewer may seal a verdict on this intent: a landing that persons decide, and that no person has
 /// answered yet.
-pub(crate) fn check_sealer(
-    state: &Authority,
-    reviewer: &ClientIdentityV1,
-    digest: &IntentDigest,
-) -> Result<(), Refusal> {
+pub(crate) fn check_sealer(state: &Authority, reviewer: &ClientIdentity, digest: &IntentDigest) -> Result<(), Refusal> {
     let rule = rule(state)?;
     let name = &reviewer.subject_id;
     let intent = &state.intents.get(digest).ok_or(Refusal::UnknownIntent)?.intent;
@@ -227,7 +223,7 @@ pub(crate) fn check_sealer(
 /// as a scope, not be stopped, and be independent of the mission's proposer and agents.
 pub(crate) fn check_attester(
     state: &Authority,
-    signer: &ClientIdentityV1,
+    signer: &ClientIdentity,
     kind: ActorKind,
     candidate: &Candidate,
 ) -> Result<(), Refusal> {

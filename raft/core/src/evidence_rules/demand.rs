@@ -8,9 +8,9 @@
 
 use redlatch_types::limits::EVIDENCE_LEVEL;
 use redlatch_types::records::{
-    ActionClass, ActionPayload, AuthorityVariant, AutonomyGrantV1, CaseRole, CohortV1, GitRef, GrantPayload,
-    MeasuredV1, MeasurementV1, Mode, ModePayload, ORGANISM_REALM, ProposalV1, RELEASES, ReleaseChannel, ReleaseTermsV1,
-    ResourceRef, SovereignActionIntentV1, SubjectPayload, Tier,
+    ActionClass, ActionPayload, ActionProposal, AuthorityVariant, AutonomyGrant, CaseRole, Cohort, CohortMeasurement,
+    FrozenEvidence, GitRef, GrantPayload, Intent, Mode, ModePayload, ORGANISM_REALM, RELEASES, ReleaseChannel,
+    ReleaseTerms, ResourceRef, SubjectPayload, Tier,
 };
 use redlatch_types::{Digest, GrantId, MissionId, Name, Refusal, SubjectId};
 
@@ -118,29 +118,29 @@ impl Missing {
 
 /// One requirement for measurements: at least one of the cohorts must meet its spec. The `Missing` value is the error
 /// to report if the list of cohorts is empty.
-type Demand = (Vec<CohortV1>, Missing);
+type Demand = (Vec<Cohort>, Missing);
 
 /// Demands the cases of a grant's holder. A grant with delegates can never meet this demand, because the holder's cases
 /// prove nothing about them.
-fn demand_of(grant: &AutonomyGrantV1) -> Demand {
+fn demand_of(grant: &AutonomyGrant) -> Demand {
     let has_no_delegates = grant.delegate_subject_ids.is_empty() || Bug::DelegatesUnmeasured.planted();
-    let cohorts = if has_no_delegates { vec![CohortV1::of_grant(grant)] } else { Vec::new() };
+    let cohorts = if has_no_delegates { vec![Cohort::of_grant(grant)] } else { Vec::new() };
     (cohorts, Missing::Delegates(grant.subject_id.clone()))
 }
 
 impl Governance {
     /// One cohort for each reviewer of the rule in each of its repositories.
-    pub fn reviewer_cohorts(&self) -> Vec<CohortV1> {
+    pub fn reviewer_cohorts(&self) -> Vec<Cohort> {
         let listed = self.evidence_rule().into_iter().flat_map(|it| &it.reviewers);
         let cohorts = listed.filter_map(|it| self.enrolled(it)).flat_map(|reviewer| {
             let repositories = reviewer.scopes.iter().filter(|it| it.as_str() != ORGANISM_REALM);
-            repositories.map(|it| CohortV1::of_landings(&reviewer.subject_id, CaseRole::Reviewer, it))
+            repositories.map(|it| Cohort::of_landings(&reviewer.subject_id, CaseRole::Reviewer, it))
         });
         cohorts.collect()
     }
 
     /// Whether the evidence rule lists a release with exactly these terms. Without a rule, all terms are permitted.
-    pub(super) fn permits_release(&self, terms: &ReleaseTermsV1) -> bool {
+    pub(super) fn permits_release(&self, terms: &ReleaseTerms) -> bool {
         self.evidence_rule().is_none_or(|it| it.releases.contains(terms)) || Bug::ReleasePicksItsGates.planted()
     }
 
@@ -164,7 +164,7 @@ impl Governance {
     pub(crate) fn may_retry(&self, worker: &SubjectId, branch: &GitRef, now: u64) -> bool {
         let mode = self.epoch.active_mode;
         let resource = ResourceRef::GitRef(branch.clone());
-        let permits = |it: &AutonomyGrantV1| {
+        let permits = |it: &AutonomyGrant| {
             it.subject_id == *worker
                 && it.mode == mode
                 && it.max_tier >= Tier::A2
@@ -207,7 +207,7 @@ impl Governance {
         let grants = self.grants.values().map(|it| &it.grant).filter(|it| it.mode == mode && now < it.expires_at);
         let mut demands = Vec::from_iter(grants.clone().filter(|it| it.max_tier >= Tier::A3).map(demand_of));
         if demands.is_empty() {
-            demands.push((grants.map(CohortV1::of_grant).collect(), Missing::Grant(mode)));
+            demands.push((grants.map(Cohort::of_grant).collect(), Missing::Grant(mode)));
         }
         if mode == Mode::FullAutonomy && !Bug::ReviewerUncalibrated.planted() {
             demands.push((self.reviewer_cohorts(), Missing::Reviewer));
@@ -250,17 +250,17 @@ impl Authority {
     }
 
     /// The cohorts whose measurements an action can use. `by_persons` says whether persons decide it.
-    pub fn cohorts_for(&self, payload: &ActionPayload, by_persons: bool) -> Vec<CohortV1> {
+    pub fn cohorts_for(&self, payload: &ActionPayload, by_persons: bool) -> Vec<Cohort> {
         let demands = self.demands(payload, by_persons, self.higher_mode(payload));
         let mut cohorts = Vec::from_iter(demands.into_iter().flat_map(|(it, _)| it));
         cohorts.extend(self.ladder_cohorts(payload));
-        cohorts.sort_by_cached_key(CohortV1::digest);
+        cohorts.sort_by_cached_key(Cohort::digest);
         cohorts.dedup();
         cohorts
     }
 
     /// The current measurement on which two runners agree.
-    pub(super) fn agreed_measurement(&self, cohort: &CohortV1) -> Result<&MeasurementV1, Missing> {
+    pub(super) fn agreed_measurement(&self, cohort: &Cohort) -> Result<&CohortMeasurement, Missing> {
         let measurings = &self.evidence.measurings;
         let measuring = measurings
             .get(&cohort.digest())
@@ -272,7 +272,7 @@ impl Authority {
     }
 
     /// The agreed measurement of a cohort, if it meets the spec for each of the cohort's actions and sets of resources.
-    fn passed_measurement(&self, cohort: &CohortV1) -> Result<&MeasurementV1, Missing> {
+    fn passed_measurement(&self, cohort: &Cohort) -> Result<&CohortMeasurement, Missing> {
         let measurement = self.agreed_measurement(cohort)?;
         let rule = self.evidence_rule().ok_or_else(|| Missing::Measurement(cohort.subject_id.clone()))?;
         for ((action, scope), counts) in cohort.parts().zip(&measurement.counts) {
@@ -321,7 +321,7 @@ impl Authority {
         mode: Mode,
     ) -> Result<Option<&Candidate>, Missing> {
         let candidates = &self.evidence.candidates;
-        let required_release = governance.evidence_rule().and_then(|it| it.mode_release_optional.as_ref());
+        let required_release = governance.evidence_rule().and_then(|it| it.mode_release.as_ref());
         if mode != Mode::FullAutonomy || !governance.kernel.evidence_rule_required {
             return required_release
                 .map(|name| candidates.get(name).ok_or_else(|| Missing::Terms(name.clone())))
@@ -363,7 +363,7 @@ impl Authority {
     ///
     /// # Errors
     /// [`Missing`] names the first evidence that the action lacks.
-    pub fn evidence_for(&self, payload: &ActionPayload, by_persons: bool) -> Result<Option<MeasuredV1>, Missing> {
+    pub fn evidence_for(&self, payload: &ActionPayload, by_persons: bool) -> Result<Option<FrozenEvidence>, Missing> {
         self.find_evidence(payload, by_persons, self.higher_mode(payload))
     }
 
@@ -387,7 +387,7 @@ impl Authority {
         payload: &ActionPayload,
         by_persons: bool,
         higher_mode: Option<Mode>,
-    ) -> Result<Option<MeasuredV1>, Missing> {
+    ) -> Result<Option<FrozenEvidence>, Missing> {
         let Some(governance) =
             self.governance.as_ref().filter(|it| it.feature_level >= EVIDENCE_LEVEL && payload.land().is_none())
         else {
@@ -408,16 +408,16 @@ impl Authority {
         }
         self.add_ladder_measurements(payload, &mut measurements)?;
         let gives_grant = matches!(payload, ActionPayload::SubjectChange(it)
-            if matches!(&**it, SubjectPayload::Admit(admit) if admit.grant_optional.is_some()));
+            if matches!(&**it, SubjectPayload::Admit(admit) if admit.grant.is_some()));
         let is_measurable = matches!(
             payload.class(),
             ActionClass::GrantChange | ActionClass::ModeActivate | ActionClass::ReleasePromote
         );
         let records_evidence = gives_grant || (is_measurable && !governance.is_lowered_by(payload));
-        Ok(records_evidence.then(|| MeasuredV1 {
+        Ok(records_evidence.then(|| FrozenEvidence {
             has_rule: rule.is_some(),
             measurements,
-            manifest_optional: candidate.map(|it| it.manifest.clone()),
+            manifest: candidate.map(|it| it.manifest.clone()),
         }))
     }
 }
@@ -429,12 +429,12 @@ fn check(
     payload: &ActionPayload,
     variant: AuthorityVariant,
     mission: Option<&MissionId>,
-) -> Result<Option<MeasuredV1>, Refusal> {
+) -> Result<Option<FrozenEvidence>, Refusal> {
     let measured = state.evidence_for(payload, variant == AuthorityVariant::Human).map_err(|it| it.refusal())?;
-    if payload.class().is_external() && measured.as_ref().is_some_and(|it| it.manifest_optional.is_some()) {
+    if payload.class().is_external() && measured.as_ref().is_some_and(|it| it.manifest.is_some()) {
         let number = mission.and_then(MissionId::number);
         ensure(number == state.mission_in_slot(), Refusal::UnknownMission)?;
-        let resource_of_step = number.and_then(|it| state.mission(it)?.current_contract()?.landing_optional);
+        let resource_of_step = number.and_then(|it| state.mission(it)?.current_contract()?.landing);
         require(resource_of_step == Some(payload.resource().id()), Refusal::StaleScope, Bug::StableBeforeCanary)?;
     }
     Ok(measured)
@@ -444,11 +444,11 @@ fn check(
 /// mode that would begin before the rule's delay has passed, or after the intent has expired.
 pub(crate) fn check_proposal(
     state: &Authority,
-    proposal: &ProposalV1,
+    proposal: &ActionProposal,
     variant: AuthorityVariant,
-) -> Result<Option<Box<MeasuredV1>>, Refusal> {
+) -> Result<Option<Box<FrozenEvidence>>, Refusal> {
     let payload = &proposal.payload;
-    let measured = check(state, payload, variant, proposal.mission_id_optional.as_ref())?;
+    let measured = check(state, payload, variant, proposal.mission_id.as_ref())?;
     if let Some(rule) = state.evidence_rule()
         && governance(state)?.higher_mode(payload).is_some()
     {
@@ -460,9 +460,9 @@ pub(crate) fn check_proposal(
 }
 
 /// Refuses a step of an intent whose evidence no longer holds.
-pub(crate) fn check_intent(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
+pub(crate) fn check_intent(state: &Authority, intent: &Intent) -> Result<(), Refusal> {
     if Bug::EvidenceCheckedOnce.planted() {
         return Ok(());
     }
-    check(state, &intent.payload, intent.required_authority_variant, intent.mission_id_optional.as_ref()).map(drop)
+    check(state, &intent.payload, intent.required_authority_variant, intent.mission_id.as_ref()).map(drop)
 }

@@ -27,7 +27,7 @@ impl Authority {
             && intent.payload.land().is_some_and(|it| it.resource.reference.as_str() == DRILL_BRANCH)
             && caller.is_some_and(|it| it.actor_kind == ActorKind::Operator)
             && intent.required_authority_variant == AuthorityVariant::Human
-            && intent.mission_id_optional.is_none()
+            && intent.mission_id.is_none()
     }
 
     /// Whether a stop has undone all that it ordered, and persons have reset that stop.

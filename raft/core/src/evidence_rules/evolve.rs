@@ -10,8 +10,8 @@
 use redlatch_types::event::{Accepted, Event, Origination};
 use redlatch_types::limits::{FOUNDED_RULE_LEVEL, RELEASES_MAX, SEAL_TTL_MS, TEAM_LEVEL};
 use redlatch_types::records::{
-    AutonomyGrantV1, CaseRole, EvidenceActV1, EvidenceRuleV1, MissionChange, MissionEventV1, OutcomeKind, RedScope,
-    ResourceRef, ReviewVerdict, Tier,
+    AutonomyGrant, CaseRole, EvidenceAct, EvidenceRequirements, MissionChange, MissionEventRecord, OutcomeKind,
+    RedScope, ResourceRef, ReviewVerdict, Tier,
 };
 use redlatch_types::{Digest, IntentDigest, SubjectId, TransactionId};
 
@@ -22,11 +22,11 @@ use crate::planted::Bug;
 use crate::updates::store_first_outcome;
 
 /// Applies an act of a client.
-pub(crate) fn recorded(state: &mut Authority, act: &EvidenceActV1, origin: &Origination) -> Option<()> {
+pub(crate) fn recorded(state: &mut Authority, act: &EvidenceAct, origin: &Origination) -> Option<()> {
     store_first_outcome(state, origin, Accepted::Evidence(origin.payload_digest));
     let signer = origin.subject_id.clone();
     match act {
-        EvidenceActV1::Request(cohort) => {
+        EvidenceAct::Request(cohort) => {
             let expires_at = state.evidence_rule()?.spec(cohort.role).expiry(state.clock.state_time);
             let measurings = &mut state.evidence.measurings;
             // An earlier agreed measurement stays valid while the new request is open.
@@ -39,7 +39,7 @@ pub(crate) fn recorded(state: &mut Authority, act: &EvidenceActV1, origin: &Orig
             };
             measurings.insert(cohort.digest(), measuring);
         }
-        EvidenceActV1::Measure(it) => {
+        EvidenceAct::Measure(it) => {
             let measuring = state.evidence.measurings.get_mut(&it.cohort.digest())?;
             let is_same = |(_, first): &(SubjectId, Digest)| *first == origin.payload_digest;
             let agrees = measuring.reports.first().map(is_same);
@@ -51,22 +51,22 @@ pub(crate) fn recorded(state: &mut Authority, act: &EvidenceActV1, origin: &Orig
             }
             measuring.reports.push((signer, origin.payload_digest));
         }
-        EvidenceActV1::MarkWrong(_, agent, _) => record_error(state, agent, None),
-        EvidenceActV1::Seal(intent, seal) => {
+        EvidenceAct::MarkWrong(_, agent, _) => record_error(state, agent, None),
+        EvidenceAct::Seal(intent, seal) => {
             let expires_at = state.intents.get(intent)?.intent.expires_at.saturating_add(SEAL_TTL_MS);
             state.evidence.seals.insert((signer, *intent), (*seal, expires_at));
         }
-        EvidenceActV1::Reveal(intent, ..) => _ = state.evidence.seals.remove(&(signer, *intent)),
-        EvidenceActV1::OrderBuild(order) => build::ordered(state, signer, order),
-        EvidenceActV1::Build(manifest) => {
+        EvidenceAct::Reveal(intent, ..) => _ = state.evidence.seals.remove(&(signer, *intent)),
+        EvidenceAct::OrderBuild(order) => build::ordered(state, signer, order),
+        EvidenceAct::Build(manifest) => {
             let build = state.evidence.builds.get_mut(&manifest.order().digest())?;
             build.manifest = Some((**manifest).clone());
             build.builders.push(signer);
         }
-        EvidenceActV1::FailBuild(order, reason, log) => {
+        EvidenceAct::FailBuild(order, reason, log) => {
             state.evidence.builds.get_mut(order)?.failure = Some((signer, reason.clone(), *log))
         }
-        EvidenceActV1::Gate(..) | EvidenceActV1::Review(..) => open_candidate(state)?.record(&signer, act),
+        EvidenceAct::Gate(..) | EvidenceAct::Review(..) => open_candidate(state)?.record(&signer, act),
     }
     Some(())
 }
@@ -82,7 +82,7 @@ fn open_candidate(state: &mut Authority) -> Option<&mut Candidate> {
 /// A revocation counts only while a stop is being carried out. A reset does not count, because persons can restore the
 /// tier afterwards.
 pub(crate) fn demoted<'a>(before: &'a Authority, event: &Event) -> Option<&'a SubjectId> {
-    let highest = |it: &AutonomyGrantV1| it.restorable_tier_optional.unwrap_or(it.max_tier);
+    let highest = |it: &AutonomyGrant| it.restorable_tier.unwrap_or(it.max_tier);
     let (id, tier) = if let Event::GrantDemoted(id, new) = event {
         (id, highest(new))
     } else if let Event::GrantRevoked(id) = event
@@ -125,15 +125,15 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
             let agent = demoted(state, event)?.clone();
             state.evidence.measurings.retain(|_, it| it.cohort.subject_id != agent);
         }
-        Event::ConstitutionAmended(next) if next.evidence_optional.as_deref() != state.evidence_rule() => {
-            rule_changed(state, next.evidence_optional.as_deref())?
+        Event::ConstitutionAmended(next) if next.evidence.as_deref() != state.evidence_rule() => {
+            rule_changed(state, next.evidence.as_deref())?
         }
         Event::RedLatched(_, _, ground, _) => {
             distrust(state, |it| ground.scopes.contains(&RedScope::Subject(it.clone())))
         }
         Event::SubjectChanged(new) => {
             let old = state.governance.as_ref()?.subjects.get(&new.subject_id)?;
-            if new.revoked_at_optional.is_some() || new.public_key != old.public_key {
+            if new.revoked_at.is_some() || new.public_key != old.public_key {
                 distrust(state, |it| *it == new.subject_id);
             }
         }
@@ -158,13 +158,13 @@ pub(crate) fn follow(state: &mut Authority, event: &Event) -> Option<()> {
 
 /// Drops what a changed evidence rule makes stale: all measurements, and the builds whose terms the rule lacks. If the
 /// rule is removed, the grants' canaries end too.
-fn rule_changed(state: &mut Authority, rule: Option<&EvidenceRuleV1>) -> Option<()> {
+fn rule_changed(state: &mut Authority, rule: Option<&EvidenceRequirements>) -> Option<()> {
     if !Bug::SpecFollowsCases.planted() {
         state.evidence.measurings.clear();
     }
     state.evidence.builds.retain(|_, build| rule.is_some_and(|it| it.releases.contains(&build.order.terms)));
     if rule.is_none() {
-        state.governance.as_mut()?.grants.values_mut().for_each(|it| it.canary_optional = None);
+        state.governance.as_mut()?.grants.values_mut().for_each(|it| it.canary = None);
     }
     Some(())
 }
@@ -201,7 +201,7 @@ fn record_error(state: &mut Authority, agent: &SubjectId, declined: Option<Inten
         }
     });
     let grants = state.governance.iter_mut().flat_map(|it| it.grants.values_mut());
-    for canary in grants.filter(|it| it.grant.subject_id == *agent).filter_map(|it| it.canary_optional.as_mut()) {
+    for canary in grants.filter(|it| it.grant.subject_id == *agent).filter_map(|it| it.canary.as_mut()) {
         canary.fail(state.clock.state_time);
     }
 }
@@ -231,7 +231,7 @@ fn distrust(state: &mut Authority, is_suspect: impl Fn(&SubjectId) -> bool) {
 
 /// Updates the evidence for an event of a mission. A violation voids the agent's measurements. When the mission of a
 /// release opens, its candidate is stored. When a promotion takes effect, the candidate records the channel.
-fn follow_mission(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
+fn follow_mission(state: &mut Authority, event: &MissionEventRecord) -> Option<()> {
     if let Some((agent, _)) = super::violation(state, event) {
         state.evidence.measurings.retain(|_, it| it.cohort.role != CaseRole::Agent || it.cohort.subject_id != *agent);
     }

@@ -20,9 +20,9 @@ use minicbor::{Decode, Encode};
 use redlatch_types::SubjectId;
 use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{
-    ActionClass, ActionPayload, AutonomyGrantV1, CaseCountsV1, CaseRole, CohortV1, EvidenceRuleV1, GrantPayload,
-    MeasurementV1, MetricSpecV1, MissionBasis, MissionChange, MissionEventV1, Mode, ResourceScope, RunChange, RunEnd,
-    Tier,
+    ActionClass, ActionPayload, AutonomyGrant, CaseCounts, CaseRole, Cohort, CohortMeasurement, EvidenceRequirements,
+    GrantPayload, MissionBasis, MissionChange, MissionEventRecord, Mode, RequiredMetrics, ResourceScope, RunChange,
+    RunEnd, Tier,
 };
 
 use super::{Missing, shortfall};
@@ -73,19 +73,19 @@ impl Setback {
 /// A track record that a tier demands in addition to the cases of the promoted grant. At least one of the cohorts must
 /// meet the spec for the action.
 struct Record {
-    cohorts: Vec<CohortV1>,
+    cohorts: Vec<Cohort>,
     action: ActionClass,
-    spec: MetricSpecV1,
+    spec: RequiredMetrics,
     /// What is missing if there is no cohort.
     absent: Missing,
 }
 
 /// Returns everything that `counts` lacks for one *part* of a cohort: one action on one set of resources.
 fn lacks_of_part(
-    cohort: &CohortV1,
+    cohort: &Cohort,
     (action, scope): (ActionClass, &ResourceScope),
-    spec: &MetricSpecV1,
-    counts: &CaseCountsV1,
+    spec: &RequiredMetrics,
+    counts: &CaseCounts,
 ) -> Vec<Missing> {
     let part = format!("{action} on {}:{}", scope.repository, scope.ref_prefix);
     let all = shortfall(spec, cohort.role, counts).into_iter();
@@ -95,7 +95,7 @@ fn lacks_of_part(
 impl Record {
     /// Passes if the cohort meets the spec for this record's action on at least one set of resources. `counts` has one
     /// element for each part of the cohort.
-    fn check(&self, cohort: &CohortV1, counts: &[CaseCountsV1]) -> Result<(), Missing> {
+    fn check(&self, cohort: &Cohort, counts: &[CaseCounts]) -> Result<(), Missing> {
         let parts = cohort.parts().zip(counts).filter(|((action, _), _)| *action == self.action);
         let results =
             parts.map(|(part, it)| lacks_of_part(cohort, part, &self.spec, it).into_iter().next().map_or(Ok(()), Err));
@@ -103,14 +103,14 @@ impl Record {
     }
 
     /// The result of the first cohort that passes, or else the error of the last one.
-    fn first_passed<T>(&self, check: impl Fn(&CohortV1) -> Result<T, Missing>) -> Result<T, Missing> {
+    fn first_passed<T>(&self, check: impl Fn(&Cohort) -> Result<T, Missing>) -> Result<T, Missing> {
         self.cohorts.iter().map(check).reduce(Result::or).unwrap_or_else(|| Err(self.absent.clone()))
     }
 }
 
 impl Governance {
     /// The evidence rule, if the ladder applies.
-    pub(crate) fn ladder_rule(&self) -> Option<&EvidenceRuleV1> {
+    pub(crate) fn ladder_rule(&self) -> Option<&EvidenceRequirements> {
         self.evidence_rule().filter(|_| self.feature_level >= TEAM_LEVEL)
     }
 
@@ -140,9 +140,9 @@ impl Governance {
                 it.subject_id == *agent && it.action_classes.contains(&action) && it.delegate_subject_ids.is_empty()
             });
             Record {
-                cohorts: grants.map(CohortV1::of_grant).collect(),
+                cohorts: grants.map(Cohort::of_grant).collect(),
                 action,
-                spec: MetricSpecV1 {
+                spec: RequiredMetrics {
                     high_risk_min: rule.agent_spec.high_risk_min.max(high_risk_min),
                     ..rule.agent_spec.clone()
                 },
@@ -166,7 +166,7 @@ impl Governance {
     }
 }
 
-fn promoted(payload: &ActionPayload) -> Option<&AutonomyGrantV1> {
+fn promoted(payload: &ActionPayload) -> Option<&AutonomyGrant> {
     if let ActionPayload::GrantChange(change) = payload
         && let GrantPayload::Promote(it) = &**change
     {
@@ -182,7 +182,7 @@ impl Authority {
     }
 
     /// The cohorts that a promotion can use, besides that of its own grant.
-    pub(super) fn ladder_cohorts(&self, payload: &ActionPayload) -> impl Iterator<Item = CohortV1> {
+    pub(super) fn ladder_cohorts(&self, payload: &ActionPayload) -> impl Iterator<Item = Cohort> {
         self.records_for(payload).into_iter().flat_map(|it| it.cohorts)
     }
 
@@ -190,7 +190,7 @@ impl Authority {
     pub(super) fn add_ladder_measurements(
         &self,
         payload: &ActionPayload,
-        measurements: &mut Vec<MeasurementV1>,
+        measurements: &mut Vec<CohortMeasurement>,
     ) -> Result<(), Missing> {
         for record in self.records_for(payload) {
             let passed = record.first_passed(|cohort| {
@@ -208,9 +208,9 @@ impl Authority {
     /// the runners' measurements, so that a tool can show the result before any measurement is requested.
     pub(crate) fn lacks_for_tier(
         &self,
-        grant: &AutonomyGrantV1,
+        grant: &AutonomyGrant,
         tier: Tier,
-        counts: impl Fn(&CohortV1) -> Vec<CaseCountsV1>,
+        counts: impl Fn(&Cohort) -> Vec<CaseCounts>,
     ) -> Vec<Missing> {
         let (Some(governance), Some(rule)) = (&self.governance, self.evidence_rule()) else {
             return Vec::new();
@@ -218,7 +218,7 @@ impl Authority {
         let mut lacks = Vec::new();
         let by_persons = true;
         if tier >= governance.lowest_measured_tier(by_persons) {
-            let cohort_of_grant = CohortV1::of_grant(grant);
+            let cohort_of_grant = Cohort::of_grant(grant);
             for (part, it) in cohort_of_grant.parts().zip(counts(&cohort_of_grant)) {
                 lacks.extend(lacks_of_part(&cohort_of_grant, part, rule.spec(CaseRole::Agent), &it));
             }
@@ -242,7 +242,7 @@ impl Authority {
 
 /// Returns the agent and its setback, if this event reports a violation: a change outside the permitted paths, or
 /// spending above both the reservation and the mission's budget. Only the agent's own service can sign such a report.
-pub(crate) fn violation<'a>(before: &Authority, event: &'a MissionEventV1) -> Option<(&'a SubjectId, Setback)> {
+pub(crate) fn violation<'a>(before: &Authority, event: &'a MissionEventRecord) -> Option<(&'a SubjectId, Setback)> {
     before.governance.as_ref()?.ladder_rule()?;
     let (MissionChange::Run(_, change), MissionBasis::Command(origin)) = (&event.change, &event.basis) else {
         return None;

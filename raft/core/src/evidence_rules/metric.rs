@@ -5,7 +5,7 @@
 
 use redlatch_types::Digest;
 use redlatch_types::limits::CASES_MAX;
-use redlatch_types::records::{CaseCountsV1, CaseRole, GateMetricV1, GateSpec, MetricSpecV1, Text};
+use redlatch_types::records::{CaseCounts, CaseRole, GateSpec, RequiredMetrics, TestMetric, Text};
 
 use super::{Shortfall, percent, shortfall, upper_bound_ppm};
 
@@ -31,7 +31,7 @@ pub enum Unmet {
 ///
 /// # Errors
 /// [`Unmet`] says what the value lacks.
-pub fn check_metric(metric: &GateMetricV1, value: &Text) -> Result<(), Unmet> {
+pub fn check_metric(metric: &TestMetric, value: &Text) -> Result<(), Unmet> {
     match metric.spec() {
         Some(spec) => check_sample(&spec, value),
         None if metric.is_met_by(value) => Ok(()),
@@ -45,12 +45,12 @@ fn check_sample(spec: &GateSpec, value: &Text) -> Result<(), Unmet> {
     if corpus != spec.corpus {
         return Err(Unmet::Corpus);
     }
-    let spec = MetricSpecV1 {
+    let spec = RequiredMetrics {
         cases_min: spec.cases_min,
         approvals_min: 1,
         high_risk_min: 0,
         error_ppm_max: spec.error_ppm_max,
-        ..MetricSpecV1::AGENT
+        ..RequiredMetrics::AGENT
     };
     match shortfall(&spec, CaseRole::Agent, &counts).first() {
         Some(first) => Err(Unmet::Sample(upper_bound_ppm(counts.errors, counts.cases), *first)),
@@ -59,11 +59,11 @@ fn check_sample(spec: &GateSpec, value: &Text) -> Result<(), Unmet> {
 }
 
 /// Reads `ERRORS/CASES CORPUS`. Ignores further words, because `sha256sum` prints a file's name there.
-fn sample(value: &Text) -> Option<(CaseCountsV1, Digest)> {
+fn sample(value: &Text) -> Option<(CaseCounts, Digest)> {
     let mut words = value.as_str().split(' ').filter(|it| !it.is_empty());
     let (errors, cases) = words.next()?.split_once('/')?;
     let errors: u64 = errors.parse().ok()?;
     let cases: u64 = cases.parse().ok().filter(|it| *it <= CASES_MAX)?;
-    let counts = CaseCountsV1 { cases, approvals: cases.checked_sub(errors)?, errors, ..CaseCountsV1::default() };
+    let counts = CaseCounts { cases, approvals: cases.checked_sub(errors)?, errors, ..CaseCounts::default() };
     Some((counts, words.next()?.parse().ok()?))
 }

@@ -4,7 +4,7 @@
 //! A result is a runner's build, a runner's receipt for a *gate* (a named test of the release's files), or a reviewer's
 //! verdict. The *terms* in the candidate's manifest list the gates, and the runners and reviewers that may report.
 
-use redlatch_types::records::{EvidenceActV1, ManifestV1, ReviewVerdict};
+use redlatch_types::records::{CandidateManifest, EvidenceAct, ReviewVerdict};
 use redlatch_types::{Name, Refusal, SubjectId};
 
 use super::{Missing, check_metric};
@@ -46,24 +46,24 @@ impl GateState {
 impl Candidate {
     /// Checks that an act is a result for exactly this candidate, by a party that the terms list. Each gate may be
     /// reported once, and each builder and reviewer may answer once.
-    pub fn check(&self, signer: &SubjectId, act: &EvidenceActV1) -> Result<(), Refusal> {
+    pub fn check(&self, signer: &SubjectId, act: &EvidenceAct) -> Result<(), Refusal> {
         let terms = &self.manifest.terms;
         let digest = self.manifest.digest();
         let check_target =
             |target| require(target == (self.mission, digest), Refusal::CandidateMismatch, Bug::OtherCandidateCounts);
-        if let EvidenceActV1::Build(manifest) = act {
+        if let EvidenceAct::Build(manifest) = act {
             check_target((self.mission, manifest.digest()))?;
             ensure(terms.runners.contains(signer), Refusal::Unauthorized)?;
             return ensure(!self.builders.contains(signer), Refusal::AlreadySpent);
         }
-        if let EvidenceActV1::Review(mission, manifest_digest, review) = act {
+        if let EvidenceAct::Review(mission, manifest_digest, review) = act {
             check_target((*mission, *manifest_digest))?;
             require(terms.reviewers.contains(signer), Refusal::Unauthorized, Bug::AnybodyAttests)?;
             ensure(!review.summary.as_str().trim().is_empty(), Refusal::Incomplete)?;
             ensure(terms.is_answered_by(review), Refusal::Incomplete)?;
             return ensure(!self.reviews.contains_key(signer), Refusal::AlreadySpent);
         }
-        let EvidenceActV1::Gate(mission, receipt) = act else {
+        let EvidenceAct::Gate(mission, receipt) = act else {
             return Err(Refusal::WrongState);
         };
         check_target((*mission, receipt.release_candidate_digest))?;
@@ -73,7 +73,7 @@ impl Candidate {
         // `receipt.check` returns an error, is exempt from both.
         let has_files = receipt.artifact_digests == self.manifest.file_digests();
         require(has_files || receipt.check(&digest).is_err(), Refusal::CandidateMismatch, Bug::OtherBytesTested)?;
-        let value = receipt.verdict_and_findings.metric_optional.as_ref();
+        let value = receipt.verdict_and_findings.metric.as_ref();
         let is_met = terms
             .metric_of(&receipt.gate_id)
             .is_none_or(|metric| value.is_some_and(|it| check_metric(metric, it).is_ok()));
@@ -82,13 +82,13 @@ impl Candidate {
     }
 
     /// Adds a result that [`Candidate::check`] has accepted.
-    pub fn record(&mut self, signer: &SubjectId, act: &EvidenceActV1) {
-        if let EvidenceActV1::Gate(_, receipt) = act {
+    pub fn record(&mut self, signer: &SubjectId, act: &EvidenceAct) {
+        if let EvidenceAct::Gate(_, receipt) = act {
             let has_passed = receipt.check(&receipt.release_candidate_digest).is_ok();
             self.gates.insert(receipt.gate_id.clone(), (signer.clone(), has_passed));
-        } else if let EvidenceActV1::Review(_, _, review) = act {
+        } else if let EvidenceAct::Review(_, _, review) = act {
             self.reviews.insert(signer.clone(), review.verdict);
-        } else if let EvidenceActV1::Build(_) = act {
+        } else if let EvidenceAct::Build(_) = act {
             self.builders.push(signer.clone());
         }
     }
@@ -147,7 +147,7 @@ impl Candidate {
 impl Authority {
     /// Refuses a release whose commit cannot count as landed, because its branch is not protected or a stop has undone
     /// the commit. The journal does not know the branch's history, so runners check that the commit is in it.
-    pub(crate) fn check_landed(&self, manifest: &ManifestV1) -> Result<(), Missing> {
+    pub(crate) fn check_landed(&self, manifest: &CandidateManifest) -> Result<(), Missing> {
         let branch = &manifest.terms.branch;
         if self.governance.as_ref().is_some_and(|it| it.is_free(branch)) {
             return Err(Missing::Protection);

@@ -5,7 +5,7 @@
 
 use redlatch_types::event::{ChainPlace, Ground};
 use redlatch_types::limits::SCOPE_LEVEL;
-use redlatch_types::records::{RedLatchReceiptV1, RedScope, RollbackOrderV1, SafetyActionIntentV1};
+use redlatch_types::records::{RedLatchReceipt, RedScope, RollbackOrder, SafetyActionIntent};
 use redlatch_types::{Digest, Envelope, GroundNumber, LatchNumber, OutboxEpoch, TransactionId};
 
 use crate::authority::{Attempt, Authority, Latch, LatchState, OutboxWatermark, Rollback};
@@ -19,7 +19,7 @@ pub(super) fn chained(outbox: &mut OutboxWatermark, number: OutboxEpoch, root: D
     outbox.early.remove(&number);
 }
 
-pub(super) fn attempt_stored(state: &mut Authority, attempt: &SafetyActionIntentV1) {
+pub(super) fn attempt_stored(state: &mut Authority, attempt: &SafetyActionIntent) {
     let stored_at = state.clock.state_time;
     if let Some(latch) = state.latches.get_mut(&attempt.latch_epoch) {
         latch.attempt = Some(Attempt { intent: attempt.clone(), stored_at, prepared: None });
@@ -39,7 +39,7 @@ pub(super) fn latch_claimed(state: &mut Authority, number: LatchNumber, id: Tran
     }
 }
 
-pub(super) fn rollback_ordered(state: &mut Authority, order: &RollbackOrderV1) {
+pub(super) fn rollback_ordered(state: &mut Authority, order: &RollbackOrder) {
     let ordered = Rollback { order: order.clone(), answer: None };
     state.rollbacks.insert(order.transaction_id, ordered);
     heads::rollback_ordered(state, order);
@@ -59,7 +59,7 @@ pub(super) fn stop_finished(state: &mut Authority, number: LatchNumber, id: Tran
 /// Records a RED's place in the sentinel's chain.
 fn record_chain_position(
     outbox: &mut OutboxWatermark,
-    receipt: &RedLatchReceiptV1,
+    receipt: &RedLatchReceipt,
     place: ChainPlace,
     envelope: &Envelope,
 ) {
@@ -81,7 +81,7 @@ fn record_chain_position(
 
 pub(super) fn latched(
     state: &mut Authority,
-    receipt: &RedLatchReceiptV1,
+    receipt: &RedLatchReceipt,
     place: ChainPlace,
     ground: &Ground,
     envelope: &Envelope,

@@ -6,14 +6,14 @@
 
 use redlatch_types::IntentDigest;
 use redlatch_types::limits::CHECK_LEVEL;
-use redlatch_types::records::{MissionBasis, MissionChange, MissionEventV1, ProofMethod};
+use redlatch_types::records::{MissionBasis, MissionChange, MissionEventRecord, ProofMethod};
 
 use super::PassedStep;
 use crate::authority::Authority;
 
 /// Updates the delivery of a mission, before the event changes anything else.
 /// `None` is only an early return, and no error.
-pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
+pub(super) fn follow(state: &mut Authority, event: &MissionEventRecord) -> Option<()> {
     if state.governance.as_ref()?.feature_level < CHECK_LEVEL {
         return None;
     }

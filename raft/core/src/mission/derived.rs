@@ -9,8 +9,8 @@
 
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    BranchKind, FrozenContractV1, MissionBasis, MissionChange, MissionEventV1, OpenBranchV1, ProofMethod,
-    RollbackOrderV1, StepPhase, StepTermsV1,
+    BranchKind, FrozenContract, MissionBasis, MissionChange, MissionEventRecord, OpenBranch, ProofMethod,
+    RollbackOrder, StepPhase, StepTerms,
 };
 use redlatch_types::{MissionNumber, Name, TransactionId};
 
@@ -129,7 +129,7 @@ pub(super) fn next_in_queue(state: &Authority) -> Option<(MissionNumber, &Missio
 
 /// Builds the mission's event that follows the event number `head`, with the journal itself as its cause.
 fn event_after(mission: MissionNumber, head: u64, change: MissionChange) -> Event {
-    Event::Mission(Box::new(MissionEventV1 { mission, head: head + 1, change, basis: MissionBasis::Journal }))
+    Event::Mission(Box::new(MissionEventRecord { mission, head: head + 1, change, basis: MissionBasis::Journal }))
 }
 
 /// Returns the change that goes back to a step whose command has passed, but not on the landed commit. This change only
@@ -173,7 +173,7 @@ fn landed(state: &Authority, id: &TransactionId) -> Option<Event> {
 
 /// Returns the events for a landing that a stop undoes. They void the landing's proof, and open a blocking branch,
 /// which a person must answer. `None` unless the landing belongs to the mission in the slot.
-fn undone(state: &Authority, order: &RollbackOrderV1) -> Option<Vec<Event>> {
+fn undone(state: &Authority, order: &RollbackOrder) -> Option<Vec<Event>> {
     let live = state.intents.get(&order.intent_digest)?;
     let (number, mission) = mission_of(state, &live.intent)?;
     if state.mission_in_slot() != Some(number) {
@@ -186,17 +186,17 @@ fn undone(state: &Authority, order: &RollbackOrderV1) -> Option<Vec<Event>> {
     // No second branch opens while an `Undone` branch still blocks the work, or is open for the same stop.
     let has_undone_branch = branches.any(|it| it.kind == BranchKind::Undone && (it.is_blocking || it.cause == cause));
     if !has_undone_branch {
-        let branch = OpenBranchV1 {
+        let branch = OpenBranch {
             number: mission.last_branch + 1,
             kind: BranchKind::Undone,
             is_blocking: true,
             cause,
-            contract: FrozenContractV1 {
+            contract: FrozenContract {
                 digest: order.digest(),
                 phase: StepPhase::Work,
                 method: ProofMethod::Judgement,
-                landing_optional: None,
-                terms: StepTermsV1::default(),
+                landing: None,
+                terms: StepTerms::default(),
             },
             amount: 0,
         };

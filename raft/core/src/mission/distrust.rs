@@ -7,7 +7,7 @@
 
 use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::records::{
-    BranchKind, MissionBasis, MissionChange, MissionEventV1, ProofMethod, RedScope, RunnerEvidence,
+    BranchKind, MissionBasis, MissionChange, MissionEventRecord, ProofMethod, RedScope, RunnerEvidence,
 };
 use redlatch_types::{MissionNumber, SubjectId};
 
@@ -41,7 +41,7 @@ pub(super) fn due(state: &Authority) -> Option<(MissionNumber, &Mission, &Subjec
 
 /// Keeps the provers of a mission up to date, and voids a stopped party's statements. Runs after the event is applied.
 /// Returns an `Option` only to leave early with `?`. `None` is not a failure.
-pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
+pub(super) fn follow(state: &mut Authority, event: &MissionEventRecord) -> Option<()> {
     let governance = state.governance.as_ref().filter(|it| it.feature_level >= SCOPE_LEVEL)?;
     let missions = state.missions.as_mut()?;
     let mission = missions.live.get_mut(&event.mission)?;

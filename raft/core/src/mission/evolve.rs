@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use redlatch_types::event::{Accepted, Origination};
 use redlatch_types::limits::{CLOSING_LEVEL, TEAM_LEVEL};
 use redlatch_types::records::{
-    ClosePacketV1, MissionBasis, MissionChange, MissionDisposition, MissionEventV1, MissionScopeV1, OpenBranchV1,
+    MissionBasis, MissionChange, MissionDisposition, MissionEnd, MissionEventRecord, MissionScope, OpenBranch,
     ProofMethod, StepPhase,
 };
 use redlatch_types::{Digest, IntentDigest, MissionNumber, Name, SubjectId};
@@ -27,7 +27,7 @@ pub(crate) fn records_confirmed(state: &mut Authority, count: u64, origin: &Orig
 }
 
 /// Applies an event of a mission.
-pub(crate) fn changed(state: &mut Authority, event: &MissionEventV1) {
+pub(crate) fn changed(state: &mut Authority, event: &MissionEventRecord) {
     let number = event.mission;
     match &event.basis {
         MissionBasis::Command(origin) => {
@@ -68,7 +68,7 @@ pub(crate) fn changed(state: &mut Authority, event: &MissionEventV1) {
 }
 
 /// Adds a new mission, or moves a mission into the queue, out of it, or into the slot.
-fn schedule(missions: &mut Missions, event: &MissionEventV1, level: u64) {
+fn schedule(missions: &mut Missions, event: &MissionEventRecord, level: u64) {
     let number = event.mission;
     match &event.change {
         MissionChange::Drafted(scope) => {
@@ -110,7 +110,7 @@ fn schedule(missions: &mut Missions, event: &MissionEventV1, level: u64) {
     }
 }
 
-fn drafted(scope: &MissionScopeV1, proposer: &SubjectId, level: u64) -> Mission {
+fn drafted(scope: &MissionScope, proposer: &SubjectId, level: u64) -> Mission {
     Mission {
         head: 0,
         scope: scope.clone(),
@@ -292,7 +292,7 @@ fn advanced(mission: &mut Mission, restarts: bool) {
 }
 
 /// Removes a branch and adds it to the digest of ended branches.
-fn end_branch(mission: &mut Mission, number: u64, proof: Option<Digest>) -> Option<OpenBranchV1> {
+fn end_branch(mission: &mut Mission, number: u64, proof: Option<Digest>) -> Option<OpenBranch> {
     let ended = mission.branches.remove(&number)?;
     mission.ended_branches = Digest::of_parts(&[
         b"redlatch/v1/mission-branches\0",
@@ -338,7 +338,7 @@ fn closing(mission: &mut Mission, disposition: MissionDisposition) {
     mission.path = vec![Position::new(None, 1)];
 }
 
-fn closed(state: &mut Authority, number: MissionNumber, packet: &ClosePacketV1) {
+fn closed(state: &mut Authority, number: MissionNumber, packet: &MissionEnd) {
     for intent in &packet.ended_intents {
         end_intent(state, intent);
     }
@@ -359,7 +359,7 @@ pub(crate) fn intent_frozen(state: &mut Authority, digest: &IntentDigest) {
     let Some((number, mission)) = mission_of(state, &live.intent) else {
         return;
     };
-    let landing = mission.current_contract().and_then(|it| it.landing_optional);
+    let landing = mission.current_contract().and_then(|it| it.landing);
     let resource = live.intent.payload.resource();
     let is_landing = landing == Some(resource.id());
     let missions = state.missions.as_mut();

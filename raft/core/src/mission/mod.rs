@@ -36,7 +36,7 @@ mod next;
 mod preparation;
 mod work;
 
-use redlatch_types::records::SovereignActionIntentV1;
+use redlatch_types::records::Intent;
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, MissionNumber, Refusal};
 
 pub(crate) use decide::{answer, check_intent_step, check_money, check_proposal, command, verify};
@@ -65,15 +65,15 @@ impl Authority {
 }
 
 /// The live mission for which an intent was proposed.
-fn mission_of<'a>(state: &'a Authority, intent: &SovereignActionIntentV1) -> Option<(MissionNumber, &'a Mission)> {
-    let number = intent.mission_id_optional.as_ref()?.number()?;
+fn mission_of<'a>(state: &'a Authority, intent: &Intent) -> Option<(MissionNumber, &'a Mission)> {
+    let number = intent.mission_id.as_ref()?.number()?;
     Some((number, state.mission(number)?))
 }
 
 /// Digest of the heads of all refs on which the mission's steps land.
 fn heads(state: &Authority, mission: &Mission) -> Digest {
     let landings = mission.scope.steps.iter();
-    let landings = landings.filter_map(|step| step.landing_optional.as_ref());
+    let landings = landings.filter_map(|step| step.landing.as_ref());
     let heads: Vec<Option<Bytes>> = landings.map(|id| state.fingerprint_of(id)).collect();
     Digest::of(&heads.to_canonical())
 }

@@ -87,7 +87,7 @@ fn at_work(mission: &Mission) -> NextAct {
         return NextAct::Panel;
     }
     match contract.method {
-        ProofMethod::Landing if contract.terms.work_optional.is_some() => NextAct::Run,
+        ProofMethod::Landing if contract.terms.work.is_some() => NextAct::Run,
         ProofMethod::Landing => NextAct::Land,
         ProofMethod::Judgement if needs_new_claim(mission, position) => NextAct::Claim,
         ProofMethod::Judgement => NextAct::Judge,

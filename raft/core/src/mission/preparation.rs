@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::limits::READY_TRIES_MAX;
-use redlatch_types::records::{DutyKind, MissionChange, MissionEventV1, RunChange};
+use redlatch_types::records::{DutyKind, MissionChange, MissionEventRecord, RunChange};
 use redlatch_types::{Canonical, Digest, MissionNumber, SubjectId};
 
 use super::derived::next_in_queue;
@@ -45,7 +45,7 @@ pub(super) fn next_act(state: &Authority, number: MissionNumber) -> Option<NextA
 
 /// Updates the preparation. Runs after the event is applied.
 /// Returns an `Option` only to leave early with `?`. `None` is not a failure.
-pub(super) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
+pub(super) fn follow(state: &mut Authority, event: &MissionEventRecord) -> Option<()> {
     let missions = state.missions.as_mut()?;
     let mission = missions.live.get_mut(&event.mission)?;
     let preparation = &mut mission.work.preparation;

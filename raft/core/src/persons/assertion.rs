@@ -4,7 +4,7 @@
 //! challenge, origin, presence and counter. `admit` checks the signature, and `decide` calls this module for the
 //! claims, which depend on the state.
 
-use redlatch_types::records::{HumanApprovalV1, OwnerChallengeV1, Text};
+use redlatch_types::records::{ApprovalChallenge, HumanApproval, Text};
 use redlatch_types::{Digest, Refusal, SubjectId};
 
 use super::{can_hold_keys, is_usable_key};
@@ -71,7 +71,7 @@ pub(crate) fn check_person_signed<'a>(
 /// the challenge or the key is unknown. Pass `decline_reason` for a decline, and `None` for an approval.
 pub fn explain_answer(
     state: &Authority,
-    record: &HumanApprovalV1,
+    record: &HumanApproval,
     decline_reason: Option<&Text>,
 ) -> Option<AssertionRefused> {
     let governance = state.governance.as_ref()?;
@@ -89,7 +89,7 @@ fn judge(
     governance: &Governance,
     expected: &Digest,
     enrolled: &HumanKey,
-    record: &HumanApprovalV1,
+    record: &HumanApproval,
     check: Check,
 ) -> Option<Result<Verified, AssertionRefused>> {
     // A credential works for one relying party only (WebAuthn L3 §5.8.3).
@@ -116,7 +116,7 @@ fn judge(
 }
 
 /// What the authenticator must sign to approve, or to decline for this reason.
-pub(crate) fn to_sign(governance: &Governance, challenge: &OwnerChallengeV1, decline_reason: Option<&Text>) -> Digest {
+pub(crate) fn to_sign(governance: &Governance, challenge: &ApprovalChallenge, decline_reason: Option<&Text>) -> Digest {
     let approval = webauthn::challenge(
         &governance.scope(),
         &challenge.nonce,

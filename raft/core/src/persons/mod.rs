@@ -9,7 +9,7 @@ mod tally;
 use std::collections::BTreeSet;
 
 use redlatch_types::limits::{APPROVAL_LEVEL, TEAM_LEVEL};
-use redlatch_types::records::{ActionPayload, ClientIdentityV1, HumanKeyV1, RedScope, SovereignActionIntentV1};
+use redlatch_types::records::{ActionPayload, ClientIdentity, EnrolledKey, Intent, RedScope};
 use redlatch_types::{Refusal, SubjectId};
 
 pub use assertion::explain_answer;
@@ -22,20 +22,20 @@ use crate::planted::Bug;
 
 /// Whether the subject can hold approval keys. From [`APPROVAL_LEVEL`] on, a further client of a person cannot hold
 /// keys, because that person could then approve twice.
-pub(crate) fn can_hold_keys(subject: &ClientIdentityV1, feature_level: u64) -> bool {
+pub(crate) fn can_hold_keys(subject: &ClientIdentity, feature_level: u64) -> bool {
     feature_level < APPROVAL_LEVEL || *subject.person() == subject.subject_id
 }
 
 /// Whether the key is not revoked, the constitution lists its relying party, and the kernel allows its attestation
 /// class.
-pub(crate) fn is_usable_key(governance: &Governance, key: &HumanKeyV1) -> bool {
-    key.revoked_at_optional.is_none()
+pub(crate) fn is_usable_key(governance: &Governance, key: &EnrolledKey) -> bool {
+    key.revoked_at.is_none()
         && governance.constitution.relying_party_of(key).is_some()
         && governance.kernel.human_attestation_classes.contains(&key.attestation_class)
 }
 
 /// Whether the key is usable, and may decide every class of action in the intent.
-pub(crate) fn may_approve(governance: &Governance, intent: &SovereignActionIntentV1, key: &HumanKeyV1) -> bool {
+pub(crate) fn may_approve(governance: &Governance, intent: &Intent, key: &EnrolledKey) -> bool {
     let Governance { constitution, kernel, feature_level, .. } = governance;
     intent.classes().all(|it| constitution.lets_decide(key, it, kernel, *feature_level))
         && is_usable_key(governance, key)
@@ -43,23 +43,19 @@ pub(crate) fn may_approve(governance: &Governance, intent: &SovereignActionInten
 
 /// Whether the person's scopes include the realm of the action. Below [`TEAM_LEVEL`], scopes do not restrict approvals,
 /// so this is always true.
-fn is_in_scope(governance: &Governance, intent: &SovereignActionIntentV1, person: &SubjectId) -> bool {
+fn is_in_scope(governance: &Governance, intent: &Intent, person: &SubjectId) -> bool {
     governance.feature_level < TEAM_LEVEL
         || governance.enrolled(person).is_some_and(|it| it.has_scope(intent.payload.resource().realm()))
 }
 
 /// Whether the intent names the person as an owner.
-pub(crate) fn is_owner(intent: &SovereignActionIntentV1, person: &SubjectId) -> bool {
+pub(crate) fn is_owner(intent: &Intent, person: &SubjectId) -> bool {
     intent.needed_owners().iter().any(|it| it.persons.contains(person))
 }
 
 /// Refuses an approver who is involved in the action as its proposer, caller or subject, or who lacks its scope.
 /// All clients of a person count as that person.
-pub(crate) fn check_approver(
-    governance: &Governance,
-    intent: &SovereignActionIntentV1,
-    approver: &SubjectId,
-) -> Result<(), Refusal> {
+pub(crate) fn check_approver(governance: &Governance, intent: &Intent, approver: &SubjectId) -> Result<(), Refusal> {
     governance
         .enrolled(approver)
         .filter(|subject| can_hold_keys(subject, governance.feature_level))
@@ -75,10 +71,7 @@ pub(crate) fn check_approver(
 }
 
 /// The persons who could approve the intent, if no stop named them.
-pub(crate) fn able_persons<'a>(
-    governance: &'a Governance,
-    intent: &SovereignActionIntentV1,
-) -> BTreeSet<&'a SubjectId> {
+pub(crate) fn able_persons<'a>(governance: &'a Governance, intent: &Intent) -> BTreeSet<&'a SubjectId> {
     let keys = governance.human_keys.values().map(|enrolled| &enrolled.key);
     keys.filter(|key| may_approve(governance, intent, key))
         .map(|key| &key.subject_id)
@@ -88,7 +81,7 @@ pub(crate) fn able_persons<'a>(
 
 /// The number of approvals that the constitution in force requires. An amendment that changes this number is still
 /// decided under the old number.
-pub(crate) fn approvals_required(governance: &Governance, intent: &SovereignActionIntentV1) -> u64 {
+pub(crate) fn approvals_required(governance: &Governance, intent: &Intent) -> u64 {
     let mut required = governance.constitution.human_approvals_required;
     if let ActionPayload::ConstitutionAmend(amend) = &intent.payload
         && Bug::AmendmentApprovesItself.planted()
@@ -103,7 +96,7 @@ pub(crate) fn approvals_required(governance: &Governance, intent: &SovereignActi
 ///
 /// The reset must also end every stop that names a person. Otherwise one person could use this exception to be freed
 /// alone. A person who declines still counts as able, so a decline never hands the decision to the stopped persons.
-pub(crate) fn needs_stopped_persons(state: &Authority, intent: &SovereignActionIntentV1) -> bool {
+pub(crate) fn needs_stopped_persons(state: &Authority, intent: &Intent) -> bool {
     let (ActionPayload::ResetFrozen(reset), Some(governance)) = (&intent.payload, &state.governance) else {
         return false;
     };

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use redlatch_types::SubjectId;
 use redlatch_types::limits::{APPROVALS_PER_INTENT_MAX, TEAM_LEVEL};
-use redlatch_types::records::{Owners, SovereignActionIntentV1};
+use redlatch_types::records::{Intent, Owners};
 
 use super::{able_persons, approvals_required, is_in_scope};
 use crate::authority::Governance;
@@ -18,7 +18,7 @@ pub(crate) struct Tally(Vec<Owners>);
 impl Tally {
     /// Computes what an intent still lacks once `approvers` have approved. One approval counts for every group that its
     /// person belongs to.
-    pub(crate) fn of(governance: &Governance, intent: &SovereignActionIntentV1, approvers: &[&SubjectId]) -> Tally {
+    pub(crate) fn of(governance: &Governance, intent: &Intent, approvers: &[&SubjectId]) -> Tally {
         let holders = governance.human_keys.values().map(|it| &it.key.subject_id);
         let persons = holders.filter(|it| is_in_scope(governance, intent, it)).cloned().collect();
         let mut groups = intent.needed_owners();

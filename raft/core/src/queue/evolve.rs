@@ -10,8 +10,7 @@ use std::collections::BTreeMap;
 use redlatch_types::event::{Accepted, Origination};
 use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{
-    AuthorityVariant, LandingRequestV1, OnForgeV1, QueueChange, QueueEventV1, RequestEnd, ReviewedV1,
-    SovereignActionIntentV1,
+    AuthorityVariant, ForgeObservation, Intent, LandingRequest, QueueChange, QueueEvent, RequestEnd, ReviewedCommits,
 };
 use redlatch_types::{Digest, IntentDigest, SubjectId};
 
@@ -21,7 +20,7 @@ use crate::declined;
 use crate::updates::{end_intent, store_first_outcome};
 
 /// Applies a change of a request.
-pub(crate) fn changed(state: &mut Authority, event: &QueueEventV1, origin: Option<&Origination>) -> Option<()> {
+pub(crate) fn changed(state: &mut Authority, event: &QueueEvent, origin: Option<&Origination>) -> Option<()> {
     let id = event.request_id;
     if let Some(origin) = origin {
         store_first_outcome(state, origin, Accepted::Queued(id));
@@ -73,15 +72,11 @@ pub(crate) fn changed(state: &mut Authority, event: &QueueEventV1, origin: Optio
 }
 
 /// Gives a request the intent that was frozen for it.
-pub(crate) fn intent_frozen(
-    state: &mut Authority,
-    digest: IntentDigest,
-    intent: &SovereignActionIntentV1,
-) -> Option<()> {
-    let entry = entry_mut(state, intent.request_optional.as_ref()?.request_id)?;
+pub(crate) fn intent_frozen(state: &mut Authority, digest: IntentDigest, intent: &Intent) -> Option<()> {
+    let entry = entry_mut(state, intent.request.as_ref()?.request_id)?;
     entry.intents_frozen += 1;
     if intent.is_review() {
-        entry.review = Some(ReviewedV1 { intent_digest: digest, land: intent.payload.land()?.clone() });
+        entry.review = Some(ReviewedCommits { intent_digest: digest, land: intent.payload.land()?.clone() });
     } else {
         entry.intent = Some(digest);
     }
@@ -95,7 +90,7 @@ pub(crate) fn answered(state: &mut Authority, intent: IntentDigest) -> Option<()
     if !review.is_review() || state.is_approved(intent) {
         return None;
     }
-    let entry = take(state, review.request_optional.as_ref()?.request_id)?;
+    let entry = take(state, review.request.as_ref()?.request_id)?;
     state.queue.push(entry);
     Some(())
 }
@@ -111,7 +106,7 @@ pub(crate) fn committed(state: &mut Authority, intent: &IntentDigest) -> Option<
     Some(())
 }
 
-fn new_entry(state: &Authority, id: Digest, origin: &Origination, request: &LandingRequestV1) -> Entry {
+fn new_entry(state: &Authority, id: Digest, origin: &Origination, request: &LandingRequest) -> Entry {
     Entry {
         id,
         agent: request.agent(&origin.subject_id).clone(),
@@ -124,7 +119,7 @@ fn new_entry(state: &Authority, id: Digest, origin: &Origination, request: &Land
         earlier_review: None,
         intents_frozen: 0,
         push_retries: 0,
-        on_forge: OnForgeV1::default(),
+        on_forge: ForgeObservation::default(),
     }
 }
 

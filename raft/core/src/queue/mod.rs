@@ -19,7 +19,7 @@ mod stack;
 
 use redlatch_types::event::Event;
 use redlatch_types::limits::{REQUEST_PUSH_RETRIES_MAX, TEAM_LEVEL};
-use redlatch_types::records::{LandingRequestV1, QueueChange, QueueEventV1, RequestEnd, RequestEndV1, Text};
+use redlatch_types::records::{EndedRequest, LandingRequest, QueueChange, QueueEvent, RequestEnd, Text};
 use redlatch_types::{IntentDigest, Refusal};
 
 pub(crate) use evolve::{answered, changed, committed, intent_frozen};
@@ -66,18 +66,12 @@ impl Authority {
 }
 
 /// The end of a request, without remarks.
-pub(crate) fn end(entry: &Entry, cause: RequestEnd, refusal: Option<Refusal>) -> RequestEndV1 {
-    RequestEndV1 {
-        cause,
-        refusal_optional: refusal,
-        remarks: Vec::new(),
-        receipt_optional: None,
-        intent_optional: entry.intents().next(),
-    }
+pub(crate) fn end(entry: &Entry, cause: RequestEnd, refusal: Option<Refusal>) -> EndedRequest {
+    EndedRequest { cause, refusal, remarks: Vec::new(), receipt: None, intent: entry.intents().next() }
 }
 
 /// The event that ends a request, its uncommitted intents, and the review that its committed intent has used.
-pub(crate) fn ended(state: &Authority, entry: &Entry, end: RequestEndV1) -> QueueEventV1 {
+pub(crate) fn ended(state: &Authority, entry: &Entry, end: EndedRequest) -> QueueEvent {
     let spent = spent_review(state, entry);
     // After these ends, a committed intent that is still unclaimed must end too. Otherwise another service of the same
     // gate could still claim the landing.
@@ -85,7 +79,7 @@ pub(crate) fn ended(state: &Authority, entry: &Entry, end: RequestEndV1) -> Queu
         || (end.cause == RequestEnd::Stopped && escapes_stop(state, entry));
     let ends_all_intents = forbids_claim
         && matches!(entry.intent.and_then(|it| state.effect_of(it)), None | Some((EffectStage::Unclaimed, _)));
-    QueueEventV1 {
+    QueueEvent {
         request_id: entry.id,
         change: QueueChange::Ended(Box::new(end)),
         ended_intents: entry
@@ -103,10 +97,10 @@ fn escapes_stop(state: &Authority, entry: &Entry) -> bool {
 }
 
 /// The event after which a request goes on without one of its intents.
-pub(crate) fn dropped(state: &Authority, entry: &Entry, intent: IntentDigest) -> QueueEventV1 {
+pub(crate) fn dropped(state: &Authority, entry: &Entry, intent: IntentDigest) -> QueueEvent {
     let spent = spent_review(state, entry).filter(|_| state.feature_level() < TEAM_LEVEL);
     let ended_intents = if state.is_uncommitted(&intent) { vec![intent] } else { Vec::from_iter(spent) };
-    QueueEventV1 { request_id: entry.id, change: QueueChange::Dropped(intent), ended_intents }
+    QueueEvent { request_id: entry.id, change: QueueChange::Dropped(intent), ended_intents }
 }
 
 /// The review that a committed intent has used. `None` if the request has no committed intent. Below [`TEAM_LEVEL`],
@@ -122,15 +116,15 @@ fn spent_review(state: &Authority, entry: &Entry) -> Option<IntentDigest> {
 /// epoch: a stop may have come during the push and been reset since, and a stop ends a request for good.
 fn retries_push(state: &Authority, entry: &Entry) -> bool {
     entry.push_retries < REQUEST_PUSH_RETRIES_MAX
-        && entry.request.mission_id_optional.is_none()
+        && entry.request.mission_id.is_none()
         && !state.is_relayed(&entry.request.land.resource.repository)
         && entry.intent.is_some_and(|it| state.is_current(it))
 }
 
 /// Whether the constitution maps the request's forge account to the subject that the request names. True for a request
 /// that comes from no forge account.
-pub(crate) fn has_decided_asker(governance: &Governance, request: &LandingRequestV1) -> bool {
-    request.asker_optional.as_ref().is_none_or(|it| {
+pub(crate) fn has_decided_asker(governance: &Governance, request: &LandingRequest) -> bool {
+    request.asker.as_ref().is_none_or(|it| {
         let rules = governance.constitution.forge_rules_of(&request.land.resource.repository);
         rules.subject_of(it.account_id) == Some((&it.subject_id, it.is_mapped))
     })
@@ -146,14 +140,14 @@ pub(crate) fn due(state: &Authority) -> Option<Event> {
 }
 
 /// The end of a request whose parent is not on the branch, and never will be.
-fn end_with_parent(state: &Authority, entry: &Entry) -> Option<RequestEndV1> {
+fn end_with_parent(state: &Authority, entry: &Entry) -> Option<EndedRequest> {
     let parent = state.lost_parent(entry).filter(|_| !state.is_committed(entry))?;
     let reason = format!(
         "it builds on request {}, which has not landed or was undone; a new request brings the commits of both",
         parent.request_id
     );
     let remarks = vec![(entry.request.executor_subject_id.clone(), Text::lossy(&reason))];
-    Some(RequestEndV1 { remarks, ..end(entry, RequestEnd::Refused, None) })
+    Some(EndedRequest { remarks, ..end(entry, RequestEnd::Refused, None) })
 }
 
 /// Returns why the request must end now, and the refusal to report with that end. `None` if the request goes on.
@@ -184,7 +178,7 @@ fn cause_of_end(state: &Authority, entry: &Entry) -> Option<(RequestEnd, Option<
     if !are_enrolled || governance.subject_by_key(&entry.key).is_none() || !has_decided_asker(governance, request) {
         return Some((RequestEnd::Revoked, Some(Refusal::Unauthorized)));
     }
-    let has_mission_ended = request.mission_id_optional.as_ref().is_some_and(|id| {
+    let has_mission_ended = request.mission_id.as_ref().is_some_and(|id| {
         let mission = id.number().and_then(|number| state.mission(number));
         mission.is_none_or(|it| it.closing.is_some())
     });

@@ -16,8 +16,8 @@ use std::collections::BTreeMap;
 use minicbor::{Decode, Encode};
 use redlatch_types::limits::{QUEUE_AHEAD_MAX, REQUEST_INTENTS_MAX, TEAM_LEVEL};
 use redlatch_types::records::{
-    AuthorityVariant, BlockScopeV1, BuildResult, ChangeApprovalV1, CheckV1, GitRef, LandPayload, LandingMethod,
-    ParentV1, RequestEnd, RequestEndV1, ResourceRef,
+    AuthorityVariant, BlockScope, BuildResult, ChangeApproval, CheckRule, EndedRequest, GitRef, LandPayload,
+    LandingMethod, ParentRequest, RequestEnd, ResourceRef,
 };
 use redlatch_types::{Bytes, Digest, Envelope, IntentDigest, Name, Refusal, SubjectId};
 
@@ -66,7 +66,7 @@ pub enum Step {
     Drop(#[n(0)] IntentDigest),
     /// The gate ends the request.
     #[n(11)]
-    End(#[n(0)] Box<RequestEndV1>),
+    End(#[n(0)] Box<EndedRequest>),
     /// The relay opens the pull request of a mission, and waits for this many approvals on the forge.
     #[n(12)]
     Forge(#[n(0)] u32),
@@ -76,7 +76,7 @@ pub enum Step {
     List(#[n(0)] Option<Bytes>),
     /// Like [`Step::Build`], for only the commits above this parent, which has landed.
     #[n(14)]
-    BuildChild(#[n(0)] Option<Bytes>, #[n(1)] bool, #[n(2)] ParentV1),
+    BuildChild(#[n(0)] Option<Bytes>, #[n(1)] bool, #[n(2)] ParentRequest),
 }
 
 impl Authority {
@@ -91,7 +91,7 @@ impl Authority {
         // does not wait for the line. A mission's exact commit comes next, because any other landing would void that
         // commit together with its review. The sort is stable, and `false` sorts first.
         let is_exact_in_mission =
-            |it: &Entry| it.request.mission_id_optional.is_some() && it.request.method == LandingMethod::Exact;
+            |it: &Entry| it.request.mission_id.is_some() && it.request.method == LandingMethod::Exact;
         entries.sort_by_key(|it| (it.intent.is_none(), !is_exact_in_mission(it)));
         // Each gate has its own line, so a gate whose service is not running blocks no other gate.
         let mut lines: BTreeMap<(&GitRef, &SubjectId), Line> = BTreeMap::new();
@@ -119,8 +119,7 @@ impl Authority {
 /// belongs to a mission. Evidence and a mission's verdicts hold only for one base.
 pub(crate) fn is_pinned(state: &Authority, entry: &Entry) -> bool {
     let request = &entry.request;
-    let is_plain =
-        !request.land.old.0.is_empty() && request.evidence.is_empty() && request.mission_id_optional.is_none();
+    let is_plain = !request.land.old.0.is_empty() && request.evidence.is_empty() && request.mission_id.is_none();
     request.method == LandingMethod::Exact && (state.feature_level() < TEAM_LEVEL || !is_plain)
 }
 
@@ -172,7 +171,7 @@ struct Checks {
     /// The digests of the receipts of the passed checks.
     passed: Vec<Digest>,
     /// The blocks that the passed checks have reported.
-    blocks: Vec<BlockScopeV1>,
+    blocks: Vec<BlockScope>,
 }
 
 /// What a build is for.
@@ -213,7 +212,7 @@ impl Planner<'_> {
             Some(review) if !state.holds(review) && !Bug::ApprovalOutlivesEpoch.planted() => Step::Drop(review),
             Some(review) if !state.is_approved(review) => self.persons(review),
             _ if state.has_open_rollback(&ResourceRef::GitRef(request.land.resource.clone())) => Step::Reserved,
-            _ if is_pinned(state, entry) && !state.knows_base(&request.land, request.base_optional.as_ref()) => {
+            _ if is_pinned(state, entry) && !state.knows_base(&request.land, request.base.as_ref()) => {
                 self.refuse(Refusal::StaleHead)
             }
             _ if self.governance.is_free(&request.land.resource) => self.refuse(Refusal::NotSupported),
@@ -248,7 +247,7 @@ impl Planner<'_> {
             return None;
         }
         let approvals = self.governance.constitution.forge_rules_of(repository).approvals;
-        (approvals > 0 || request.mission_id_optional.is_some()).then_some(Step::Forge(approvals))
+        (approvals > 0 || request.mission_id.is_some()).then_some(Step::Forge(approvals))
     }
 
     fn is_exact(&self) -> bool {
@@ -345,7 +344,7 @@ impl Planner<'_> {
             }
             BuildResult::Conflict(reason) => {
                 let remarks = vec![(self.entry.request.executor_subject_id.clone(), reason.clone())];
-                self.blame(line, RequestEndV1 { remarks, ..self.end(RequestEnd::Conflict, Refusal::StaleHead) })
+                self.blame(line, EndedRequest { remarks, ..self.end(RequestEnd::Conflict, Refusal::StaleHead) })
             }
             BuildResult::Empty => self.blame(line, self.end(RequestEnd::Empty, Refusal::UnlandableCandidate)),
         }
@@ -354,8 +353,8 @@ impl Planner<'_> {
     /// Returns the entry's review, if that review is about a change other than the one that was just built.
     fn review_of_another_change(&self, change: &Digest) -> Option<IntentDigest> {
         let review = self.entry.review.as_ref()?.intent_digest;
-        let signed = self.state.intents.get(&review).and_then(|it| it.intent.change_optional.as_deref());
-        let is_same = matches!(signed, Some(ChangeApprovalV1::Review(it, _)) if it == change);
+        let signed = self.state.intents.get(&review).and_then(|it| it.intent.change.as_deref());
+        let is_same = matches!(signed, Some(ChangeApproval::Review(it, _)) if it == change);
         (!is_same && !Bug::ApprovalCoversAnyChange.planted()).then_some(review)
     }
 
@@ -364,7 +363,7 @@ impl Planner<'_> {
         let checks = self.entry.landing().map(|it| self.checks(&it)).unwrap_or_default();
         if checks.failed.is_some() {
             let end = self.end(RequestEnd::CheckFailed, Refusal::CheckMissing);
-            return self.blame(line, RequestEndV1 { receipt_optional: checks.failed, ..end });
+            return self.blame(line, EndedRequest { receipt: checks.failed, ..end });
         }
         let resource = self.state.resources.get(&self.entry.request.land.resource.id());
         let is_reserved = resource.and_then(|it| it.reserved_by).is_some_and(|it| self.state.has_pending_effect(&it));
@@ -392,7 +391,7 @@ impl Planner<'_> {
         checks
     }
 
-    fn add_check(&self, checks: &mut Checks, land: &LandPayload, check: &CheckV1) {
+    fn add_check(&self, checks: &mut Checks, land: &LandPayload, check: &CheckRule) {
         let state = self.state;
         let entry = self.entry;
         if state.waived_checks(entry).contains(&check.name) {
@@ -407,7 +406,7 @@ impl Planner<'_> {
                     (&it.base, &it.head, it.method) == (&requested.base, &requested.head, requested.method)
                 })
         };
-        let job = state.check_job(land, entry.request.base_optional.as_ref(), check).filter(is_usable);
+        let job = state.check_job(land, entry.request.base.as_ref(), check).filter(is_usable);
         // A failure counts only in this request's own job, so a new request tries a failed check again.
         let is_for_this_request = |job: &&CheckJob| job.queued.as_ref().is_some_and(|(_, it)| *it == requested);
         let is_last_failure = |it: &&CheckResult| !it.has_passed && !it.has_try_left;
@@ -429,7 +428,7 @@ impl Planner<'_> {
 
     /// Ends the request for a failure, but only if the line is empty. Otherwise the entry waits, because the failure
     /// may be the fault of an entry in front of it.
-    fn blame(&self, line: &Line, end: RequestEndV1) -> Step {
+    fn blame(&self, line: &Line, end: EndedRequest) -> Step {
         let end = Step::End(Box::new(end));
         if Bug::BlamedForEarlierEntry.planted() { end } else { line.wait_or(end) }
     }
@@ -438,7 +437,7 @@ impl Planner<'_> {
         Step::End(Box::new(self.end(RequestEnd::Refused, refusal)))
     }
 
-    fn end(&self, cause: RequestEnd, refusal: Refusal) -> RequestEndV1 {
+    fn end(&self, cause: RequestEnd, refusal: Refusal) -> EndedRequest {
         super::end(self.entry, cause, Some(refusal))
     }
 }

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use redlatch_types::limits::QUEUE_EFFECT_DEADLINE_MS;
 use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, CheckRequestV1, LandPayload, LandingMethod, LandingNote, NoteKind, NoteV1,
-    ProposalV1, RollbackPlan,
+    ActionPayload, ActionProposal, AuthorityVariant, CheckRequest, IntentNote, LandPayload, LandingMethod, LandingNote,
+    NoteKind, RollbackPlan,
 };
 use redlatch_types::{Digest, GrantId, Name};
 
@@ -33,31 +33,31 @@ impl Authority {
     }
 
     /// The notes that tell persons why checks are waived that the agent has not waived.
-    pub(crate) fn not_run_notes(&self, entry: &Entry) -> Vec<NoteV1> {
+    pub(crate) fn not_run_notes(&self, entry: &Entry) -> Vec<IntentNote> {
         let text = "the check took far longer than usual, or the runner has failed three times on this change alone";
         let note = |log: &Digest| LandingNote::new(NoteKind::NotRun, text, Some(*log));
-        self.not_run(entry).map(|(name, log)| NoteV1::Remark(name.clone(), note(log))).collect()
+        self.not_run(entry).map(|(name, log)| IntentNote::Remark(name.clone(), note(log))).collect()
     }
 
     /// The note for the intents of a request that verifiers have found too large.
-    pub(crate) fn size_note(&self, entry: &Entry) -> Option<NoteV1> {
+    pub(crate) fn size_note(&self, entry: &Entry) -> Option<IntentNote> {
         let limit = self.request_facts.get(&entry.id)?.too_large.as_ref()?;
-        Some(NoteV1::Remark("size".parse().ok()?, LandingNote::new(NoteKind::TooLarge, limit.as_str(), None)))
+        Some(IntentNote::Remark("size".parse().ok()?, LandingNote::new(NoteKind::TooLarge, limit.as_str(), None)))
     }
 }
 
 /// The request for one check of a build.
-pub(crate) fn check_request(entry: &Entry, land: LandPayload, definition_digest: Digest) -> CheckRequestV1 {
-    CheckRequestV1 {
-        land,
-        base_optional: entry.request.base_optional.clone(),
-        definition_digest,
-        pull_request_optional: entry.pull_request(),
-    }
+pub(crate) fn check_request(entry: &Entry, land: LandPayload, definition_digest: Digest) -> CheckRequest {
+    CheckRequest { land, base: entry.request.base.clone(), definition_digest, pull_request: entry.pull_request() }
 }
 
 /// The proposal for the last build, with these receipts of named checks.
-pub(crate) fn proposal(state: &Authority, governance: &Governance, entry: &Entry, receipts: &[Digest]) -> ProposalV1 {
+pub(crate) fn proposal(
+    state: &Authority,
+    governance: &Governance,
+    entry: &Entry,
+    receipts: &[Digest],
+) -> ActionProposal {
     let request = &entry.request;
     let branch = &request.land.resource;
     let payload = ActionPayload::Land(entry.landing().unwrap_or_else(|| request.land.clone()));
@@ -73,21 +73,27 @@ pub(crate) fn proposal(state: &Authority, governance: &Governance, entry: &Entry
     evidence.dedup();
     let (expected_boundary_version, expected_contract_version) = governance.constitution.versions_for(&payload);
     let decider = decider(state, governance, entry);
-    ProposalV1 {
+    ActionProposal {
         applicable_grant_id: decider.grant,
-        asks_persons_optional: decider.asks_persons.then_some(true),
-        executor_subject_id_optional: Some(request.executor_subject_id.clone()),
+        asks_persons: decider.asks_persons.then_some(true),
+        executor_subject_id: Some(request.executor_subject_id.clone()),
         expected_store_version: state.resources.get(&branch.id()).map_or(0, |it| it.store_version),
         expected_boundary_version,
         expected_contract_version,
         evidence,
-        contents_optional: entry.contents().cloned().map(Box::new),
-        mission_id_optional: request.mission_id_optional.clone(),
+        contents: entry.contents().cloned().map(Box::new),
+        mission_id: request.mission_id.clone(),
         ingress: request.ingress,
-        base_optional: request.base_optional.clone(),
+        base: request.base.clone(),
         waived_checks: state.waived_checks(entry),
-        pull_request_optional: entry.pull_request(),
-        ..ProposalV1::new(branch.repository.clone(), payload, rollback, request.expires_at, QUEUE_EFFECT_DEADLINE_MS)
+        pull_request: entry.pull_request(),
+        ..ActionProposal::new(
+            branch.repository.clone(),
+            payload,
+            rollback,
+            request.expires_at,
+            QUEUE_EFFECT_DEADLINE_MS,
+        )
     }
 }
 

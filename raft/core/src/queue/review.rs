@@ -7,8 +7,7 @@
 use redlatch_types::event::Event;
 use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, DeclineRelation, GrantPayload, NoteKind, QueueChange, QueueEventV1,
-    SovereignActionIntentV1, SubjectPayload,
+    ActionPayload, ActorKind, DeclineRelation, GrantPayload, Intent, NoteKind, QueueChange, QueueEvent, SubjectPayload,
 };
 use redlatch_types::{AutonomyEpoch, IntentDigest};
 
@@ -18,8 +17,8 @@ use crate::planted::Bug;
 
 impl Authority {
     /// Whether a review from an earlier epoch has been carried into the current epoch.
-    pub fn keeps_review(&self, review: &SovereignActionIntentV1) -> bool {
-        let facts = review.request_optional.as_ref().and_then(|it| self.request_facts.get(&it.request_id));
+    pub fn keeps_review(&self, review: &Intent) -> bool {
+        let facts = review.request.as_ref().and_then(|it| self.request_facts.get(&it.request_id));
         let Some(governance) = &self.governance else { return false };
         let kept = facts.and_then(|it| it.kept_review);
         kept.is_some_and(|kept| kept == (review.digest(), governance.epoch.autonomy_epoch))
@@ -84,24 +83,19 @@ pub(crate) fn kept_reviews(
     let kept = |entry: &Entry| {
         let review = entry.review.as_ref()?.intent_digest;
         let event =
-            QueueEventV1 { request_id: entry.id, change: QueueChange::ReviewKept(next), ended_intents: Vec::new() };
+            QueueEvent { request_id: entry.id, change: QueueChange::ReviewKept(next), ended_intents: Vec::new() };
         (state.holds(review) && state.is_approved(review)).then(|| (review, Event::Queue(Box::new(event), None)))
     };
     state.queue.iter().filter_map(kept).collect()
 }
 
 /// Whether an intent has a warning that persons have not read in the review.
-pub(crate) fn warns_of_more(
-    state: &Authority,
-    intent: &SovereignActionIntentV1,
-    review: &SovereignActionIntentV1,
-) -> bool {
-    let decliner =
-        |it: &SovereignActionIntentV1| it.declined_optional.as_ref().map(|decline| decline.decliner_optional.clone());
+pub(crate) fn warns_of_more(state: &Authority, intent: &Intent, review: &Intent) -> bool {
+    let decliner = |it: &Intent| it.declined.as_ref().map(|decline| decline.decliner.clone());
     // These warnings end for all later landings once persons approve one landing that carries them. So the review
     // must have shown the same warning.
-    let one_time_warning = |it: &SovereignActionIntentV1| {
-        let relation = it.declined_optional.as_ref().map(|decline| decline.relation);
+    let one_time_warning = |it: &Intent| {
+        let relation = it.declined.as_ref().map(|decline| decline.relation);
         relation.filter(|relation| {
             matches!(relation, DeclineRelation::Forgotten | DeclineRelation::Unread | DeclineRelation::NotUndone)
         })
@@ -114,9 +108,9 @@ pub(crate) fn warns_of_more(
 
 /// Whether the review has shown every warning among the intent's notes. From [`TEAM_LEVEL`] on, only the kind and the
 /// sentence of a warning are compared, because its log differs on each head.
-fn has_read_notes(state: &Authority, intent: &SovereignActionIntentV1, review: &SovereignActionIntentV1) -> bool {
+fn has_read_notes(state: &Authority, intent: &Intent, review: &Intent) -> bool {
     if state.feature_level() < TEAM_LEVEL {
-        let reasons = |it: &SovereignActionIntentV1| {
+        let reasons = |it: &Intent| {
             Vec::from_iter(it.only_old_tests().into_iter().flatten().map(|(name, tests)| (name, tests.reasons())))
         };
         let shown = reasons(review);

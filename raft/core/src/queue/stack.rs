@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{
-    ContentsV1, LandingMethod, ParentV1, RequestEnd, RequestedV1, ResourceRef, RollbackOrderV1,
+    LandingContents, LandingMethod, ParentRequest, RequestEnd, RequestedLanding, ResourceRef, RollbackOrder,
 };
 use redlatch_types::{Bytes, Digest};
 
@@ -28,22 +28,22 @@ use crate::planted::Bug;
 pub const REWRITTEN_COMMITS_MAX: usize = 4_096;
 
 /// The listed commits below a head, the newest first.
-fn commits_in(contents: &ContentsV1) -> impl Iterator<Item = &Bytes> {
+fn commits_in(contents: &LandingContents) -> impl Iterator<Item = &Bytes> {
     // The list has each commit and then its tree.
     contents.ancestors().unwrap_or_default().iter().step_by(2)
 }
 
 impl Authority {
     /// The parent of an open request.
-    pub fn parent_of(&self, id: &Digest) -> Option<&ParentV1> {
+    pub fn parent_of(&self, id: &Digest) -> Option<&ParentRequest> {
         self.request_facts.get(id)?.parent.as_ref()
     }
 
     /// The description of a request that its checks and intents carry. If the request has a parent and is not exact,
     /// the base is the parent's commit, so that the change covers only the request's own commits.
-    pub fn requested(&self, entry: &Entry) -> RequestedV1 {
+    pub fn requested(&self, entry: &Entry) -> RequestedLanding {
         match self.parent_of(&entry.id).filter(|_| entry.request.method != LandingMethod::Exact) {
-            Some(parent) => RequestedV1 { base: parent.commit.clone(), ..entry.requested() },
+            Some(parent) => RequestedLanding { base: parent.commit.clone(), ..entry.requested() },
             None => entry.requested(),
         }
     }
@@ -57,9 +57,9 @@ impl Authority {
     }
 
     /// The parent of a request, if the parent has ended without landing, or if a stop has undone its landing.
-    pub(super) fn lost_parent(&self, entry: &Entry) -> Option<&ParentV1> {
+    pub(super) fn lost_parent(&self, entry: &Entry) -> Option<&ParentRequest> {
         let parent = self.parent_of(&entry.id).filter(|_| !Bug::ChildOutlivesParent.planted())?;
-        (parent.landed_as_optional.is_none() && self.request(&parent.request_id).is_none()).then_some(parent)
+        (parent.landed_as.is_none() && self.request(&parent.request_id).is_none()).then_some(parent)
     }
 
     /// The head of a request, and its other own commits as far as they are listed.
@@ -76,7 +76,7 @@ impl Authority {
 
     /// Finds the parent of `entry`, whose listed commits are in `contents`. The parent is the open or rewritten request
     /// that has the newest of those commits.
-    pub(crate) fn find_parent(&self, entry: &Entry, contents: &ContentsV1) -> Option<ParentV1> {
+    pub(crate) fn find_parent(&self, entry: &Entry, contents: &LandingContents) -> Option<ParentRequest> {
         let land = &entry.request.land;
         let commits = Vec::from_iter([&land.new].into_iter().chain(commits_in(contents)));
         // A commit's depth is its index in that list: 0 for the head, and higher for older commits.
@@ -95,7 +95,7 @@ impl Authority {
             Some((*depth, it.id, None))
         });
         let (depth, request_id, landed_as) = landed.chain(open).min_by_key(|(depth, ..)| *depth)?;
-        Some(ParentV1 { request_id, commit: commits[depth].clone(), landed_as_optional: landed_as.cloned() })
+        Some(ParentRequest { request_id, commit: commits[depth].clone(), landed_as: landed_as.cloned() })
     }
 }
 
@@ -131,7 +131,7 @@ pub(super) fn ending(state: &mut Authority, id: Digest, cause: RequestEnd) -> Op
             facts.own = None;
             facts.parent = None;
         } else if let Some(parent) = facts.parent.as_mut().filter(|it| it.request_id == id) {
-            parent.landed_as_optional.clone_from(&landed_as);
+            parent.landed_as.clone_from(&landed_as);
         }
     }
     state.request_facts.remove(&id);
@@ -151,14 +151,14 @@ fn remember(state: &mut Authority, rewritten: Rewritten) {
 }
 
 /// Forgets that a request has landed, when a stop orders its rollback. So its children end.
-pub(crate) fn rollback_ordered(state: &mut Authority, order: &RollbackOrderV1) {
+pub(crate) fn rollback_ordered(state: &mut Authority, order: &RollbackOrder) {
     let ResourceRef::GitRef(branch) = &order.resource else {
         return;
     };
     state.rewritten.retain(|it| it.branch != *branch || it.landed_as != order.new);
     for entry in state.queue.iter().filter(|it| it.request.land.resource == *branch) {
         if let Some(parent) = state.request_facts.get_mut(&entry.id).and_then(|it| it.parent.as_mut()) {
-            parent.landed_as_optional.take_if(|it| *it == order.new);
+            parent.landed_as.take_if(|it| *it == order.new);
         }
     }
 }

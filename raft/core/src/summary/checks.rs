@@ -5,9 +5,7 @@
 
 use redlatch_types::endpoint::as_typed;
 use redlatch_types::limits::NOTE_LEVEL;
-use redlatch_types::records::{
-    BlockReceiptV1, BlockV1, CheckOptions, CheckTermsV1, CheckV1, NoteKind, SovereignActionIntentV1,
-};
+use redlatch_types::records::{BlockReceipt, CheckOptions, CheckRule, CheckTerms, Intent, NoteKind, RepositoryBlock};
 
 use super::terms::{Term, list, term};
 
@@ -34,8 +32,8 @@ fn reach_term(name: &'static str, hosts: &str) -> Term {
 }
 
 /// The terms of one named check.
-pub(super) fn check(it: &CheckV1) -> Vec<Term> {
-    let CheckV1 {
+pub(super) fn check(it: &CheckRule) -> Vec<Term> {
+    let CheckRule {
         repository,
         name,
         ref_prefixes,
@@ -65,7 +63,7 @@ pub(super) fn check(it: &CheckV1) -> Vec<Term> {
 }
 
 /// The lines about the redefined checks of a landing, and about its notes.
-pub(super) fn notes(intent: &SovereignActionIntentV1) -> Vec<Term> {
+pub(super) fn notes(intent: &Intent) -> Vec<Term> {
     // A redefined check gets a bare line only if no note explains the redefinition.
     let unexplained = intent.redefined_checks.iter().filter(|it| !intent.has_note(it.as_str(), NoteKind::Redefined));
     let mut lines = Vec::from_iter(unexplained.map(|it| term(NoteKind::Redefined.label(), it)));
@@ -81,19 +79,19 @@ pub(super) fn notes(intent: &SovereignActionIntentV1) -> Vec<Term> {
 
 /// Whether a landing has a warning in a note. A note about owners does not count. The statements from below feature
 /// level 11 do not count either, because their summaries must stay as they are.
-pub(super) fn has_warning(intent: &SovereignActionIntentV1) -> bool {
+pub(super) fn has_warning(intent: &Intent) -> bool {
     intent.only_old_tests().is_none()
         && intent.notes().iter().any(|(_, it)| it.kind.is_warning() && it.kind != NoteKind::Owners)
 }
 
-fn check_terms(it: &CheckTermsV1) -> Vec<Term> {
-    let CheckTermsV1 {
-        setup_optional,
+fn check_terms(it: &CheckTerms) -> Vec<Term> {
+    let CheckTerms {
+        setup,
         dependency_paths,
         test_paths,
         old_tests_may_change,
         needs_lfs,
-        ci_optional,
+        ci,
         hosts,
         setup_hosts,
         exempt_paths,
@@ -104,8 +102,8 @@ fn check_terms(it: &CheckTermsV1) -> Vec<Term> {
     let setup_label = if setup_hosts.is_empty() { SETUP_WITH_NETWORK } else { SETUP };
     let terms = [
         hosts_term("  command may reach", hosts),
-        ci_optional.as_ref().map(|it| term("  passes by", it)),
-        setup_optional.as_ref().map(|it| term(setup_label, it)),
+        ci.as_ref().map(|it| term("  passes by", it)),
+        setup.as_ref().map(|it| term(setup_label, it)),
         hosts_term(SETUP_HOSTS, setup_hosts),
         paths_term("  setup cached by", dependency_paths),
         paths_term("  tests", test_paths),
@@ -117,8 +115,8 @@ fn check_terms(it: &CheckTermsV1) -> Vec<Term> {
     terms.into_iter().flatten().collect()
 }
 
-pub(super) fn block(it: &BlockV1) -> Vec<Term> {
-    let BlockV1 { name, branch, paths, checks, boundary_version, contract_version, risk_optional } = it;
+pub(super) fn block(it: &RepositoryBlock) -> Vec<Term> {
+    let RepositoryBlock { name, branch, paths, checks, boundary_version, contract_version, risk } = it;
     let mut terms = vec![
         term("block", format!("{name} in {}", branch.repository)),
         term("  paths", list(paths)),
@@ -126,13 +124,13 @@ pub(super) fn block(it: &BlockV1) -> Vec<Term> {
         term("  boundary version", boundary_version),
         term("  contract version", contract_version),
     ];
-    terms.extend(risk_optional.map(|it| term("  risk of its cases", it)));
+    terms.extend(risk.map(|it| term("  risk of its cases", it)));
     terms.extend(checks.iter().flat_map(check));
     terms
 }
 
 /// One line about a block that a landing touches: the block's versions, and the checks that have passed.
-pub(super) fn block_receipt(BlockReceiptV1 { scope, checks }: &BlockReceiptV1) -> String {
+pub(super) fn block_receipt(BlockReceipt { scope, checks }: &BlockReceipt) -> String {
     let passed = Vec::from_iter(checks.iter().map(|(name, _)| name));
     format!(
         "{}, boundary {}, contract {}; passed: {}",

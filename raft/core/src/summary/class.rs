@@ -2,10 +2,10 @@
 //!
 //! The *class* says whether all parties share one server. An *allowance* is a permission that only the root can give.
 
-use redlatch_types::records::{Allowance, SafetyKernelV1};
+use redlatch_types::records::{Allowance, SafetyKernel};
 
 /// The lines with the kernel's name, its class and its allowances.
-pub(super) fn terms(kernel: &SafetyKernelV1) -> Vec<(&'static str, String)> {
+pub(super) fn terms(kernel: &SafetyKernel) -> Vec<(&'static str, String)> {
     let mut terms = vec![("kernel", kernel.kernel_id.to_string())];
     if kernel.is_one_server() {
         let agents = if kernel.allows(Allowance::AgentsAlone) {

@@ -5,19 +5,19 @@
 //! record that the evidence rule requires.
 
 use redlatch_types::records::{
-    BuildsV1, CaseRole, EvidenceRuleV1, ManifestV1, MeasuredV1, MeasurementV1, MetricSpecV1, ReleaseBuildV1,
-    ReleaseFileV1, ReleaseGateV1, ReleaseTermsV1,
+    AllowedBuilds, BuildRecipe, CandidateManifest, CaseRole, CohortMeasurement, EvidenceRequirements, FrozenEvidence,
+    ManifestFile, ReleaseTerms, ReleaseTest, RequiredMetrics,
 };
 use redlatch_types::time::rfc3339;
 
 use super::terms::{Term, hex, list, term, yes_or_no};
 use crate::evidence_rules::{percent, upper_bound_ppm};
 
-pub(super) fn rule(it: Option<&EvidenceRuleV1>) -> Vec<Term> {
+pub(super) fn rule(it: Option<&EvidenceRequirements>) -> Vec<Term> {
     let Some(it) = it else {
         return Vec::new();
     };
-    let EvidenceRuleV1 {
+    let EvidenceRequirements {
         runners,
         agent_spec,
         reviewer_spec,
@@ -26,7 +26,7 @@ pub(super) fn rule(it: Option<&EvidenceRuleV1>) -> Vec<Term> {
         canary_actions,
         canary_seconds,
         mode_delay_seconds,
-        mode_release_optional,
+        mode_release,
         releases,
     } = it;
     let mut terms = vec![
@@ -37,15 +37,16 @@ pub(super) fn rule(it: Option<&EvidenceRuleV1>) -> Vec<Term> {
         term("seconds after a canary", canary_seconds),
         term("seconds before a higher mode", mode_delay_seconds),
     ];
-    terms.extend(mode_release_optional.iter().map(|it| term("a higher mode needs release", it)));
+    terms.extend(mode_release.iter().map(|it| term("a higher mode needs release", it)));
     terms.extend(spec(CaseRole::Agent, agent_spec));
     terms.extend(spec(CaseRole::Reviewer, reviewer_spec));
     terms.extend(releases.iter().flat_map(release));
     terms
 }
 
-fn spec(role: CaseRole, it: &MetricSpecV1) -> Vec<Term> {
-    let MetricSpecV1 { cases_min, approvals_min, high_risk_min, error_ppm_max, reversal_seconds, valid_seconds } = it;
+fn spec(role: CaseRole, it: &RequiredMetrics) -> Vec<Term> {
+    let RequiredMetrics { cases_min, approvals_min, high_risk_min, error_ppm_max, reversal_seconds, valid_seconds } =
+        it;
     vec![
         term("required of each", role),
         term("  cases", cases_min),
@@ -57,8 +58,8 @@ fn spec(role: CaseRole, it: &MetricSpecV1) -> Vec<Term> {
     ]
 }
 
-fn release(it: &ReleaseTermsV1) -> Vec<Term> {
-    let ReleaseTermsV1 {
+fn release(it: &ReleaseTerms) -> Vec<Term> {
+    let ReleaseTerms {
         name,
         branch,
         realm,
@@ -69,14 +70,14 @@ fn release(it: &ReleaseTermsV1) -> Vec<Term> {
         runners,
         reviewers,
         hosts,
-        build_optional,
+        build,
         threats,
     } = it;
     let mut terms = vec![
         term("release", format!("{name} in {realm}")),
         term("  from", format!("{} {}", branch.repository, branch.reference)),
     ];
-    if let Some(ReleaseBuildV1 { command, artifacts, sbom, rollback_plan, builders }) = build_optional.as_deref() {
+    if let Some(BuildRecipe { command, artifacts, sbom, rollback_plan, builders }) = build.as_deref() {
         terms.extend([
             term("  runners build it with", command),
             term("  runners that must get the same bytes", builders),
@@ -85,12 +86,12 @@ fn release(it: &ReleaseTermsV1) -> Vec<Term> {
         terms.extend([term("  path of the SBOM", sbom), term("  path of the rollback plan", rollback_plan)]);
     }
     terms.extend(threats.iter().map(|it| term("  threat that the review answers", it)));
-    for ReleaseGateV1 { name, about, command_optional, metric_optional } in gates {
-        terms.push(match command_optional {
+    for ReleaseTest { name, about, command, metric } in gates {
+        terms.push(match command {
             Some(command) => term("  required gate", format!("{name}: {command}")),
             None => term("  gate that is NOT RUN", name),
         });
-        terms.extend(metric_optional.iter().map(|it| term("  metric", format!("{name}: {it}"))));
+        terms.extend(metric.iter().map(|it| term("  metric", format!("{name}: {it}"))));
         terms.extend((!about.as_str().is_empty()).then(|| term("  about", format!("{name}: {about}"))));
     }
     terms.extend([
@@ -105,8 +106,8 @@ fn release(it: &ReleaseTermsV1) -> Vec<Term> {
 }
 
 /// The terms that show a release candidate to persons, each as a name and a value.
-pub fn manifest_terms(it: &ManifestV1) -> Vec<(&'static str, String)> {
-    let ManifestV1 {
+pub fn manifest_terms(it: &CandidateManifest) -> Vec<(&'static str, String)> {
+    let CandidateManifest {
         terms,
         version,
         commit,
@@ -117,7 +118,7 @@ pub fn manifest_terms(it: &ManifestV1) -> Vec<(&'static str, String)> {
         definition_digest,
         created_at,
     } = it;
-    let file = |kind, ReleaseFileV1 { name, digest, bytes }: &ReleaseFileV1| {
+    let file = |kind, ManifestFile { name, digest, bytes }: &ManifestFile| {
         term(kind, format!("{name}, {bytes} bytes, SHA-256 {digest}"))
     };
     let mut terms = release(terms);
@@ -138,9 +139,9 @@ pub fn manifest_terms(it: &ManifestV1) -> Vec<(&'static str, String)> {
 }
 
 /// The terms that show the evidence of an intent to persons, each as a name and a value.
-pub fn measured_terms(it: &MeasuredV1) -> Vec<(&'static str, String)> {
-    let MeasuredV1 { has_rule, measurements, manifest_optional } = it;
-    let has_no_evidence = measurements.is_empty() && manifest_optional.is_none();
+pub fn measured_terms(it: &FrozenEvidence) -> Vec<(&'static str, String)> {
+    let FrozenEvidence { has_rule, measurements, manifest } = it;
+    let has_no_evidence = measurements.is_empty() && manifest.is_none();
     let verdict = match (has_rule, has_no_evidence) {
         (false, _) => "not measured, because the constitution has no evidence rule",
         (true, true) => "not measured, because persons still decide each action",
@@ -148,14 +149,14 @@ pub fn measured_terms(it: &MeasuredV1) -> Vec<(&'static str, String)> {
     };
     let mut terms = vec![term("evidence", verdict)];
     terms.extend(measurements.iter().flat_map(measurement));
-    if let Some(manifest) = manifest_optional {
+    if let Some(manifest) = manifest {
         terms.push(term("required gates and review", "passed"));
         terms.extend(manifest_terms(manifest));
     }
     terms
 }
 
-fn measurement(it: &MeasurementV1) -> Vec<Term> {
+fn measurement(it: &CohortMeasurement) -> Vec<Term> {
     let cohort = &it.cohort;
     let end = &it.end;
     let mut terms = vec![
@@ -181,7 +182,7 @@ fn measurement(it: &MeasurementV1) -> Vec<Term> {
     terms
 }
 
-pub(super) fn listed_builds(BuildsV1 { nodes, verifiers, services }: &BuildsV1) -> Vec<Term> {
+pub(super) fn listed_builds(AllowedBuilds { nodes, verifiers, services }: &AllowedBuilds) -> Vec<Term> {
     let nodes = nodes.iter().map(|it| term("build of a node", it));
     let verifiers = verifiers.iter().map(|it| term("build of a verifier", it));
     nodes.chain(verifiers).chain(services.iter().map(|it| term("build of a service", it))).collect()

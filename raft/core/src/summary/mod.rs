@@ -15,8 +15,7 @@ mod trial;
 use std::fmt::Write;
 
 use redlatch_types::records::{
-    ActionPayload, AdmissionV1, BlockPayload, GrantPayload, KeyPayload, RootActV1, RosterPayload,
-    SovereignActionIntentV1, SubjectPayload,
+    ActionPayload, BlockPayload, GrantPayload, Intent, KeyPayload, RootAct, RosterPayload, SubjectPayload, TlsAdmission,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, IntentDigest};
@@ -25,7 +24,7 @@ pub use evidence::{manifest_terms, measured_terms};
 pub use trial::TrialVerdict;
 
 /// The text about `intent`: one fact on each line, and a line feed at the end.
-pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> String {
+pub fn summary(intent: &Intent, digest: &IntentDigest) -> String {
     let mut text = String::new();
     let mut line = |name: &str, value: &dyn std::fmt::Display| {
         #[expect(clippy::let_underscore_must_use, reason = "writing into a string cannot fail")]
@@ -35,16 +34,16 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
     line("what", &what(&intent.payload));
     line("resource", &intent.payload.resource());
     line("proposed by", &intent.proposer_subject_id);
-    if let Some(executor) = &intent.executor_subject_id_optional {
+    if let Some(executor) = &intent.executor_subject_id {
         line("executed by", executor);
     }
-    if let Some(target) = &intent.promotion_target_subject_id_optional {
+    if let Some(target) = &intent.promotion_target_subject_id {
         line("concerns", target);
     }
-    if let Some(base) = &intent.base_optional {
+    if let Some(base) = &intent.base {
         line("new branch from", &format!("{} at {}", base.reference, head(&base.head)));
     }
-    if let Some(request) = &intent.pull_request_optional {
+    if let Some(request) = &intent.pull_request {
         line("pull request", &format!("{} at {}", request.number, head(&request.head)));
     }
     for it in &intent.blocks {
@@ -56,10 +55,10 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
     for (label, value) in checks::notes(intent) {
         line(label, &value);
     }
-    if let Some(earlier) = &intent.declined_optional {
+    if let Some(earlier) = &intent.declined {
         line(if earlier.closed_rollback().is_some() { "OPEN rollback" } else { "DECLINED before" }, earlier);
     }
-    let measured = intent.measured_optional.iter().flat_map(|it| measured_terms(it));
+    let measured = intent.measured.iter().flat_map(|it| measured_terms(it));
     for (name, value) in queue::terms(intent).into_iter().chain(measured) {
         line(name, &value);
     }
@@ -77,7 +76,7 @@ pub fn summary(intent: &SovereignActionIntentV1, digest: &IntentDigest) -> Strin
     line("constitution", &intent.constitution_epoch);
     line("void after", &rfc3339(intent.expires_at));
     line("intent", digest);
-    for (name, value) in terms_of(&intent.payload, intent.feature_level_optional) {
+    for (name, value) in terms_of(&intent.payload, intent.feature_level) {
         line(name, &value);
     }
     text
@@ -91,7 +90,7 @@ pub fn terms_of(payload: &ActionPayload, feature_level: Option<u64>) -> Vec<(&'s
 
 /// The text about an act of the root, for the owner of the root key. It lists every field of the
 /// record, each on its own line.
-pub fn root_act(act: &RootActV1) -> String {
+pub fn root_act(act: &RootAct) -> String {
     let terms = terms::of_root_act(act);
     terms.iter().fold(String::new(), |mut text, (name, value)| {
         #[expect(clippy::let_underscore_must_use, reason = "writing into a string cannot fail")]
@@ -169,14 +168,9 @@ fn block_change(change: &BlockPayload) -> String {
 fn roster_change(change: &RosterPayload) -> String {
     match change {
         RosterPayload::Join(node) => {
-            let replaced = node.joining_optional.and_then(|it| it.replaces_optional);
+            let replaced = node.joining.and_then(|it| it.replaces);
             let step = replaced.map_or("joins".to_owned(), |old| format!("replaces node {old}"));
-            format!(
-                "node {} ({}) {step}{}",
-                node.node_id,
-                node.name,
-                fingerprint_clause(node.admission_optional.as_deref())
-            )
+            format!("node {} ({}) {step}{}", node.node_id, node.name, fingerprint_clause(node.admission.as_deref()))
         }
         RosterPayload::Readmit(id, it) => format!("admit node {id} again, with the fingerprint {}", it.fingerprint()),
         RosterPayload::Builds(it) => {
@@ -241,12 +235,12 @@ fn subject_change(change: &SubjectPayload) -> String {
                 "admit {} as {}{}",
                 subject.subject_id,
                 subject.actor_kind,
-                fingerprint_clause(subject.admission_optional.as_deref())
+                fingerprint_clause(subject.admission.as_deref())
             );
             for key in &it.human_keys {
                 text += &format!(", and the passkey {}", key.fingerprint());
             }
-            if let Some(promotion) = &it.grant_optional {
+            if let Some(promotion) = &it.grant {
                 text += &format!(", and a first grant at {}", promotion.grant.max_tier);
             }
             text
@@ -255,20 +249,20 @@ fn subject_change(change: &SubjectPayload) -> String {
             "add realm {} with effector {}{}",
             it.repository.name,
             it.gate.subject_id,
-            fingerprint_clause(it.gate.admission_optional.as_deref())
+            fingerprint_clause(it.gate.admission.as_deref())
         ),
         SubjectPayload::AddRepository(it) => format!(
             "add repository {}{} with gate {}{}",
             it.repository.name,
-            if it.constitution_optional.is_some() { " and its rules" } else { "" },
+            if it.constitution.is_some() { " and its rules" } else { "" },
             it.gate.subject_id,
-            fingerprint_clause(it.gate.admission_optional.as_deref())
+            fingerprint_clause(it.gate.admission.as_deref())
         ),
     }
 }
 
 /// A clause for the end of a sentence, with the fingerprint that persons compare with the newcomer's own. Empty without
 /// an admission.
-fn fingerprint_clause(admission: Option<&AdmissionV1>) -> String {
+fn fingerprint_clause(admission: Option<&TlsAdmission>) -> String {
     admission.map_or_else(String::new, |it| format!(", with the fingerprint {}", it.fingerprint()))
 }

@@ -7,12 +7,12 @@
 use std::fmt::Display;
 
 use redlatch_types::records::{
-    ActionPayload, AddedPinV1, AdmissionV1, AdmitPayload, AutonomyGrantV1, BlockPayload, CallV1, ClientIdentityV1,
-    ConstitutionV1, GrantPayload, HumanKeyV1, IndependenceSpecV1, JoiningV1, KeyPayload, ModePayload, PinnedParty,
-    PolicyClauseV1, PolicyEntry, PromotionPayload, ProtectionV1, RecoveryV1, RelyingPartyV1, RenewalPayload,
-    ReplacedPartyV1, ReplacedPersonsV1, ReplacementV1, RepositoryPayload, RepositoryV1, ResourceScope,
-    RestorationPayload, RestoredGrant, RootActV1, RosterNode, RosterPayload, RosterV1, RosterVerifier, SafetyKernelV1,
-    ServedPathsV1, SubjectPayload, VerifierSeat,
+    ActionPayload, AddedPin, AddedRepository, AdmitPayload, AutonomyGrant, BlockPayload, ClientIdentity, Constitution,
+    EnrolledKey, GrantPayload, GuardedCall, IndependenceRule, JournalRecovery, KeyPayload, ModePayload, NodeJoining,
+    PasskeySite, PinnedParty, PolicyClause, PolicyEntry, PromotionPayload, RefProtection, RenewalPayload,
+    ReplacedParty, ReplacedPersons, Replacement, RepositoryPayload, ResourceScope, RestorationPayload, RestoredGrant,
+    RootAct, Roster, RosterNode, RosterPayload, RosterVerifier, SafetyKernel, ServedFiles, SubjectPayload,
+    TlsAdmission, VerifierSeat,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, Digest, builds};
@@ -41,7 +41,7 @@ pub(super) fn of(payload: &ActionPayload) -> Vec<Term> {
             SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) => subject(it),
             SubjectPayload::Admit(it) => admit(it),
             SubjectPayload::AddRepository(it) => repository(it),
-            SubjectPayload::Readmit(_, it) => admission(Some(it)),
+            SubjectPayload::Readmit(_, it) => admission_terms(Some(it)),
             SubjectPayload::Revoke(_) | SubjectPayload::Rescope(..) => Vec::new(),
         },
         ActionPayload::KeyChange(change) => match &**change {
@@ -51,7 +51,7 @@ pub(super) fn of(payload: &ActionPayload) -> Vec<Term> {
         ActionPayload::RosterChange(change) => match &**change {
             RosterPayload::Join(it) => node(it),
             RosterPayload::Builds(it) => listed_builds(it),
-            RosterPayload::Readmit(_, it) => admission(Some(it)),
+            RosterPayload::Readmit(_, it) => admission_terms(Some(it)),
             RosterPayload::Promote(_) | RosterPayload::Remove(_) => Vec::new(),
         },
         ActionPayload::VerifierSetChange(set) => set.iter().flat_map(verifier).collect(),
@@ -72,12 +72,12 @@ pub(super) fn of(payload: &ActionPayload) -> Vec<Term> {
     }
 }
 
-fn constitution(it: &ConstitutionV1) -> Vec<Term> {
-    let ConstitutionV1 {
+fn constitution(it: &Constitution) -> Vec<Term> {
+    let Constitution {
         constitution_epoch,
         previous_constitution_digest,
         effective_at,
-        expires_at_optional,
+        expires_at,
         allowed_autonomy_modes,
         objectives_non_goals,
         budgets_risk_actions_digest,
@@ -96,7 +96,7 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
         protections,
         reserved_resources,
         blocks,
-        evidence_optional,
+        evidence,
         served_paths,
         change_approvals,
         forges,
@@ -105,7 +105,7 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
         term("version", constitution_epoch),
         term("follows", previous_constitution_digest),
         term("in force from", rfc3339(*effective_at)),
-        term("ends", expires_at_optional.map_or_else(|| "never".to_owned(), rfc3339)),
+        term("ends", expires_at.map_or_else(|| "never".to_owned(), rfc3339)),
         term("modes allowed", list(allowed_autonomy_modes)),
     ];
     terms.extend(objectives_non_goals.iter().map(|it| term("objective", it)));
@@ -129,7 +129,7 @@ fn constitution(it: &ConstitutionV1) -> Vec<Term> {
     terms.extend(served_paths.iter().flat_map(served));
     terms.extend(change_approvals.iter().map(|it| term("an approval holds on a later head in", it)));
     terms.extend(forges.iter().flat_map(super::queue::forge_rules));
-    terms.extend(rule(evidence_optional.as_deref()));
+    terms.extend(rule(evidence.as_deref()));
     terms
 }
 
@@ -138,24 +138,24 @@ fn restriction(name: &'static str, resources: &[ResourceScope]) -> Option<Term> 
     (!resources.is_empty()).then(|| term(name, scopes(resources)))
 }
 
-fn call(it: &CallV1) -> Vec<Term> {
+fn call(it: &GuardedCall) -> Vec<Term> {
     // The first lines of the summary name the action. The definition has the rule about repeats, and a note shows a
     // request for a second run.
-    let CallV1 { action: _, definition_digest, arguments, inputs, repeat_rule: _, is_again: _ } = it;
+    let GuardedCall { action: _, definition_digest, arguments, inputs, repeat_rule: _, is_again: _ } = it;
     let arguments = arguments.iter().map(|it| term("argument", format!("{} = {}", it.name, it.value)));
     let inputs =
         inputs.iter().map(|it| term("input", format!("{}, {} bytes, SHA-256 {}", it.name, it.bytes, it.digest)));
     arguments.chain(inputs).chain([term("definition", definition_digest)]).collect()
 }
 
-fn served(it: &ServedPathsV1) -> impl Iterator<Item = Term> {
-    let ServedPathsV1 { repository, paths } = it;
+fn served(it: &ServedFiles) -> impl Iterator<Item = Term> {
+    let ServedFiles { repository, paths } = it;
     let line = move |path| term("the brain serves", format!("{path} in {repository}"));
     paths.iter().map(line)
 }
 
-fn protection(it: &ProtectionV1) -> Vec<Term> {
-    let ProtectionV1 { repository, ref_prefixes, allows_submodules } = it;
+fn protection(it: &RefProtection) -> Vec<Term> {
+    let RefProtection { repository, ref_prefixes, allows_submodules } = it;
     let refs = if ref_prefixes.is_empty() { "all".to_owned() } else { format!("ONLY {}", list(ref_prefixes)) };
     vec![
         term("protected refs", format!("{refs} in {repository}")),
@@ -163,13 +163,13 @@ fn protection(it: &ProtectionV1) -> Vec<Term> {
     ]
 }
 
-fn relying_party(it: &RelyingPartyV1) -> Vec<Term> {
-    let RelyingPartyV1 { rp_id, origins } = it;
+fn relying_party(it: &PasskeySite) -> Vec<Term> {
+    let PasskeySite { rp_id, origins } = it;
     vec![term("another relying party", rp_id), term("  asked at", list(origins))]
 }
 
-fn independence(it: &IndependenceSpecV1) -> Vec<Term> {
-    let IndependenceSpecV1 {
+fn independence(it: &IndependenceRule) -> Vec<Term> {
+    let IndependenceRule {
         four_voting_verifier_principals,
         quorum_threshold,
         minimum_failure_domains,
@@ -199,8 +199,8 @@ fn policy_entry(it: &PolicyEntry) -> Vec<Term> {
     }
 }
 
-fn clause(it: &PolicyClauseV1) -> Vec<Term> {
-    let PolicyClauseV1 { clause_id, action_classes, risk_domains, resource_environment_scope, required_gates, runners } =
+fn clause(it: &PolicyClause) -> Vec<Term> {
+    let PolicyClause { clause_id, action_classes, risk_domains, resource_environment_scope, required_gates, runners } =
         it;
     vec![
         term("policy clause", clause_id),
@@ -223,9 +223,9 @@ fn activation(it: &ModePayload) -> Vec<Term> {
 }
 
 fn promotion(it: &PromotionPayload) -> Vec<Term> {
-    let PromotionPayload { grant: new_grant, replaces_optional, dataset_digest, rollback_digest } = it;
+    let PromotionPayload { grant: new_grant, replaces, dataset_digest, rollback_digest } = it;
     let mut terms = grant(new_grant);
-    let replaces = replaces_optional.map_or_else(|| "none".to_owned(), |id| id.to_string());
+    let replaces = replaces.map_or_else(|| "none".to_owned(), |id| id.to_string());
     terms.extend([
         term("replaces grant", replaces),
         term("on the data", dataset_digest),
@@ -234,8 +234,8 @@ fn promotion(it: &PromotionPayload) -> Vec<Term> {
     terms
 }
 
-fn grant(it: &AutonomyGrantV1) -> Vec<Term> {
-    let AutonomyGrantV1 {
+fn grant(it: &AutonomyGrant) -> Vec<Term> {
+    let AutonomyGrant {
         subject_id,
         role_id,
         mode,
@@ -250,8 +250,8 @@ fn grant(it: &AutonomyGrantV1) -> Vec<Term> {
         constitution_epoch,
         autonomy_epoch,
         delegate_subject_ids,
-        daily_budget_optional,
-        restorable_tier_optional,
+        daily_budget,
+        restorable_tier,
     } = it;
     let mut terms = vec![
         term("given to", subject_id),
@@ -269,13 +269,13 @@ fn grant(it: &AutonomyGrantV1) -> Vec<Term> {
         term("with autonomy epoch", autonomy_epoch),
         term("may be used for them by", list(delegate_subject_ids)),
     ];
-    terms.extend(daily_budget_optional.map(|it| term("how often on one day", it)));
-    terms.extend(restorable_tier_optional.map(|it| term("can be restored to", it)));
+    terms.extend(daily_budget.map(|it| term("how often on one day", it)));
+    terms.extend(restorable_tier.map(|it| term("can be restored to", it)));
     terms
 }
 
-fn subject(it: &ClientIdentityV1) -> Vec<Term> {
-    let ClientIdentityV1 {
+fn subject(it: &ClientIdentity) -> Vec<Term> {
+    let ClientIdentity {
         subject_id,
         actor_kind,
         public_key,
@@ -284,11 +284,11 @@ fn subject(it: &ClientIdentityV1) -> Vec<Term> {
         scopes,
         issuer,
         created_at,
-        revoked_at_optional,
-        person_optional,
-        admission_optional,
+        revoked_at,
+        person,
+        admission,
     } = it;
-    let person = person_optional.as_ref().unwrap_or(subject_id);
+    let person = person.as_ref().unwrap_or(subject_id);
     let terms = vec![
         term("subject", subject_id),
         term("kind", actor_kind),
@@ -298,14 +298,14 @@ fn subject(it: &ClientIdentityV1) -> Vec<Term> {
         term("acts in", list(scopes)),
         term("issued by", issuer),
         term("from", rfc3339(*created_at)),
-        term("revoked", time_or_no(*revoked_at_optional)),
+        term("revoked", time_or_no(*revoked_at)),
         term("client of", person),
     ];
-    [admission(admission_optional.as_deref()), terms].concat()
+    [admission_terms(admission.as_deref()), terms].concat()
 }
 
-fn human_key(it: &HumanKeyV1) -> Vec<Term> {
-    let HumanKeyV1 {
+fn human_key(it: &EnrolledKey) -> Vec<Term> {
+    let EnrolledKey {
         subject_id,
         credential_id,
         public_key,
@@ -315,11 +315,11 @@ fn human_key(it: &HumanKeyV1) -> Vec<Term> {
         enrollment_evidence,
         scopes,
         created_at,
-        rotated_at_optional,
-        revoked_at_optional,
+        rotated_at,
+        revoked_at,
         counter,
         backup_eligible,
-        relying_party_optional,
+        relying_party,
     } = it;
     let mut terms = vec![
         term("key id", it.id()),
@@ -332,20 +332,19 @@ fn human_key(it: &HumanKeyV1) -> Vec<Term> {
         term("evidence", enrollment_evidence),
         term("decides", list(scopes)),
         term("from", rfc3339(*created_at)),
-        term("rotated", time_or_no(*rotated_at_optional)),
-        term("revoked", time_or_no(*revoked_at_optional)),
+        term("rotated", time_or_no(*rotated_at)),
+        term("revoked", time_or_no(*revoked_at)),
         term("counter", counter),
         term("may be copied", yes_or_no(*backup_eligible)),
     ];
     // A key of the first relying party gets no such line, so that its text is the same as in earlier builds.
-    let other_relying_party = relying_party_optional.iter();
+    let other_relying_party = relying_party.iter();
     terms.extend(other_relying_party.map(|rp_id| term("made for", rp_id)));
     terms
 }
 
 fn node(it: &RosterNode) -> Vec<Term> {
-    let RosterNode { node_id, name, seat, log_key, cosigner_key, record_key, admission_optional, joining_optional } =
-        it;
+    let RosterNode { node_id, name, seat, log_key, cosigner_key, record_key, admission, joining } = it;
     let mut terms = vec![
         term("node", node_id),
         term("name", name),
@@ -354,10 +353,10 @@ fn node(it: &RosterNode) -> Vec<Term> {
         term("cosigner key", cosigner_key),
         term("record key", record_key),
     ];
-    terms.extend(admission(admission_optional.as_deref()));
-    if let Some(JoiningV1 { replaces_optional }) = joining_optional {
+    terms.extend(admission_terms(admission.as_deref()));
+    if let Some(NodeJoining { replaces }) = joining {
         terms.push(term("becomes a voter", "when it has caught up"));
-        terms.extend(replaces_optional.map(|it| term("then leaves: node", it)));
+        terms.extend(replaces.map(|it| term("then leaves: node", it)));
     }
     terms
 }
@@ -371,7 +370,7 @@ fn verifier(it: &RosterVerifier) -> Vec<Term> {
         witness_key,
         builds_digest,
         policy_digest,
-        admission_optional,
+        admission,
     } = it;
     let terms = vec![
         term("verifier", verifier_id),
@@ -382,15 +381,15 @@ fn verifier(it: &RosterVerifier) -> Vec<Term> {
         term("  builds", builds_digest),
         term("  policy", policy_digest),
     ];
-    [terms, admission(admission_optional.as_deref())].concat()
+    [terms, admission_terms(admission.as_deref())].concat()
 }
 
 /// The terms of an admission. Empty for `None`, so that the text is the same as in earlier builds.
-fn admission(it: Option<&AdmissionV1>) -> Vec<Term> {
+fn admission_terms(it: Option<&TlsAdmission>) -> Vec<Term> {
     let Some(it) = it else {
         return Vec::new();
     };
-    let AdmissionV1 { tls_key: _, expires_at, enrolment: _, address, peer_address } = it;
+    let TlsAdmission { tls_key: _, expires_at, enrolment: _, address, peer_address } = it;
     let mut terms = vec![
         term("fingerprint", it.fingerprint()),
         term("TLS key", it.pin()),
@@ -403,18 +402,18 @@ fn admission(it: Option<&AdmissionV1>) -> Vec<Term> {
 }
 
 fn admit(it: &AdmitPayload) -> Vec<Term> {
-    let AdmitPayload { subject: admitted, human_keys, grant_optional } = it;
+    let AdmitPayload { subject: admitted, human_keys, grant } = it;
     let mut terms = subject(admitted);
     terms.extend(human_keys.iter().flat_map(human_key));
-    terms.extend(grant_optional.iter().flat_map(promotion));
+    terms.extend(grant.iter().flat_map(promotion));
     terms
 }
 
 fn repository(it: &RepositoryPayload) -> Vec<Term> {
-    let RepositoryPayload { repository: RepositoryV1 { name, url }, gate, subjects, constitution_optional } = it;
+    let RepositoryPayload { repository: AddedRepository { name, url }, gate, subjects, constitution } = it;
     let mut terms = vec![term("repository", name), term("found at", url), term("open to", list(subjects))];
     // Show only the new repository's rules. The journal refuses a bundled constitution that changes anything else.
-    if let Some(next) = constitution_optional {
+    if let Some(next) = constitution {
         terms.extend(next.protections.iter().filter(|it| it.repository == *name).flat_map(protection));
         terms.extend(next.checks.iter().filter(|it| it.repository == *name).flat_map(check));
         terms.extend(next.change_approvals.contains(name).then(|| term("an approval holds on a later head in", name)));
@@ -423,20 +422,12 @@ fn repository(it: &RepositoryPayload) -> Vec<Term> {
 }
 
 fn renewal(it: &RenewalPayload) -> Vec<Term> {
-    let RenewalPayload {
-        grant_id,
-        subject_id,
-        budget,
-        daily_budget_optional,
-        expires_at,
-        dataset_digest,
-        rollback_digest,
-    } = it;
+    let RenewalPayload { grant_id, subject_id, budget, daily_budget, expires_at, dataset_digest, rollback_digest } = it;
     vec![
         term("renews grant", grant_id),
         term("given to", subject_id),
         term("how often from now on", budget),
-        term("how often on one day", daily_budget_optional.unwrap_or(*budget)),
+        term("how often on one day", daily_budget.unwrap_or(*budget)),
         term("until", rfc3339(*expires_at)),
         term("on the data", dataset_digest),
         term("taken back by", rollback_digest),
@@ -455,23 +446,23 @@ fn restoration(it: &RestorationPayload) -> Vec<Term> {
 }
 
 /// The terms of an act of the root.
-pub(super) fn of_root_act(it: &RootActV1) -> Vec<Term> {
-    let RootActV1 {
+pub(super) fn of_root_act(it: &RootAct) -> Vec<Term> {
+    let RootAct {
         number,
         previous_kernel_digest,
         kernel: next,
         roster,
-        old_outbox_root_optional,
+        old_outbox_root,
         reason,
-        persons_optional,
+        persons,
         added_builds,
         added_policies,
-        recovery_optional,
+        recovery,
     } = it;
-    let RosterV1 { roster_epoch, nodes, verifiers, sentinel, actuator, builds } = roster;
+    let Roster { roster_epoch, nodes, verifiers, sentinel, actuator, builds } = roster;
     let mut terms =
         vec![term("act of the root", number), term("reason", reason), term("follows kernel", previous_kernel_digest)];
-    terms.extend(recovery_optional.iter().flat_map(recovery));
+    terms.extend(recovery.iter().flat_map(recovery_terms));
     terms.extend(it.replacement().iter().flat_map(replacement));
     terms.extend(added_builds.iter().flat_map(builds_to_add));
     terms.extend(added_policies.iter().flat_map(repositories_to_add));
@@ -480,24 +471,24 @@ pub(super) fn of_root_act(it: &RootActV1) -> Vec<Term> {
     terms.extend(nodes.iter().flat_map(node));
     terms.extend(verifiers.iter().flat_map(verifier));
     terms.extend(party("sentinel", sentinel));
-    terms.extend(admission(roster.sentinel_admission().as_ref()));
+    terms.extend(admission_terms(roster.sentinel_admission().as_ref()));
     terms.extend(party("actuator", actuator));
     // The actuator's admission stores its address for REDs in the field for the peer address, so rename that line.
-    let lines = admission(roster.actuator_admission().as_ref()).into_iter();
+    let lines = admission_terms(roster.actuator_admission().as_ref()).into_iter();
     terms.extend(lines.map(|(name, value)| (if name == PEER_ADDRESS { "address for REDs" } else { name }, value)));
     terms.extend(listed_builds(builds));
-    let old_outbox_root = old_outbox_root_optional.map_or_else(|| "none".to_owned(), |it| it.to_string());
+    let old_outbox_root = old_outbox_root.map_or_else(|| "none".to_owned(), |it| it.to_string());
     terms.push(term("end of the old outbox", old_outbox_root));
-    terms.extend(persons_optional.iter().flat_map(replaced_persons));
+    terms.extend(persons.iter().flat_map(replaced_persons));
     terms
 }
 
 /// The old and new keys of the replaced parties. The admissions of sentinel and actuator are left out here, because
 /// `of_root_act` prints them with those parties.
-fn replacement(it: &ReplacementV1) -> Vec<Term> {
-    let ReplacementV1 { roster_epoch: _, kept, parties, sentinel_optional: _, actuator_optional: _ } = it;
+fn replacement(it: &Replacement) -> Vec<Term> {
+    let Replacement { roster_epoch: _, kept, parties, sentinel: _, actuator: _ } = it;
     let mut terms = vec![term("last kept head", format!("{} leaves, root {}", kept.size, kept.root))];
-    for ReplacedPartyV1 { role, name, old_keys, new_keys } in parties {
+    for ReplacedParty { role, name, old_keys, new_keys } in parties {
         terms.push(term("replaces", format!("{role}/{name}")));
         terms.extend(old_keys.iter().map(|key| term("  old key", key)));
         terms.extend(new_keys.iter().map(|key| term("  new key", key)));
@@ -506,8 +497,8 @@ fn replacement(it: &ReplacementV1) -> Vec<Term> {
 }
 
 /// The terms of a recovery: which leaves the new history keeps, and what it takes over from the lost leaves.
-fn recovery(it: &RecoveryV1) -> Vec<Term> {
-    let RecoveryV1 {
+fn recovery_terms(it: &JournalRecovery) -> Vec<Term> {
+    let JournalRecovery {
         history,
         kept,
         last_seen,
@@ -520,8 +511,7 @@ fn recovery(it: &RecoveryV1) -> Vec<Term> {
         revoked_keys,
     } = it;
     let lost = last_seen.size.saturating_sub(kept.size);
-    let (revoked, changed): (Vec<_>, Vec<_>) =
-        subjects.iter().partition(|subject| subject.revoked_at_optional.is_some());
+    let (revoked, changed): (Vec<_>, Vec<_>) = subjects.iter().partition(|subject| subject.revoked_at.is_some());
     let mut terms = vec![
         term("new history of the journal", history),
         term("  leaves that it keeps", kept.size),
@@ -542,8 +532,8 @@ fn recovery(it: &RecoveryV1) -> Vec<Term> {
 }
 
 /// The terms for adding builds to a party's list. They show the builds that only the later list has.
-fn builds_to_add(it: &AddedPinV1) -> Vec<Term> {
-    let AddedPinV1 { party, earlier, later } = it;
+fn builds_to_add(it: &AddedPin) -> Vec<Term> {
+    let AddedPin { party, earlier, later } = it;
     let earlier_builds = builds::parse(&earlier.0).unwrap_or_default();
     let later_builds = builds::parse(&later.0).unwrap_or_default();
     let new = later_builds.iter().filter(|build| !earlier_builds.contains(build));
@@ -556,8 +546,8 @@ fn builds_to_add(it: &AddedPinV1) -> Vec<Term> {
 
 /// The terms for adding repositories to a party's policy. They show the entries of the policy's list `allowed` that
 /// only the later policy has.
-fn repositories_to_add(it: &AddedPinV1) -> Vec<Term> {
-    let AddedPinV1 { party, earlier, later } = it;
+fn repositories_to_add(it: &AddedPin) -> Vec<Term> {
+    let AddedPin { party, earlier, later } = it;
     let new = it.added_repositories().unwrap_or_default();
     let mut terms = vec![term("more repositories for", party)];
     terms.extend(new.iter().map(|entry| term("  new repository", entry)));
@@ -566,16 +556,16 @@ fn repositories_to_add(it: &AddedPinV1) -> Vec<Term> {
     terms
 }
 
-fn replaced_persons(it: &ReplacedPersonsV1) -> Vec<Term> {
-    let ReplacedPersonsV1 { subjects, human_keys } = it;
+fn replaced_persons(it: &ReplacedPersons) -> Vec<Term> {
+    let ReplacedPersons { subjects, human_keys } = it;
     let mut terms = vec![term("earlier approval keys", "all are revoked")];
     terms.extend(subjects.iter().flat_map(subject));
     terms.extend(human_keys.iter().flat_map(human_key));
     terms
 }
 
-fn kernel(it: &SafetyKernelV1) -> Vec<Term> {
-    let SafetyKernelV1 {
+fn kernel(it: &SafetyKernel) -> Vec<Term> {
+    let SafetyKernel {
         kernel_id: _,
         verifier_binary_digest,
         canonicalization_version,

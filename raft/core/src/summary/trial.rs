@@ -5,7 +5,7 @@
 //! finds the verdict again by computing the digest of each possible verdict.
 
 use redlatch_types::Digest;
-use redlatch_types::records::{ActionPayload, CheckOptions, CheckV1, SovereignActionIntentV1};
+use redlatch_types::records::{ActionPayload, CheckOptions, CheckRule, Intent};
 
 /// What the trial of a check has shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ impl TrialVerdict {
     }
 
     /// The evidence that states this verdict about a check.
-    pub fn evidence(self, check: &CheckV1) -> Digest {
+    pub fn evidence(self, check: &CheckRule) -> Digest {
         Digest::of_parts(&[b"redlatch/v1/check-trial\0", &check.digest().0, self.text().as_bytes()])
     }
 
@@ -46,7 +46,7 @@ impl TrialVerdict {
 
 /// Returns one line for each verdict that an amendment states. Only a check with terms gets a line. Builds below
 /// feature level 10 write no such lines, and for a check without terms they must render the same text as this build.
-pub(super) fn lines(intent: &SovereignActionIntentV1) -> Vec<String> {
+pub(super) fn lines(intent: &Intent) -> Vec<String> {
     use TrialVerdict::{BrokenPasses, HeadFails, NoSources, NoTests, Sound};
     let ActionPayload::ConstitutionAmend(amend) = &intent.payload else {
         return Vec::new();

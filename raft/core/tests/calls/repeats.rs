@@ -17,7 +17,7 @@ fn once() -> RepeatRule {
 }
 
 /// A call with these values of its arguments `a` and `b`.
-fn call(rule: &RepeatRule, values: [&str; 2]) -> CallV1 {
+fn call(rule: &RepeatRule, values: [&str; 2]) -> GuardedCall {
     let mut call = super::call("calls/a").call;
     for (argument, value) in call.arguments.iter_mut().zip(values) {
         argument.value = Text::lossy(value);
@@ -25,30 +25,30 @@ fn call(rule: &RepeatRule, values: [&str; 2]) -> CallV1 {
     call.with_repeats(rule, false)
 }
 
-fn refund() -> CallV1 {
+fn refund() -> GuardedCall {
     call(&once(), ["7", "1"])
 }
 
 /// The call on the current head of its resource. It names the subject's grant if that is one for calls.
-fn proposal(world: &World, subject: &str, call: CallV1) -> ProposalV1 {
+fn proposal(world: &World, subject: &str, call: GuardedCall) -> ActionProposal {
     let resource = super::call("calls/a").swap.resource;
     let stored = world.state.authority.resources.get(&ResourceRef::External(resource.clone()).id());
     let head = stored.and_then(|it| it.head.clone()).unwrap_or_default();
     let grant = world.governance().grants.into_iter().find(|(_, it)| {
         it.grant.subject_id.as_str() == subject && it.grant.action_classes == [ActionClass::ExternalEffect]
     });
-    ProposalV1 {
+    ActionProposal {
         expected_store_version: stored.map_or(0, |it| it.store_version),
         ..super::proposal(world, CallPayload::new(resource, head, call), grant.map(|(id, _)| id))
     }
 }
 
-fn ask(world: &mut World, subject: &str, call: CallV1) -> Result<IntentDigest, Refusal> {
+fn ask(world: &mut World, subject: &str, call: GuardedCall) -> Result<IntentDigest, Refusal> {
     world.freeze_as(subject, &proposal(world, subject, call))
 }
 
 /// Alice approves a call of the agent, and the effector runs it.
-fn run(world: &mut World, call: CallV1) -> IntentDigest {
+fn run(world: &mut World, call: GuardedCall) -> IntentDigest {
     let intent = ask(world, "agent", call).expect("the call must be frozen");
     world.finish_approved(intent)
 }
@@ -62,7 +62,7 @@ fn grant_calls(world: &mut World) {
 }
 
 /// Who decides the agent's call, and the warning in the text to sign. The world stays as it is.
-fn judged(world: &World, call: CallV1) -> (AuthorityVariant, String) {
+fn judged(world: &World, call: GuardedCall) -> (AuthorityVariant, String) {
     let mut world = World::at(world.state.authority.clone(), 10_000);
     let digest = ask(&mut world, "agent", call).expect("the call must be frozen");
     let intent = world.intent(digest);
@@ -78,7 +78,7 @@ pub(crate) fn refuses_the_same_call_of_another_agent_at_every_stage() {
     let first = ask(&mut world, "agent", refund()).unwrap();
     let assert_refused = |world: &mut World, stage| {
         // Neither the other argument nor an edited definition makes a new call.
-        let same = CallV1 { definition_digest: digest("edited"), ..call(&once(), ["7", "2"]) };
+        let same = GuardedCall { definition_digest: digest("edited"), ..call(&once(), ["7", "2"]) };
         let payload = proposal(world, "other", same.clone()).payload;
         let earlier = world.state.authority.earlier_call(payload.call().unwrap());
         assert_eq!(earlier, Some(EarlierCall { stage, intent: first }));
@@ -112,15 +112,16 @@ fn of_two_racing_calls_in_one_entry_only_the_first_is_frozen() {
 #[test]
 fn without_names_all_arguments_and_inputs_identify_a_call() {
     let rule = RepeatRule::Once { within_seconds: 60, identified_by: Vec::new() };
-    let with_input = |values, content| CallV1 {
-        inputs: vec![CallInputV1 { name: Text::lossy("file"), digest: digest(content), bytes: 1 }],
+    let with_input = |values, content| GuardedCall {
+        inputs: vec![CallInput { name: Text::lossy("file"), digest: digest(content), bytes: 1 }],
         ..call(&rule, values)
     };
     let mut world = World::new();
     let first = with_input(["7", "1"], "x");
     run(&mut world, first.clone());
     assert_eq!(ask(&mut world, "agent", first.clone()), Err(Refusal::RepeatedCall));
-    for other in [with_input(["7", "2"], "x"), with_input(["7", "1"], "y"), CallV1 { action: id("undo"), ..first }] {
+    for other in [with_input(["7", "2"], "x"), with_input(["7", "1"], "y"), GuardedCall { action: id("undo"), ..first }]
+    {
         assert!(ask(&mut world, "agent", other).is_ok());
     }
 }
@@ -249,7 +250,7 @@ fn refuses_an_invalid_rule_and_an_unknown_mark() {
         refund().with_repeats(&RepeatRule::Once { within_seconds, identified_by }, false)
     };
     let mut marked = refund();
-    marked.arguments.insert(0, CallArgumentV1 { name: Text::lossy("!approved"), value: Text::lossy("true") });
+    marked.arguments.insert(0, CallArgument { name: Text::lossy("!approved"), value: Text::lossy("true") });
     for call in [once(60, &["c"]), once(60, &["b", "a"]), once(60, &[""]), once(0, &[]), once(31_622_401, &[]), marked]
     {
         assert_eq!(ask(&mut world, "agent", call.clone()), Err(Refusal::UnlandableCandidate), "{call:?}");

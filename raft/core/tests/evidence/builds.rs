@@ -2,12 +2,12 @@
 
 use super::*;
 
-fn of_nodes(builds: &[u8]) -> BuildsV1 {
-    BuildsV1 { nodes: builds.iter().map(|it| Digest([*it; 32])).collect(), ..BuildsV1::default() }
+fn of_nodes(builds: &[u8]) -> AllowedBuilds {
+    AllowedBuilds { nodes: builds.iter().map(|it| Digest([*it; 32])).collect(), ..AllowedBuilds::default() }
 }
 
-fn of_services(builds: &[u8]) -> BuildsV1 {
-    BuildsV1 { services: of_nodes(builds).nodes, ..BuildsV1::default() }
+fn of_services(builds: &[u8]) -> AllowedBuilds {
+    AllowedBuilds { services: of_nodes(builds).nodes, ..AllowedBuilds::default() }
 }
 
 fn listing(builds: &[u8]) -> ActionPayload {
@@ -20,7 +20,7 @@ fn persons_list_builds_and_the_quorum_keeps_its_key() {
     for invalid in [&[][..], &[2, 1], &[1, 1]] {
         assert_eq!(world.refused_change(listing(invalid)), Refusal::KernelFloor);
     }
-    let with_grant = ProposalV1 { applicable_grant_id: Some(world.grant("agent")), ..world.change(listing(&[1])) };
+    let with_grant = ActionProposal { applicable_grant_id: Some(world.grant("agent")), ..world.change(listing(&[1])) };
     assert_eq!(world.freeze_as("agent", &with_grant), Err(Refusal::WrongVariant));
     let intent = world.freeze_change(listing(&[1]));
     assert_says(&world, intent, &format!("build of a node: {}", Digest([1; 32])));

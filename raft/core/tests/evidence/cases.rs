@@ -69,7 +69,7 @@ fn a_rollback_by_a_stop_is_an_error() {
 pub(crate) fn a_person_marks_a_decided_action_with_a_reason_even_under_a_red() {
     let mut world = World::with_rule(|_| {});
     let (landed, open) = (world.land_cases([1])[0], world.freeze_case(2));
-    let mark = |intent, agent, reason| EvidenceActV1::MarkWrong(intent, id(agent), Text::lossy(reason));
+    let mark = |intent, agent, reason| EvidenceAct::MarkWrong(intent, id(agent), Text::lossy(reason));
     for (signer, act, refusal) in [
         ("other", mark(landed, "agent", "bad"), Refusal::Unauthorized),
         ("runner", mark(landed, "agent", "bad"), Refusal::Unauthorized),
@@ -97,7 +97,7 @@ pub(crate) fn cases_begin_after_the_ratification_of_their_spec() {
     world.make_change(rule_change(|it| it.reviewer_spec.cases_min = 4));
     assert_eq!(world.measure("agent").counts[0].cases, 2);
 
-    let fitted = MetricSpecV1 { cases_min: 2, approvals_min: 2, error_ppm_max: 800_000, ..SMALL_SPEC };
+    let fitted = RequiredMetrics { cases_min: 2, approvals_min: 2, error_ppm_max: 800_000, ..SMALL_SPEC };
     world.make_change(rule_change(|it| it.agent_spec = fitted));
     assert_eq!(missing(&mut world, to_a2), no_measurement());
     world.land_cases(2..=3);
@@ -115,7 +115,7 @@ fn a_new_spec_does_not_protect_earlier_landings_from_a_mark() {
     assert_eq!(demotions(&world), [(id("agent"), 1)]);
     stop_subject(&mut world, "agent", &[NegativeVerb::Demote]);
     world.mark_wrong(cases[1]);
-    assert_eq!(standing(&world, "agent").counts, CaseCountsV1::default());
+    assert_eq!(standing(&world, "agent").counts, CaseCounts::default());
 }
 
 #[test]

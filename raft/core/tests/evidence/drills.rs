@@ -20,7 +20,7 @@ fn to_policy(world: &World) -> ActionPayload {
 }
 
 fn freeze_on(world: &mut World, subject: &str, branch: &str, commit: u8) -> IntentDigest {
-    let proposal = ProposalV1 { applicable_grant_id: None, ..world.proposal("other", branch, NO_COMMIT, commit) };
+    let proposal = ActionProposal { applicable_grant_id: None, ..world.proposal("other", branch, NO_COMMIT, commit) };
     world.freeze_as(subject, &proposal).unwrap()
 }
 
@@ -40,9 +40,9 @@ fn roll_back(world: &mut World, outbox: &mut Outbox, intent: IntentDigest, outco
 
 /// An operator's drill, with its reset. Every higher mode needs one.
 pub(super) fn prove_rollback(world: &mut World) {
-    let proposal = ProposalV1 {
+    let proposal = ActionProposal {
         applicable_grant_id: None,
-        asks_persons_optional: Some(true),
+        asks_persons: Some(true),
         ..world.proposal("other", DRILL_BRANCH, NO_COMMIT, 99)
     };
     let drill = world.freeze_as("governor", &proposal).unwrap();

@@ -43,7 +43,7 @@ fn drill(world: &mut World, outbox: &mut Outbox, commit: u8, outcome: OutcomeKin
 #[test]
 fn persons_remove_a_required_rule_only_after_the_root_has_lifted_it() {
     let mut world = with_required_rule();
-    for removal in [ActionPayload::EvidenceChange(None), world.amendment(|it| it.evidence_optional = None)] {
+    for removal in [ActionPayload::EvidenceChange(None), world.amendment(|it| it.evidence = None)] {
         assert_eq!(world.refused_change(removal), Refusal::KernelFloor);
     }
     world.make_change(rule_change(|it| it.canary_actions = 9));
@@ -66,7 +66,7 @@ fn a_kernel_requires_only_a_present_rule() {
     for has_rule in [true, false] {
         let mut genesis = development_genesis();
         genesis.kernel.evidence_rule_required = true;
-        genesis.constitution.evidence_optional = has_rule.then(|| Box::new(EvidenceRuleV1::new(Vec::new())));
+        genesis.constitution.evidence = has_rule.then(|| Box::new(EvidenceRequirements::new(Vec::new())));
         assert_eq!(World::before_genesis().apply(seal_genesis(&production(genesis))).reply.is_ok(), has_rule);
     }
 }
@@ -107,7 +107,7 @@ fn assert_needs_rollback_and_release(mut world: World, no_rollback: &Missing) {
     for commit in 1..=7 {
         world.land_judged(&world.case_proposal(commit), ReviewVerdict::Approve);
     }
-    regrant(&mut world, |it| (it.mode, it.restorable_tier_optional) = (Mode::FullAutonomy, None));
+    regrant(&mut world, |it| (it.mode, it.restorable_tier) = (Mode::FullAutonomy, None));
     world.open_release(&release_manifest());
     assert_eq!(missing(&mut world, to_full), Missing::GateNotRun(id("install")));
     world.pass_release();
@@ -129,7 +129,7 @@ fn full_autonomy_rests_on_no_abandoned_release_and_on_no_stopped_signer() {
     reset_all(&mut world);
     let abandoned = world.open_release(&release_manifest());
     world.pass_release();
-    world.act(abandoned, MissionActV1::GiveUp(Text::lossy("declined")));
+    world.act(abandoned, MissionAct::GiveUp(Text::lossy("declined")));
     assert_eq!(missing(&mut world, to_full), Missing::TestedRelease);
 
     world.open_release(&release_manifest());

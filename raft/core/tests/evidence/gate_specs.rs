@@ -4,19 +4,19 @@ use redlatch_journal::evidence::{Unmet, check_metric};
 
 use super::*;
 
-fn metric(cases_min: u64) -> GateMetricV1 {
-    GateMetricV1::with_spec(id("wrong"), &digest("corpus"), cases_min, "5").unwrap()
+fn metric(cases_min: u64) -> TestMetric {
+    TestMetric::with_spec(id("wrong"), &digest("corpus"), cases_min, "5").unwrap()
 }
 
-fn with_spec(terms: &mut ReleaseTermsV1) {
-    terms.gates[0].metric_optional = Some(metric(60));
+fn with_spec(terms: &mut ReleaseTerms) {
+    terms.gates[0].metric = Some(metric(60));
 }
 
 fn value(counts: &str) -> Text {
     Text::lossy(&format!("{counts} {}  cases.jsonl", digest("corpus")))
 }
 
-fn manifest() -> ManifestV1 {
+fn manifest() -> CandidateManifest {
     let mut manifest = release_manifest();
     with_spec(&mut manifest.terms);
     manifest
@@ -48,7 +48,7 @@ fn the_journal_accepts_a_passed_gate_only_with_a_sample_that_meets_its_specifica
     let mut world = World::with_measurers();
     world.open_release(&manifest());
     for (counts, expected) in [("0/59", Err(Refusal::NotProven)), ("1/92", Err(Refusal::NotProven)), ("1/93", Ok(()))] {
-        let act = world.release_gate("install", |it| it.verdict_and_findings.metric_optional = Some(value(counts)));
+        let act = world.release_gate("install", |it| it.verdict_and_findings.metric = Some(value(counts)));
         assert_eq!(world.attest("runner", &act), expected, "{counts}");
     }
     assert_replays(&world);
@@ -60,7 +60,7 @@ fn an_earlier_build_finds_no_value_that_meets_a_specification() {
     let metric = metric(60);
     let signed = format!("wrong must be at most 5% errors in at least 60 cases of corpus {}", digest("corpus"));
     assert_eq!(metric.to_string(), format!("{signed}, with 95% confidence"));
-    for value in [value("0/60"), Text::lossy("0"), metric.max_optional.clone().unwrap()] {
+    for value in [value("0/60"), Text::lossy("0"), metric.max.clone().unwrap()] {
         assert!(!metric.is_met_by(&value), "{value}");
     }
 }

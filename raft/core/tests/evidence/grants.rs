@@ -7,7 +7,7 @@ pub(super) fn renewal(world: &World) -> ActionPayload {
         grant_id: world.grant("agent"),
         subject_id: id("agent"),
         budget: 100,
-        daily_budget_optional: None,
+        daily_budget: None,
         expires_at: world.now() + DAY_MS,
         dataset_digest: digest("any file"),
         rollback_digest: digest("rollback"),
@@ -31,7 +31,7 @@ pub(crate) fn m1_i11_a_promotion_needs_a_measurement_that_meets_the_spec_and_a_w
         assert_eq!(world.refused_change(change), Refusal::KernelFloor);
     }
     let intent = propose(&mut world, to_a2).unwrap();
-    assert_eq!(world.intent(intent).measured_optional.unwrap().measurements, [measurement]);
+    assert_eq!(world.intent(intent).measured.unwrap().measurements, [measurement]);
 }
 
 #[test]
@@ -49,7 +49,7 @@ pub(crate) fn m1_l7_the_cases_of_another_agent_prove_nothing() {
 
 #[test]
 fn m1_l7_each_action_risk_and_resource_needs_cases_of_its_own() {
-    let changes: [(Change<AutonomyGrantV1>, &str); 4] = [
+    let changes: [(Change<AutonomyGrant>, &str); 4] = [
         (|it| it.action_classes.push(ActionClass::ExternalEffect), "external_effect on repo:refs/heads/"),
         (|it| it.risk_domains[0] = RiskClass::High, "land on repo:refs/heads/"),
         (|it| it.resource_environment_scope[0].ref_prefix = Text::lossy(MAIN), "land on repo:refs/heads/main"),

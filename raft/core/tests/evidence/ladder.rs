@@ -55,7 +55,7 @@ fn working(level: u64, tier: Tier) -> World {
 }
 
 fn leave_scope(world: &mut World, worker: &str) -> Result<(), Refusal> {
-    world.report_as(worker, RunActV1::Fail(RunEnd::ForbiddenPath, DebriefV1::default()))
+    world.report_as(worker, RunAct::Fail(RunEnd::ForbiddenPath, Debrief::default()))
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn a_violation_below_the_level_costs_nothing() {
 #[test]
 fn a_worker_does_not_answer_for_the_paths_of_another_worker() {
     let mut world = working(LATEST_LEVEL, Tier::A2);
-    world.report_as("worker", RunActV1::Fail(RunEnd::RateLimited, DebriefV1::default())).unwrap();
+    world.report_as("worker", RunAct::Fail(RunEnd::RateLimited, Debrief::default())).unwrap();
     assert_eq!(world.last_run().worker, id("fallback"));
     world.run_until(RunPhase::Executing);
     leave_scope(&mut world, "fallback").unwrap();
@@ -124,19 +124,19 @@ fn a_worker_does_not_answer_for_the_paths_of_another_worker() {
 #[test]
 fn only_a_cost_above_reservation_and_budget_takes_a2() {
     let mut world = working(LATEST_LEVEL, Tier::A2);
-    let meter = |cost| MeterV1 { program: digest("program"), cost, usage: UsageV1::default() };
+    let meter = |cost| ProgramUsage { program: digest("program"), cost, usage: ModelUsage::default() };
     let left = world.mission(WORK).budget - world.mission(WORK).spent;
     for (reserved, cost, expected) in [(1, left, Vec::new()), (0, 1, vec![(id("worker"), Setback::Budget)])] {
-        world.report_as("worker", RunActV1::Reserve(meter(reserved))).unwrap();
-        world.report_as("worker", RunActV1::Settle(meter(cost))).unwrap();
+        world.report_as("worker", RunAct::Reserve(meter(reserved))).unwrap();
+        world.report_as("worker", RunAct::Settle(meter(cost))).unwrap();
         assert_eq!(setbacks(&world), expected);
     }
 }
 
 /// Gives the agent a grant for releases, and three cases with it.
-fn collect_releases(world: &mut World) -> CohortV1 {
+fn collect_releases(world: &mut World) -> Cohort {
     let first = world.promotion(|it| {
-        it.replaces_optional = None;
+        it.replaces = None;
         it.grant.max_tier = Tier::A1;
         it.grant.action_classes = vec![ActionClass::ReleasePromote];
         it.grant.risk_domains = vec![RiskClass::High];
@@ -146,20 +146,20 @@ fn collect_releases(world: &mut World) -> CohortV1 {
     for version in ["1", "2", "3"] {
         release(world, version);
     }
-    CohortV1::of_grant(&grant_for(world, ActionClass::ReleasePromote))
+    Cohort::of_grant(&grant_for(world, ActionClass::ReleasePromote))
 }
 
 /// The agent releases a version. Returns the promotion to canary.
 fn release(world: &mut World, version: &str) -> IntentDigest {
-    let mission = world.open_release(&ManifestV1 { version: Text::lossy(version), ..release_manifest() });
+    let mission = world.open_release(&CandidateManifest { version: Text::lossy(version), ..release_manifest() });
     world.pass_release();
     let intent = world.promote_release(ReleaseChannel::Canary);
     world.promote_release(ReleaseChannel::Stable);
-    world.act(mission, MissionActV1::Complete(Vec::new()));
+    world.act(mission, MissionAct::Complete(Vec::new()));
     intent
 }
 
-fn grant_for(world: &World, action: ActionClass) -> AutonomyGrantV1 {
+fn grant_for(world: &World, action: ActionClass) -> AutonomyGrant {
     let mut grants = world.governance().grants.into_values().map(|it| it.grant);
     grants.find(|it| it.subject_id == id("agent") && it.action_classes == [action]).unwrap()
 }
@@ -168,12 +168,12 @@ fn grant_for(world: &World, action: ActionClass) -> AutonomyGrantV1 {
 fn raise_landings(world: &World, tier: Tier) -> ActionPayload {
     let old = grant_for(world, ActionClass::Land);
     world.promotion(|it| {
-        it.replaces_optional = Some(old.id());
-        it.grant = AutonomyGrantV1 { max_tier: tier, promotion_receipt_id: Digest::ZERO, ..old };
+        it.replaces = Some(old.id());
+        it.grant = AutonomyGrant { max_tier: tier, promotion_receipt_id: Digest::ZERO, ..old };
     })
 }
 
-fn measure_cohort(world: &mut World, cohort: &CohortV1) {
+fn measure_cohort(world: &mut World, cohort: &Cohort) {
     let answer = world.request_measurement(cohort);
     for runner in MEASURERS {
         world.report_measurement(runner, &answer).unwrap();
@@ -225,11 +225,11 @@ fn a4_needs_releases_and_architecture_and_a5_the_proofs_of_full_autonomy() {
         world.finish_approved(landing);
         world.reveal_verdict(landing, ReviewVerdict::Approve).unwrap();
     }
-    world.make_change(super::super::blocks::ratify(|it| it.risk_optional = Some(RiskClass::High)));
+    world.make_change(super::super::blocks::ratify(|it| it.risk = Some(RiskClass::High)));
     land_in_block(&mut world, "agent", 8);
     measure_cohort(&mut world, &landings);
     let promotion = propose(&mut world, to_a4).unwrap();
-    assert_eq!(world.intent(promotion).measured_optional.unwrap().measurements.len(), 2);
+    assert_eq!(world.intent(promotion).measured.unwrap().measurements.len(), 2);
     world.make_change(to_a4(&world));
 
     let to_a5 = |it: &World| raise_landings(it, Tier::A5);

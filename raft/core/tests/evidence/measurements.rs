@@ -3,7 +3,7 @@
 use super::*;
 
 /// The agent's cases meet the spec. No runner has sent the answer yet.
-fn requested() -> (World, MeasurementV1) {
+fn requested() -> (World, CohortMeasurement) {
     let mut world = World::with_rule(|_| {});
     world.land_cases(1..=3);
     let answer = world.request_measurement(&world.cohort("agent"));
@@ -12,7 +12,7 @@ fn requested() -> (World, MeasurementV1) {
 
 #[test]
 pub(crate) fn a_chosen_range_fails_at_the_second_runner_and_in_an_audit() {
-    let lies: [Change<MeasurementV1>; 4] = [
+    let lies: [Change<CohortMeasurement>; 4] = [
         |it| it.first_leaf += 1,
         |it| it.end.size += 1_000,
         |it| it.end.root = digest("another journal"),
@@ -42,9 +42,9 @@ pub(crate) fn a_measurement_answers_the_last_request() {
     let answer = world.request_measurement(&earlier.cohort);
     assert_eq!(answer.end, end);
     assert_eq!(world.report_measurement("runner", &earlier), Err(Refusal::StaleScope));
-    let changes: [(Change<MeasurementV1>, _); 4] = [
+    let changes: [(Change<CohortMeasurement>, _); 4] = [
         (|it| it.expires_at += 1, Refusal::StaleScope),
-        (|it| it.spec_digest = MetricSpecV1::AGENT.digest(), Refusal::StaleScope),
+        (|it| it.spec_digest = RequiredMetrics::AGENT.digest(), Refusal::StaleScope),
         (|it| it.counts.clear(), Refusal::StaleScope),
         (|it| it.cohort.subject_id = id("other"), Refusal::Expired),
     ];
@@ -62,17 +62,17 @@ pub(crate) fn two_listed_runners_of_two_other_persons_measure() {
     for stranger in ["agent", "alice", "fallback"] {
         assert_eq!(world.report_measurement(stranger, &answer), Err(Refusal::Unauthorized));
     }
-    let first = world.evidence_command("runner", &EvidenceActV1::Measure(Box::new(answer.clone())));
+    let first = world.evidence_command("runner", &EvidenceAct::Measure(Box::new(answer.clone())));
     assert_eq!(world.ok(first.clone()), world.ok(first));
     assert_eq!(world.report_measurement("runner", &answer), Err(Refusal::SelfAuthorization));
-    identity(&mut world, "agent").person_optional = Some(id("alice"));
-    identity(&mut world, "runner").person_optional = Some(id("bob"));
+    identity(&mut world, "agent").person = Some(id("alice"));
+    identity(&mut world, "runner").person = Some(id("bob"));
     for person in ["alice", "bob"] {
-        identity(&mut world, "runner2").person_optional = Some(id(person));
+        identity(&mut world, "runner2").person = Some(id(person));
         assert_eq!(jobs(&world, "runner2"), []);
         assert_eq!(world.report_measurement("runner2", &answer), Err(Refusal::SelfAuthorization));
     }
-    identity(&mut world, "runner2").person_optional = None;
+    identity(&mut world, "runner2").person = None;
     assert_eq!(jobs(&world, "runner2"), [EvidenceJob::Measure(answer.cohort.digest(), answer.request_id)]);
     world.report_measurement("runner2", &answer).unwrap();
     assert_eq!(world.report_measurement("runner2", &answer), Err(Refusal::AlreadySpent));
@@ -82,11 +82,11 @@ pub(crate) fn two_listed_runners_of_two_other_persons_measure() {
 fn a_governor_requests_the_whole_cohort_of_a_grant() {
     let mut world = World::with_rule(|_| {});
     let mut cohort = world.cohort("agent");
-    assert_eq!(world.attest("agent", &EvidenceActV1::Request(cohort.clone())), Err(Refusal::Unauthorized));
+    assert_eq!(world.attest("agent", &EvidenceAct::Request(cohort.clone())), Err(Refusal::Unauthorized));
     cohort.resources[0].ref_prefix = Text::lossy("refs/heads/good");
-    assert_eq!(world.attest("governor", &EvidenceActV1::Request(cohort.clone())), Err(Refusal::StaleScope));
+    assert_eq!(world.attest("governor", &EvidenceAct::Request(cohort.clone())), Err(Refusal::StaleScope));
     regrant(&mut world, |it| it.resource_environment_scope.resize(COHORT_PARTS_MAX + 1, cohort.resources.remove(0)));
-    assert_eq!(world.attest("governor", &EvidenceActV1::Request(world.cohort("agent"))), Err(Refusal::LimitExceeded));
+    assert_eq!(world.attest("governor", &EvidenceAct::Request(world.cohort("agent"))), Err(Refusal::LimitExceeded));
 }
 
 #[test]
@@ -108,7 +108,7 @@ pub(crate) fn an_error_after_the_measurement_stops_each_later_step() {
         let under_way = world.request_measurement(&world.cohort("agent"));
         let intent = propose(&mut world, to_a2).unwrap();
         let capability = world.decide(intent);
-        let id = PositiveAuthorityTransactionV1::id_of(&capability);
+        let id = PositiveTransaction::id_of(&capability);
         let steps = [RawCommand::Prepare(intent, capability), RawCommand::Commit(id), RawCommand::Activate(id)];
         for step in &steps[..steps_before] {
             world.ok(step.clone());
@@ -132,7 +132,7 @@ pub(crate) fn a_stop_a_new_key_or_a_revocation_of_a_runner_voids_its_measurement
     world.measure("agent");
     propose(&mut world, to_a2).unwrap();
 
-    let rotated = ClientIdentityV1 { public_key: key(200).public_key(), ..identity(&mut world, "runner2").clone() };
+    let rotated = ClientIdentity { public_key: key(200).public_key(), ..identity(&mut world, "runner2").clone() };
     for change in [SubjectPayload::Rotate(rotated), SubjectPayload::Revoke(id("runner"))] {
         let (mut world, _) = measured();
         world.make_change(ActionPayload::SubjectChange(Box::new(change)));

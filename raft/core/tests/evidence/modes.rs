@@ -63,7 +63,7 @@ fn refuses_a_higher_mode_whose_intent_ends_during_the_delay() {
     let (mut world, _) = measured();
     prove_rollback(&mut world);
     world.make_change(mode_at(Mode::HumanGated, 0));
-    let proposal = ProposalV1 { expires_at: world.now() + MINUTE, ..world.change(to_policy(&world)) };
+    let proposal = ActionProposal { expires_at: world.now() + MINUTE, ..world.change(to_policy(&world)) };
     assert_eq!(world.freeze_as("governor", &proposal), Err(Refusal::Expired));
 }
 
@@ -96,7 +96,7 @@ fn a_mode_needs_the_cases_of_every_agent_that_would_act_alone() {
 
 #[test]
 fn a_rule_can_require_a_tested_release_for_a_higher_mode() {
-    let mut world = World::with_rule(|it| it.mode_release_optional = Some(id("app")));
+    let mut world = World::with_rule(|it| it.mode_release = Some(id("app")));
     prove_rollback(&mut world);
     world.make_change(mode_at(Mode::HumanGated, 0));
     world.land_cases(1..=3);
@@ -127,13 +127,13 @@ pub(crate) fn full_autonomy_and_its_releases_need_a_calibrated_reviewer() {
         (Tier::A4, ActionClass::ReleasePromote, RiskClass::High);
     grant.resource_environment_scope[0].ref_prefix = Text::lossy(RELEASES);
     let swap = world.release_swap(&release_manifest(), ReleaseChannel::Canary);
-    let alone = ProposalV1 {
+    let alone = ActionProposal {
         applicable_grant_id: Some(grant_id),
         ..world.effect_proposal(ActionPayload::ReleasePromote(swap))
     };
     assert_eq!(world.freeze_as("agent", &alone), Err(Refusal::NotMeasured));
     assert_eq!(world.freeze_release(ReleaseChannel::Canary), Err(Refusal::WrongVariant));
-    world.attest("agent", &EvidenceActV1::Request(world.cohort("reviewer"))).unwrap();
+    world.attest("agent", &EvidenceAct::Request(world.cohort("reviewer"))).unwrap();
     world.measure("reviewer");
     let intent = world.freeze_as("agent", &alone).unwrap();
     world.commit(intent);

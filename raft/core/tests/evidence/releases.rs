@@ -8,7 +8,7 @@ use super::super::rollback::stop_and_undo;
 use super::*;
 
 /// An open release under a rule, after `change` has altered its terms.
-fn opened(change: impl FnOnce(&mut ReleaseTermsV1)) -> World {
+fn opened(change: impl FnOnce(&mut ReleaseTerms)) -> World {
     let mut manifest = release_manifest();
     change(&mut manifest.terms);
     let mut world = World::with_rule(|it| it.releases[0] = manifest.terms.clone());
@@ -23,14 +23,14 @@ fn passed() -> World {
 }
 
 /// The candidate, with one other byte in its artifact.
-fn changed_manifest() -> ManifestV1 {
+fn changed_manifest() -> CandidateManifest {
     let mut manifest = release_manifest();
     manifest.artifacts[0].digest = digest("app.taR");
     manifest
 }
 
-fn draft(world: &mut World, brief: BriefV1) -> Result<(), Refusal> {
-    world.act_as("agent", MissionActV1::New(Box::new(brief)))
+fn draft(world: &mut World, brief: MissionBrief) -> Result<(), Refusal> {
+    world.act_as("agent", MissionAct::New(Box::new(brief)))
 }
 
 fn gates(world: &World) -> [GateState; 2] {
@@ -51,11 +51,11 @@ fn a_release_passes_gates_review_canary_and_stable_with_and_without_a_rule() {
             assert_eq!(jobs(&world, "reviewer"), [EvidenceJob::Review(mission)]);
             world.attest("reviewer", &world.release_review(Approve)).unwrap();
             for channel in [Canary, Stable] {
-                assert_eq!(world.act_as("agent", MissionActV1::Complete(Vec::new())), Err(Refusal::NotProven));
+                assert_eq!(world.act_as("agent", MissionAct::Complete(Vec::new())), Err(Refusal::NotProven));
                 let intent = world.promote_release(channel);
                 assert_says(&world, intent, &format!("app.tar, 7 bytes, SHA-256 {}", manifest.artifacts[0].digest));
             }
-            world.act(mission, MissionActV1::Complete(Vec::new()));
+            world.act(mission, MissionAct::Complete(Vec::new()));
         }
         assert_replays(&world);
     }
@@ -80,15 +80,15 @@ pub(crate) fn m1_i10_an_artifact_with_one_changed_byte_neither_passes_nor_is_pro
 pub(crate) fn m1_i10_the_results_of_the_previous_candidate_do_not_count() {
     let mut world = passed();
     let (receipt, review) = (world.release_gate("install", |_| {}), world.release_review(Approve));
-    world.act(WORK, MissionActV1::GiveUp(Text::lossy("a newer commit")));
+    world.act(WORK, MissionAct::GiveUp(Text::lossy("a newer commit")));
     assert_eq!(world.attest("runner", &receipt), Err(Refusal::UnknownMission));
-    let mission = world.open_release(&ManifestV1 { commit: Bytes(vec![2; 20]), ..release_manifest() });
+    let mission = world.open_release(&CandidateManifest { commit: Bytes(vec![2; 20]), ..release_manifest() });
     let previous = release_manifest().digest();
     for (signer, act) in [
         ("runner", receipt),
         ("runner", world.release_gate("install", |it| it.release_candidate_digest = previous)),
         ("reviewer", review),
-        ("reviewer", EvidenceActV1::Review(mission, previous, review_answer(Approve))),
+        ("reviewer", EvidenceAct::Review(mission, previous, review_answer(Approve))),
     ] {
         assert_eq!(world.attest(signer, &act), Err(Refusal::CandidateMismatch));
     }
@@ -125,9 +125,9 @@ pub(crate) fn m1_i10_only_the_mission_of_a_release_changes_its_channels() {
 #[test]
 pub(crate) fn a_release_has_the_terms_of_the_rule_in_force() {
     let mut world = World::with_rule(|_| {});
-    let changes: [Change<ReleaseTermsV1>; 4] = [
-        |it| it.gates[0].command_optional = None,
-        |it| it.gates[0].command_optional = Some(Text::lossy("echo ok")),
+    let changes: [Change<ReleaseTerms>; 4] = [
+        |it| it.gates[0].command = None,
+        |it| it.gates[0].command = Some(Text::lossy("echo ok")),
         |it| it.reviewers[0] = id("other"),
         |it| it.name = id("unlisted"),
     ];
@@ -145,7 +145,7 @@ pub(crate) fn a_release_has_the_terms_of_the_rule_in_force() {
 #[test]
 fn refuses_an_invalid_manifest_or_brief() {
     let mut world = World::with_measurers();
-    let manifests: [(Change<ManifestV1>, _); 11] = [
+    let manifests: [(Change<CandidateManifest>, _); 11] = [
         (|it| it.artifacts.clear(), BadRelease::Files),
         (|it| it.rollback_plan.bytes = 0, BadRelease::Files),
         (|it| it.sbom.bytes = u64::MAX, BadRelease::Files),
@@ -153,7 +153,7 @@ fn refuses_an_invalid_manifest_or_brief() {
         (|it| it.sbom.name = Text::lossy("a/../../b"), BadRelease::Word),
         (|it| it.version = Text::lossy("--force"), BadRelease::Word),
         (|it| it.commit.0.truncate(7), BadRelease::Commit),
-        (|it| it.terms.gates[1].command_optional = None, BadRelease::Rehearsal),
+        (|it| it.terms.gates[1].command = None, BadRelease::Rehearsal),
         (|it| it.terms.gates[0].name = id("g10"), BadRelease::Gates),
         (|it| it.terms.time_limit_seconds = 0, BadRelease::TimeLimit),
         (|it| it.terms.runners.clear(), BadRelease::Parties),
@@ -164,9 +164,9 @@ fn refuses_an_invalid_manifest_or_brief() {
         assert_eq!(manifest.validate(), Err(fault));
         assert_eq!(draft(&mut world, manifest.brief(id("agent"), None)), Err(Refusal::Incomplete));
     }
-    let briefs: [(Change<BriefV1>, _); 3] = [
+    let briefs: [(Change<MissionBrief>, _); 3] = [
         (|it| it.steps[0].target = it.steps[1].target.clone(), Refusal::Incomplete),
-        (|it| it.steps[1].terms.release_optional = Some(Box::new(changed_manifest())), Refusal::Incomplete),
+        (|it| it.steps[1].terms.release = Some(Box::new(changed_manifest())), Refusal::Incomplete),
         (|it| it.agent = id("reviewer"), Refusal::SelfAuthorization),
     ];
     for (change, refusal) in briefs {
@@ -192,14 +192,14 @@ pub(crate) fn only_listed_and_independent_parties_report_the_listed_commands() {
     identity(&mut world, "reviewer").scopes = vec![id("web")];
     assert_eq!(world.attest("reviewer", &review), Err(Refusal::Unauthorized));
     for subject in ["agent", "runner"] {
-        identity(&mut world, subject).person_optional = Some(id("bob"));
+        identity(&mut world, subject).person = Some(id("bob"));
     }
     assert_eq!(world.attest("runner", &receipt), Err(Refusal::SelfAuthorization));
 }
 
 #[test]
 pub(crate) fn a_failed_gate_is_final_even_after_a_stop_of_its_runner() {
-    let failures: [Change<GateReceiptV1>; 2] = [
+    let failures: [Change<GateReceipt>; 2] = [
         |it| (it.verdict_and_findings.verdict, it.artifact_digests) = (GateVerdict::Failed, Vec::new()),
         |it| it.verdict_and_findings.log_bytes = 0,
     ];
@@ -255,25 +255,20 @@ pub(crate) fn stable_waits_for_the_effect_in_canary() {
 #[test]
 fn no_promotion_skips_a_step_between_the_channels() {
     let mut world = World::with_rule(|_| {});
-    let mut brief = BriefV1 { budget: 10, ..release_manifest().brief(id("agent"), None) };
+    let mut brief = MissionBrief { budget: 10, ..release_manifest().brief(id("agent"), None) };
     let shortcut =
-        BranchV1 { contract: ContractV1 { phase: StepPhase::Work, ..brief.steps[1].clone() }, ..blocker("hurry") };
+        MissionBranch { contract: Contract { phase: StepPhase::Work, ..brief.steps[1].clone() }, ..blocker("hurry") };
     brief.steps.insert(1, contract(StepPhase::Work, ProofMethod::Judgement, "the canary", "yes"));
     world.start_mission(brief);
     world.pass_release();
     world.promote_release(Canary);
     assert_eq!(world.freeze_release(Stable), Err(Refusal::StaleScope));
-    assert_eq!(world.act_as("agent", MissionActV1::Branch(Box::new(shortcut))), Err(Refusal::Unauthorized));
+    assert_eq!(world.act_as("agent", MissionAct::Branch(Box::new(shortcut))), Err(Refusal::Unauthorized));
 }
 
 #[test]
 pub(crate) fn m1_i19_the_final_gate_needs_every_gate_and_both_ratified_promotions() {
-    let cannot_run = ReleaseGateV1 {
-        name: id("audit"),
-        about: Text::lossy("no auditor"),
-        command_optional: None,
-        metric_optional: None,
-    };
+    let cannot_run = ReleaseTest { name: id("audit"), about: Text::lossy("no auditor"), command: None, metric: None };
     for extra in [None, Some(cannot_run)] {
         let mut world = opened(|it| it.gates.extend(extra.clone()));
         world.pass_release();

@@ -6,12 +6,12 @@ use super::*;
 
 #[test]
 fn a_reviewer_needs_200_cases_60_approvals_and_30_cases_of_high_risk() {
-    let mut world = World::with_rule(|it| it.reviewer_spec = MetricSpecV1::REVIEWER);
+    let mut world = World::with_rule(|it| it.reviewer_spec = RequiredMetrics::REVIEWER);
     let unjudged = world.land_cases([201])[0];
     for commit in 1..=170 {
         world.land_judged(&world.case_proposal(commit), if commit <= 30 { Approve } else { Reject });
     }
-    world.make_change(super::super::blocks::ratify(|it| it.risk_optional = Some(RiskClass::High)));
+    world.make_change(super::super::blocks::ratify(|it| it.risk = Some(RiskClass::High)));
     let land_in_block = |world: &mut World, commit| {
         let mut it = world.proposal("agent", MAIN, commit - 1, commit);
         (it.expected_boundary_version, it.expected_contract_version) =
@@ -64,7 +64,7 @@ fn a_reviewer_errs_only_by_approving_and_zero_approvals_never_pass() {
 
 #[test]
 fn verdicts_are_not_hidden_by_default_and_then_give_no_cases() {
-    let mut world = World::with_rule(|it| it.hides_verdicts = EvidenceRuleV1::new(Vec::new()).hides_verdicts);
+    let mut world = World::with_rule(|it| it.hides_verdicts = EvidenceRequirements::new(Vec::new()).hides_verdicts);
     let intent = world.freeze_case(1);
     assert_eq!(jobs(&world, "reviewer"), []);
     assert_eq!(world.seal_verdict(intent, Approve), Err(Refusal::WrongState));
@@ -81,7 +81,7 @@ pub(crate) fn a_listed_reviewer_seals_once_before_any_person_answers() {
         assert_eq!(world.seal_verdict(intent, Approve), Err(Refusal::WrongState));
     }
     assert_eq!(world.seal_verdict(own, Approve), Err(Refusal::SelfAuthorization));
-    assert_eq!(world.attest("agent", &EvidenceActV1::Seal(open, digest("seal"))), Err(Refusal::Unauthorized));
+    assert_eq!(world.attest("agent", &EvidenceAct::Seal(open, digest("seal"))), Err(Refusal::Unauthorized));
     assert_eq!(jobs(&world, "reviewer"), [EvidenceJob::Seal(open)]);
     world.seal_verdict(open, Approve).unwrap();
     assert_eq!(world.seal_verdict(open, Reject), Err(Refusal::AlreadySpent));

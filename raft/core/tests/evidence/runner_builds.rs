@@ -2,38 +2,36 @@
 
 use super::*;
 
-pub(super) fn with_builders(terms: &mut ReleaseTermsV1) {
+pub(super) fn with_builders(terms: &mut ReleaseTerms) {
     let [command, artifact, sbom, rollback_plan] = ["make", "dist/*", "sbom", "plan"].map(Text::lossy);
-    terms.build_optional =
-        Some(Box::new(ReleaseBuildV1 { command, artifacts: vec![artifact], sbom, rollback_plan, builders: 2 }));
+    terms.build = Some(Box::new(BuildRecipe { command, artifacts: vec![artifact], sbom, rollback_plan, builders: 2 }));
     terms.runners = MEASURERS.map(id).to_vec();
 }
 
-fn with_metric(terms: &mut ReleaseTermsV1) {
-    terms.gates[0].metric_optional =
-        Some(GateMetricV1 { name: id("coverage"), min_optional: Some(Text::lossy("80")), max_optional: None });
+fn with_metric(terms: &mut ReleaseTerms) {
+    terms.gates[0].metric = Some(TestMetric { name: id("coverage"), min: Some(Text::lossy("80")), max: None });
 }
 
-fn with_threat(terms: &mut ReleaseTermsV1) {
+fn with_threat(terms: &mut ReleaseTerms) {
     terms.threats = vec![Text::lossy("a key is in the package")];
 }
 
-fn manifest(change: Change<ReleaseTermsV1>) -> ManifestV1 {
+fn manifest(change: Change<ReleaseTerms>) -> CandidateManifest {
     let mut manifest = release_manifest();
     change(&mut manifest.terms);
     manifest
 }
 
-fn order(manifest: &ManifestV1) -> EvidenceActV1 {
-    EvidenceActV1::OrderBuild(Box::new(manifest.order()))
+fn order(manifest: &CandidateManifest) -> EvidenceAct {
+    EvidenceAct::OrderBuild(Box::new(manifest.order()))
 }
 
-fn build(manifest: &ManifestV1) -> EvidenceActV1 {
-    EvidenceActV1::Build(Box::new(manifest.clone()))
+fn build(manifest: &CandidateManifest) -> EvidenceAct {
+    EvidenceAct::Build(Box::new(manifest.clone()))
 }
 
 /// The agent has ordered a build, and these runners have answered.
-fn built_by(runners: &[&str]) -> (World, ManifestV1) {
+fn built_by(runners: &[&str]) -> (World, CandidateManifest) {
     let (mut world, manifest) = (World::with_measurers(), manifest(with_builders));
     assert_eq!(world.attest("agent", &order(&manifest)), Err(Refusal::NotMeasured), "no rule has the command");
     world.make_change(rule_change(|it| with_builders(&mut it.releases[0])));
@@ -44,21 +42,21 @@ fn built_by(runners: &[&str]) -> (World, ManifestV1) {
     (world, manifest)
 }
 
-fn draft(world: &mut World, manifest: &ManifestV1) -> RawCommand {
-    world.act_command(AGENT, "agent", WORK, MissionActV1::New(Box::new(manifest.brief(id("agent"), None))))
+fn draft(world: &mut World, manifest: &CandidateManifest) -> RawCommand {
+    world.act_command(AGENT, "agent", WORK, MissionAct::New(Box::new(manifest.brief(id("agent"), None))))
 }
 
 #[track_caller]
-fn assert_no_mission(world: &mut World, manifest: &ManifestV1) {
+fn assert_no_mission(world: &mut World, manifest: &CandidateManifest) {
     let command = draft(world, manifest);
     assert_eq!(world.refused(command), Refusal::NotProven);
 }
 
-fn review(world: &World, verdict: ReviewVerdict, model: &str, answers: &[&str]) -> EvidenceActV1 {
+fn review(world: &World, verdict: ReviewVerdict, model: &str, answers: &[&str]) -> EvidenceAct {
     let answers = answers.iter().map(|it| Text::lossy(it)).collect();
-    let stated = ReleaseReviewV1 { provider: Text::lossy("own"), model: Text::lossy(model), answers };
-    let review = ReviewV1 { release_optional: Some(Box::new(stated)), ..review_answer(verdict) };
-    EvidenceActV1::Review(WORK, world.open_candidate().manifest.digest(), review)
+    let stated = ReleaseReview { provider: Text::lossy("own"), model: Text::lossy(model), answers };
+    let review = ReviewAnswer { release: Some(Box::new(stated)), ..review_answer(verdict) };
+    EvidenceAct::Review(WORK, world.open_candidate().manifest.digest(), review)
 }
 
 fn pass(world: &mut World) {
@@ -67,8 +65,8 @@ fn pass(world: &mut World) {
     world.attest("reviewer", &review(world, ReviewVerdict::Approve, "small", &[])).unwrap();
 }
 
-fn measured_gate(world: &World, value: Option<&str>) -> EvidenceActV1 {
-    world.release_gate("install", |it| it.verdict_and_findings.metric_optional = value.map(Text::lossy))
+fn measured_gate(world: &World, value: Option<&str>) -> EvidenceAct {
+    world.release_gate("install", |it| it.verdict_and_findings.metric = value.map(Text::lossy))
 }
 
 #[test]
@@ -95,24 +93,24 @@ fn m1_i10_a_mission_has_only_the_bytes_that_both_runners_have_built() {
 #[test]
 fn builds_only_the_ratified_command_on_runners_of_different_persons() {
     let (mut world, manifest) = built_by(&["runner"]);
-    let mut next = ManifestV1 { created_at: 1, ..manifest.clone() };
+    let mut next = CandidateManifest { created_at: 1, ..manifest.clone() };
     assert_eq!(world.attest("runner", &order(&next)), Err(Refusal::Unauthorized));
     for person in ["runner", "agent"] {
-        identity(&mut world, "runner2").person_optional = Some(identity(&mut world, person).person().clone());
+        identity(&mut world, "runner2").person = Some(identity(&mut world, person).person().clone());
         assert_eq!(world.attest("runner2", &build(&manifest)), Err(Refusal::SelfAuthorization));
         assert_eq!(world.attest("agent", &order(&next)), Err(Refusal::SelfAuthorization));
     }
-    next.terms.build_optional.as_mut().unwrap().command = Text::lossy("make other");
+    next.terms.build.as_mut().unwrap().command = Text::lossy("make other");
     assert_eq!(world.attest("agent", &order(&next)), Err(Refusal::NotMeasured));
 }
 
 #[test]
 fn a_failure_a_later_order_and_another_rule_each_end_a_build() {
     let (mut world, manifest) = built_by(&["runner"]);
-    let failure = EvidenceActV1::FailBuild(manifest.order().digest(), Text::lossy("differs"), digest("log"));
+    let failure = EvidenceAct::FailBuild(manifest.order().digest(), Text::lossy("differs"), digest("log"));
     world.attest("runner2", &failure).unwrap();
     assert_eq!(world.attest("runner2", &build(&manifest)), Err(Refusal::AlreadySpent));
-    let next = ManifestV1 { created_at: 1, ..manifest.clone() };
+    let next = CandidateManifest { created_at: 1, ..manifest.clone() };
     world.attest("agent", &order(&next)).unwrap();
     assert_eq!(world.attest("runner2", &build(&manifest)), Err(Refusal::Expired));
     world.make_change(rule_change(|_| {}));
@@ -123,7 +121,7 @@ fn a_failure_a_later_order_and_another_rule_each_end_a_build() {
 #[test]
 fn a_build_serves_only_its_own_agent_and_expires() {
     let (mut world, manifest) = built_by(&MEASURERS);
-    let for_other = MissionActV1::New(Box::new(manifest.brief(id("other"), None)));
+    let for_other = MissionAct::New(Box::new(manifest.brief(id("other"), None)));
     let command = world.act_command(AGENT, "agent", WORK, for_other);
     assert_eq!(world.refused(command), Refusal::NotProven);
     world.pass_seconds(RELEASE_BUILD_TTL_MS / 1_000 + DAY_SECONDS);
@@ -134,7 +132,7 @@ fn a_build_serves_only_its_own_agent_and_expires() {
 fn a_stopped_runner_cannot_fail_a_build() {
     let (mut world, manifest) = built_by(&[]);
     latch_subject(&mut world, "runner", &[]);
-    let failure = EvidenceActV1::FailBuild(manifest.order().digest(), Text::lossy("broken"), digest("log"));
+    let failure = EvidenceAct::FailBuild(manifest.order().digest(), Text::lossy("broken"), digest("log"));
     assert_eq!(world.attest("runner", &failure), Err(Refusal::Frozen));
 }
 

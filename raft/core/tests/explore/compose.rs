@@ -280,7 +280,7 @@ impl Composer {
 
     fn withdraw(&self, goal: usize, state: &Authority, past: &Past) -> Option<RawCommand> {
         let mut world = World::at(state.clone(), 1_000 * (goal as u64 + 1) + 500);
-        let payload = WithdrawalV1 { intent_digest: past.goals[goal].intent?, reason: Text::default() };
+        let payload = Withdrawal { intent_digest: past.goals[goal].intent?, reason: Text::default() };
         let payload = payload.to_canonical();
         let (subject, n) = match self.scenario.goals[goal] {
             Goal::Land(agent, _) => (agent.name(), agent.key()),
@@ -307,7 +307,7 @@ impl Composer {
         let mut green = world.green_record(intent);
         if flaw == Some(Flaw::Withheld) {
             green.verdict = Verdict::Withheld;
-            green.reason_optional = Some(Text::lossy("not convinced"));
+            green.reason = Some(Text::lossy("not convinced"));
         }
         if flaw == Some(Flaw::BeforeTheFreeze) {
             green.issued_at = state.intents.get(&intent)?.frozen_at - 1;
@@ -348,7 +348,7 @@ impl Composer {
         let Goal::Land(agent, _) = self.scenario.goals[w] else {
             return None;
         };
-        let record = EffectClaimV1 {
+        let record = EffectClaim {
             transaction_id: past.goals[w].transaction?,
             marker: past.goals[w].marker?,
             resource_id: self.resource(w).id(),
@@ -369,14 +369,14 @@ impl Composer {
         let open_claim = open_claim(state, &past.goals[w].transaction?);
         let intent = state.intents.get(&past.goals[w].intent?)?;
         let (old, new) = intent.intent.payload.swap()?;
-        let record = EffectOutcomeV1 {
+        let record = EffectOutcome {
             transaction_id: past.goals[w].transaction?,
             marker: past.goals[w].marker?,
             claim_digest: open_claim.unwrap_or_else(|| claim.digest()),
             outcome,
             observed_head: if outcome == OutcomeKind::Done { new } else { old }.clone(),
             detail: Text::default(),
-            result_optional: None,
+            result: None,
         };
         let sealed = Envelope::seal(state.scope()?, &key(GATE), &record);
         Some(RawCommand::ReportOutcome(sealed))
@@ -417,7 +417,7 @@ pub(super) fn scope(target: RedTarget, past: &Past) -> Option<RedScope> {
 }
 
 /// The next attempt at the stop of a RED, with an optional distortion.
-fn attempt(red: usize, state: &Authority, past: &Past, distortion: Option<Distortion>) -> Option<SafetyActionIntentV1> {
+fn attempt(red: usize, state: &Authority, past: &Past, distortion: Option<Distortion>) -> Option<SafetyActionIntent> {
     let latch = past.reds[red].latch?;
     let previous = state.latches.get(&latch)?.attempt.as_ref();
     let previous = previous.map(|a| a.intent.clone());

@@ -49,7 +49,7 @@ const STOPPED: MissionNumber = MissionNumber(1);
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum Act {
     /// The agent acts on a mission.
-    Agent(MissionNumber, MissionActV1),
+    Agent(MissionNumber, MissionAct),
     /// Alice decides about a mission.
     Person(MissionNumber, MissionDecision),
     /// The runner reads what the agent claimed.
@@ -98,9 +98,9 @@ fn acts_about(number: MissionNumber, mission: &Mission, bound: &Bound) -> Vec<Ac
         }
         return acts;
     };
-    let claim = ClaimV1 { value: digest("solved"), note: LongText::default(), used: Vec::new() };
+    let claim = StepClaim { value: digest("solved"), note: LongText::default(), used: Vec::new() };
     let failed = MissionDecision::Close(MissionDisposition::Failed);
-    acts.extend([agent(MissionActV1::Claim(claim)), Act::Verify(number), person(failed)]);
+    acts.extend([agent(MissionAct::Claim(claim)), Act::Verify(number), person(failed)]);
     if let Some(contract) = mission.current_contract() {
         acts.push(person(MissionDecision::Approve));
         let lands = contract.method == ProofMethod::Landing;
@@ -111,12 +111,12 @@ fn acts_about(number: MissionNumber, mission: &Mission, bound: &Bound) -> Vec<Ac
     }
     if mission.last_branch < bound.branches {
         let branch = blocker(&format!("cause-{}", mission.last_branch));
-        acts.push(agent(MissionActV1::Branch(Box::new(branch))));
+        acts.push(agent(MissionAct::Branch(Box::new(branch))));
     }
     let interrupts = |branch: &u64| mission.path.iter().any(|it| it.branch == Some(*branch));
     if let Some(waiting) = mission.branches.keys().find(|it| !interrupts(it)) {
-        acts.push(agent(MissionActV1::Enter(*waiting)));
-        acts.push(agent(MissionActV1::Park(*waiting)));
+        acts.push(agent(MissionAct::Enter(*waiting)));
+        acts.push(agent(MissionAct::Park(*waiting)));
     }
     acts
 }
@@ -135,7 +135,7 @@ fn acts(state: &Authority, bound: &Bound) -> Vec<Act> {
 /// if the journal refuses one of the commands.
 fn land(world: &mut World, mission: MissionNumber) -> Option<Accepted> {
     let mut proposal = world.proposal("agent", MAIN, NO_COMMIT, 1);
-    proposal.mission_id_optional = Some(mission.id());
+    proposal.mission_id = Some(mission.id());
     if let ActionPayload::Land(land) = &mut proposal.payload {
         land.old = main_head(&world.state.authority).unwrap_or_default();
     }
@@ -275,7 +275,7 @@ fn shape(state: &Authority) -> Shape {
 }
 
 /// The brief of [`short_brief`], but a landing proves its first step.
-fn landing_brief() -> BriefV1 {
+fn landing_brief() -> MissionBrief {
     let mut brief = short_brief();
     brief.steps[0] = contract(StepPhase::Work, ProofMethod::Landing, MAIN, "done");
     brief
@@ -283,7 +283,7 @@ fn landing_brief() -> BriefV1 {
 
 /// Tries every order of acts about two missions, of which the first has this brief. Returns the
 /// number of states with different shapes.
-fn explore(first: BriefV1, bound: &Bound) -> usize {
+fn explore(first: MissionBrief, bound: &Bound) -> usize {
     // One world applies all acts, so that no nonce or counter is used twice.
     let mut world = World::with_runner();
     world.propose_mission(first);

@@ -8,7 +8,7 @@ use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, Mutex};
 
-use redlatch_journal::authority::{Authority, Clock, Governance, Intent, Issued, Latch, Transaction};
+use redlatch_journal::authority::{Authority, Clock, Governance, Issued, Latch, TrackedIntent, Transaction};
 use redlatch_types::{IntentDigest, LatchNumber, TransactionId};
 
 use super::past::Past;
@@ -38,7 +38,7 @@ impl<T: Hash + Eq> Pool<T> {
 #[derive(Default)]
 pub(super) struct Pools {
     governance: Pool<Option<Governance>>,
-    intents: Pool<(IntentDigest, Intent)>,
+    intents: Pool<(IntentDigest, TrackedIntent)>,
     transactions: Pool<(TransactionId, Transaction)>,
     latches: Pool<(LatchNumber, Latch)>,
     rest: Pool<Authority>,
@@ -49,7 +49,7 @@ pub(super) struct Pools {
 #[derive(Clone)]
 pub(super) struct Packed {
     governance: Arc<Option<Governance>>,
-    intents: Box<[Arc<(IntentDigest, Intent)>]>,
+    intents: Box<[Arc<(IntentDigest, TrackedIntent)>]>,
     transactions: Box<[Arc<(TransactionId, Transaction)>]>,
     latches: Box<[Arc<(LatchNumber, Latch)>]>,
     rest: Arc<Authority>,

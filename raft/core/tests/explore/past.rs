@@ -2,7 +2,7 @@
 //! happen only once.
 
 use redlatch_types::event::Event;
-use redlatch_types::records::{RedLatchReceiptV1, SafetyActionIntentV1, SafetyCapabilityV1};
+use redlatch_types::records::{RedLatchReceipt, SafetyActionIntent, SafetyCapability};
 use redlatch_types::{AutonomyEpoch, CapabilityId, IntentDigest, LatchNumber, MarkerNumber, TransactionId};
 
 use super::compose::SignedCommandId;
@@ -26,19 +26,19 @@ pub(super) struct RedPast {
     pub(super) latch: Option<LatchNumber>,
     /// Whether an attempt's transaction has claimed the latch.
     pub(super) claimed: bool,
-    pub(super) attempts: Vec<SafetyActionIntentV1>,
+    pub(super) attempts: Vec<SafetyActionIntent>,
 }
 
 impl RedPast {
     /// The transaction of an attempt, by the attempt's number.
     pub(super) fn transaction(&self, attempt: u64) -> Option<TransactionId> {
         let stored = self.attempts.iter().find(|a| a.attempt_sequence == attempt)?;
-        Some(SafetyCapabilityV1::of(stored).transaction_id())
+        Some(SafetyCapability::of(stored).transaction_id())
     }
 }
 
 /// Index of the RED that caused the latch. `None` for other latches.
-pub(super) fn red_index(receipt: &RedLatchReceiptV1) -> Option<usize> {
+pub(super) fn red_index(receipt: &RedLatchReceipt) -> Option<usize> {
     usize::try_from(receipt.sentinel_outbox_epoch.0).ok()?.checked_sub(1)
 }
 

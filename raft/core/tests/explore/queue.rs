@@ -51,8 +51,8 @@ struct Past {
     ended: BTreeSet<Digest>,
 }
 
-fn request_of(intent: &SovereignActionIntentV1) -> Digest {
-    intent.request_optional.as_ref().unwrap().request_id
+fn request_of(intent: &Intent) -> Digest {
+    intent.request.as_ref().unwrap().request_id
 }
 
 impl Past {
@@ -65,11 +65,11 @@ impl Past {
                 self.take_change(before, it);
             }
             Event::CheckReported(_, it, _) if it.verdict_and_findings.verdict == GateVerdict::Passed => {
-                self.passed.insert((it.check_optional.clone().unwrap().base_commit, it.release_candidate_digest));
+                self.passed.insert((it.check.clone().unwrap().base_commit, it.release_candidate_digest));
             }
             Event::ApprovalRecorded(review, ..) => {
                 let review = &before.intents[review].intent;
-                let Some(ChangeApprovalV1::Review(change, _)) = review.change_optional.as_deref() else {
+                let Some(ChangeApproval::Review(change, _)) = review.change.as_deref() else {
                     panic!("persons answer a final intent")
                 };
                 self.approved.insert(request_of(review), (*change, review.autonomy_epoch));
@@ -94,7 +94,7 @@ impl Past {
         }
     }
 
-    fn take_change(&mut self, before: &Authority, event: &QueueEventV1) {
+    fn take_change(&mut self, before: &Authority, event: &QueueEvent) {
         let (request, epoch) = (event.request_id, before.governance.as_ref().unwrap().epoch.autonomy_epoch);
         let Some(end) = event.end() else {
             return assert!(self.committed.get(&request) != Some(&epoch), "a committed request starts again");
@@ -109,11 +109,11 @@ impl Past {
         self.approved.remove(&request);
     }
 
-    fn check_decision(&self, intent: &SovereignActionIntentV1, decision: &Authorized) {
-        match intent.change_optional.as_deref() {
+    fn check_decision(&self, intent: &Intent, decision: &Authorized) {
+        match intent.change.as_deref() {
             None => assert!(intent.proposer_subject_id != id(UNGRANTED), "no grant and no approval"),
-            Some(ChangeApprovalV1::Review(..)) => panic!("a review is decided"),
-            Some(ChangeApprovalV1::Approved(change, _)) => {
+            Some(ChangeApproval::Review(..)) => panic!("a review is decided"),
+            Some(ChangeApproval::Approved(change, _)) => {
                 let (approved, epoch) = self.approved[&request_of(intent)];
                 assert!(approved == *change, "another change");
                 assert!(epoch == intent.autonomy_epoch, "an approval of an earlier epoch");
@@ -165,7 +165,7 @@ fn perform(world: &mut World, request: Digest, act: Act) -> bool {
         Act::OtherChange => world.build(request, other_change),
         Act::BuildAsAgent => world.send("agent", &world.build_act(request, |_| {})),
         Act::FailCheck => world.run_check(request, failure),
-        Act::Retry => world.send("gate", &QueueActV1::Retry(request, world.intent_of(request))),
+        Act::Retry => world.send("gate", &QueueAct::Retry(request, world.intent_of(request))),
         Act::DecideUnconfirmed => {
             let decision = world.human_authorization(world.intent_of(request), Vec::new());
             world.apply(decision).reply
@@ -393,12 +393,12 @@ impl ReviewPast {
                 self.has_revocation = true;
                 self.is_approved = false;
             }
-            Event::ApprovalRecorded(intent, ..) if before.intents[intent].intent.request_optional.is_some() => {
+            Event::ApprovalRecorded(intent, ..) if before.intents[intent].intent.request.is_some() => {
                 assert!(!self.is_approved, "a harmless change voids an approval");
                 self.is_approved = true;
             }
             Event::Authorized(it) => {
-                let is_landing = before.intents[&it.decision.binding.intent_digest].intent.request_optional.is_some();
+                let is_landing = before.intents[&it.decision.binding.intent_digest].intent.request.is_some();
                 assert!(!is_landing || self.is_approved, "an approval outlives a harmful change");
             }
             Event::EffectClaimed(..) => {

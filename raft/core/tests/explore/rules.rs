@@ -3,12 +3,12 @@
 
 use redlatch_journal::Outcome;
 use redlatch_journal::authority::{
-    Authority, EffectStage, Intent, IntentStage, LatchState, Transaction, TransactionStage,
+    Authority, EffectStage, IntentStage, LatchState, TrackedIntent, Transaction, TransactionStage,
 };
 use redlatch_types::event::{Accepted, ChainPlace, Event};
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
 use redlatch_types::mandate::covers;
-use redlatch_types::records::{ActionPayload, RedScope, ResetPayload, SovereignActionIntentV1};
+use redlatch_types::records::{ActionPayload, Intent, RedScope, ResetPayload};
 use redlatch_types::{Canonical, TransactionId};
 
 use super::past::Past;
@@ -231,7 +231,7 @@ pub(super) struct Stopped {
 }
 
 impl Stopped {
-    pub(super) fn is(state: &Authority, intent: &SovereignActionIntentV1) -> Stopped {
+    pub(super) fn is(state: &Authority, intent: &Intent) -> Stopped {
         let mut pending = state.latches.values().filter(|l| !matches!(l.state, LatchState::Terminal(_)));
         let stops = |scopes: &[RedScope]| {
             let organism = !intent.action.is_operational();
@@ -266,7 +266,10 @@ pub(super) fn names_all_grounds(state: &Authority, reset: &ResetPayload) -> bool
 }
 
 /// A transaction and its intent.
-fn transaction_with_intent<'a>(state: &'a Authority, id: &TransactionId) -> Option<(&'a Intent, &'a Transaction)> {
+fn transaction_with_intent<'a>(
+    state: &'a Authority,
+    id: &TransactionId,
+) -> Option<(&'a TrackedIntent, &'a Transaction)> {
     let transaction = state.transactions.get(id)?;
     let intent = state.intents.get(&transaction.transaction.binding.intent_digest)?;
     Some((intent, transaction))

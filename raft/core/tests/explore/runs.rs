@@ -82,7 +82,7 @@ impl Past {
             },
             Event::Frozen(_, _, intent, _) => self.check_landing(before, intent),
             Event::Committed(marker) => self.check_landing(before, &before.intents[&marker.intent_digest].intent),
-            Event::EffectClaimed(id, ..) if intent_of(before, id).mission_id_optional.is_some() => {
+            Event::EffectClaimed(id, ..) if intent_of(before, id).mission_id.is_some() => {
                 assert!(before.grounds.is_empty(), "work under a RED");
                 assert!(!self.has_landed && self.is_approved(), "a landing outlives its run");
                 self.has_landed = true;
@@ -119,12 +119,12 @@ impl Past {
         assert!(before.grounds.is_empty(), "work under a RED");
     }
 
-    fn check_landing(&self, before: &Authority, intent: &SovereignActionIntentV1) {
+    fn check_landing(&self, before: &Authority, intent: &Intent) {
         let Some(land) = intent.payload.land() else {
             return;
         };
         let is_reviewed = self.is_approved() && self.commit.as_ref() == Some(&land.new);
-        assert!(intent.mission_id_optional.is_none() || is_reviewed, "no review");
+        assert!(intent.mission_id.is_none() || is_reviewed, "no review");
         assert!(intent.expected_boundary_version == 1 + boundary(before), "an old boundary");
         check_receipts(before, &land.new, &intent.evidence);
     }
@@ -138,7 +138,7 @@ fn check_receipts(state: &Authority, commit: &Bytes, evidence: &[Digest]) {
     assert!(passed.count() == constitution(state).all_checks().count(), "a check is missing");
 }
 
-fn constitution(state: &Authority) -> &ConstitutionV1 {
+fn constitution(state: &Authority) -> &Constitution {
     &state.governance.as_ref().unwrap().constitution
 }
 
@@ -147,7 +147,7 @@ fn boundary(state: &Authority) -> u64 {
     constitution(state).blocks.first().map_or(0, |it| it.boundary_version)
 }
 
-fn intent_of<'a>(state: &'a Authority, id: &TransactionId) -> &'a SovereignActionIntentV1 {
+fn intent_of<'a>(state: &'a Authority, id: &TransactionId) -> &'a Intent {
     &state.intents[&state.transactions[id].transaction.binding.intent_digest].intent
 }
 
@@ -206,14 +206,14 @@ fn acts(story: Story, state: &Authority, past: &Past) -> Vec<Act> {
 fn perform(world: &mut World, past: &Past, act: Act) -> Option<()> {
     let agent = world.mission(WORK).agent.to_string();
     match act {
-        Act::Start => world.report_as(&agent, RunActV1::Start(world.run_base())).ok()?,
+        Act::Start => world.report_as(&agent, RunAct::Start(world.run_base())).ok()?,
         Act::Deliver(run) => {
             world.report_about(run, &agent, run_result(10 + u8::try_from(past.ids.len()).unwrap())).ok()?
         }
-        Act::Fail(end) => world.report_as(&agent, RunActV1::Fail(end, DebriefV1::default())).ok()?,
+        Act::Fail(end) => world.report_as(&agent, RunAct::Fail(end, Debrief::default())).ok()?,
         Act::TakeOver => {
             let other = ["worker", "fallback"].into_iter().find(|it| *it != agent)?;
-            world.report_as(other, RunActV1::TakeOver(id(&agent))).ok()?;
+            world.report_as(other, RunAct::TakeOver(id(&agent))).ok()?;
         }
         Act::Check(name, verdict) => check(world, world.run_commit(), name, verdict)?,
         Act::Review(subject, verdict) => world.review_as(subject, verdict).ok()?,
@@ -222,7 +222,7 @@ fn perform(world: &mut World, past: &Past, act: Act) -> Option<()> {
         Act::Land(id) => drop(world.apply(next_step(world, id)?)),
         Act::Clean(run) => {
             let worker = world.mission(WORK).work.uncleaned[&run].to_string();
-            world.report_about(run, &worker, RunActV1::Clean).ok()?;
+            world.report_about(run, &worker, RunAct::Clean).ok()?;
         }
         Act::Complete => {
             if world.mission(WORK).current_step().is_some() {
@@ -254,25 +254,25 @@ fn next_step(world: &World, id: TransactionId) -> Option<RawCommand> {
 }
 
 fn ratify(world: &mut World, path: &str) {
-    let block = constitution(&world.state.authority).with_next_versions(BlockV1 {
+    let block = constitution(&world.state.authority).with_next_versions(RepositoryBlock {
         name: id("part"),
         branch: world.last_run().terms.branch,
         paths: vec![Text::lossy(path)],
-        checks: vec![CheckV1 { name: id("part"), ..unit_check() }],
+        checks: vec![CheckRule { name: id("part"), ..unit_check() }],
         boundary_version: 0,
         contract_version: 0,
-        risk_optional: None,
+        risk: None,
     });
     world.make_change(ActionPayload::BlockChange(Box::new(BlockPayload::Ratify(block))));
 }
 
 /// Requests a check of a commit, and reports its result.
 fn check(world: &mut World, commit: u8, name: &str, verdict: GateVerdict) -> Option<()> {
-    let request = CheckRequestV1 {
+    let request = CheckRequest {
         land: world.run_proposal(commit).payload.land()?.clone(),
-        base_optional: None,
-        definition_digest: CheckV1 { name: id(name), ..unit_check() }.digest(),
-        pull_request_optional: None,
+        base: None,
+        definition_digest: CheckRule { name: id(name), ..unit_check() }.digest(),
+        pull_request: None,
     };
     let payload = request.to_canonical();
     let record = world.envelope_record("other", &payload);
@@ -280,25 +280,25 @@ fn check(world: &mut World, commit: u8, name: &str, verdict: GateVerdict) -> Opt
     let requested = world.apply(RawCommand::RequestCheck(signed, Bytes(payload)));
     requested.reply.ok().filter(|_| !requested.events.is_empty())?;
     let blocks = constitution(&world.state.authority).blocks.iter();
-    let checked = CheckedV1 {
+    let checked = CheckReport {
         definition_digest: request.definition_digest,
-        notes_optional: None,
+        notes: None,
         base_commit: request.land.old,
         is_redefined: false,
-        traffic_optional: None,
-        old_tests_optional: None,
+        traffic: None,
+        old_tests: None,
         request_id: record.event_id,
         blocks: blocks.map(|it| it.scope_in(&[])).collect(),
     };
-    let answer = |it: &mut GateReceiptV1| {
-        (it.gate_id, it.check_optional) = (id(name), Some(checked));
+    let answer = |it: &mut GateReceipt| {
+        (it.gate_id, it.check) = (id(name), Some(checked));
         it.verdict_and_findings.verdict = verdict;
     };
     world.ok(RawCommand::ReportCheck(gate_receipt(world, commit, answer, RUNNER)));
     Some(())
 }
 
-fn propose(world: &mut World, subject: &str, proposal: &ProposalV1) -> Option<()> {
+fn propose(world: &mut World, subject: &str, proposal: &ActionProposal) -> Option<()> {
     let intent = world.freeze_as(subject, proposal).ok()?;
     let authorize = RawCommand::Authorize(Box::new(world.authorization(intent, &approvals())));
     if let Accepted::Authorized(capability) = world.apply(authorize).reply.ok()? {
@@ -313,7 +313,7 @@ fn propose_other(world: &mut World, flaw: Flaw) -> Option<()> {
         check(world, flaw as u8, "part", GateVerdict::Passed);
     }
     let mut proposal = world.run_proposal(flaw as u8);
-    (proposal.mission_id_optional, proposal.applicable_grant_id) = (None, Some(world.grant("other")));
+    (proposal.mission_id, proposal.applicable_grant_id) = (None, Some(world.grant("other")));
     proposal.expected_boundary_version -= u64::from(flaw == Flaw::OldVersions);
     propose(world, "other", &proposal)
 }

@@ -6,7 +6,7 @@
 //! this. A new field of `Authority` does not compile until it is added here.
 
 use redlatch_journal::authority::{
-    Authority, EffectStage, Governance, Intent, IntentStage, Latch, LatchState, Resource, Rollback, Transaction,
+    Authority, EffectStage, Governance, IntentStage, Latch, LatchState, Resource, Rollback, TrackedIntent, Transaction,
     TransactionStage,
 };
 use redlatch_types::event::{Ground, GroundCause};
@@ -203,7 +203,7 @@ impl ShapeBuilder<'_> {
         self.bytes.extend(stored.concat());
     }
 
-    fn intent(&mut self, state: &Authority, governance: &Governance, live: &Intent) {
+    fn intent(&mut self, state: &Authority, governance: &Governance, live: &TrackedIntent) {
         let intent = &live.intent;
         let resource = state.resources.get(&intent.payload.resource().id());
         let version = resource.map_or(0, |r| r.store_version);

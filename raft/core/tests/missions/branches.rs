@@ -5,9 +5,9 @@ use redlatch_types::limits::{MISSION_BRANCHES_MAX, MISSION_NESTED_BRANCHES_MAX};
 use super::*;
 
 /// A question to persons. A spending branch adds this amount to the budget.
-fn question(kind: BranchKind, amount: u64) -> BranchV1 {
+fn question(kind: BranchKind, amount: u64) -> MissionBranch {
     let judged = contract(StepPhase::Work, ProofMethod::Judgement, "offer", "yes");
-    BranchV1 { kind, contract: judged, amount, ..blocker("question") }
+    MissionBranch { kind, contract: judged, amount, ..blocker("question") }
 }
 
 fn contract_digest(world: &World, mission: MissionNumber) -> Option<Digest> {
@@ -19,7 +19,7 @@ fn contract_digest(world: &World, mission: MissionNumber) -> Option<Digest> {
 pub(crate) fn ksp_g3_one_cause_has_one_open_branch() {
     let mut world = World::with_runner();
     let mission = world.start_mission(brief());
-    let noticed = BranchV1 { is_blocking: false, ..blocker("flaky-test") };
+    let noticed = MissionBranch { is_blocking: false, ..blocker("flaky-test") };
     open(&mut world, mission, &noticed);
     open(&mut world, mission, &noticed);
     assert_eq!(world.mission(mission).branches.len(), 1);
@@ -34,7 +34,7 @@ fn ksp_g4_only_the_deepest_branch_is_active() {
     let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let causes = ["a", "b", "c"];
-    let branches = causes.map(|cause| BranchV1 {
+    let branches = causes.map(|cause| MissionBranch {
         contract: contract(StepPhase::Work, ProofMethod::Readback, cause, "solved"),
         ..blocker(cause)
     });
@@ -59,7 +59,7 @@ fn branches_are_nested_up_to_a_limit() {
     for n in 0..MISSION_NESTED_BRANCHES_MAX {
         open(&mut world, mission, &blocker(&format!("cause-{n}")));
     }
-    let next = MissionActV1::Branch(Box::new(blocker("one-more")));
+    let next = MissionAct::Branch(Box::new(blocker("one-more")));
     let refusal = refused_act(&mut world, mission, next);
     assert_eq!(refusal, Refusal::LimitExceeded);
 }
@@ -68,14 +68,14 @@ fn branches_are_nested_up_to_a_limit() {
 fn a_mission_has_a_limited_number_of_open_branches() {
     let mut world = World::with_runner();
     let mission = world.start_mission(brief());
-    let noticed = |n: usize| BranchV1 { is_blocking: false, ..blocker(&format!("cause-{n}")) };
+    let noticed = |n: usize| MissionBranch { is_blocking: false, ..blocker(&format!("cause-{n}")) };
     for n in 0..MISSION_BRANCHES_MAX {
         open(&mut world, mission, &noticed(n));
     }
-    let one_more = || MissionActV1::Branch(Box::new(noticed(MISSION_BRANCHES_MAX)));
+    let one_more = || MissionAct::Branch(Box::new(noticed(MISSION_BRANCHES_MAX)));
     let refusal = refused_act(&mut world, mission, one_more());
     assert_eq!(refusal, Refusal::LimitExceeded);
-    world.act(mission, MissionActV1::Park(1));
+    world.act(mission, MissionAct::Park(1));
     world.act(mission, one_more());
 }
 
@@ -90,7 +90,7 @@ fn ksp_g4_a_founder_unblocks_a_branch_that_then_stays_open() {
     prove_all(&mut world, mission);
     let refusal = refused_act(&mut world, mission, complete());
     assert_eq!(refusal, Refusal::MissionBlocked);
-    world.act(mission, MissionActV1::Park(1));
+    world.act(mission, MissionAct::Park(1));
     world.act(mission, complete());
 }
 
@@ -146,17 +146,17 @@ fn ksp_g10_questions_ask_for_consent_spending_or_judgement() {
     let mut world = World::with_runner();
     let mission = world.start_mission(brief());
     let manual_work = question(BranchKind::ToolGap, 0);
-    let read_consent = BranchV1 { kind: BranchKind::Consent, ..blocker("login") };
+    let read_consent = MissionBranch { kind: BranchKind::Consent, ..blocker("login") };
     let free_spending = question(BranchKind::Spending, 0);
     for branch in [manual_work, read_consent, free_spending] {
-        let act = MissionActV1::Branch(Box::new(branch));
+        let act = MissionAct::Branch(Box::new(branch));
         let refusal = refused_act(&mut world, mission, act);
         assert_eq!(refusal, Refusal::Incomplete);
     }
-    let undone = MissionActV1::Branch(Box::new(question(BranchKind::Undone, 0)));
+    let undone = MissionAct::Branch(Box::new(question(BranchKind::Undone, 0)));
     let refusal = refused_act(&mut world, mission, undone);
     assert_eq!(refusal, Refusal::Unauthorized);
-    let tool_gap = BranchV1 { kind: BranchKind::ToolGap, ..blocker("no-compiler") };
+    let tool_gap = MissionBranch { kind: BranchKind::ToolGap, ..blocker("no-compiler") };
     open(&mut world, mission, &tool_gap);
     solve(&mut world, mission);
     open(&mut world, mission, &question(BranchKind::Consent, 0));
@@ -168,7 +168,7 @@ fn ksp_g10_questions_ask_for_consent_spending_or_judgement() {
 pub(crate) fn ksp_g13_spending_stays_within_the_budget_that_a_person_agreed_to() {
     let mut world = World::with_runner();
     let mission = world.start_mission(brief());
-    let spend = |amount| MissionActV1::Spend(amount, Text::lossy("a domain"));
+    let spend = |amount| MissionAct::Spend(amount, Text::lossy("a domain"));
     world.act(mission, spend(60));
     for amount in [41, u64::MAX] {
         let refusal = refused_act(&mut world, mission, spend(amount));

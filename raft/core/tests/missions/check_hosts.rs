@@ -5,19 +5,19 @@ use redlatch_types::limits::CHECK_HOSTS_MAX;
 use super::runs::failure;
 use super::*;
 
-fn traffic(contacted: &str, refused: usize) -> TrafficV1 {
+fn traffic(contacted: &str, refused: usize) -> HostTraffic {
     let refused = (0..refused).map(|it| id(&format!("host{it}"))).collect();
-    TrafficV1 { contacted: [id(contacted)].into(), refused, is_cut: false }
+    HostTraffic { contacted: [id(contacted)].into(), refused, is_cut: false }
 }
 
 /// Requests the check, and returns its report.
-fn report(world: &mut World, commit: u8, verdict: GateVerdict, traffic: TrafficV1) -> RawCommand {
+fn report(world: &mut World, commit: u8, verdict: GateVerdict, traffic: HostTraffic) -> RawCommand {
     let proposal = world.run_proposal(commit);
     let request = world.request_check(&proposal);
     world.ok(request);
     RawCommand::ReportCheck(world.check_receipt(&proposal, RUNNER, |it| {
         it.verdict_and_findings.verdict = verdict;
-        it.check_optional.as_mut().unwrap().traffic_optional = Some(Box::new(traffic));
+        it.check.as_mut().unwrap().traffic = Some(Box::new(traffic));
     }))
 }
 
@@ -41,7 +41,7 @@ fn only_the_checks_of_a_run_add_to_the_privacy_receipt_also_after_its_end() {
 
 #[test]
 fn refuses_traffic_outside_the_terms() {
-    for traffic in [traffic("unlisted", 0), traffic("listed", CHECK_HOSTS_MAX + 1), TrafficV1::default()] {
+    for traffic in [traffic("unlisted", 0), traffic("listed", CHECK_HOSTS_MAX + 1), HostTraffic::default()] {
         let mut world = World::awaiting_check_with_host();
         let command = report(&mut world, 99, GateVerdict::Passed, traffic);
         assert_eq!(world.apply(command).reply.err(), Some(Refusal::StaleScope));

@@ -9,7 +9,7 @@ use super::*;
 pub(super) const FAILED: MissionDecision = MissionDecision::Close(MissionDisposition::Failed);
 
 /// The close packet of the last mission that ended.
-pub(super) fn last_packet(world: &World) -> ClosePacketV1 {
+pub(super) fn last_packet(world: &World) -> MissionEnd {
     let packets = world.events.iter().rev().find_map(|event| match event {
         Event::Mission(event) => match &event.change {
             MissionChange::Closed(packet) => Some((**packet).clone()),
@@ -39,7 +39,7 @@ fn ksp_g6_a_founder_ends_a_mission_over_an_open_branch() {
     for disposition in [MissionDisposition::Failed, MissionDisposition::Cancelled, MissionDisposition::Superseded] {
         let mut world = World::with_runner();
         let mission = world.start_mission(brief());
-        world.propose_mission(BriefV1 { supersedes_optional: Some(mission), ..brief() });
+        world.propose_mission(MissionBrief { supersedes: Some(mission), ..brief() });
         open(&mut world, mission, &blocker("late-doubt"));
         alice_says(&mut world, mission, MissionDecision::Close(disposition));
         prove_reset(&mut world, mission);
@@ -53,7 +53,7 @@ fn ksp_g6_a_founder_ends_a_mission_over_an_open_branch() {
 fn ksp_g6_the_close_packet_says_what_the_mission_leaves() {
     let mut world = World::with_runner();
     let mission = world.start_mission(brief());
-    let spend = MissionActV1::Spend(60, Text::lossy("a domain"));
+    let spend = MissionAct::Spend(60, Text::lossy("a domain"));
     world.act(mission, spend);
     prove_all(&mut world, mission);
     world.act(mission, complete());
@@ -73,7 +73,7 @@ fn ksp_g6_of_a_blocker_and_a_completion_the_first_counts() {
         let mut world = World::with_runner();
         let mission = world.start_mission(brief());
         prove_all(&mut world, mission);
-        let branch = MissionActV1::Branch(Box::new(blocker("late-doubt")));
+        let branch = MissionAct::Branch(Box::new(blocker("late-doubt")));
         let branch = world.act_command(AGENT, "agent", mission, branch);
         let closing = world.act_command(AGENT, "agent", mission, complete());
         let (commands, expected) = match blocker_first {
@@ -131,7 +131,7 @@ fn ksp_g7_without_reset_steps_the_founder_signs_that_and_the_packet_cites_it() {
 fn ksp_g7_a_packet_cites_no_statement_that_no_founder_has_signed() {
     let mut world = World::with_runner();
     let draft = world.propose_mission(short_brief());
-    world.act(draft, MissionActV1::Cancel);
+    world.act(draft, MissionAct::Cancel);
     assert_eq!(last_packet(&world).proofs, [None, None]);
 
     let with_reset = world.start_mission(brief());
@@ -201,9 +201,9 @@ pub(crate) fn ksp_g11_an_operator_confirms_records_of_ended_missions_only() {
     let mut world = World::with_runner();
     let cancelled = world.propose_mission(brief());
     let open = world.start_mission(brief_without_reset());
-    world.act(cancelled, MissionActV1::Cancel);
+    world.act(cancelled, MissionAct::Cancel);
     assert_eq!(last_packet(&world).end_number, 1);
-    let record = |head, count| MissionCommandV1 { mission: MissionNumber(0), head, act: MissionActV1::Record(count) };
+    let record = |head, count| MissionCommand { mission: MissionNumber(0), head, act: MissionAct::Record(count) };
     let early = world.mission_command(GOVERNOR, "governor", &record(0, 2));
     assert_eq!(world.refused(early), Refusal::WrongState);
     let by_agent = world.mission_command(AGENT, "agent", &record(0, 1));
@@ -222,16 +222,16 @@ pub(crate) fn ksp_g11_an_operator_confirms_records_of_ended_missions_only() {
 #[test]
 pub(crate) fn ksp_g12_the_privacy_receipt_lists_the_used_places_of_the_scope() {
     let mut world = World::with_runner();
-    let with_more = BriefV1 { places: vec![id("another-host"), id("repo")], ..brief_without_reset() };
+    let with_more = MissionBrief { places: vec![id("another-host"), id("repo")], ..brief_without_reset() };
     let mission = world.start_mission(with_more);
     world.land_for(mission, NO_COMMIT, 1);
     let claim =
-        MissionActV1::Claim(ClaimV1 { value: digest("value"), note: LongText::default(), used: vec![id("a-tracker")] });
+        MissionAct::Claim(StepClaim { value: digest("value"), note: LongText::default(), used: vec![id("a-tracker")] });
     let refusal = refused_act(&mut world, mission, claim);
     assert_eq!(refusal, Refusal::Unauthorized);
     let mut elsewhere = blocker("elsewhere");
     elsewhere.contract.place = id("a-tracker");
-    let branch = MissionActV1::Branch(Box::new(elsewhere));
+    let branch = MissionAct::Branch(Box::new(elsewhere));
     let refusal = refused_act(&mut world, mission, branch);
     assert_eq!(refusal, Refusal::Incomplete);
     alice_says(&mut world, mission, FAILED);
@@ -239,7 +239,7 @@ pub(crate) fn ksp_g12_the_privacy_receipt_lists_the_used_places_of_the_scope() {
 }
 
 /// The agent's proposal to change a reference of `money/books`.
-fn payment(world: &World, reference: &str) -> ProposalV1 {
+fn payment(world: &World, reference: &str) -> ActionProposal {
     let mut proposal = world.proposal("agent", reference, NO_COMMIT, 1);
     proposal.audience = id("money/books");
     if let ActionPayload::Land(land) = &mut proposal.payload {
@@ -306,8 +306,8 @@ fn an_older_intent_with_the_name_of_a_draft_goes_on() {
     let older = world.freeze_landing(MAIN, NO_COMMIT, 1);
     let live = world.state.authority.intents.get_mut(&older);
     let intent = &mut live.expect("the intent must be live").intent;
-    intent.mission_id_optional = Some(MissionNumber(1).id());
+    intent.mission_id = Some(MissionNumber(1).id());
     let draft = world.propose_mission(brief());
-    world.act(draft, MissionActV1::Cancel);
+    world.act(draft, MissionAct::Cancel);
     assert!(world.state.authority.intents.contains_key(&older));
 }

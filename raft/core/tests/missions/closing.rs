@@ -10,18 +10,18 @@ use super::*;
 
 const WAIVED: MissionDecision = MissionDecision::WaiveCleanup(MissionDisposition::Cancelled);
 
-fn opened(brief: BriefV1) -> World {
+fn opened(brief: MissionBrief) -> World {
     let mut world = World::with_crew();
     world.start_mission(brief);
     world
 }
 
-fn give_up() -> MissionActV1 {
-    MissionActV1::GiveUp(Text::lossy("it cannot work"))
+fn give_up() -> MissionAct {
+    MissionAct::GiveUp(Text::lossy("it cannot work"))
 }
 
-fn note() -> MissionActV1 {
-    MissionActV1::Note(LongText::lossy("a note"))
+fn note() -> MissionAct {
+    MissionAct::Note(LongText::lossy("a note"))
 }
 
 fn refused_answer(world: &mut World, decision: MissionDecision) -> Refusal {
@@ -34,7 +34,7 @@ pub(crate) fn ksp_g7_an_end_without_success_waits_for_the_reset() {
     let mut world = opened(brief());
     let (next, unopened) = (world.start_mission(short_brief()), world.start_mission(brief()));
     alice_says(&mut world, unopened, FAILED);
-    assert_eq!(last_packet(&world).waived_optional, None);
+    assert_eq!(last_packet(&world).waived, None);
     open(&mut world, WORK, &blocker("any"));
     alice_says(&mut world, WORK, MissionDecision::Close(MissionDisposition::Cancelled));
     assert_eq!((slot(&world), world.mission(WORK).current_step()), (Some(WORK), Some(3)));
@@ -56,8 +56,8 @@ pub(crate) fn a_closing_mission_ends_its_intents_and_starts_nothing() {
     world.prepare(landing);
     world.act(WORK, give_up());
     assert!(!world.state.authority.intents.contains_key(&landing));
-    let branch = MissionActV1::Branch(Box::new(blocker("any")));
-    for act in [MissionActV1::Spend(1, Text::lossy("more")), branch, complete(), give_up()] {
+    let branch = MissionAct::Branch(Box::new(blocker("any")));
+    for act in [MissionAct::Spend(1, Text::lossy("more")), branch, complete(), give_up()] {
         assert_eq!(world.act_as("worker", act), Err(Refusal::WrongState));
     }
     assert_eq!(world.freeze_run(), Err(Refusal::UnknownMission));
@@ -77,7 +77,7 @@ fn ksp_g7_a_close_ends_the_run_at_once_and_waits_for_its_checkout() {
         if *phase == RunPhase::Review {
             alice_says(&mut world, WORK, MissionDecision::Approve);
         } else {
-            world.report_as("worker", RunActV1::Clean).unwrap();
+            world.report_as("worker", RunAct::Clean).unwrap();
         }
         assert_eq!(last_packet(&world).disposition, MissionDisposition::Failed);
         assert_replays(&world);
@@ -86,7 +86,8 @@ fn ksp_g7_a_close_ends_the_run_at_once_and_waits_for_its_checkout() {
 
 #[test]
 fn a_close_ends_the_panel_and_opens_no_other() {
-    let mut world = opened(BriefV1 { steps: brief().steps.into_iter().map(with_panel_terms).collect(), ..brief() });
+    let mut world =
+        opened(MissionBrief { steps: brief().steps.into_iter().map(with_panel_terms).collect(), ..brief() });
     assert_eq!(duties(&world, "worker"), [DutyKind::Seal]);
     world.act(WORK, give_up());
     assert_eq!(duties(&world, "worker"), []);
@@ -102,7 +103,7 @@ fn the_close_packet_says_what_a_founder_has_waived() {
         let success = MissionDecision::WaiveCleanup(MissionDisposition::Complete);
         assert_eq!(refused_answer(&mut world, success), Refusal::WrongState);
         alice_says(&mut world, WORK, WAIVED);
-        assert_eq!(last_packet(&world).waived_optional, Some(CleanupV1 { steps, workers }));
+        assert_eq!(last_packet(&world).waived, Some(Cleanup { steps, workers }));
         assert_replays(&world);
     }
 }
@@ -112,10 +113,10 @@ pub(crate) fn only_a_founder_ends_a_stopped_closing_mission() {
     let mut world = run_in(RunPhase::Executing);
     world.act(WORK, give_up());
     world.latch(Outbox::new().red(&world, &RedScope::Mission(WORK.id())));
-    world.report_as("worker", RunActV1::Clean).unwrap();
+    world.report_as("worker", RunAct::Clean).unwrap();
     assert_eq!(world.state.authority.mission_next_act(WORK), Some(NextAct::Advance));
     alice_says(&mut world, WORK, WAIVED);
-    assert_eq!(last_packet(&world).waived_optional, None);
+    assert_eq!(last_packet(&world).waived, None);
 }
 
 #[test]
@@ -142,11 +143,11 @@ pub(crate) fn an_answer_outlives_records_and_no_other_answer() {
     assert_eq!(world.refused(early), Refusal::StaleHead, "below the level");
     world.raise_level(LATEST_LEVEL);
     let answer = world.alice_answers(WORK, FAILED);
-    let meter = MeterV1 { program: digest("program"), cost: 1, usage: UsageV1::default() };
-    for act in [RunActV1::Reserve(meter.clone()), RunActV1::Settle(meter), RunActV1::NoVerdict(Text::lossy("no key"))] {
+    let meter = ProgramUsage { program: digest("program"), cost: 1, usage: ModelUsage::default() };
+    for act in [RunAct::Reserve(meter.clone()), RunAct::Settle(meter), RunAct::NoVerdict(Text::lossy("no key"))] {
         world.report_as("reviewer", act).unwrap();
     }
-    world.report_as("worker", RunActV1::Clean).unwrap();
+    world.report_as("worker", RunAct::Clean).unwrap();
     world.ok(answer);
     assert_replays(&world);
 
@@ -171,7 +172,7 @@ fn a_stopped_founder_waives_nothing() {
 #[test]
 fn a_declined_give_up_renews_no_deadline() {
     let mut brief = short_brief();
-    brief.steps[0].terms.deadline_seconds_optional = Some(100);
+    brief.steps[0].terms.deadline_seconds = Some(100);
     let mut world = opened(brief);
     open(&mut world, WORK, &blocker("any"));
     world.pass_seconds(60);
@@ -191,6 +192,6 @@ fn an_unblocked_rollback_does_not_keep_a_closing_mission() {
     report_failure(&mut world, &order);
     world.make_change(reset(&[1]));
     alice_says(&mut world, WORK, MissionDecision::Unblock(1));
-    world.report_as("worker", RunActV1::Clean).unwrap();
+    world.report_as("worker", RunAct::Clean).unwrap();
     assert_eq!(slot(&world), None);
 }

@@ -4,13 +4,13 @@ use super::runs::{failure, next_event, run_in, sources};
 use super::*;
 
 /// Gives a part of [`work_contract`] to the fallback, after `change` has altered the part.
-pub(super) fn delegation(change: impl FnOnce(&mut WorkTermsV1)) -> MissionActV1 {
+pub(super) fn delegation(change: impl FnOnce(&mut WorkTerms)) -> MissionAct {
     let contract = work_contract(|it| {
         (it.workers, it.attempts) = (vec![id("fallback")], 1);
         it.paths = vec![Text::lossy("src/part")];
         change(it);
     });
-    MissionActV1::Branch(Box::new(BranchV1 { kind: BranchKind::Delegation, contract, ..blocker("part") }))
+    MissionAct::Branch(Box::new(MissionBranch { kind: BranchKind::Delegation, contract, ..blocker("part") }))
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn a_failed_delegation_returns_the_work_with_its_last_report() {
 fn a_work_note_changes_only_the_head() {
     let mut world = run_in(RunPhase::Executing);
     let mut expected = world.mission(WORK).clone();
-    let note = || MissionActV1::Note(LongText::lossy("APPROVE"));
+    let note = || MissionAct::Note(LongText::lossy("APPROVE"));
     world.act_as("worker", note()).unwrap();
     world.act_as("agent", note()).unwrap();
     assert_eq!(world.act_as("other", note()), Err(Refusal::Unauthorized));
@@ -77,9 +77,9 @@ fn the_next_mission_receives_only_an_approved_carry_forward() {
         let mut world = World::with_work(blocker("any").contract);
         prove_short(&mut world, WORK);
         let mut contract = contract(StepPhase::Work, ProofMethod::Judgement, "notes", "yes");
-        contract.task_optional = Some(LongText::lossy("the test needs a clock"));
+        contract.task = Some(LongText::lossy("the test needs a clock"));
         let expected = (answer == MissionDecision::Approve).then_some(next_event(&world));
-        open(&mut world, WORK, &BranchV1 { kind: BranchKind::CarryForward, contract, ..blocker("notes") });
+        open(&mut world, WORK, &MissionBranch { kind: BranchKind::CarryForward, contract, ..blocker("notes") });
         alice_says(&mut world, WORK, answer);
         world.act(WORK, complete());
         world.start_mission(brief_with_step(work_contract(|_| {})));

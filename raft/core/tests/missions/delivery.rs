@@ -9,7 +9,7 @@ fn verified(
     world: &mut World,
     mission: MissionNumber,
     commit: u8,
-    change: impl FnOnce(&mut GateReceiptV1),
+    change: impl FnOnce(&mut GateReceipt),
 ) -> RunnerEvidence {
     let claimed = world.proposal("agent", MAIN, NO_COMMIT, commit).payload.candidate_digest();
     world.claim_value(mission, claimed);
@@ -84,7 +84,7 @@ fn a_failure_is_recorded_and_the_agent_claims_again_or_gives_up() {
     assert_eq!(world.refused(report(&world, mission, failed)), Refusal::AlreadySpent);
     assert_eq!(next(&world, mission), (Some(1), Some(NextAct::Claim)));
 
-    world.act(mission, MissionActV1::GiveUp(Text::lossy("it cannot work")));
+    world.act(mission, MissionAct::GiveUp(Text::lossy("it cannot work")));
     assert_eq!(world.state.authority.mission(mission), None);
 }
 
@@ -97,8 +97,8 @@ fn the_agent_of_a_stopped_mission_neither_spends_nor_gives_up_nor_lands_on_its_r
 
     let reason = Text::lossy("a reason");
     let commands = [
-        world.act_command(AGENT, "agent", mission, MissionActV1::Spend(1, reason.clone())),
-        world.act_command(AGENT, "agent", mission, MissionActV1::GiveUp(reason)),
+        world.act_command(AGENT, "agent", mission, MissionAct::Spend(1, reason.clone())),
+        world.act_command(AGENT, "agent", mission, MissionAct::GiveUp(reason)),
         world.freeze_command(AGENT, "agent", &world.proposal("agent", MAIN, NO_COMMIT, 2)),
         RawCommand::Authorize(Box::new(world.authorization(earlier, &approvals()))),
     ];

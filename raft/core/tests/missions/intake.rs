@@ -5,8 +5,8 @@ use redlatch_types::limits::{MISSION_BYTES_MAX, MISSION_DRAFTS_PER_SUBJECT_MAX, 
 
 use super::*;
 
-fn ready_until(world: &World, expires_at: u64) -> ReadinessV1 {
-    ReadinessV1 {
+fn ready_until(world: &World, expires_at: u64) -> MissionReadiness {
+    MissionReadiness {
         tools: vec![Text::lossy("git")],
         access: Vec::new(),
         cost: 10,
@@ -40,7 +40,7 @@ fn ksp_g1_the_oldest_mission_that_is_ready_takes_the_free_slot() {
     let stopped = world.start_mission(brief());
     let late = world.propose_mission(brief());
     let soon_over = ready_until(&world, MINUTE);
-    world.act(late, MissionActV1::Ready(soon_over));
+    world.act(late, MissionAct::Ready(soon_over));
     alice_says(&mut world, late, MissionDecision::Confirm);
     let ready = world.start_mission(brief());
     let red = Outbox::new().red(&world, &RedScope::Mission(stopped.id()));
@@ -57,10 +57,10 @@ fn a_mission_of_a_revoked_agent_opens_only_for_another_agent() {
     let mut world = World::with_runner();
     let mission = world.propose_mission(brief());
     let agent = world.governance_mut().subjects.get_mut(&id("agent"));
-    agent.expect("the agent must be enrolled").revoked_at_optional = Some(START);
+    agent.expect("the agent must be enrolled").revoked_at = Some(START);
     alice_says(&mut world, mission, MissionDecision::Confirm);
     assert_eq!(slot(&world), None);
-    let assign = MissionActV1::Assign(id("other"));
+    let assign = MissionAct::Assign(id("other"));
     let given = world.act_command(OWNER, "alice", mission, assign);
     world.ok(given);
     assert_eq!(slot(&world), Some(mission));
@@ -69,7 +69,7 @@ fn a_mission_of_a_revoked_agent_opens_only_for_another_agent() {
 #[test]
 fn ksp_gt1_a_brief_without_a_field_is_refused_by_name() {
     let mut world = World::with_runner();
-    type Change = fn(&mut BriefV1);
+    type Change = fn(&mut MissionBrief);
     let cases: [(Change, MissingField); 12] = [
         (|it| it.goal = LongText::default(), MissingField::Goal),
         (|it| it.steps.clear(), MissingField::Steps),
@@ -88,7 +88,7 @@ fn ksp_gt1_a_brief_without_a_field_is_refused_by_name() {
         let mut changed = brief();
         change(&mut changed);
         assert_eq!(changed.check(), Err(missing));
-        let act = MissionActV1::New(Box::new(changed));
+        let act = MissionAct::New(Box::new(changed));
         let refusal = refused_act(&mut world, MissionNumber(1), act);
         assert_eq!(refusal, Refusal::Incomplete, "{missing}");
     }
@@ -98,7 +98,7 @@ fn ksp_gt1_a_brief_without_a_field_is_refused_by_name() {
 fn a_readiness_record_needs_filled_entries_time_and_a_covered_cost() {
     let mut world = World::with_runner();
     let mission = world.propose_mission(brief());
-    type Change = fn(&mut ReadinessV1);
+    type Change = fn(&mut MissionReadiness);
     let cases: [(Change, Refusal); 4] = [
         (|it| it.tools.push(Text::default()), Refusal::Incomplete),
         (|it| it.access = vec![Text::default()], Refusal::Incomplete),
@@ -108,7 +108,7 @@ fn a_readiness_record_needs_filled_entries_time_and_a_covered_cost() {
     for (change, expected) in cases {
         let mut readiness = ready_until(&world, MINUTE);
         change(&mut readiness);
-        let refusal = refused_act(&mut world, mission, MissionActV1::Ready(readiness));
+        let refusal = refused_act(&mut world, mission, MissionAct::Ready(readiness));
         assert_eq!(refusal, expected);
     }
 }
@@ -121,7 +121,7 @@ fn ksp_g8_only_a_new_mission_changes_a_confirmed_scope() {
     let superseded = || MissionDecision::Close(MissionDisposition::Superseded);
     let early = world.alice_answers(old, superseded());
     assert_eq!(world.refused(early), Refusal::WrongState, "no mission replaces it");
-    let wider = BriefV1 { budget: 200, supersedes_optional: Some(old), ..brief() };
+    let wider = MissionBrief { budget: 200, supersedes: Some(old), ..brief() };
     let new = world.start_mission(wider);
     world.land_for(old, NO_COMMIT, 1);
     assert_eq!(world.mission(old).scope, scope);
@@ -135,7 +135,7 @@ fn ksp_g15_only_a_person_locks_a_scope() {
     let mut world = World::with_runner();
     let mission = world.propose_mission(brief());
     let again = ready_until(&world, MINUTE);
-    world.act(mission, MissionActV1::Ready(again));
+    world.act(mission, MissionAct::Ready(again));
     world.tick(world.now() + 1_000);
     assert_eq!(slot(&world), None);
     assert!(queue(&world.state.authority).is_empty());
@@ -160,7 +160,7 @@ fn only_missions_land_on_the_refs_that_the_constitution_lists() {
 #[test]
 fn prd_n04_of_two_briefs_for_one_number_one_is_stale() {
     let mut world = World::with_runner();
-    let new = || MissionActV1::New(Box::new(brief()));
+    let new = || MissionAct::New(Box::new(brief()));
     let first = world.act_command(AGENT, "agent", MissionNumber(1), new());
     let second = world.act_command(OTHER_AGENT, "other", MissionNumber(1), new());
     let outcomes = world.apply_together(vec![first, second]);
@@ -171,7 +171,7 @@ fn prd_n04_of_two_briefs_for_one_number_one_is_stale() {
 #[test]
 fn one_agent_alone_cannot_take_all_places() {
     let mut world = World::with_runner();
-    let new = || MissionActV1::New(Box::new(brief()));
+    let new = || MissionAct::New(Box::new(brief()));
     let most = MISSION_DRAFTS_PER_SUBJECT_MAX as u64;
     for number in 1..=most {
         world.act(MissionNumber(number), new());
@@ -180,7 +180,7 @@ fn one_agent_alone_cannot_take_all_places() {
     assert_eq!(refused_act(&mut world, next, new()), Refusal::LimitExceeded);
     let by_another = world.act_command(OTHER_AGENT, "other", next, new());
     world.ok(by_another);
-    world.act(MissionNumber(1), MissionActV1::Cancel);
+    world.act(MissionNumber(1), MissionAct::Cancel);
     world.act(next.next(), new());
 }
 
@@ -196,7 +196,7 @@ fn an_organism_has_a_limited_number_of_live_missions() {
     missions.live.extend(copies);
     missions.last = MissionNumber(most);
     let next = MissionNumber(most + 1);
-    let new = || MissionActV1::New(Box::new(brief()));
+    let new = || MissionAct::New(Box::new(brief()));
     let early = world.act_command(OTHER_AGENT, "other", next, new());
     assert_eq!(world.refused(early), Refusal::LimitExceeded);
     let cancelled = MissionDecision::Close(MissionDisposition::Cancelled);
@@ -225,7 +225,7 @@ fn the_texts_of_a_command_have_a_limited_size() {
     let mission = world.start_mission(brief());
     let text = LongText::lossy(&"x".repeat(1_024));
     let most = MISSION_BYTES_MAX / 1_024;
-    let notes = |count| MissionActV1::Complete(vec![text.clone(); count]);
+    let notes = |count| MissionAct::Complete(vec![text.clone(); count]);
     // The texts alone have the maximum size, so the command is larger.
     let refusal = refused_act(&mut world, mission, notes(most));
     assert_eq!(refusal, Refusal::LimitExceeded);
@@ -237,12 +237,12 @@ fn the_texts_of_a_command_have_a_limited_size() {
 fn an_agent_cancels_a_draft_and_no_confirmed_mission() {
     let mut world = World::with_runner();
     let draft = world.propose_mission(brief());
-    world.act(draft, MissionActV1::Cancel);
+    world.act(draft, MissionAct::Cancel);
     assert!(world.state.authority.mission(draft).is_none());
     let open = world.start_mission(brief());
     let queued = world.start_mission(brief());
     for mission in [open, queued] {
-        let refusal = refused_act(&mut world, mission, MissionActV1::Cancel);
+        let refusal = refused_act(&mut world, mission, MissionAct::Cancel);
         assert_eq!(refusal, Refusal::WrongState);
     }
 }

@@ -8,12 +8,12 @@ use super::*;
 const MEMBERS: [&str; 3] = ["worker", "fallback", "other"];
 
 /// A world at this step, with an open panel.
-pub(super) fn with_panel(step: ContractV1) -> World {
+pub(super) fn with_panel(step: Contract) -> World {
     World::with_work(with_panel_terms(step))
 }
 
-pub(crate) fn with_panel_terms(mut step: ContractV1) -> ContractV1 {
-    step.terms.panel_optional = Some(Box::new(PanelTermsV1 {
+pub(crate) fn with_panel_terms(mut step: Contract) -> Contract {
+    step.terms.panel = Some(Box::new(PanelTerms {
         members: MEMBERS.map(id).to_vec(),
         chair: id("reviewer"),
         time_limit_seconds: 60,
@@ -31,15 +31,15 @@ pub(super) fn panel(world: &World) -> Digest {
 /// A member records the seal of this author's answer.
 pub(crate) fn seal(world: &mut World, member: &str, author: &str) -> Result<(), Refusal> {
     let seal = review_answer(ReviewVerdict::Approve).seal(&panel(world), &id(author), &digest("salt"));
-    world.report_about(panel(world), member, RunActV1::Seal(seal))
+    world.report_about(panel(world), member, RunAct::Seal(seal))
 }
 
 fn reveal(world: &mut World, member: &str, verdict: ReviewVerdict) -> Result<(), Refusal> {
-    world.report_about(panel(world), member, RunActV1::Reveal(review_answer(verdict), digest("salt")))
+    world.report_about(panel(world), member, RunAct::Reveal(review_answer(verdict), digest("salt")))
 }
 
 pub(crate) fn choose(world: &mut World, chair: &str, verdict: ReviewVerdict) -> Result<(), Refusal> {
-    world.report_about(panel(world), chair, RunActV1::Choose(review_answer(verdict)))
+    world.report_about(panel(world), chair, RunAct::Choose(review_answer(verdict)))
 }
 
 pub(crate) fn all_answer(world: &mut World) {
@@ -72,7 +72,7 @@ fn the_first_run_waits_for_the_plan_of_the_chair() {
     all_answer(&mut world);
     assert_eq!(world.mission(WORK).work.run, None);
     assert_eq!(choose(&mut world, "worker", approve), Err(Refusal::Unauthorized));
-    let no_reason = RunActV1::Choose(ReviewV1 { findings: Vec::new(), ..review_answer(approve) });
+    let no_reason = RunAct::Choose(ReviewAnswer { findings: Vec::new(), ..review_answer(approve) });
     assert_eq!(world.report_about(panel(&world), "reviewer", no_reason), Err(Refusal::Incomplete));
     let plan = next_event(&world);
     choose(&mut world, "reviewer", approve).unwrap();
@@ -97,7 +97,7 @@ fn after_its_time_limit_a_panel_needs_two_answers() {
 #[test]
 fn a_step_is_not_proven_while_a_red_stops_its_chair_or_after_a_rejection() {
     let mut world = with_panel(blocker("any").contract);
-    let claim = MissionActV1::Claim(ClaimV1 { value: digest("solved"), note: LongText::default(), used: Vec::new() });
+    let claim = MissionAct::Claim(StepClaim { value: digest("solved"), note: LongText::default(), used: Vec::new() });
     all_answer(&mut world);
     let latch = world.latch(Outbox::new().red(&world, &RedScope::Subject(id("agent"))));
     assert_eq!(duties(&world, "reviewer"), []);

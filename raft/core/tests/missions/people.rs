@@ -6,13 +6,13 @@ use redlatch_types::limits::MISSION_EVENTS_MAX;
 use super::*;
 
 /// A brief with Bob as a contact, and Bob's authenticator. Bob's key may decide nothing.
-fn world_with_contact() -> (World, Person, BriefV1) {
+fn world_with_contact() -> (World, Person, MissionBrief) {
     let mut world = World::with_runner();
     let keys = world.governance_mut().human_keys.values_mut();
     for stored in keys.filter(|it| it.key.subject_id.as_str() == "bob") {
         stored.key.scopes.clear();
     }
-    let brief = BriefV1 { contacts: vec![id("bob")], ..short_brief() };
+    let brief = MissionBrief { contacts: vec![id("bob")], ..short_brief() };
     (world, bob(), brief)
 }
 
@@ -88,10 +88,10 @@ fn a_no_to_a_claim_starts_a_new_attempt() {
 pub(crate) fn prd_n03_another_agent_cannot_extend_a_mission() {
     let mut world = World::with_runner();
     let mission = world.start_mission(brief());
-    let spend = || MissionActV1::Spend(1, Text::lossy("a domain"));
+    let spend = || MissionAct::Spend(1, Text::lossy("a domain"));
     let foreign = world.act_command(OTHER_AGENT, "other", mission, spend());
     assert_eq!(world.refused(foreign), Refusal::Unauthorized);
-    let assign = || MissionActV1::Assign(id("other"));
+    let assign = || MissionAct::Assign(id("other"));
     let taken = world.act_command(OTHER_AGENT, "other", mission, assign());
     assert_eq!(world.refused(taken), Refusal::Unauthorized);
     let position = world.mission(mission).path.clone();
@@ -106,7 +106,7 @@ pub(crate) fn prd_n03_another_agent_cannot_extend_a_mission() {
 fn ksp_g9_a_contact_cannot_give_the_work_away() {
     let (mut world, _, brief) = world_with_contact();
     let mission = world.propose_mission(brief);
-    let assign = MissionActV1::Assign(id("other"));
+    let assign = MissionAct::Assign(id("other"));
     let given = world.act_command(DEPUTY, "bob", mission, assign);
     assert_eq!(world.refused(given), Refusal::Unauthorized);
 }
@@ -115,7 +115,7 @@ fn ksp_g9_a_contact_cannot_give_the_work_away() {
 pub(crate) fn prd_n14_a_repeat_with_an_old_head_changes_nothing() {
     let mut world = World::with_runner();
     let mission = world.start_mission(brief());
-    let spend = || MissionActV1::Spend(60, Text::lossy("a domain"));
+    let spend = || MissionAct::Spend(60, Text::lossy("a domain"));
     let first = world.act_command(AGENT, "agent", mission, spend());
     let second = world.act_command(AGENT, "agent", mission, spend());
     world.ok(first.clone());
@@ -143,7 +143,7 @@ pub(crate) fn prd_n15_an_answer_to_another_question_is_refused() {
     let answer = RawCommand::AnswerMission(Box::new(answer));
     assert_eq!(world.refused(answer), Refusal::CandidateMismatch);
     let early = world.alice_answers(mission, MissionDecision::Confirm);
-    let readiness = ReadinessV1 {
+    let readiness = MissionReadiness {
         tools: vec![Text::lossy("another tool")],
         access: Vec::new(),
         cost: 100,
@@ -151,7 +151,7 @@ pub(crate) fn prd_n15_an_answer_to_another_question_is_refused() {
         consents: Vec::new(),
         expires_at: world.now() + MINUTE,
     };
-    world.act(mission, MissionActV1::Ready(readiness));
+    world.act(mission, MissionAct::Ready(readiness));
     assert_eq!(world.refused(early), Refusal::StaleHead);
 }
 
@@ -161,7 +161,7 @@ fn prd_n15_the_question_about_the_scope_contains_the_agent() {
     let mut world = World::with_runner();
     let mission = world.propose_mission(brief());
     let asked = world.mission(mission).question(&MissionDecision::Confirm);
-    world.act(mission, MissionActV1::Assign(id("other")));
+    world.act(mission, MissionAct::Assign(id("other")));
     let other = world.mission(mission).question(&MissionDecision::Confirm);
     assert_ne!(asked, other);
 }
@@ -171,7 +171,7 @@ fn prd_n15_a_signed_answer_cannot_be_altered() {
     let mut world = World::with_runner();
     let mission = world.propose_mission(brief());
     let signed = world.mission_answer(mission, &mut alice(), MissionDecision::Confirm);
-    type Change = fn(&mut MissionAnswerV1);
+    type Change = fn(&mut MissionAnswer);
     let cases: [Change; 4] = [
         |it| it.decision = MissionDecision::Close(MissionDisposition::Cancelled),
         |it| it.reason = Text::lossy("another reason"),
@@ -192,7 +192,7 @@ fn prd_n16_a_revoked_key_answers_nothing() {
     let mission = world.propose_mission(brief());
     let answer = world.alice_answers(mission, MissionDecision::Confirm);
     for stored in world.governance_mut().human_keys.values_mut() {
-        stored.key.revoked_at_optional = Some(START);
+        stored.key.revoked_at = Some(START);
     }
     assert_eq!(world.refused(answer), Refusal::ApproverExcluded);
 }
@@ -202,7 +202,7 @@ pub(crate) fn prd_n20_a_person_never_judges_their_own_work() {
     let mut world = World::with_runner();
     let mission = world.start_mission(short_brief());
     prove_notes(&mut world, mission);
-    world.act(mission, MissionActV1::Assign(id("alice")));
+    world.act(mission, MissionAct::Assign(id("alice")));
     let own = world.alice_answers(mission, MissionDecision::Approve);
     assert_eq!(world.refused(own), Refusal::SelfAuthorization);
     let by_bob = says(&world, mission, &mut bob(), MissionDecision::Approve);
@@ -219,7 +219,7 @@ fn a_person_ends_a_mission_that_has_too_many_events() {
     let missions = world.state.authority.missions.as_mut();
     let live = missions.and_then(|it| it.live.get_mut(&mission));
     live.expect("the mission must be live").head = MISSION_EVENTS_MAX;
-    let spend = MissionActV1::Spend(1, Text::lossy("a domain"));
+    let spend = MissionAct::Spend(1, Text::lossy("a domain"));
     let refusal = refused_act(&mut world, mission, spend);
     assert_eq!(refusal, Refusal::LimitExceeded);
     let cancelled = MissionDecision::Close(MissionDisposition::Cancelled);

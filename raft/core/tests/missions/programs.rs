@@ -6,12 +6,12 @@ use super::panels::{panel, seal, with_panel};
 use super::runs::{duties, ends, run_at_level, run_in, stall};
 use super::*;
 
-fn meter(program: &str, cost: u64) -> MeterV1 {
-    MeterV1 { program: digest(program), cost, usage: UsageV1 { input_tokens: 7, ..UsageV1::default() } }
+fn meter(program: &str, cost: u64) -> ProgramUsage {
+    ProgramUsage { program: digest(program), cost, usage: ModelUsage { input_tokens: 7, ..ModelUsage::default() } }
 }
 
 fn reserve(world: &mut World, service: &str, cost: u64) -> Result<(), Refusal> {
-    world.report_as(service, RunActV1::Reserve(meter("first", cost)))
+    world.report_as(service, RunAct::Reserve(meter("first", cost)))
 }
 
 fn left(world: &World) -> u64 {
@@ -21,7 +21,7 @@ fn left(world: &World) -> u64 {
 fn fail_all_tries(world: &mut World, id: Digest, service: &str) {
     for _ in 0..VERDICT_TRIES_MAX {
         assert_eq!(stall(world), None);
-        world.report_about(id, service, RunActV1::NoVerdict(Text::lossy("invalid key"))).unwrap();
+        world.report_about(id, service, RunAct::NoVerdict(Text::lossy("invalid key"))).unwrap();
     }
     assert_eq!(duties(world, service), []);
 }
@@ -38,7 +38,7 @@ pub(crate) fn a_reservation_needs_budget_and_its_rest_returns() {
         reserve(&mut world, "worker", cost).unwrap();
     }
     assert_eq!(reserve(&mut world, "worker", 5), Err(Refusal::StaleHead));
-    let settle = || RunActV1::Settle(meter("first", 3));
+    let settle = || RunAct::Settle(meter("first", 3));
     assert_eq!(world.report_as("fallback", settle()), Err(Refusal::WrongState));
     world.report_as("worker", settle()).unwrap();
     assert_eq!(world.report_as("worker", settle()), Err(Refusal::WrongState));
@@ -51,8 +51,8 @@ fn the_reservation_of_a_lost_program_stays_spent() {
     let mut world = run_in(RunPhase::Review);
     let all = left(&world);
     reserve(&mut world, "reviewer", 5).unwrap();
-    world.report_as("reviewer", RunActV1::Reserve(meter("second", 2))).unwrap();
-    assert_eq!(world.report_as("reviewer", RunActV1::Settle(meter("first", 0))), Err(Refusal::WrongState));
+    world.report_as("reviewer", RunAct::Reserve(meter("second", 2))).unwrap();
+    assert_eq!(world.report_as("reviewer", RunAct::Settle(meter("first", 0))), Err(Refusal::WrongState));
     assert_eq!(left(&world), all - 7);
 }
 
@@ -61,12 +61,12 @@ fn a_red_refuses_a_reservation_and_records_what_was_used() {
     let mut world = run_in(RunPhase::Executing);
     let mut used = meter("first", 5);
     used.usage.traffic.contacted.insert(id("unlisted.example"));
-    assert_eq!(world.report_as("worker", RunActV1::Reserve(used.clone())), Err(Refusal::Unauthorized));
+    assert_eq!(world.report_as("worker", RunAct::Reserve(used.clone())), Err(Refusal::Unauthorized));
     reserve(&mut world, "worker", 5).unwrap();
     world.latch(Outbox::new().red(&world, &RedScope::Mission(WORK.id())));
     assert_eq!(reserve(&mut world, "worker", 6), Err(Refusal::WrongState), "the RED has ended the run");
     used.usage.traffic.refused = std::mem::take(&mut used.usage.traffic.contacted);
-    world.report_as("worker", RunActV1::Settle(used.clone())).unwrap();
+    world.report_as("worker", RunAct::Settle(used.clone())).unwrap();
     assert_eq!(world.mission(WORK).work.usage, used.usage);
 }
 
@@ -74,8 +74,8 @@ fn a_red_refuses_a_reservation_and_records_what_was_used() {
 fn the_end_of_the_budget_ends_the_run_and_calls_a_founder() {
     for (phase, service) in [(RunPhase::Executing, "worker"), (RunPhase::Review, "reviewer")] {
         let mut world = run_in(phase);
-        assert_eq!(world.report_as("fallback", RunActV1::OverBudget(500)), Err(Refusal::WrongState));
-        world.report_as(service, RunActV1::OverBudget(500)).unwrap();
+        assert_eq!(world.report_as("fallback", RunAct::OverBudget(500)), Err(Refusal::WrongState));
+        world.report_as(service, RunAct::OverBudget(500)).unwrap();
         assert_eq!((ends(&world), stall(&world)), (vec![RunEnd::OverBudget], Some(Stall::OverBudget)));
         assert_eq!(reserve(&mut world, service, 1), Err(Refusal::WrongState));
         alice_says(&mut world, WORK, MissionDecision::Approve);
@@ -88,10 +88,10 @@ fn the_end_of_the_budget_ends_the_run_and_calls_a_founder() {
 #[test]
 fn a_limit_in_tokens_calls_a_founder_and_adds_no_budget() {
     let mut world = run_at_level(TEAM_LEVEL - 1, RunPhase::Executing);
-    assert_eq!(world.report_as("worker", RunActV1::OverBudget(0)), Err(Refusal::Incomplete));
+    assert_eq!(world.report_as("worker", RunAct::OverBudget(0)), Err(Refusal::Incomplete));
     world.raise_level(LATEST_LEVEL);
     let budget = world.mission(WORK).budget;
-    world.report_as("worker", RunActV1::OverBudget(0)).unwrap();
+    world.report_as("worker", RunAct::OverBudget(0)).unwrap();
     assert_eq!((ends(&world), stall(&world)), (vec![RunEnd::OverBudget], Some(Stall::OverBudget)));
     alice_says(&mut world, WORK, MissionDecision::Approve);
     world.run_until(RunPhase::Executing);
@@ -102,10 +102,10 @@ fn a_limit_in_tokens_calls_a_founder_and_adds_no_budget() {
 #[test]
 fn the_members_of_a_panel_share_the_budget() {
     let mut world = with_panel(work_contract(|_| {}));
-    let (panel, all) = (panel(&world), RunActV1::Reserve(meter("first", left(&world))));
+    let (panel, all) = (panel(&world), RunAct::Reserve(meter("first", left(&world))));
     world.report_about(panel, "worker", all.clone()).unwrap();
     assert_eq!(world.report_about(panel, "fallback", all), Err(Refusal::BudgetExceeded));
-    world.report_about(panel, "fallback", RunActV1::OverBudget(1)).unwrap();
+    world.report_about(panel, "fallback", RunAct::OverBudget(1)).unwrap();
     assert_eq!(stall(&world), Some(Stall::OverBudget));
 }
 
@@ -143,11 +143,11 @@ fn the_review_of_a_release_has_a_budget_and_a_last_try() {
     let mut world = World::with_rule(|_| {});
     world.open_release(&release_manifest());
     let review = release_manifest().digest();
-    let reserve = |world: &mut World| world.report_about(review, "reviewer", RunActV1::Reserve(meter("first", 50)));
+    let reserve = |world: &mut World| world.report_about(review, "reviewer", RunAct::Reserve(meter("first", 50)));
     assert_eq!(reserve(&mut world), Err(Refusal::WrongState), "the gates come first");
     world.pass_release_gates();
     assert_eq!(reserve(&mut world), Err(Refusal::BudgetExceeded));
-    world.report_about(review, "reviewer", RunActV1::OverBudget(50)).unwrap();
+    world.report_about(review, "reviewer", RunAct::OverBudget(50)).unwrap();
     alice_says(&mut world, WORK, MissionDecision::Approve);
     reserve(&mut world).unwrap();
     fail_all_tries(&mut world, review, "reviewer");

@@ -16,7 +16,7 @@ fn world_with_claim() -> (World, MissionNumber) {
 pub(crate) fn ksp_g2_a_readback_proves_only_its_contract_scope_and_moment() {
     let (mut world, mission) = world_with_claim();
     let contract = short_brief().steps.remove(0);
-    type Change = fn(&mut ReadbackV1);
+    type Change = fn(&mut Readback);
     let cases: [(Change, Refusal); 7] = [
         (|it| it.mission = it.mission.next(), Refusal::StaleHead),
         (|it| it.head -= 1, Refusal::StaleHead),
@@ -86,7 +86,7 @@ fn prd_n16_refuses_a_revoked_runner_and_a_readback_for_another_organism() {
     assert_eq!(world.refused(foreign), Refusal::WrongOrganism);
     let runner = world.governance_mut().subjects.get_mut(&id("runner"));
     let runner = runner.expect("the runner must be enrolled");
-    runner.revoked_at_optional = Some(START);
+    runner.revoked_at = Some(START);
     assert_eq!(world.refused(reading), Refusal::Unauthorized);
 }
 
@@ -97,7 +97,7 @@ pub(crate) fn ksp_g2_a_gate_receipt_proves_only_its_contract_and_commit() {
     world.land_for(mission, NO_COMMIT, 1);
     let claimed = candidate(&world);
     world.claim_value(mission, claimed);
-    type Change = fn(&mut GateReceiptV1);
+    type Change = fn(&mut GateReceipt);
     let cases: [(u8, Change, Refusal); 5] = [
         (2, |_| {}, Refusal::CandidateMismatch),
         (1, |it| it.verdict_and_findings.verdict = GateVerdict::Failed, Refusal::NotProven),

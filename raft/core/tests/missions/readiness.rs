@@ -14,7 +14,7 @@ fn next(world: &World, mission: MissionNumber) -> Option<NextAct> {
 }
 
 pub(super) fn renew(world: &mut World, mission: MissionNumber) {
-    let readiness = ReadinessV1 {
+    let readiness = MissionReadiness {
         tools: Vec::new(),
         access: Vec::new(),
         cost: 0,
@@ -22,7 +22,7 @@ pub(super) fn renew(world: &mut World, mission: MissionNumber) {
         consents: Vec::new(),
         expires_at: world.now() + 10 * MINUTE,
     };
-    world.act(mission, MissionActV1::Ready(readiness));
+    world.act(mission, MissionAct::Ready(readiness));
 }
 
 #[test]
@@ -67,8 +67,8 @@ pub(crate) fn a_new_readiness_record_asks_for_new_proofs() {
 #[test]
 fn a_mission_that_proves_its_readiness_does_nothing_else() {
     let (mut world, mission) = world_with_draft();
-    let spend = MissionActV1::Spend(1, Text::lossy("a domain"));
-    let branch = MissionActV1::Branch(Box::new(blocker("too-early")));
+    let spend = MissionAct::Spend(1, Text::lossy("a domain"));
+    let branch = MissionAct::Branch(Box::new(blocker("too-early")));
     for act in [spend, branch, complete()] {
         let refusal = refused_act(&mut world, mission, act);
         assert_eq!(refusal, Refusal::WrongState);

@@ -8,7 +8,7 @@ use super::*;
 const CANCELLED: MissionDecision = MissionDecision::Close(MissionDisposition::Cancelled);
 
 /// Stops a landing, and orders that the gate undoes it.
-pub(super) fn order_rollback(world: &mut World, landed: TransactionId) -> RollbackOrderV1 {
+pub(super) fn order_rollback(world: &mut World, landed: TransactionId) -> RollbackOrder {
     let transaction = &world.state.authority.transactions[&landed].transaction;
     let source = transaction.binding.intent_digest;
     let scope = RedScope::Intent(source);
@@ -21,7 +21,7 @@ pub(super) fn order_rollback(world: &mut World, landed: TransactionId) -> Rollba
 }
 
 /// The gate cannot undo the landing, because the branch has moved on.
-pub(super) fn report_failure(world: &mut World, order: &RollbackOrderV1) {
+pub(super) fn report_failure(world: &mut World, order: &RollbackOrder) {
     let newer_head = Bytes(vec![9; 20]);
     let failed = world.rollback_report(order, OutcomeKind::Failed, &newer_head, GATE);
     world.ok(failed);
@@ -95,7 +95,7 @@ fn a_stopped_agent_cannot_pass_its_mission_on() {
     let mission = world.start_mission(brief());
     let red = Outbox::new().red(&world, &RedScope::Subject(id("agent")));
     world.latch(red);
-    let assign = || MissionActV1::Assign(id("other"));
+    let assign = || MissionAct::Assign(id("other"));
     let refusal = refused_act(&mut world, mission, assign());
     assert_eq!(refusal, Refusal::RedLatched);
     let by_alice = world.act_command(OWNER, "alice", mission, assign());
@@ -149,11 +149,12 @@ fn ksp_g7_no_success_over_a_failed_rollback() {
     let mut world = World::with_runner();
     // A stop of the proposer would cover the whole mission, so the second agent proposes it.
     let mission = MissionNumber(1);
-    let draft = world.act_command(OTHER_AGENT, "other", mission, MissionActV1::New(Box::new(short_brief())));
+    let draft = world.act_command(OTHER_AGENT, "other", mission, MissionAct::New(Box::new(short_brief())));
     world.ok(draft);
     readiness::renew(&mut world, mission);
     alice_says(&mut world, mission, MissionDecision::Confirm);
-    let fix = BranchV1 { contract: contract(StepPhase::Work, ProofMethod::Landing, MAIN, "done"), ..blocker("a-bug") };
+    let fix =
+        MissionBranch { contract: contract(StepPhase::Work, ProofMethod::Landing, MAIN, "done"), ..blocker("a-bug") };
     open(&mut world, mission, &fix);
     let landed = world.land_for(mission, NO_COMMIT, 1);
     prove_short(&mut world, mission);
@@ -161,7 +162,7 @@ fn ksp_g7_no_success_over_a_failed_rollback() {
     report_failure(&mut world, &order);
     alice_says(&mut world, mission, MissionDecision::Approve);
     // The RED names the first agent, so another one goes on.
-    let assign = MissionActV1::Assign(id("other"));
+    let assign = MissionAct::Assign(id("other"));
     let given = world.act_command(OWNER, "alice", mission, assign);
     world.ok(given);
     let early = world.act_command(OTHER_AGENT, "other", mission, complete());
@@ -178,7 +179,7 @@ fn a_mission_makes_one_step_in_an_entry() {
     let mission = world.start_mission(short_brief());
     solve(&mut world, mission);
     let accepted = world.alice_answers(mission, MissionDecision::Approve);
-    let completed = MissionCommandV1 {
+    let completed = MissionCommand {
         mission,
         // The proof and the step that follows from it come before.
         head: world.mission(mission).head + 2,

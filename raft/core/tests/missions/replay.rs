@@ -27,7 +27,7 @@ fn recorded_mission() -> World {
     world.stop(latch);
     world.make_change(reset(&[1]));
     prove_reset(&mut world, first);
-    world.act(first, MissionActV1::Park(1));
+    world.act(first, MissionAct::Park(1));
     world.act(first, complete());
     assert_eq!(slot(&world), Some(second));
     world.confirm_records(1);

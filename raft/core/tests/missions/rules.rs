@@ -32,7 +32,7 @@ pub(crate) fn check_state(authority: &Authority) {
 }
 
 /// Checks an event against the states before and after it.
-pub(crate) fn check_event(before: &Authority, event: &MissionEventV1, after: &Authority) {
+pub(crate) fn check_event(before: &Authority, event: &MissionEventRecord, after: &Authority) {
     let number = event.mission;
     let live = before.mission(number);
     let head = live.map_or(0, |it| it.head);
@@ -64,10 +64,10 @@ pub(crate) fn check_event(before: &Authority, event: &MissionEventV1, after: &Au
 }
 
 /// Checks that no effect of the mission is on its way, and that a success has all its proofs.
-fn check_end(before: &Authority, number: MissionNumber, packet: &ClosePacketV1) {
+fn check_end(before: &Authority, number: MissionNumber, packet: &MissionEnd) {
     let id = Some(number.id());
     let own = before.intents.iter();
-    let mut own = own.filter(|(_, it)| it.intent.mission_id_optional == id);
+    let mut own = own.filter(|(_, it)| it.intent.mission_id == id);
     let is_claimed = |stage: &EffectStage| matches!(stage, EffectStage::Claimed(..));
     let is_open = own.any(|(intent, _)| has_effect(before, *intent, is_claimed));
     assert!(!is_open, "the outcome of an effect is open");

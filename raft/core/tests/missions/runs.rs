@@ -55,12 +55,12 @@ pub(super) fn sources(world: &mut World) -> Vec<(MissionNumber, u64)> {
     world.last_run().packet.unwrap().sources
 }
 
-pub(super) fn failure(end: RunEnd) -> RunActV1 {
-    RunActV1::Fail(end, DebriefV1::default())
+pub(super) fn failure(end: RunEnd) -> RunAct {
+    RunAct::Fail(end, Debrief::default())
 }
 
 pub(super) fn take_over(world: &mut World) -> Result<(), Refusal> {
-    world.report_as("fallback", RunActV1::TakeOver(id("worker")))
+    world.report_as("fallback", RunAct::TakeOver(id("worker")))
 }
 
 fn request_change(world: &mut World) {
@@ -74,15 +74,15 @@ pub(crate) fn a_run_lands_and_its_mission_completes_only_after_the_cleanup() {
     assert_eq!(duties(&world, "worker"), [DutyKind::Execute]);
     assert_eq!(duties(&world, "fallback"), []);
     world.run_until(RunPhase::Executing);
-    assert_eq!(world.report_as("worker", RunActV1::Clean), Err(Refusal::WrongState));
+    assert_eq!(world.report_as("worker", RunAct::Clean), Err(Refusal::WrongState));
     world.run_until(RunPhase::Review);
     assert_eq!(duties(&world, "reviewer"), [DutyKind::Review]);
     world.run_until(RunPhase::Landed);
     assert_eq!(world.mission(WORK).spent, 10);
     alice_says(&mut world, WORK, MissionDecision::Approve);
     assert_eq!(world.act_as("worker", complete()), Err(Refusal::NotProven));
-    assert_eq!(world.report_as("fallback", RunActV1::Clean), Err(Refusal::Unauthorized));
-    world.report_as("worker", RunActV1::Clean).unwrap();
+    assert_eq!(world.report_as("fallback", RunAct::Clean), Err(Refusal::Unauthorized));
+    world.report_as("worker", RunAct::Clean).unwrap();
     assert_eq!(duties(&world, "worker"), [DutyKind::Complete]);
     world.act_as("worker", complete()).unwrap();
     assert_replays(&world);
@@ -112,7 +112,7 @@ fn refuses_work_without_a_required_check_or_an_independent_reviewer() {
         (work_contract(|it| it.workers.push(id("runner"))), Refusal::Unauthorized),
         (work_contract(|it| it.reviewers.push(id("fallback"))), Refusal::SelfAuthorization),
     ] {
-        let new = MissionActV1::New(Box::new(brief_with_step(step)));
+        let new = MissionAct::New(Box::new(brief_with_step(step)));
         assert_eq!(refused_act(&mut world, WORK, new), refusal);
     }
 }
@@ -120,22 +120,22 @@ fn refuses_work_without_a_required_check_or_an_independent_reviewer() {
 #[test]
 fn prd_n05_only_the_named_worker_reports_and_only_what_it_can_know() {
     let mut world = run_in(RunPhase::Dispatching);
-    for act in [RunActV1::Start(world.run_base()), run_result(2), failure(RunEnd::Refused)] {
+    for act in [RunAct::Start(world.run_base()), run_result(2), failure(RunEnd::Refused)] {
         for subject in ["runner", "reviewer", "fallback", "agent"] {
             assert_eq!(world.report_as(subject, act.clone()), Err(Refusal::Unauthorized));
         }
         world.report_as("worker", act).unwrap();
     }
     assert_eq!(world.report_as("worker", failure(RunEnd::Stopped)), Err(Refusal::Unauthorized));
-    assert_eq!(world.report_as("other", RunActV1::TakeOver(id("worker"))), Err(Refusal::Unauthorized));
-    assert_eq!(world.act_as("worker", MissionActV1::Assign(id("fallback"))), Err(Refusal::Unauthorized));
+    assert_eq!(world.report_as("other", RunAct::TakeOver(id("worker"))), Err(Refusal::Unauthorized));
+    assert_eq!(world.act_as("worker", MissionAct::Assign(id("fallback"))), Err(Refusal::Unauthorized));
 }
 
 #[test]
 pub(crate) fn prd_n06_an_execution_has_one_start_and_one_result() {
     let mut world = run_in(RunPhase::Dispatching);
     assert_eq!(world.report_as("worker", run_result(2)), Err(Refusal::WrongState));
-    for act in [RunActV1::Start(world.run_base()), run_result(2)] {
+    for act in [RunAct::Start(world.run_base()), run_result(2)] {
         world.report_as("worker", act.clone()).unwrap();
         let repeat = world.apply_bytes(world.entries.last().unwrap().clone());
         assert!(repeat[0].reply.is_ok() && repeat[0].events.is_empty());
@@ -154,7 +154,7 @@ pub(crate) fn prd_n20_only_a_confirmed_reviewer_judges_the_checked_commit_once()
     assert_eq!(world.review_as("other", approve), Err(Refusal::Unauthorized));
     let run = world.last_run();
     for (commit, packet) in [(world.run_base(), run.packet.unwrap().digest()), (run.commit.unwrap(), Digest::ZERO)] {
-        let act = RunActV1::Review(commit, packet, review_answer(approve));
+        let act = RunAct::Review(commit, packet, review_answer(approve));
         assert_eq!(world.report_as("reviewer", act), Err(Refusal::CandidateMismatch));
     }
     world.run_until(RunPhase::MergeWait);
@@ -166,10 +166,10 @@ pub(crate) fn only_the_checked_and_reviewed_commit_lands() {
     let mut world = run_in(RunPhase::Review);
     assert_eq!(world.freeze_run(), Err(Refusal::NotProven));
     let mut proposal = world.run_proposal(world.run_commit());
-    let outside = ProposalV1 { mission_id_optional: None, ..proposal.clone() };
+    let outside = ActionProposal { mission_id: None, ..proposal.clone() };
     assert_eq!(world.freeze_as("worker", &outside), Err(Refusal::UnknownMission));
-    let shortcut = BranchV1 { contract: brief().steps.remove(0), ..blocker("shortcut") };
-    assert_eq!(world.act_as("worker", MissionActV1::Branch(Box::new(shortcut))), Err(Refusal::Unauthorized));
+    let shortcut = MissionBranch { contract: brief().steps.remove(0), ..blocker("shortcut") };
+    assert_eq!(world.act_as("worker", MissionAct::Branch(Box::new(shortcut))), Err(Refusal::Unauthorized));
 
     world.run_until(RunPhase::MergeWait);
     let other = world.checked(world.run_proposal(99), |_| {});
@@ -191,7 +191,7 @@ pub(crate) fn refuses_a_result_for_an_old_attempt_and_an_empty_change() {
     world.run_until(RunPhase::Executing);
     assert_eq!(world.report_about(old, "worker", run_result(2)), Err(Refusal::StaleScope));
     for commit in [world.run_base(), Bytes::default()] {
-        let empty = RunActV1::Deliver(commit, DebriefV1::default());
+        let empty = RunAct::Deliver(commit, Debrief::default());
         assert_eq!(world.report_as("worker", empty), Err(Refusal::UnlandableCandidate));
     }
 }
@@ -209,7 +209,7 @@ fn a_fallback_takes_over_in_each_phase_and_the_replaced_worker_only_cleans() {
         assert_eq!(world.last_run().id == old.id, old.commit.is_some());
         assert!(world.report_about(old.id, "worker", run_result(99)).is_err());
         assert_eq!(world.report_as("worker", run_result(99)), Err(Refusal::Unauthorized));
-        let cleaned = world.report_about(old.id, "worker", RunActV1::Clean);
+        let cleaned = world.report_about(old.id, "worker", RunAct::Clean);
         assert_eq!(cleaned.is_ok(), old.packet.is_some());
         assert_eq!(duties(&world, "worker"), []);
         world.run_until(RunPhase::Landed);
@@ -239,7 +239,7 @@ fn a_rate_limit_no_progress_or_two_failures_give_the_work_to_the_fallback() {
 fn a_moved_base_starts_a_new_attempt_on_the_new_head() {
     for phase in [RunPhase::Executing, RunPhase::MergeWait] {
         let mut world = run_in(phase);
-        let old_start = RunActV1::Start(world.run_base());
+        let old_start = RunAct::Start(world.run_base());
         let other = world.checked(world.proposal("other", MAIN, 1, 99), |_| {});
         let intent = world.freeze_as("other", &other).unwrap();
         world.finish_landing(intent);
@@ -273,7 +273,7 @@ fn a_reviewer_that_always_asks_for_changes_leads_to_a_founder() {
 fn a_rejection_calls_a_founder_who_may_have_ordered_the_work() {
     let mut world = run_in(RunPhase::Review);
     let agent = world.governance_mut().subjects.get_mut(&id("agent"));
-    agent.unwrap().person_optional = Some(id("alice"));
+    agent.unwrap().person = Some(id("alice"));
     world.review_as("reviewer", ReviewVerdict::Reject).unwrap();
     assert_eq!(stall(&world), Some(Stall::Rejected));
     alice_says(&mut world, WORK, MissionDecision::Approve);
@@ -283,7 +283,7 @@ fn a_rejection_calls_a_founder_who_may_have_ordered_the_work() {
 #[test]
 pub(crate) fn a_budget_that_ends_during_a_run_prevents_only_the_next_one() {
     let mut world = run_in(RunPhase::Executing);
-    let spend = |amount| MissionActV1::Spend(amount, Text::lossy("tokens"));
+    let spend = |amount| MissionAct::Spend(amount, Text::lossy("tokens"));
     assert_eq!(world.act_as("worker", spend(91)), Err(Refusal::BudgetExceeded));
     world.act_as("worker", spend(90)).unwrap();
     request_change(&mut world);
@@ -300,9 +300,9 @@ fn the_worker_claims_a_later_command_and_its_failure_calls_a_founder() {
     world.start_mission(brief.clone());
     world.run_until(RunPhase::Landed);
     let value = world.last_run().landing().unwrap().candidate_digest();
-    let claim = ClaimV1 { value, note: LongText::default(), used: Vec::new() };
-    world.act_as("worker", MissionActV1::Claim(claim)).unwrap();
-    let fail = |it: &mut GateReceiptV1| it.verdict_and_findings.verdict = GateVerdict::Failed;
+    let claim = StepClaim { value, note: LongText::default(), used: Vec::new() };
+    world.act_as("worker", MissionAct::Claim(claim)).unwrap();
+    let fail = |it: &mut GateReceipt| it.verdict_and_findings.verdict = GateVerdict::Failed;
     let RunnerEvidence::Receipt(receipt) = world.changed_receipt(WORK, world.run_commit(), fail) else {
         unreachable!();
     };

@@ -6,13 +6,13 @@ use super::delegation::delegation;
 use super::runs::duties;
 use super::*;
 
-fn step() -> ContractV1 {
+fn step() -> Contract {
     let mut step = work_contract(|_| {});
     step.terms.required_workers = vec![id("worker"), id("fallback")];
-    step.terms.setup_optional = Some(Text::lossy("make tools"));
-    step.terms.seats = vec![SeatTermsV1 {
+    step.terms.setup = Some(Text::lossy("make tools"));
+    step.terms.seats = vec![SeatTerms {
         role: SeatRole::Reviewer,
-        member_optional: None,
+        member: None,
         capabilities: Vec::new(),
         instruction: Text::lossy("look for races"),
     }];
@@ -38,12 +38,12 @@ fn next(world: &World) -> Option<NextAct> {
 pub(crate) fn ksp_pb4_a_mission_opens_once_its_required_workers_are_ready() {
     let (mut world, duty) = confirmed();
     world.start_mission(brief());
-    assert_eq!(world.report_about(duty, "reviewer", RunActV1::Ready), Err(Refusal::WrongState));
-    assert_eq!(world.report_about(Digest::ZERO, "worker", RunActV1::Ready), Err(Refusal::WrongState));
-    world.report_about(duty, "worker", RunActV1::Ready).unwrap();
-    world.report_about(duty, "fallback", RunActV1::Unready(Text::lossy("no compiler"))).unwrap();
+    assert_eq!(world.report_about(duty, "reviewer", RunAct::Ready), Err(Refusal::WrongState));
+    assert_eq!(world.report_about(Digest::ZERO, "worker", RunAct::Ready), Err(Refusal::WrongState));
+    world.report_about(duty, "worker", RunAct::Ready).unwrap();
+    world.report_about(duty, "fallback", RunAct::Unready(Text::lossy("no compiler"))).unwrap();
     assert_eq!(slot(&world), None);
-    world.report_about(duty, "fallback", RunActV1::Ready).unwrap();
+    world.report_about(duty, "fallback", RunAct::Ready).unwrap();
     assert_eq!(duties(&world, "worker"), [DutyKind::Execute]);
     assert_replays(&world);
 }
@@ -53,7 +53,7 @@ fn a_founder_waives_the_proof_of_a_worker_that_is_not_ready() {
     let (mut world, duty) = confirmed();
     let waiver = world.alice_answers(WORK, MissionDecision::WaiveReadiness);
     for _ in 0..READY_TRIES_MAX {
-        world.report_about(duty, "worker", RunActV1::Unready(Text::lossy("no compiler"))).unwrap();
+        world.report_about(duty, "worker", RunAct::Unready(Text::lossy("no compiler"))).unwrap();
     }
     assert_eq!((next(&world), duties(&world, "worker")), (Some(NextAct::Unready), Vec::new()));
     world.ok(waiver);
@@ -73,9 +73,9 @@ fn only_a_founder_waives() {
 fn a_red_ends_the_duty_and_voids_the_proof_of_its_worker() {
     for (stopped, expected) in [("fallback", NextAct::Prepare), ("worker", NextAct::Confirm)] {
         let (mut world, duty) = confirmed();
-        world.report_about(duty, "worker", RunActV1::Ready).unwrap();
+        world.report_about(duty, "worker", RunAct::Ready).unwrap();
         world.latch(Outbox::new().red(&world, &RedScope::Subject(id(stopped))));
-        assert_eq!(world.report_about(duty, "fallback", RunActV1::Ready), Err(Refusal::WrongState));
+        assert_eq!(world.report_about(duty, "fallback", RunAct::Ready), Err(Refusal::WrongState));
         assert_eq!(next(&world), Some(expected));
     }
 }
@@ -85,9 +85,9 @@ fn a_delegation_keeps_the_setup_and_the_instructions() {
     let (mut world, _) = confirmed();
     alice_says(&mut world, WORK, MissionDecision::WaiveReadiness);
     let mut delegate = |seats, setup| {
-        let MissionActV1::Branch(mut branch) = delegation(|_| {}) else { panic!("a delegation is a branch") };
-        (branch.contract.terms.seats, branch.contract.terms.setup_optional) = (seats, Some(Text::lossy(setup)));
-        world.act_as("worker", MissionActV1::Branch(branch))
+        let MissionAct::Branch(mut branch) = delegation(|_| {}) else { panic!("a delegation is a branch") };
+        (branch.contract.terms.seats, branch.contract.terms.setup) = (seats, Some(Text::lossy(setup)));
+        world.act_as("worker", MissionAct::Branch(branch))
     };
     assert_eq!(delegate(Vec::new(), "make tools"), Err(Refusal::Unauthorized));
     assert_eq!(delegate(step().terms.seats, "make more"), Err(Refusal::Unauthorized));

@@ -33,7 +33,7 @@ struct RandomRun {
 }
 
 /// The contract of a step or of a branch that [`RandomRun::open_branch`] opened.
-fn contract_of(mission: &Mission) -> Option<ContractV1> {
+fn contract_of(mission: &Mission) -> Option<Contract> {
     let current = mission.current_contract()?;
     let branches = [blocker("any"), question()];
     let contracts = branches.into_iter().map(|it| it.contract);
@@ -41,9 +41,9 @@ fn contract_of(mission: &Mission) -> Option<ContractV1> {
     contracts.find(|it| it.digest() == current.digest)
 }
 
-fn question() -> BranchV1 {
+fn question() -> MissionBranch {
     let judged = contract(StepPhase::Work, ProofMethod::Judgement, "offer", "yes");
-    BranchV1 { kind: BranchKind::Spending, contract: judged, amount: 10, ..blocker("budget") }
+    MissionBranch { kind: BranchKind::Spending, contract: judged, amount: 10, ..blocker("budget") }
 }
 
 fn key_of(agent: &SubjectId) -> u8 {
@@ -85,7 +85,7 @@ impl RandomRun {
     }
 
     /// An act of the agent that does the work.
-    fn act(&mut self, mission: MissionNumber, act: MissionActV1) -> Option<Accepted> {
+    fn act(&mut self, mission: MissionNumber, act: MissionAct) -> Option<Accepted> {
         let agent = self.world.state.authority.mission(mission)?.agent.clone();
         let n = key_of(&agent);
         let command = self.world.act_command(n, agent.as_str(), mission, act);
@@ -123,7 +123,7 @@ impl RandomRun {
             12 => {
                 let (number, _) = self.slot()?;
                 let agent = id(["agent", "other"][usize::from(a % 2)]);
-                self.act(number, MissionActV1::Assign(agent))
+                self.act(number, MissionAct::Assign(agent))
             }
             13 => {
                 let time = self.world.now() + 1_000 * u64::from(a % 20);
@@ -151,10 +151,10 @@ impl RandomRun {
             true => brief_with_readiness(),
             false => brief(),
         };
-        let new = MissionActV1::New(Box::new(brief));
+        let new = MissionAct::New(Box::new(brief));
         let command = self.world.act_command(AGENT, "agent", number, new);
         self.apply(command)?;
-        let readiness = ReadinessV1 {
+        let readiness = MissionReadiness {
             tools: vec![Text::lossy("git")],
             access: Vec::new(),
             cost: 10,
@@ -162,7 +162,7 @@ impl RandomRun {
             consents: Vec::new(),
             expires_at: self.world.now() + 5 * MINUTE,
         };
-        self.act(number, MissionActV1::Ready(readiness))
+        self.act(number, MissionAct::Ready(readiness))
     }
 
     /// Does what the current contract of a mission needs.
@@ -179,8 +179,8 @@ impl RandomRun {
             ProofMethod::Command => candidate(&self.world),
             ProofMethod::Readback => digest("content"),
         };
-        let claim = ClaimV1 { value: claimed, note: LongText::default(), used: vec![id("repo")] };
-        self.act(number, MissionActV1::Claim(claim))?;
+        let claim = StepClaim { value: claimed, note: LongText::default(), used: vec![id("repo")] };
+        self.act(number, MissionAct::Claim(claim))?;
         let reading = match contract.method {
             ProofMethod::Command => {
                 let command = contract.target.as_str();
@@ -210,7 +210,7 @@ impl RandomRun {
             land.old = head.unwrap_or_default();
             land.new = Bytes(vec![self.commits; 20]);
         }
-        proposal.mission_id_optional = mission.map(MissionNumber::id);
+        proposal.mission_id = mission.map(MissionNumber::id);
         let (n, name) = (key_of(&agent), agent.as_str());
         let command = self.world.freeze_command(n, name, &proposal);
         let Accepted::Frozen(digest) = self.apply(command)? else {
@@ -246,17 +246,17 @@ impl RandomRun {
         let (number, _) = self.slot()?;
         let branch = match a % 3 {
             0 => question(),
-            _ => BranchV1 { is_blocking: b.is_multiple_of(2), ..blocker(&format!("cause-{}", b % 16)) },
+            _ => MissionBranch { is_blocking: b.is_multiple_of(2), ..blocker(&format!("cause-{}", b % 16)) },
         };
-        self.act(number, MissionActV1::Branch(Box::new(branch)))
+        self.act(number, MissionAct::Branch(Box::new(branch)))
     }
 
     fn change_branch(&mut self, a: u8) -> Option<Accepted> {
         let (number, mission) = self.slot()?;
         let branch = mission.branches.keys().next().copied()?;
         match a % 3 {
-            0 => self.act(number, MissionActV1::Enter(branch)),
-            1 => self.act(number, MissionActV1::Park(branch)),
+            0 => self.act(number, MissionAct::Enter(branch)),
+            1 => self.act(number, MissionAct::Park(branch)),
             _ => {
                 let active = mission.path.last()?.branch?;
                 self.alice(number, MissionDecision::Unblock(active))

@@ -21,8 +21,8 @@ pub(crate) fn a_red_ends_a_run_in_each_phase_and_its_reset_dispatches_another() 
             world.latch(Outbox::new().red(&world, &scope));
             assert_eq!(ends(&world), [RunEnd::Stopped], "{scope:?} in {phase}");
             assert!(take_over(&mut world).is_err());
-            assert!(world.report_as("worker", RunActV1::Start(world.run_base())).is_err());
-            let cleaned = world.report_as("worker", RunActV1::Clean);
+            assert!(world.report_as("worker", RunAct::Start(world.run_base())).is_err());
+            let cleaned = world.report_as("worker", RunAct::Clean);
             assert_eq!(cleaned.is_ok(), phase != RunPhase::Dispatching);
             assert_eq!(duties(&world, "worker"), []);
         }
@@ -101,7 +101,7 @@ fn after_a_rollback_the_work_needs_a_new_run_and_a_new_review() {
     let next = world.last_run();
     assert!(next.position == first.position && next.id != first.id);
     let mut again = world.checked(world.run_proposal(commit), |_| {});
-    (again.applicable_grant_id, again.asks_persons_optional) = (None, Some(true));
+    (again.applicable_grant_id, again.asks_persons) = (None, Some(true));
     assert_eq!(world.freeze_as("worker", &again), Err(Refusal::NotProven));
     assert_replays(&world);
 }
@@ -129,7 +129,7 @@ fn a_recovery_ends_the_run_and_repeats_no_execution_id() {
 fn a_blocking_branch_and_the_end_of_the_mission_end_a_run() {
     let mut world = run_in(RunPhase::MergeWait);
     let first = world.last_run().id;
-    world.act_as("worker", MissionActV1::Branch(Box::new(blocker("any")))).unwrap();
+    world.act_as("worker", MissionAct::Branch(Box::new(blocker("any")))).unwrap();
     assert_eq!(ends(&world), [RunEnd::Interrupted]);
     alice_says(&mut world, WORK, MissionDecision::Unblock(1));
     world.run_until(RunPhase::Executing);
@@ -138,7 +138,7 @@ fn a_blocking_branch_and_the_end_of_the_mission_end_a_run() {
     assert_eq!(ends(&world), [RunEnd::Interrupted; 2]);
     assert_eq!(world.report_about(run, "worker", run_result(2)), Err(Refusal::WrongState));
     for checkout in [first, run] {
-        world.report_about(checkout, "worker", RunActV1::Clean).unwrap();
+        world.report_about(checkout, "worker", RunAct::Clean).unwrap();
     }
     assert_eq!(world.report_about(run, "worker", run_result(2)), Err(Refusal::UnknownMission));
     assert_replays(&world);
@@ -175,7 +175,7 @@ fn each_phase_has_a_time_limit() {
 #[test]
 fn the_deadline_of_any_step_calls_a_founder_and_begins_again_after_the_answer() {
     for mut step in [work_contract(|_| {}), blocker("any").contract] {
-        step.terms.deadline_seconds_optional = Some(30);
+        step.terms.deadline_seconds = Some(30);
         let mut world = World::with_work(step);
         for answer in [MissionDecision::Unblock(1), MissionDecision::Approve] {
             world.pass_seconds(29);

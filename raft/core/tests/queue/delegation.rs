@@ -9,7 +9,7 @@ fn the_intent_names_the_request_and_spends_the_agents_grant() {
     assert_eq!(world.carry_to(request, "authorize"), "list build request_check checks freeze");
     let (intent, requested) = (world.intent(world.intent_of(request)), world.entry(request).requested());
     assert_eq!((intent.proposer_subject_id, intent.applicable_grant_id), (id("worker"), Some(world.grant("worker"))));
-    assert_eq!(intent.request_optional.as_deref(), Some(&requested));
+    assert_eq!(intent.request.as_deref(), Some(&requested));
     let job = world.state.authority.checks.values().find(|it| it.requester == id("worker")).unwrap();
     assert_eq!(job.queued, Some((id("gate"), requested)));
     assert_eq!(world.carry_to(request, "landed"), "authorize prepare commit claim outcome");
@@ -24,14 +24,14 @@ fn the_gate_lands_nothing_beyond_the_agents_grant_and_budget() {
     let [ungranted, spent] = [(UNGRANTED, 2), ("worker", 4)]
         .map(|(agent, change)| world.ask_with(agent, change, |it| it.asks_persons = false).unwrap());
     world.carry_to(ungranted, "refused");
-    assert_eq!(world.end_of(ungranted).refusal_optional, Some(Refusal::Unauthorized));
+    assert_eq!(world.end_of(ungranted).refusal, Some(Refusal::Unauthorized));
     world.carry_to(spent, "authorize");
     assert_eq!(world.carry(spent), Err(Refusal::BudgetExceeded));
 }
 
 #[test]
 fn refuses_malformed_and_unauthorized_requests() {
-    type Change = fn(&mut LandingRequestV1);
+    type Change = fn(&mut LandingRequest);
     let mut world = World::with_queue();
     let cases: [(Change, Refusal); 11] = [
         (|it| it.executor_subject_id = id("worker"), Refusal::Unauthorized),
@@ -44,7 +44,7 @@ fn refuses_malformed_and_unauthorized_requests() {
         (|it| it.waived_checks = vec![id("unit"); CHECK_LISTED_MAX + 1], Refusal::LimitExceeded),
         (|it| it.expires_at -= DAY_MS, Refusal::Expired),
         (|it| it.expires_at += REQUEST_TTL_MS_MAX - DAY_MS + 1, Refusal::TimeStale),
-        (|it| it.mission_id_optional = Some(WORK.id()), Refusal::UnknownMission),
+        (|it| it.mission_id = Some(WORK.id()), Refusal::UnknownMission),
     ];
     for (index, (change, refusal)) in cases.into_iter().enumerate() {
         assert_eq!(world.ask_with("agent", 2, change), Err(refusal), "case {index}");
@@ -71,12 +71,12 @@ fn a_repeat_finds_the_first_request_and_extends_it_to_at_most_seven_days() {
 #[test]
 pub(crate) fn only_the_named_gate_carries_a_request_and_another_gate_blocks_nothing() {
     let mut world = World::with_queue();
-    world.make_change(enrol(ClientIdentityV1 { actor_kind: ActorKind::Gate, ..new_subject("gate2", NEW_KEY) }));
+    world.make_change(enrol(ClientIdentity { actor_kind: ActorKind::Gate, ..new_subject("gate2", NEW_KEY) }));
     world.ask_with("worker", 4, |it| it.executor_subject_id = id("gate2")).unwrap();
     let request = world.ask("agent", 2);
     world.carry_to(request, "build");
     for subject in ["agent", "alice", "gate2"] {
-        for act in [world.build_act(request, |_| {}), QueueActV1::Advance(request)] {
+        for act in [world.build_act(request, |_| {}), QueueAct::Advance(request)] {
             assert_eq!(world.send(subject, &act), Err(Refusal::Unauthorized));
         }
     }
@@ -93,11 +93,11 @@ fn a_second_service_of_the_gate_repeats_no_step() {
         world.carry_to(request, phase);
         assert_eq!(world.send("gate", &build), Err(Refusal::WrongState));
         let leaves = world.leaves.len();
-        world.send("gate", &QueueActV1::Advance(request)).unwrap();
+        world.send("gate", &QueueAct::Advance(request)).unwrap();
         assert_eq!(world.leaves.len(), leaves, "{phase}");
     }
     world.carry_to(request, "landed");
-    assert_eq!(world.send("gate", &QueueActV1::Advance(request)), Err(Refusal::UnknownIntent));
+    assert_eq!(world.send("gate", &QueueAct::Advance(request)), Err(Refusal::UnknownIntent));
 }
 
 #[test]
@@ -106,11 +106,11 @@ pub(crate) fn the_gate_replaces_only_an_undecided_intent() {
     let request = world.ask("agent", 2);
     world.carry_to(request, "authorize");
     let first = world.intent_of(request);
-    world.send("gate", &QueueActV1::Retry(request, first)).unwrap();
+    world.send("gate", &QueueAct::Retry(request, first)).unwrap();
     assert!(!world.state.authority.intents.contains_key(&first));
     for phase in ["prepare", "commit", "claim", "outcome"] {
         world.carry_to(request, phase);
-        assert_eq!(world.send("gate", &QueueActV1::Retry(request, world.intent_of(request))), Err(Refusal::WrongState));
+        assert_eq!(world.send("gate", &QueueAct::Retry(request, world.intent_of(request))), Err(Refusal::WrongState));
     }
 }
 
@@ -120,7 +120,7 @@ fn a_request_ends_after_too_many_intents() {
     let request = world.ask("agent", 2);
     for _ in 0..REQUEST_INTENTS_MAX {
         world.carry_to(request, "authorize");
-        world.send("gate", &QueueActV1::Retry(request, world.intent_of(request))).unwrap();
+        world.send("gate", &QueueAct::Retry(request, world.intent_of(request))).unwrap();
     }
     assert_eq!(world.carry_to(request, "refused"), "end");
 }
@@ -128,10 +128,10 @@ fn a_request_ends_after_too_many_intents() {
 #[test]
 pub(crate) fn refuses_a_build_of_another_commit_or_on_another_base() {
     let swap = |ancestor: u8| {
-        move |it: &mut BuildV1| {
+        move |it: &mut CandidateBuild| {
             let BuildResult::Commit(commit, contents, _) = &mut it.result else { unreachable!() };
             *commit = object(9);
-            contents.listing_optional = Some(Listing { ancestors: vec![object(ancestor)], ..Listing::default() });
+            contents.listing = Some(Listing { ancestors: vec![object(ancestor)], ..Listing::default() });
         }
     };
     // For a rebase, the journal only demands that the contents list the head. Runners and verifiers build it again.
@@ -159,7 +159,7 @@ fn a_result_from_outside_the_queue_counts_only_for_an_exact_commit() {
 
 #[test]
 fn a_mission_has_one_request_of_its_agent_and_the_landing_proves_its_step() {
-    let for_mission = |it: &mut LandingRequestV1| it.mission_id_optional = Some(WORK.id());
+    let for_mission = |it: &mut LandingRequest| it.mission_id = Some(WORK.id());
     for needs_persons in [false, true] {
         let mut world = World::with_queue();
         if needs_persons {

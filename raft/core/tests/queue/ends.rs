@@ -52,7 +52,7 @@ fn a_red_on_its_gate_class_or_mission_ends_a_request() {
     {
         let mut world = World::with_queue();
         world.start_mission(brief());
-        let request = world.ask_with("agent", 2, |it| it.mission_id_optional = Some(WORK.id())).unwrap();
+        let request = world.ask_with("agent", 2, |it| it.mission_id = Some(WORK.id())).unwrap();
         world.latch(Outbox::new().red(&world, &id(scope)));
         assert_eq!(world.phase(request), phase, "{scope}");
     }
@@ -87,7 +87,7 @@ fn after_a_rollback_the_queue_is_built_and_approved_again_without_the_undone_com
     world.carry_to(first, "commit");
     world.carry_to(second, "behind");
     world.carry_to(approved, "behind");
-    let source = world.end_of(undone).intent_optional.unwrap();
+    let source = world.end_of(undone).intent.unwrap();
     let order = stop_and_undo(&mut world, &mut Outbox::new(), &RedScope::Intent(source), source).remove(0);
     assert_eq!([first, second, approved].map(|it| world.carry_to(it, "reserved")), ["drop", "", "drop"]);
     world.ok(world.rollback_report(&order, OutcomeKind::Done, &order.old, GATE));
@@ -122,7 +122,7 @@ fn after_a_harmful_change_of_the_organism_a_request_goes_on_without_its_approval
     for phase in UNCLAIMED {
         let (mut world, request) = request_in(phase);
         let late = next_command(&world, request);
-        world.make_change(enrol(ClientIdentityV1 { actor_kind: ActorKind::Runner, ..new_subject("new", NEW_KEY) }));
+        world.make_change(enrol(ClientIdentity { actor_kind: ActorKind::Runner, ..new_subject("new", NEW_KEY) }));
         world.carry_to(request, "persons");
         assert!(late.is_none_or(|it| world.apply(it).reply.is_err()), "{phase}");
         world.carry_to(request, "landed");
@@ -185,7 +185,7 @@ fn the_agent_a_person_and_the_gate_each_end_a_request_for_their_own_causes() {
 #[test]
 fn the_withdrawal_of_an_intent_ends_its_request_and_its_review() {
     let (mut world, request) = request_in("authorize");
-    let payload = WithdrawalV1 { intent_digest: world.intent_of(request), reason: Text::default() }.to_canonical();
+    let payload = Withdrawal { intent_digest: world.intent_of(request), reason: Text::default() }.to_canonical();
     let record = world.envelope_record(UNGRANTED, &payload);
     world.ok(RawCommand::Withdraw(Envelope::seal(world.scope(), &key(OTHER_AGENT), &record), Bytes(payload)));
     assert_eq!(world.phase(request), "withdrawn");
@@ -247,7 +247,7 @@ fn an_agent_withdraws_a_request_after_its_push_has_died() {
 fn the_close_of_its_mission_ends_a_request() {
     let mut world = World::with_queue();
     world.start_mission(brief());
-    let request = world.ask_with("agent", 2, |it| it.mission_id_optional = Some(WORK.id())).unwrap();
-    world.act(WORK, MissionActV1::GiveUp(Text::lossy("it cannot work")));
+    let request = world.ask_with("agent", 2, |it| it.mission_id = Some(WORK.id())).unwrap();
+    world.act(WORK, MissionAct::GiveUp(Text::lossy("it cannot work")));
     assert_eq!(world.phase(request), "refused");
 }

@@ -6,31 +6,31 @@ use super::*;
 const MAPPED: u64 = 12;
 
 fn set_rules(world: &mut World, mapped_to: &str, approvals: u32) {
-    let (accounts, others_optional) = (vec![(MAPPED, id(mapped_to))], Some(id("agent")));
-    let rules = ForgeRulesV1 { repository: id("repo"), accounts, others_optional, approvals };
+    let (accounts, others) = (vec![(MAPPED, id(mapped_to))], Some(id("agent")));
+    let rules = PullRequestRules { repository: id("repo"), accounts, others, approvals };
     world.make_change(world.amendment(|it| it.forges = vec![rules]));
 }
 
 pub(super) fn relayed(approvals: u32) -> World {
     let mut world = World::with_queue();
-    world.ok(world.gate_report(&GateReportV1 { is_relay: true, ..GateReportV1::first(id("repo")) }, GATE));
+    world.ok(world.gate_report(&GateReport { is_relay: true, ..GateReport::first(id("repo")) }, GATE));
     set_rules(&mut world, "agent", approvals);
     world
 }
 
-pub(super) fn for_account(account_id: u64, subject: &str, is_mapped: bool) -> impl Fn(&mut LandingRequestV1) {
+pub(super) fn for_account(account_id: u64, subject: &str, is_mapped: bool) -> impl Fn(&mut LandingRequest) {
     move |it| {
         let (account, subject_id) = (Text::lossy("ann"), id(subject));
-        it.asker_optional = Some(AskerV1 {
+        it.asker = Some(ForgeRequester {
             account_id,
             account,
-            message_optional: None,
+            message: None,
             subject_id,
             is_mapped,
             asked_at: 1,
             order_id: 1,
         });
-        it.pull_request_optional = Some(PullRequestV1 { number: 1, head: it.land.new.clone() });
+        it.pull_request = Some(PullRequestLink { number: 1, head: it.land.new.clone() });
     }
 }
 
@@ -69,8 +69,7 @@ fn only_the_relay_asks_for_an_account_and_only_as_persons_have_decided() {
     ] {
         assert_eq!(world.ask_with(signer, 2, for_account(account, subject, is_mapped)), Err(Refusal::Unauthorized));
     }
-    let extras: [fn(&mut LandingRequestV1); 2] =
-        [|it| it.land.new = object(9), |it| it.waived_checks = vec![id("test")]];
+    let extras: [fn(&mut LandingRequest); 2] = [|it| it.land.new = object(9), |it| it.waived_checks = vec![id("test")]];
     for extra in extras {
         let asked = world.ask_with("gate", 2, |it| {
             for_account(MAPPED, "agent", true)(it);
@@ -111,7 +110,7 @@ fn a_request_that_waits_for_approvals_on_the_forge_blocks_no_other() {
     let mut world = relayed(1);
     let [waiting, approved] = [2, 4].map(|it| world.ask_with("gate", it, for_account(MAPPED, "agent", true)).unwrap());
     assert_eq!([waiting, approved].map(|it| world.carry_to(it, "forge")), ["list"; 2]);
-    let ready = QueueActV1::Forge(approved, OnForgeV1 { opened_optional: None, is_ready: true });
+    let ready = QueueAct::Forge(approved, ForgeObservation { opened: None, is_ready: true });
     assert_eq!(world.send("agent", &ready), Err(Refusal::Unauthorized));
     world.send("gate", &ready).unwrap();
     world.carry_to(approved, "landed");

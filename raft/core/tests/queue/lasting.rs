@@ -21,7 +21,7 @@ fn asks_again(world: &mut World, request: Digest) -> bool {
 }
 
 fn enrolment(actor_kind: ActorKind) -> ActionPayload {
-    enrol(ClientIdentityV1 { actor_kind, ..new_subject("new", NEW_KEY) })
+    enrol(ClientIdentity { actor_kind, ..new_subject("new", NEW_KEY) })
 }
 
 fn renewal(world: &World) -> ActionPayload {
@@ -29,7 +29,7 @@ fn renewal(world: &World) -> ActionPayload {
         grant_id: world.grant("agent"),
         subject_id: id("agent"),
         budget: 100,
-        daily_budget_optional: None,
+        daily_budget: None,
         expires_at: world.now() + DAY_MS,
         dataset_digest: digest("dataset"),
         rollback_digest: digest("rollback"),
@@ -94,7 +94,7 @@ fn a_review_decides_nothing_if_its_approver_is_stopped_or_the_key_is_revoked() {
         }
         if is_revoked {
             let enrolled = world.governance_mut().human_keys.get_mut(&human_key("alice", OWNER).id()).unwrap();
-            enrolled.key.revoked_at_optional = Some(now);
+            enrolled.key.revoked_at = Some(now);
         }
         assert_eq!(world.state.authority.approvals_of(intent).count(), 1);
         let decision = world.confirmed(intent, intent, &CONFIRMERS);
@@ -179,7 +179,7 @@ pub(crate) fn no_answer_and_no_withdrawal_ends_a_committed_request() {
     world.carry_to(request, "claim");
     let decline = world.decline(challenge, &mut bob, "too late");
     assert_eq!(world.refused(RawCommand::RecordDecline(Box::new(decline))), Refusal::AlreadySpent);
-    let payload = WithdrawalV1 { intent_digest: review, reason: Text::default() }.to_canonical();
+    let payload = Withdrawal { intent_digest: review, reason: Text::default() }.to_canonical();
     let record = world.envelope_record(UNGRANTED, &payload);
     let withdrawal = RawCommand::Withdraw(Envelope::seal(world.scope(), &key(OTHER_AGENT), &record), Bytes(payload));
     assert_eq!(world.refused(withdrawal), Refusal::WrongState);
@@ -187,18 +187,18 @@ pub(crate) fn no_answer_and_no_withdrawal_ends_a_committed_request() {
 }
 
 /// The run with the base's tests has failed in this test, with this log.
-fn weakened(receipt: &mut GateReceiptV1, test: &str, log: &str) {
-    receipt.check_optional.as_mut().unwrap().old_tests_optional = Some(Box::new(OldTestsV1 {
+fn weakened(receipt: &mut GateReceipt, test: &str, log: &str) {
+    receipt.check.as_mut().unwrap().old_tests = Some(Box::new(OldTests {
         paths_digest: digest("paths"),
-        log_digest_optional: Some(digest(log)),
-        failure_optional: Some(TestFinding::lossy(test)),
-        change_optional: None,
+        log_digest: Some(digest(log)),
+        failure: Some(TestFinding::lossy(test)),
+        change: None,
     }));
 }
 
 #[test]
 fn another_log_is_no_new_warning_but_another_failed_test_is_also_across_a_raise() {
-    let same: fn(&mut GateReceiptV1) = |it| weakened(it, "test_price", "0.2 s");
+    let same: fn(&mut GateReceipt) = |it| weakened(it, "test_price", "0.2 s");
     let runs = [(same, false), (|it| weakened(it, "test_tax", "0.2 s"), true)];
     for (level, (second_run, is_new)) in
         [NOTE_LEVEL - 1, NOTE_LEVEL].into_iter().flat_map(|it| runs.map(|run| (it, run)))

@@ -38,7 +38,7 @@ pub(crate) fn an_entry_is_not_blamed_for_the_failure_of_an_earlier_one() {
     assert_eq!(world.step_of(second), Some(Step::Behind(first)));
     world.run_check(first, failure).unwrap();
     world.carry_to(first, "check_failed");
-    assert!(world.end_of(first).receipt_optional.is_some());
+    assert!(world.end_of(first).receipt.is_some());
     world.carry_to(second, "landed");
     assert_eq!(world.main_head(), BASE + 4);
 }
@@ -78,7 +78,7 @@ fn a_conflict_an_empty_change_and_an_exact_commit_end_when_the_entry_before_has_
         assert_eq!(world.carry_to(request, end), "end");
     }
     assert_eq!(world.end_of(conflicting).remarks, [(id("gate"), Text::lossy("both change a.txt"))]);
-    assert_eq!(world.end_of(exact).refusal_optional, Some(Refusal::StaleHead));
+    assert_eq!(world.end_of(exact).refusal, Some(Refusal::StaleHead));
 }
 
 #[test]
@@ -116,8 +116,8 @@ fn agents_that_flood_meet_their_quota_and_take_turns() {
     turns.insert(2, world.ask("fallback", 20));
     // No request lists the commit of another one, so none has a parent.
     for request in &turns {
-        let contents = ContentsV1::new(object(u8::MAX), Some(Vec::new()));
-        world.send("gate", &QueueActV1::List(*request, None, contents)).unwrap();
+        let contents = LandingContents::new(object(u8::MAX), Some(Vec::new()));
+        world.send("gate", &QueueAct::List(*request, None, contents)).unwrap();
     }
     assert_eq!(order(&world), turns);
     assert_eq!(turns.into_iter().filter(|it| world.carry(*it).is_ok()).count(), QUEUE_AHEAD_MAX);
@@ -142,8 +142,7 @@ fn the_exact_commit_of_a_run_goes_first_and_is_not_checked_again() {
     world.start_mission(brief_with_step(work_contract(|_| {})));
     world.run_until(RunPhase::MergeWait);
     let earlier = world.ask("agent", 64);
-    let for_run =
-        |it: &mut LandingRequestV1| (it.method, it.mission_id_optional) = (LandingMethod::Exact, Some(WORK.id()));
+    let for_run = |it: &mut LandingRequest| (it.method, it.mission_id) = (LandingMethod::Exact, Some(WORK.id()));
     let request = world.ask_with("worker", world.run_commit() - BASE, for_run).unwrap();
     assert_eq!(order(&world), [request, earlier]);
     assert_eq!(world.carry_to(request, "landed"), "list build freeze authorize prepare commit claim outcome");

@@ -29,7 +29,7 @@ fn rescope(subject: &str, scopes: &[&str]) -> ActionPayload {
     ActionPayload::SubjectChange(Box::new(change))
 }
 
-fn listing(world: &World, contents: ContentsV1, changed: &str) -> ContentsV1 {
+fn listing(world: &World, contents: LandingContents, changed: &str) -> LandingContents {
     let rules = world.governance().constitution.path_rules(&id("repo"));
     contents.with_owned(&rules, &Vec::from_iter(changed.split(' ').map(str::to_owned)))
 }
@@ -48,13 +48,13 @@ fn build(world: &mut World, request: Digest, changed: &str) {
 /// A checked landing outside the queue, with the agent's grant.
 fn direct(world: &mut World, changed: Option<&str>) -> IntentDigest {
     let mut proposal = world.checked(world.proposal("agent", MAIN, BASE, BASE + 2), |_| {});
-    proposal.contents_optional = changed.map(|it| Box::new(listing(world, contents_of(BASE + 2, 2, 0), it)));
+    proposal.contents = changed.map(|it| Box::new(listing(world, contents_of(BASE + 2, 2, 0), it)));
     world.freeze_as("agent", &proposal).unwrap()
 }
 
 /// The first call on a resource, without a grant.
 fn freeze_call(world: &mut World, path: &str) -> IntentDigest {
-    let proposal = ProposalV1 { expected_store_version: 0, ..calls::proposal(world, calls::call(path), None) };
+    let proposal = ActionProposal { expected_store_version: 0, ..calls::proposal(world, calls::call(path), None) };
     world.freeze_as("agent", &proposal).unwrap()
 }
 
@@ -138,7 +138,7 @@ fn the_owners_of_an_intent_are_a_sentence_at_level_11_and_a_value_afterwards() {
         intent
     };
     let [marked, typed] = [TEAM_LEVEL, limits::LATEST_LEVEL].map(at);
-    let has_sentence = |it: &SovereignActionIntentV1| String::from_utf8_lossy(&it.to_canonical()).contains("1 of bob");
+    let has_sentence = |it: &Intent| String::from_utf8_lossy(&it.to_canonical()).contains("1 of bob");
     assert!(has_sentence(&marked) && !has_sentence(&typed));
     assert_eq!(marked.notes(), typed.notes(), "persons read the same text");
 }
@@ -210,7 +210,7 @@ fn a_gate_cannot_avoid_the_verifiers_by_calling_a_change_too_large() {
     let request = world.ask_with("agent", 2, |it| it.method = LandingMethod::Exact).unwrap();
     build(&mut world, request, "a");
     world.carry_to(request, "authorize");
-    world.send("gate", &QueueActV1::TooLarge(request, world.intent_of(request), Text::lossy("2 MB"))).unwrap();
+    world.send("gate", &QueueAct::TooLarge(request, world.intent_of(request), Text::lossy("2 MB"))).unwrap();
     assert!(world.carry_to(request, "authorize").contains("persons"));
     let intent = world.intent_of(request);
     assert_eq!(decide(&mut world, intent, &[]), Err(Refusal::InsufficientQuorum));
@@ -224,9 +224,9 @@ fn owners_decide_the_landing_of_a_mission_and_a_call_on_their_resource() {
         let call = freeze_call(&mut world, resource);
         assert_eq!(deciders(&world, call), expected);
     }
-    let mission_id_optional = Some(world.start_mission(brief()).id());
+    let mission_id = Some(world.start_mission(brief()).id());
     let checked = world.checked(world.proposal("agent", MAIN, BASE, BASE + 2), |_| {});
-    let landing = world.freeze_as("agent", &ProposalV1 { mission_id_optional, ..checked }).unwrap();
+    let landing = world.freeze_as("agent", &ActionProposal { mission_id, ..checked }).unwrap();
     assert_eq!(deciders(&world, landing), "1 of bob");
 }
 
@@ -256,10 +256,10 @@ fn a_change_that_could_take_a_path_from_its_owners_needs_them() {
     let adding = |rule| world.amendment(|it| it.set_owner_rules(&[rules.clone(), vec![rule]].concat()));
     let of_key = |change| ActionPayload::KeyChange(Box::new(change));
     let ref_prefixes = vec![Text::lossy("refs/tags/")];
-    let only_tags = ProtectionV1 { repository: id("repo"), ref_prefixes, allows_submodules: false };
+    let only_tags = RefProtection { repository: id("repo"), ref_prefixes, allows_submodules: false };
     let adoption = LandPayload { resource: main_ref(), old: object(BASE), new: object(9) };
     let as_bob =
-        ForgeRulesV1 { repository: id("repo"), accounts: Vec::new(), others_optional: Some(id("bob")), approvals: 0 };
+        PullRequestRules { repository: id("repo"), accounts: Vec::new(), others: Some(id("bob")), approvals: 0 };
     let cases = [
         (world.amendment(|it| it.forges = vec![as_bob]), "1 of alice, bob"),
         (adding(paths("/docs/", &["alice"])), "HUMAN"),
@@ -352,13 +352,13 @@ fn a_runner_cannot_name_owners_at_any_level() {
         check.terms.test_paths = vec![Text::lossy("tests")];
         world.make_change(world.amendment(|it| it.checks = vec![check]));
         let proposal = world.checked(world.proposal("agent", MAIN, BASE, BASE + 2), |it| {
-            let tagged_as_owners = OldTestsV1 {
+            let tagged_as_owners = OldTests {
                 paths_digest: Digest::of(format!("redlatch/v1/note\0{}\0", NoteKind::Owners.word()).as_bytes()),
-                log_digest_optional: None,
-                failure_optional: None,
-                change_optional: Some(rule(Owned::Realm, &["bob"]).note().text),
+                log_digest: None,
+                failure: None,
+                change: Some(rule(Owned::Realm, &["bob"]).note().text),
             };
-            it.check_optional.as_mut().unwrap().old_tests_optional = Some(Box::new(tagged_as_owners));
+            it.check.as_mut().unwrap().old_tests = Some(Box::new(tagged_as_owners));
         });
         let intent = world.freeze_as("agent", &proposal).unwrap();
         let text = redlatch_journal::summary::summary(&world.intent(intent), &intent);
@@ -377,7 +377,7 @@ fn refuses_owners_who_could_not_approve() {
     }
     let own = world.ask("alice", 2);
     world.carry_to(own, "refused");
-    assert_eq!(world.end_of(own).refusal_optional, Some(Refusal::NoApprover));
+    assert_eq!(world.end_of(own).refusal, Some(Refusal::NoApprover));
 }
 
 #[test]

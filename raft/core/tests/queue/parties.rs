@@ -28,27 +28,27 @@ pub(crate) fn main_ref() -> GitRef {
 }
 
 /// What `commit` brings, if it has the commits of `change` without those of `parent`.
-pub(crate) fn contents_of(commit: u8, change: u8, parent: u8) -> ContentsV1 {
+pub(crate) fn contents_of(commit: u8, change: u8, parent: u8) -> LandingContents {
     let bits = || (0..8).rev().map(|it| 1u8 << it).filter(|it| change & !parent & it != 0);
     let heads = bits().map(|bit| BASE + (change & (bit | (bit - 1)))).filter(|it| *it != commit);
     let ancestors = heads.flat_map(|it| [object(it), object(!it)]).collect();
-    let file = |bit: u8| FileLinesV1 { path: bit.into(), added: vec![bit.into()], removed: Vec::new() };
-    let lines = ChangedLinesV1 { files: bits().filter(|it| *it > 1).map(file).collect() };
-    ContentsV1::new(object(!commit), Some(ancestors)).with_lines(Some(&lines))
+    let file = |bit: u8| FileLines { path: bit.into(), added: vec![bit.into()], removed: Vec::new() };
+    let lines = ChangedLines { files: bits().filter(|it| *it > 1).map(file).collect() };
+    LandingContents::new(object(!commit), Some(ancestors)).with_lines(Some(&lines))
 }
 
-pub(crate) fn conflict(build: &mut BuildV1) {
+pub(crate) fn conflict(build: &mut CandidateBuild) {
     build.result = BuildResult::Conflict(Text::lossy("both change a.txt"));
 }
 
 /// The change applies, but a touched path has another old object.
-pub(crate) fn other_change(build: &mut BuildV1) {
+pub(crate) fn other_change(build: &mut CandidateBuild) {
     if let BuildResult::Commit(_, _, change) = &mut build.result {
         *change = digest("another change");
     }
 }
 
-pub(crate) fn failure(receipt: &mut GateReceiptV1) {
+pub(crate) fn failure(receipt: &mut GateReceipt) {
     receipt.verdict_and_findings.verdict = GateVerdict::Failed;
 }
 
@@ -71,23 +71,23 @@ impl World {
         self.state.authority.head_of(&main_ref()).map_or(BASE, |it| it.0[0])
     }
 
-    pub(crate) fn queue_command(&mut self, subject: &str, act: &QueueActV1) -> RawCommand {
+    pub(crate) fn queue_command(&mut self, subject: &str, act: &QueueAct) -> RawCommand {
         let signer = private_key(&self.governance_mut().subjects[&id(subject)].public_key);
         let payload = act.to_canonical();
         let record = self.envelope_record(subject, &payload);
         RawCommand::Queue(Envelope::seal(self.scope(), &signer, &record), Bytes(payload))
     }
 
-    pub(crate) fn send(&mut self, subject: &str, act: &QueueActV1) -> Result<Accepted, Refusal> {
+    pub(crate) fn send(&mut self, subject: &str, act: &QueueAct) -> Result<Accepted, Refusal> {
         let command = self.queue_command(subject, act);
         self.apply(command).reply
     }
 
     /// A request to rebase a change of [`BASE`] onto `main`. It lives for a day.
-    pub(crate) fn landing_request(&self, change: u8) -> LandingRequestV1 {
+    pub(crate) fn landing_request(&self, change: u8) -> LandingRequest {
         let land = LandPayload { resource: main_ref(), old: object(BASE), new: object(BASE + change) };
-        let request = LandingRequestV1::new(land, LandingMethod::Rebase, id("gate"), self.now() + DAY_MS);
-        LandingRequestV1 { asks_persons: true, ..request }
+        let request = LandingRequest::new(land, LandingMethod::Rebase, id("gate"), self.now() + DAY_MS);
+        LandingRequest { asks_persons: true, ..request }
     }
 
     /// Submits [`World::landing_request`], after `alter` has changed it.
@@ -95,11 +95,11 @@ impl World {
         &mut self,
         agent: &str,
         change: u8,
-        alter: impl FnOnce(&mut LandingRequestV1),
+        alter: impl FnOnce(&mut LandingRequest),
     ) -> Result<Digest, Refusal> {
         let mut request = self.landing_request(change);
         alter(&mut request);
-        match self.send(agent, &QueueActV1::Request(Box::new(request)))? {
+        match self.send(agent, &QueueAct::Request(Box::new(request)))? {
             Accepted::Queued(request) => Ok(request),
             other => panic!("{other:?}"),
         }
@@ -110,7 +110,7 @@ impl World {
     }
 
     pub(crate) fn end_request(&mut self, subject: &str, request: Digest, cause: RequestEnd) -> Result<(), Refusal> {
-        self.send(subject, &QueueActV1::End(request, cause, None, vec![Text::lossy("a reason")])).map(drop)
+        self.send(subject, &QueueAct::End(request, cause, None, vec![Text::lossy("a reason")])).map(drop)
     }
 
     pub(crate) fn entry(&self, request: Digest) -> &Entry {
@@ -122,7 +122,7 @@ impl World {
         self.entry(request).intents().next().expect("the request must have an intent")
     }
 
-    pub(crate) fn end_of(&self, request: Digest) -> &RequestEndV1 {
+    pub(crate) fn end_of(&self, request: Digest) -> &EndedRequest {
         let end = self.events.iter().find_map(|event| match event {
             Event::Queue(it, _) if it.request_id == request => it.end(),
             _ => None,
@@ -173,7 +173,7 @@ impl World {
     }
 
     /// The build that is due, after `alter` has changed it.
-    pub(crate) fn build_act(&self, request: Digest, alter: impl FnOnce(&mut BuildV1)) -> QueueActV1 {
+    pub(crate) fn build_act(&self, request: Digest, alter: impl FnOnce(&mut CandidateBuild)) -> QueueAct {
         let (onto, base) = match self.step_of(request) {
             Some(Step::Build(onto, _)) => (onto, BASE),
             Some(Step::BuildChild(onto, _, parent)) => (onto, parent.commit.0[0]),
@@ -183,29 +183,34 @@ impl World {
         let commit = onto.0[0] + (head.0[0] - base);
         let mut contents = contents_of(commit, head.0[0] - BASE, base - BASE);
         if self.governance().feature_level < TEAM_LEVEL {
-            contents = ContentsV1::new(contents.tree, Some(vec![head.clone()]));
+            contents = LandingContents::new(contents.tree, Some(vec![head.clone()]));
         }
-        let mut build = BuildV1 { onto, result: BuildResult::Commit(object(commit), contents, Digest::of(&head.0)) };
+        let mut build =
+            CandidateBuild { onto, result: BuildResult::Commit(object(commit), contents, Digest::of(&head.0)) };
         alter(&mut build);
-        QueueActV1::Build(request, build)
+        QueueAct::Build(request, build)
     }
 
-    pub(crate) fn build(&mut self, request: Digest, alter: impl FnOnce(&mut BuildV1)) -> Result<Accepted, Refusal> {
+    pub(crate) fn build(
+        &mut self,
+        request: Digest,
+        alter: impl FnOnce(&mut CandidateBuild),
+    ) -> Result<Accepted, Refusal> {
         self.send("gate", &self.build_act(request, alter))
     }
 
     /// The runner reports that the last build has passed, after `alter` has changed the receipt.
-    pub(crate) fn run_check(&mut self, request: Digest, alter: fn(&mut GateReceiptV1)) -> Result<Accepted, Refusal> {
+    pub(crate) fn run_check(&mut self, request: Digest, alter: fn(&mut GateReceipt)) -> Result<Accepted, Refusal> {
         let (state, land) = (&self.state.authority, self.entry(request).landing().unwrap());
         let job = state.checks.values().find(|it| it.request.land == land && state.open_check(it).is_some()).unwrap();
-        let answer = |it: &mut GateReceiptV1| {
-            it.check_optional = Some(CheckedV1 {
+        let answer = |it: &mut GateReceipt| {
+            it.check = Some(CheckReport {
                 definition_digest: job.request.definition_digest,
-                notes_optional: None,
+                notes: None,
                 base_commit: land.old,
                 is_redefined: false,
-                traffic_optional: None,
-                old_tests_optional: None,
+                traffic: None,
+                old_tests: None,
                 blocks: Vec::new(),
                 request_id: job.request_id,
             });
@@ -220,7 +225,7 @@ impl World {
         let RawCommand::AuthorizeHuman(mut command) = self.human_authorization(intent, Vec::new()) else {
             unreachable!()
         };
-        let confirmation = ChangeConfirmationV1 { intent_digest: named };
+        let confirmation = ChangeConfirmation { intent_digest: named };
         command.confirmations = keys.iter().map(|it| Envelope::seal(self.scope(), &key(*it), &confirmation)).collect();
         RawCommand::AuthorizeHuman(command)
     }
@@ -251,7 +256,7 @@ impl World {
             Step::List(above) => {
                 let head = self.entry(request).request.land.new.0[0];
                 let parent = above.as_ref().map_or(0, |it| it.0[0] - BASE);
-                self.queue_command("gate", &QueueActV1::List(request, above, contents_of(head, head - BASE, parent)))
+                self.queue_command("gate", &QueueAct::List(request, above, contents_of(head, head - BASE, parent)))
             }
             Step::Build(..) | Step::BuildChild(..) => return self.build(request, |_| {}),
             Step::Checks(_) => return self.run_check(request, |_| {}),
@@ -260,7 +265,7 @@ impl World {
                 self.after_decision(it).map_or_else(|| self.decision_of(it), |it| it.1)
             }
             Step::RequestCheck(_) | Step::Freeze(_) | Step::Drop(_) | Step::End(_) => {
-                self.queue_command("gate", &QueueActV1::Advance(request))
+                self.queue_command("gate", &QueueAct::Advance(request))
             }
         };
         self.apply(command).reply

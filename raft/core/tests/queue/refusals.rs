@@ -11,9 +11,9 @@ fn relation(world: &mut World, change: u8) -> Option<DeclineRelation> {
     world.carry_to(request, "freeze");
     world.carry(request).unwrap();
     let intent = world.intent(world.intent_of(request));
-    assert_eq!(intent.required_authority_variant == AuthorityVariant::Human, intent.declined_optional.is_some());
+    assert_eq!(intent.required_authority_variant == AuthorityVariant::Human, intent.declined.is_some());
     world.end_request("fallback", request, RequestEnd::Withdrawn).unwrap();
-    intent.declined_optional.map(|it| it.relation)
+    intent.declined.map(|it| it.relation)
 }
 
 fn remove(world: &mut World, change: u8) {
@@ -57,11 +57,11 @@ fn approved_lines_no_longer_hold_up_other_files_but_still_their_own() {
     let mut is_for_persons = |change: u8, path: u32| {
         let request = world.ask("worker", change);
         world.carry_to(request, "build");
-        let with_refused_line = |build: &mut BuildV1| {
+        let with_refused_line = |build: &mut CandidateBuild| {
             if let BuildResult::Commit(_, contents, _) = &mut build.result {
-                let lines = ChangedLinesV1 { files: vec![FileLinesV1 { path, added: vec![2], removed: Vec::new() }] };
+                let lines = ChangedLines { files: vec![FileLines { path, added: vec![2], removed: Vec::new() }] };
                 let ancestors = contents.ancestors().map(<[_]>::to_vec);
-                *contents = ContentsV1::new(contents.tree.clone(), ancestors).with_lines(Some(&lines));
+                *contents = LandingContents::new(contents.tree.clone(), ancestors).with_lines(Some(&lines));
             }
         };
         world.build(request, with_refused_line).unwrap();
@@ -108,7 +108,7 @@ pub(crate) fn persons_decide_undone_work_that_another_agent_brings() {
     let mut world = World::with_queue();
     let undone = world.ask("worker", 2);
     world.carry_to(undone, "landed");
-    let source = world.end_of(undone).intent_optional.unwrap();
+    let source = world.end_of(undone).intent.unwrap();
     let order = stop_and_undo(&mut world, &mut Outbox::new(), &RedScope::Intent(source), source).remove(0);
     world.ok(world.rollback_report(&order, OutcomeKind::Done, &order.old, GATE));
     for change in [2 + 4, 3] {
@@ -124,7 +124,7 @@ pub(crate) fn persons_decide_the_next_landing_after_a_failed_rollback() {
     let landed = [2, 4, 8].map(|change| {
         let request = world.ask("worker", change);
         world.carry_to(request, "landed");
-        world.end_of(request).intent_optional.unwrap()
+        world.end_of(request).intent.unwrap()
     });
     let mut outbox = Outbox::new();
     for buried in &landed[..2] {
@@ -137,9 +137,9 @@ pub(crate) fn persons_decide_the_next_landing_after_a_failed_rollback() {
 
     let revert = world.ask("agent", 32);
     world.carry_to(revert, "build");
-    let take_back_second = |build: &mut BuildV1| {
+    let take_back_second = |build: &mut CandidateBuild| {
         if let BuildResult::Commit(_, contents, _) = &mut build.result {
-            let lines = ChangedLinesV1 { files: vec![FileLinesV1 { path: 4, added: Vec::new(), removed: vec![4] }] };
+            let lines = ChangedLines { files: vec![FileLines { path: 4, added: Vec::new(), removed: vec![4] }] };
             *contents = contents.clone().with_lines(Some(&lines));
         }
     };
@@ -170,14 +170,14 @@ fn persons_decide_a_landing_without_lines_once_its_repository_has_refused_work()
     world.end_request("alice", unlisted, RequestEnd::Removed).unwrap();
     let request = world.ask("worker", 4);
     world.carry_to(request, "build");
-    let without_lines = |build: &mut BuildV1| {
+    let without_lines = |build: &mut CandidateBuild| {
         if let BuildResult::Commit(_, contents, _) = &mut build.result {
-            contents.listing_optional = Some(Listing::default());
+            contents.listing = Some(Listing::default());
         }
     };
     world.build(request, without_lines).unwrap();
     world.carry_to(request, "persons");
-    let earlier = world.intent(world.intent_of(request)).declined_optional.unwrap();
+    let earlier = world.intent(world.intent_of(request)).declined.unwrap();
     assert_eq!(earlier.relation, DeclineRelation::Unlisted);
 }
 
@@ -190,9 +190,9 @@ fn a_full_memory_sends_landings_to_persons_until_they_accept_the_loss() {
         let head = 100 + u8::try_from(number).unwrap();
         let request = world.ask("agent", head - BASE);
         let added = (1_000..).take(CHANGED_LINES_MAX).collect();
-        let lines = ChangedLinesV1 { files: vec![FileLinesV1 { path: 0, added, removed: Vec::new() }] };
-        let contents = ContentsV1 { listing_optional: Some(Listing::default()), ..contents_of(head, 0, 0) };
-        world.send("gate", &QueueActV1::List(request, None, contents.with_lines(Some(&lines)))).unwrap();
+        let lines = ChangedLines { files: vec![FileLines { path: 0, added, removed: Vec::new() }] };
+        let contents = LandingContents { listing: Some(Listing::default()), ..contents_of(head, 0, 0) };
+        world.send("gate", &QueueAct::List(request, None, contents.with_lines(Some(&lines)))).unwrap();
         world.end_request("alice", request, RequestEnd::Removed).unwrap();
     }
     assert_eq!(relation(&mut world, 4), Some(DeclineRelation::Forgotten));

@@ -113,7 +113,7 @@ pub(crate) fn another_change_needs_a_new_review_that_names_the_earlier_one() {
 fn a_new_warning_needs_a_new_review() {
     let (mut world, request, _) = approved();
     world.carry_to(request, "checks");
-    world.run_check(request, |it| it.check_optional.as_mut().unwrap().is_redefined = true).unwrap();
+    world.run_check(request, |it| it.check.as_mut().unwrap().is_redefined = true).unwrap();
     assert_eq!(world.carry_to(request, "authorize"), "freeze freeze persons freeze");
 }
 
@@ -161,7 +161,7 @@ fn work_that_a_person_has_sent_back_keeps_all_comments_and_needs_persons_on_any_
     let mut world = World::with_queue();
     let (request, other) = (world.ask("agent", 2), world.ask("worker", 4));
     let comments =
-        |count| QueueActV1::End(request, RequestEnd::SentBack, None, vec![Text::lossy("a.txt:1: why?"); count]);
+        |count| QueueAct::End(request, RequestEnd::SentBack, None, vec![Text::lossy("a.txt:1: why?"); count]);
     assert_eq!(world.send("bob", &comments(1)), Err(Refusal::TooEarly));
     world.carry_to(request, "authorize");
     for count in [0, REQUEST_REMARKS_MAX + 1] {

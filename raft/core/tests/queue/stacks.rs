@@ -23,7 +23,7 @@ fn a_child_waits_for_its_parent_and_lands_only_its_own_commits() {
     assert_eq!(world.step_of(child), Some(Step::Behind(parent)));
     world.carry_to(parent, "landed");
     world.carry_to(child, "authorize");
-    assert_eq!(world.intent(world.intent_of(child)).request_optional.unwrap().base, object(BASE + 2));
+    assert_eq!(world.intent(world.intent_of(child)).request.unwrap().base, object(BASE + 2));
     world.carry_to(child, "landed");
     assert_eq!(world.main_head(), BASE + 64 + 2 + 4);
     assert!(world.state.authority.request_facts.is_empty());
@@ -38,11 +38,8 @@ fn work_on_top_of_a_rewritten_landing_starts_from_what_has_landed() {
     world.carry_to(child, "landed");
     let later = world.ask("agent", 2 + 4 + 8);
     world.carry_to(later, "build");
-    let landed = ParentV1 {
-        request_id: child,
-        commit: object(BASE + 2 + 4),
-        landed_as_optional: Some(object(BASE + 64 + 2 + 4)),
-    };
+    let landed =
+        ParentRequest { request_id: child, commit: object(BASE + 2 + 4), landed_as: Some(object(BASE + 64 + 2 + 4)) };
     assert_eq!(world.state.authority.parent_of(&later), Some(&landed));
     world.carry_to(later, "landed");
     assert_eq!(world.main_head(), BASE + 64 + 2 + 4 + 8);
@@ -111,7 +108,7 @@ fn an_exact_request_lands_if_it_is_a_fast_forward() {
     world.carry_to(sibling, "build");
     world.build(sibling, conflict).unwrap();
     world.carry_to(sibling, "refused");
-    assert_eq!(world.end_of(sibling).refusal_optional, Some(Refusal::StaleHead));
+    assert_eq!(world.end_of(sibling).refusal, Some(Refusal::StaleHead));
     assert_replays(&world);
 }
 
@@ -146,8 +143,8 @@ fn only_a_person_moves_a_request_to_the_front() {
     let [first, second] = [("agent", 2), ("worker", 4)].map(|it| world.ask(it.0, it.1));
     world.carry_to(first, "freeze");
     world.carry_to(second, "behind");
-    assert_eq!(world.send("worker", &QueueActV1::Front(second)), Err(Refusal::Unauthorized));
-    world.send("alice", &QueueActV1::Front(second)).unwrap();
+    assert_eq!(world.send("worker", &QueueAct::Front(second)), Err(Refusal::Unauthorized));
+    world.send("alice", &QueueAct::Front(second)).unwrap();
     world.carry_to(second, "landed");
     assert_eq!(world.main_head(), BASE + 4);
     assert_replays(&world);

@@ -10,28 +10,27 @@ fn with_tries(tries: u8) -> World {
     world
 }
 
-fn pass(receipt: &mut GateReceiptV1) {
+fn pass(receipt: &mut GateReceipt) {
     receipt.evidence_refs = vec![digest("one tree")];
 }
 
-fn fail(receipt: &mut GateReceiptV1) {
+fn fail(receipt: &mut GateReceipt) {
     pass(receipt);
     failure(receipt);
 }
 
-fn pass_weakened(receipt: &mut GateReceiptV1) {
+fn pass_weakened(receipt: &mut GateReceipt) {
     pass(receipt);
     weaken(receipt, &["a.py is removed", "b.py changes test_b"]);
 }
 
-fn weaken(receipt: &mut GateReceiptV1, sentences: &[&str]) {
+fn weaken(receipt: &mut GateReceipt, sentences: &[&str]) {
     let weakenings = sentences.iter().map(|it| TestFinding::lossy(it)).collect();
-    receipt.check_optional.as_mut().unwrap().notes_optional =
-        Some(CheckNotesV1 { weakenings, ..CheckNotesV1::default() });
+    receipt.check.as_mut().unwrap().notes = Some(CheckNotes { weakenings, ..CheckNotes::default() });
 }
 
 /// Carries a request to its next try, and reports this result.
-fn try_once(world: &mut World, request: Digest, result: fn(&mut GateReceiptV1)) {
+fn try_once(world: &mut World, request: Digest, result: fn(&mut GateReceipt)) {
     world.carry_to(request, "checks");
     world.run_check(request, result).unwrap();
 }
@@ -95,11 +94,11 @@ fn an_outage_is_no_try() {
     }
 }
 
-fn notes_of(receipt: &mut GateReceiptV1) -> &mut CheckNotesV1 {
-    receipt.check_optional.as_mut().unwrap().notes_optional.get_or_insert_default()
+fn notes_of(receipt: &mut GateReceipt) -> &mut CheckNotes {
+    receipt.check.as_mut().unwrap().notes.get_or_insert_default()
 }
 
-fn fail_flaky(receipt: &mut GateReceiptV1) {
+fn fail_flaky(receipt: &mut GateReceipt) {
     fail(receipt);
     notes_of(receipt).is_flaky = true;
 }
@@ -115,7 +114,7 @@ fn by_default_one_retry_lands_alone_if_only_flaky_tests_have_failed() {
 
 #[test]
 fn by_default_persons_decide_any_other_pass_after_a_failure() {
-    type Try = fn(&mut GateReceiptV1);
+    type Try = fn(&mut GateReceipt);
     let cases: [(&[Try], &str); 2] =
         [(&[fail], "try 2, but its failure was not only"), (&[fail_flaky, fail_flaky], "try 3, but flaky tests get")];
     for (failures, reason) in cases {
@@ -134,18 +133,15 @@ fn by_default_persons_decide_any_other_pass_after_a_failure() {
 
 #[test]
 fn persons_decide_untested_and_guarded_files() {
-    fn unread(receipt: &mut GateReceiptV1, paths: &[String]) {
+    fn unread(receipt: &mut GateReceipt, paths: &[String]) {
         let cause = redlatch_types::records::UntestedCause::Unread;
-        notes_of(receipt).untested_optional = Some(redlatch_types::records::UntestedV1::new(cause, paths));
+        notes_of(receipt).untested = Some(redlatch_types::records::UntestedFiles::new(cause, paths));
     }
-    type Try = fn(&mut GateReceiptV1);
+    type Try = fn(&mut GateReceipt);
     let cases: [(Try, Option<&str>); 3] = [
         (|it| unread(it, &[]), None),
         (|it| unread(it, &["a.c".to_owned()]), Some("NOT TESTED by check: unit: the check has never read a.c")),
-        (
-            |it| notes_of(it).guarded_optional = Some(TestFinding::lossy("a")),
-            Some("guarded files, says check: unit: a"),
-        ),
+        (|it| notes_of(it).guarded = Some(TestFinding::lossy("a")), Some("guarded files, says check: unit: a")),
     ];
     for (result, warning) in cases {
         let mut world = World::with_queue();
@@ -160,7 +156,7 @@ fn persons_decide_untested_and_guarded_files() {
 
 #[test]
 fn no_retry_clears_a_warning() {
-    fn pass_with_another_warning(receipt: &mut GateReceiptV1) {
+    fn pass_with_another_warning(receipt: &mut GateReceipt) {
         pass(receipt);
         weaken(receipt, &["b.py changes test_b"]);
     }
@@ -201,7 +197,7 @@ fn persons_decide_a_change_that_is_too_large_and_others_land_meanwhile() {
     let mut world = World::with_queue();
     let (large, other) = (world.ask("agent", 2), world.ask("agent", 4));
     world.carry_to(large, "authorize");
-    let act = |intent| QueueActV1::TooLarge(large, intent, Text::lossy("file a has 2 MB"));
+    let act = |intent| QueueAct::TooLarge(large, intent, Text::lossy("file a has 2 MB"));
     let rejected = world.intent_of(large);
     assert_eq!(world.send("agent", &act(rejected)), Err(Refusal::Unauthorized));
     world.send("gate", &act(rejected)).unwrap();

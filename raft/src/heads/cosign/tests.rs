@@ -7,7 +7,7 @@ use redlatch_types::chain::TrustedRoster;
 use redlatch_types::checkpoint::Stage;
 use redlatch_types::event::Event;
 use redlatch_types::in_force::RootInForce;
-use redlatch_types::records::{AutonomyEpochV1, Mode, PinnedParty, RosterNode, RosterV1, Seat};
+use redlatch_types::records::{EpochRecord, Mode, PinnedParty, Roster, RosterNode, Seat};
 use redlatch_types::tree::Frontier;
 use redlatch_types::{
     AutonomyEpoch, Canonical, ConstitutionEpoch, KeyEpoch, Name, NodeId, OrganismId, RosterEpoch, Scope, merkle,
@@ -30,7 +30,7 @@ fn key(node: u64, purpose: u8) -> SigningKey {
     SigningKey::from_seed([u8::try_from(node).expect("small") * 10 + purpose; 32])
 }
 
-fn roster(voters: u64) -> RosterV1 {
+fn roster(voters: u64) -> Roster {
     let node = |id: u64| RosterNode {
         node_id: NodeId(id),
         name: Name::new(&format!("n{id}")).expect("a name"),
@@ -38,8 +38,8 @@ fn roster(voters: u64) -> RosterV1 {
         log_key: key(id, 1).public_key(),
         cosigner_key: key(id, 2).public_key(),
         record_key: key(id, 3).public_key(),
-        admission_optional: None,
-        joining_optional: None,
+        admission: None,
+        joining: None,
     };
     let party = PinnedParty::new(
         Name::new("party").expect("a name"),
@@ -47,7 +47,7 @@ fn roster(voters: u64) -> RosterV1 {
         Digest::of(b"b"),
         Digest::of(b"p"),
     );
-    RosterV1 {
+    Roster {
         roster_epoch: RosterEpoch(1),
         nodes: (1..=voters).map(node).collect(),
         verifiers: vec![],
@@ -280,7 +280,7 @@ fn a_held_red_withholds_positive_markers_until_a_stop() {
 #[test]
 fn an_amendment_does_not_release_withheld_heads() {
     let published = |safety_state| {
-        Event::EpochPublished(Box::new(AutonomyEpochV1 {
+        Event::EpochPublished(Box::new(EpochRecord {
             autonomy_epoch: AutonomyEpoch(2),
             active_mode: Mode::HumanGated,
             activation_receipt_id: Digest::ZERO,
@@ -359,7 +359,7 @@ fn a_peer_without_new_links_causes_no_fsync() {
 #[test]
 fn takes_only_links_up_to_the_applied_roster() {
     let changed = |epoch| {
-        let next = RosterV1 { roster_epoch: RosterEpoch(epoch), ..roster(3) };
+        let next = Roster { roster_epoch: RosterEpoch(epoch), ..roster(3) };
         Event::RosterChanged(Box::new(next)).to_canonical()
     };
     let (_disk, engine, tree_heads) = journal_of((2..=4).map(changed));

@@ -13,7 +13,7 @@ pub use redlatch_kit::sentinel as world;
 use std::collections::BTreeMap;
 
 use redlatch_actuator::attempts::{self, Alarm, Attempts, SafetyCommand, Signer};
-use redlatch_actuator::hold::{self, Hold, SeenV1};
+use redlatch_actuator::hold::{self, Hold, RedChainPosition};
 use redlatch_actuator::verify_red::RedVerifier;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::*;
@@ -48,7 +48,7 @@ pub struct Actuator {
     pub now: u64,
     pub submitted: Vec<Submitted>,
     /// Answers to the sentinel: the last stored RED.
-    pub answers: Vec<SeenV1>,
+    pub answers: Vec<RedChainPosition>,
     /// The latches whose events it needs. `None` stands for all live latches.
     pub asks: Vec<Option<LatchNumber>>,
     pub alarms: Vec<Alarm>,
@@ -158,7 +158,7 @@ impl Actuator {
         self.run_attempts(out);
     }
 
-    pub fn red(&mut self, envelope: &Envelope, source: Option<&SovereignActionIntentV1>) {
+    pub fn red(&mut self, envelope: &Envelope, source: Option<&Intent>) {
         let red = self.verifier.red(envelope).unwrap();
         let mut out = Vec::new();
         self.hold.handle_red(&red, source, &mut out);
@@ -167,7 +167,7 @@ impl Actuator {
 
     /// Shows a proven event to HOLD and to the attempts. `source` is the frozen intent that the RED
     /// names.
-    pub fn event(&mut self, event: &Event, source: Option<&SovereignActionIntentV1>) {
+    pub fn event(&mut self, event: &Event, source: Option<&Intent>) {
         let proven = prove(self.verifier.scope, event);
         let mut out = Vec::new();
         self.hold.handle_latch(&proven, &mut out);

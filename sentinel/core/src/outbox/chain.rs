@@ -8,7 +8,7 @@
 use std::fmt;
 
 use minicbor::{Decode, Encode};
-use redlatch_types::records::{RecoveryV1, SentinelRedOutboxV1};
+use redlatch_types::records::{JournalRecovery, RedRecord};
 use redlatch_types::{Canonical, Digest, Envelope, OrganismId, OutboxEpoch, PublicKey};
 
 /// The number of an entry and the chain's root after it.
@@ -28,7 +28,7 @@ impl Head {
     pub const ZERO: Head = Head { number: OutboxEpoch(0), root: Digest::ZERO };
 
     /// The last RED that a recovery of the journal names.
-    pub fn named_by(recovery: &RecoveryV1) -> Head {
+    pub fn named_by(recovery: &JournalRecovery) -> Head {
         match recovery.outbox_epoch {
             OutboxEpoch(0) => Head::ZERO,
             number => Head { number, root: recovery.outbox_root },
@@ -112,19 +112,18 @@ impl ChainReader {
     /// Checks that `envelope` is the next entry, with a valid signature, and advances `head` to it.
     pub(super) fn next(&mut self, envelope: &Envelope) -> Result<(), ChainFault> {
         let after = self.head.number;
-        let signed = envelope.open::<SentinelRedOutboxV1>().map_err(|_| ChainFault::NotSigned { after })?;
+        let signed = envelope.open::<RedRecord>().map_err(|_| ChainFault::NotSigned { after })?;
         self.advance(envelope, signed.record())
     }
 
     /// Like `next`, for an entry that waits for its signature.
     pub(super) fn next_unsigned(&mut self, envelope: &Envelope) -> Result<(), ChainFault> {
         let after = self.head.number;
-        let entry =
-            SentinelRedOutboxV1::from_canonical(&envelope.body.0).map_err(|_| ChainFault::NotSigned { after })?;
+        let entry = RedRecord::from_canonical(&envelope.body.0).map_err(|_| ChainFault::NotSigned { after })?;
         self.advance(envelope, &entry)
     }
 
-    fn advance(&mut self, envelope: &Envelope, entry: &SentinelRedOutboxV1) -> Result<(), ChainFault> {
+    fn advance(&mut self, envelope: &Envelope, entry: &RedRecord) -> Result<(), ChainFault> {
         let number = entry.outbox_epoch;
         let expected = self.head.number.next();
         if envelope.key != self.owner.key || envelope.scope.organism_id != self.owner.organism_id {

@@ -6,7 +6,7 @@
 //! can be long, so a single delivery may contain only some of them.
 
 use redlatch_types::limits::RED_SEGMENT_LEN_MAX;
-use redlatch_types::records::OutboxAckV1;
+use redlatch_types::records::OutboxAck;
 use redlatch_types::{Canonical, Envelope, LatchNumber, OutboxEpoch};
 
 use super::{Effect, Outbox, Progress, Receiver, SEGMENT_BYTES_MAX, Write, record_of};
@@ -21,7 +21,7 @@ pub struct Delivery {
     /// Latches whose stop is not complete. While there is one, the sentinel keeps reading the
     /// journal. Only for nodes.
     pub running_stops: Vec<LatchNumber>,
-    /// Signed [`OutboxAckV1`] records, one for each completed stop. Each becomes a command of its
+    /// Signed [`OutboxAck`] records, one for each completed stop. Each becomes a command of its
     /// own. Only for nodes.
     pub acknowledgements: Vec<Envelope>,
 }
@@ -149,7 +149,7 @@ impl Outbox {
         });
         terminal
             .filter_map(|(outbox_epoch, latch)| {
-                let record = OutboxAckV1 { latch, outbox_epoch, sentinel_key: self.writer.key.public_key() };
+                let record = OutboxAck { latch, outbox_epoch, sentinel_key: self.writer.key.public_key() };
                 Envelope::try_seal(self.writer.scope, &self.writer.key, &record).ok()
             })
             .collect()

@@ -16,19 +16,19 @@
 //! the outbox is wholly in the old or in the new history. If it is in the old one, the next start tries again.
 
 use minicbor::{Decode, Encode};
-use redlatch_types::in_force::HistoryStartV1;
+use redlatch_types::in_force::HistoryStart;
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{RedScope, Text};
 use redlatch_types::{Digest, OutboxEpoch};
 
 use super::request::lost_request;
-use super::{Damage, Effect, Head, Link, Outbox, Progress, RedRequest, StandingV1, is_open, record_of};
+use super::{Damage, Effect, Head, Link, Outbox, Progress, RedInForce, RedRequest, is_open, record_of};
 use crate::planted::Bug;
 
 /// The history of the journal that an outbox has entered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct EnteredV1 {
+pub struct OutboxHistory {
     /// Its number.
     #[n(0)]
     pub history: u64,
@@ -48,12 +48,12 @@ impl Outbox {
     /// The outbox is marked as damaged if it does not fit the head in the act. If it lacks REDs up to that
     /// head, its disk went back in time. If it has already deleted a RED after that head, the journal would
     /// wait for that RED for ever.
-    pub fn enter_history(&mut self, start: &HistoryStartV1, now: u64, out: &mut Vec<Effect>) {
+    pub fn enter_history(&mut self, start: &HistoryStart, now: u64, out: &mut Vec<Effect>) {
         let recovery = &start.recovery;
         if recovery.history <= self.history() {
             return;
         }
-        self.state.entered = Some(EnteredV1 { history: recovery.history, position: start.position() });
+        self.state.entered = Some(OutboxHistory { history: recovery.history, position: start.position() });
         self.plan_write(None);
         // Only the sentinel to whose outbox the recovery refers has a chain to continue. A sentinel
         // that the root has named later has begun its chain in this history.
@@ -75,14 +75,14 @@ impl Outbox {
     fn continue_after(&mut self, known: Head, out: &mut Vec<Effect>) {
         let closed = self.closed_head(known, out);
         let standing = std::mem::take(&mut self.state.standing);
-        let is_closed = |it: &StandingV1| {
+        let is_closed = |it: &RedInForce| {
             // The RED with number 0 replaces the REDs for which there was no room. It stays as it is, because
             // only the root can end it.
             it.number != OutboxEpoch(0) && it.number <= closed.number
         };
         let (closed_reds, later_reds): (Vec<_>, Vec<_>) = standing.into_iter().partition(is_closed);
         let requests: Vec<RedRequest> = closed_reds.iter().map(|it| self.repeated(it)).collect();
-        let in_new_history = |it: StandingV1| StandingV1 { ground: None, is_over: false, ..it };
+        let in_new_history = |it: RedInForce| RedInForce { ground: None, is_over: false, ..it };
         self.state.standing = later_reds.into_iter().map(in_new_history).collect();
         self.close_through(closed);
         if !Bug::StandingForgotten.planted() {
@@ -111,7 +111,7 @@ impl Outbox {
     }
 
     /// Signs a RED in force as the next entry. If there is no room, it joins the RED on everything.
-    fn sign_again(&mut self, red: StandingV1, request: RedRequest) {
+    fn sign_again(&mut self, red: RedInForce, request: RedRequest) {
         let number = if self.has_room() { self.chain(&request, Link::Previous) } else { self.entry_for(&request) };
         if let Some(standing) = self.standing_mut(number) {
             let repeats = standing.repeats.get_or_insert_default();
@@ -122,7 +122,7 @@ impl Outbox {
 
     /// The request that repeats a RED in force. If the RED's stop is complete, the request has no verbs:
     /// they were carried out already, and only the scope must stay stopped.
-    fn repeated(&self, red: &StandingV1) -> RedRequest {
+    fn repeated(&self, red: &RedInForce) -> RedRequest {
         let entry = self.entries.get(&red.number);
         let entry = entry.filter(|it| is_open(it.progress));
         let record = entry.and_then(|it| record_of(&it.envelope));
@@ -151,8 +151,8 @@ impl Outbox {
                 let verbs = it.negative_verbs.iter();
                 verbs.filter_map(|verb| NegativeVerb::from_number(*verb)).collect()
             }),
-            rollback_plan: verdict.and_then(|it| it.rollback_candidate_plan_digest_optional),
-            source: record.map_or(intent_in_scope, |it| it.source_intent_digest_optional),
+            rollback_plan: verdict.and_then(|it| it.rollback_candidate_plan_digest),
+            source: record.map_or(intent_in_scope, |it| it.source_intent_digest),
             proposer: red.proposer.clone(),
             reason: Text::lossy(&format!("repeats RED {number} in a new history of the journal: {reason}")),
             issued_at: verdict.map_or(0, |it| it.issued_at),

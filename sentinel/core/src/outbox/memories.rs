@@ -14,7 +14,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use redlatch_types::records::SentinelRedOutboxV1;
+use redlatch_types::records::RedRecord;
 use redlatch_types::{OutboxEpoch, VerifierId};
 
 use super::chain::Head;
@@ -99,13 +99,7 @@ impl Outbox {
     }
 
     /// Raises a RED of a replaced sentinel again. `entry` is `None` if a party remembers only its number.
-    pub fn inherit(
-        &mut self,
-        number: OutboxEpoch,
-        entry: Option<&SentinelRedOutboxV1>,
-        now: u64,
-        out: &mut Vec<Effect>,
-    ) {
+    pub fn inherit(&mut self, number: OutboxEpoch, entry: Option<&RedRecord>, now: u64, out: &mut Vec<Effect>) {
         if !Bug::FormerRedsForgotten.planted() {
             self.handle_reds(vec![inherited_request(number, entry)], now, out);
         }

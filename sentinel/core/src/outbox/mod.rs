@@ -47,7 +47,7 @@ use std::fmt;
 
 use redlatch_types::event::Event;
 use redlatch_types::proven::ProvenEvent;
-use redlatch_types::records::{RedLatchReceiptV1, RedVerdictV1, SentinelRedOutboxV1};
+use redlatch_types::records::{RedLatchReceipt, RedRecord, RedVerdict};
 use redlatch_types::{
     Bytes, Canonical, Digest, Envelope, GroundNumber, IntentDigest, LatchNumber, NodeId, OutboxEpoch, Scope,
     SigningKey, VerifierId,
@@ -55,14 +55,14 @@ use redlatch_types::{
 
 pub use chain::{ChainFault, Head, Owner, verify_chain};
 pub use deliver::Delivery;
-pub use history::EnteredV1;
+pub use history::OutboxHistory;
 use lanes::Lanes;
 pub use lanes::{RETRY_FIRST_MS, RETRY_MAX_MS, Receiver};
 pub use memories::{Memory, OtherMemories, VERIFIERS_OFFLINE_MAX};
 pub use request::{RedRequest, stops};
 use request::{asks_for, coalesce, is_everything, lost_request, verdict_record, widened};
 pub use standing::{OutboxStatus, STANDING_KEPT_MAX, STANDING_MAX};
-pub use stored::{Corrupt, Damage, Found, Keep, Link, OutboxStateV1, Progress, StandingV1, StoredEntryV1, Write};
+pub use stored::{Corrupt, Damage, Found, Keep, Link, OutboxState, Progress, RedInForce, StoredEntry, Write};
 
 /// Most entries whose stop is not complete. The last slot is reserved for scope *everything*.
 pub const OPEN_MAX: usize = 128;
@@ -142,10 +142,10 @@ pub struct Writer {
 #[derive(Debug)]
 pub struct Outbox {
     writer: Writer,
-    state: OutboxStateV1,
-    entries: BTreeMap<OutboxEpoch, StoredEntryV1>,
+    state: OutboxState,
+    entries: BTreeMap<OutboxEpoch, StoredEntry>,
     /// The decoded content of each entry: scope, verbs and reason.
-    verdicts: BTreeMap<OutboxEpoch, RedVerdictV1>,
+    verdicts: BTreeMap<OutboxEpoch, RedVerdict>,
     /// The parties that have said since the start what they remember.
     answered_by: BTreeSet<Memory>,
     /// The head in the counter file, which is a copy on other storage. `None` until that file was read.
@@ -189,7 +189,7 @@ impl Outbox {
         stored_generation: Option<u64>,
         out: &mut Vec<Effect>,
     ) -> Outbox {
-        let state = OutboxStateV1 {
+        let state = OutboxState {
             generation: stored_generation.map_or(1, |g| g.saturating_add(1)),
             base: Head::ZERO,
             head: Head::ZERO,
@@ -225,8 +225,8 @@ impl Outbox {
     /// An outbox with these records. Its first write expects this generation in the store.
     fn from_records(
         writer: Writer,
-        state: OutboxStateV1,
-        entries: BTreeMap<OutboxEpoch, StoredEntryV1>,
+        state: OutboxState,
+        entries: BTreeMap<OutboxEpoch, StoredEntry>,
         expected_generation: Option<u64>,
     ) -> Outbox {
         let verdicts =
@@ -284,7 +284,7 @@ impl Outbox {
     }
 
     /// The stored entries with their progress.
-    pub fn entries(&self) -> impl Iterator<Item = (OutboxEpoch, &StoredEntryV1)> {
+    pub fn entries(&self) -> impl Iterator<Item = (OutboxEpoch, &StoredEntry)> {
         self.entries.iter().map(|(number, entry)| (*number, entry))
     }
 
@@ -464,12 +464,12 @@ impl Outbox {
     }
 
     /// The first open entry whose verdict and source match.
-    fn open_entry(&self, matches: impl Fn(&RedVerdictV1, Option<IntentDigest>) -> bool) -> Option<OutboxEpoch> {
+    fn open_entry(&self, matches: impl Fn(&RedVerdict, Option<IntentDigest>) -> bool) -> Option<OutboxEpoch> {
         let open = self.entries.iter().filter(|(_, e)| is_open(e.progress));
         open.filter_map(|(number, entry)| {
             let verdict = self.verdicts.get(number)?;
             let record = record_of(&entry.envelope)?;
-            matches(verdict, record.source_intent_digest_optional).then_some(*number)
+            matches(verdict, record.source_intent_digest).then_some(*number)
         })
         .next()
     }
@@ -482,21 +482,17 @@ impl Outbox {
         let verdict = verdict_record(red);
         let red_verdict = Bytes(verdict.to_canonical());
         let number = self.state.head.number.next();
-        let root = SentinelRedOutboxV1::root_after(
-            &self.state.head.root,
-            number,
-            &Digest::of(&red_verdict.0),
-            red.source.as_ref(),
-        );
-        let record = SentinelRedOutboxV1 {
+        let root =
+            RedRecord::root_after(&self.state.head.root, number, &Digest::of(&red_verdict.0), red.source.as_ref());
+        let record = RedRecord {
             outbox_epoch: number,
             previous_outbox_root_digest: self.state.head.root,
             red_verdict,
-            source_intent_digest_optional: red.source,
+            source_intent_digest: red.source,
             signed_outbox_root_digest: root,
             protected_latest_outbox_epoch: self.state.protected,
         };
-        let entry = StoredEntryV1 {
+        let entry = StoredEntry {
             envelope: Envelope::seal(self.writer.scope, &self.writer.key, &record),
             progress: Progress::Chained,
             link,
@@ -569,7 +565,7 @@ impl Outbox {
     }
 
     /// Records the latch of a RED. If the RED is unknown or contradicts the chain, marks the outbox as damaged.
-    fn latched(&mut self, receipt: &RedLatchReceiptV1, ground: GroundNumber, now: u64, out: &mut Vec<Effect>) {
+    fn latched(&mut self, receipt: &RedLatchReceipt, ground: GroundNumber, now: u64, out: &mut Vec<Effect>) {
         let known = Head { number: receipt.sentinel_outbox_epoch, root: receipt.sentinel_outbox_root_digest };
         let is_own_entry = self.root_at(known.number) == Some(known.root);
         if known.number == OutboxEpoch(0) {
@@ -676,10 +672,10 @@ fn is_open(progress: Progress) -> bool {
     matches!(progress, Progress::Chained | Progress::Latched(_))
 }
 
-fn record_of(envelope: &Envelope) -> Option<SentinelRedOutboxV1> {
-    SentinelRedOutboxV1::from_canonical(&envelope.body.0).ok()
+fn record_of(envelope: &Envelope) -> Option<RedRecord> {
+    RedRecord::from_canonical(&envelope.body.0).ok()
 }
 
-pub(crate) fn verdict_of(envelope: &Envelope) -> Option<RedVerdictV1> {
-    RedVerdictV1::from_canonical(&record_of(envelope)?.red_verdict.0).ok()
+pub(crate) fn verdict_of(envelope: &Envelope) -> Option<RedVerdict> {
+    RedVerdict::from_canonical(&record_of(envelope)?.red_verdict.0).ok()
 }

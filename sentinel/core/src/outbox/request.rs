@@ -5,7 +5,7 @@
 //! it freezes its scope, and raises the autonomy epoch. A *verdict* here is the content of a RED.
 
 use redlatch_types::mandate::NegativeVerb;
-use redlatch_types::records::{RedScope, RedVerdictV1, SentinelRedOutboxV1, Text};
+use redlatch_types::records::{RedRecord, RedScope, RedVerdict, Text};
 use redlatch_types::{Canonical, Digest, IntentDigest, OutboxEpoch, SubjectId};
 
 /// A requested RED. It comes from a rule or from a safety officer.
@@ -34,17 +34,17 @@ pub fn stops(standing: &RedScope, asked: &RedScope) -> bool {
     *standing == RedScope::Everything || standing == asked
 }
 
-pub(super) fn is_everything(verdict: &RedVerdictV1) -> bool {
+pub(super) fn is_everything(verdict: &RedVerdict) -> bool {
     scope_of(verdict) == Some(RedScope::Everything)
 }
 
-fn scope_of(verdict: &RedVerdictV1) -> Option<RedScope> {
+fn scope_of(verdict: &RedVerdict) -> Option<RedScope> {
     RedScope::from_kind_and_value(verdict.scope_kind, &verdict.scope_value)
 }
 
 /// Whether an entry with this verdict and source asks for at least as much as `red`.
-pub(super) fn asks_for(verdict: &RedVerdictV1, source: Option<IntentDigest>, red: &RedRequest) -> bool {
-    let plan = verdict.rollback_candidate_plan_digest_optional;
+pub(super) fn asks_for(verdict: &RedVerdict, source: Option<IntentDigest>, red: &RedRequest) -> bool {
+    let plan = verdict.rollback_candidate_plan_digest;
     scope_of(verdict).as_ref() == Some(&red.scope)
         && source == red.source
         && plan == red.rollback_plan
@@ -76,17 +76,17 @@ pub(super) fn coalesce(reds: Vec<RedRequest>) -> (Vec<RedRequest>, Vec<usize>) {
 }
 
 /// The record that the sentinel signs for a request.
-pub(super) fn verdict_record(red: &RedRequest) -> RedVerdictV1 {
+pub(super) fn verdict_record(red: &RedRequest) -> RedVerdict {
     let (scope_kind, scope_value) = red.scope.to_kind_and_value();
     let mut negative_verbs: Vec<u64> = red.verbs.iter().map(|v| v.number()).collect();
     negative_verbs.sort_unstable();
     negative_verbs.dedup();
-    RedVerdictV1 {
+    RedVerdict {
         verdict_id: red.verdict_id,
         scope_kind,
         scope_value,
         negative_verbs,
-        rollback_candidate_plan_digest_optional: red.rollback_plan,
+        rollback_candidate_plan_digest: red.rollback_plan,
         reason: red.reason.clone(),
         issued_at: red.issued_at,
     }
@@ -117,16 +117,16 @@ pub(super) fn counter_unreadable_request() -> RedRequest {
 }
 
 /// The request that repeats a RED of a replaced sentinel. Without a readable entry its scope is everything.
-pub(super) fn inherited_request(number: OutboxEpoch, entry: Option<&SentinelRedOutboxV1>) -> RedRequest {
+pub(super) fn inherited_request(number: OutboxEpoch, entry: Option<&RedRecord>) -> RedRequest {
     let origin = format!("repeats RED {number} of a replaced sentinel");
     let readable = entry.and_then(|entry| {
-        let verdict = RedVerdictV1::from_canonical(&entry.red_verdict.0).ok()?;
+        let verdict = RedVerdict::from_canonical(&entry.red_verdict.0).ok()?;
         Some(RedRequest {
             verdict_id: verdict.verdict_id,
             scope: scope_of(&verdict)?,
             verbs: verdict.negative_verbs.iter().filter_map(|it| NegativeVerb::from_number(*it)).collect(),
-            rollback_plan: verdict.rollback_candidate_plan_digest_optional,
-            source: entry.source_intent_digest_optional,
+            rollback_plan: verdict.rollback_candidate_plan_digest,
+            source: entry.source_intent_digest,
             proposer: None,
             reason: Text::lossy(&format!("{origin}: {}", verdict.reason)),
             issued_at: verdict.issued_at,

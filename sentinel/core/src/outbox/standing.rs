@@ -10,12 +10,12 @@
 //! word of a person. A RED without a proven latch has no ground yet, so no reset can end it.
 
 use redlatch_types::mandate::covers;
-use redlatch_types::records::{RedScope, SovereignActionIntentV1};
+use redlatch_types::records::{Intent, RedScope};
 use redlatch_types::{GroundNumber, OutboxEpoch, SubjectId};
 
 use super::request::RedRequest;
 use super::request::stops;
-use super::{Health, Outbox, StandingV1};
+use super::{Health, Outbox, RedInForce};
 
 /// Most REDs in force that are judged one by one. With more of them, everything counts as stopped.
 pub const STANDING_MAX: usize = 256;
@@ -29,13 +29,13 @@ pub struct OutboxStatus<'a> {
     /// Whether the outbox allows a GREEN.
     pub health: Health,
     /// REDs in force.
-    pub standing: &'a [StandingV1],
+    pub standing: &'a [RedInForce],
 }
 
 impl<'a> OutboxStatus<'a> {
     /// Whether a standing RED covers `intent`. If the intent is a reset, `named` has the grounds that it would
     /// end, and the REDs on those grounds are ignored. Also returns `true` if too many other REDs stand.
-    pub fn covers(&self, intent: &SovereignActionIntentV1, named: &[GroundNumber]) -> bool {
+    pub fn covers(&self, intent: &Intent, named: &[GroundNumber]) -> bool {
         let not_named = || self.standing.iter().filter(|it| !is_on(it, named));
         not_named().any(|it| covers(&it.scope, intent)) || not_named().count() > STANDING_MAX
     }
@@ -60,12 +60,12 @@ impl<'a> OutboxStatus<'a> {
     }
 
     /// The standing REDs whose ground is in `named`.
-    pub fn on(&self, named: &'a [GroundNumber]) -> impl Iterator<Item = &'a StandingV1> {
+    pub fn on(&self, named: &'a [GroundNumber]) -> impl Iterator<Item = &'a RedInForce> {
         self.standing.iter().filter(|it| is_on(it, named))
     }
 }
 
-fn is_on(standing: &StandingV1, named: &[GroundNumber]) -> bool {
+fn is_on(standing: &RedInForce, named: &[GroundNumber]) -> bool {
     standing.ground.is_some_and(|ground| named.contains(&ground))
 }
 
@@ -74,7 +74,7 @@ impl Outbox {
     /// last one and the new one.
     pub(super) fn add_standing(&mut self, number: OutboxEpoch, red: &RedRequest) {
         let standing = &mut self.state.standing;
-        let mut added = StandingV1 {
+        let mut added = RedInForce {
             number,
             scope: red.scope.clone(),
             ground: None,
@@ -103,12 +103,12 @@ impl Outbox {
 
     /// Whether a RED of scope everything is in force. Its entry may have been closed and deleted long ago.
     pub(super) fn has_red_on_everything(&self) -> bool {
-        let everything = |it: &StandingV1| it.scope == RedScope::Everything;
+        let everything = |it: &RedInForce| it.scope == RedScope::Everything;
         self.state.standing.iter().any(everything)
     }
 
     /// The RED in force with this number.
-    pub(super) fn standing_mut(&mut self, number: OutboxEpoch) -> Option<&mut StandingV1> {
+    pub(super) fn standing_mut(&mut self, number: OutboxEpoch) -> Option<&mut RedInForce> {
         self.state.standing.iter_mut().find(|it| it.number == number)
     }
 }

@@ -13,7 +13,7 @@ use redlatch_types::records::RedScope;
 use redlatch_types::{Canonical, Envelope, GroundNumber, LatchNumber, NotCanonical, OutboxEpoch, SubjectId};
 
 use super::chain::{ChainFault, ChainReader, Head, Owner};
-use super::history::EnteredV1;
+use super::history::OutboxHistory;
 
 /// The progress of an entry, and of the stop that it asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
@@ -46,7 +46,7 @@ pub enum Link {
 /// One entry as stored.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct StoredEntryV1 {
+pub struct StoredEntry {
     /// The entry as signed. It lacks its signature while the sentinel's token fails.
     #[n(0)]
     pub envelope: Envelope,
@@ -61,7 +61,7 @@ pub struct StoredEntryV1 {
 /// A RED that is in force until a reset.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct StandingV1 {
+pub struct RedInForce {
     /// Its number in the outbox.
     #[n(0)]
     pub number: OutboxEpoch,
@@ -82,7 +82,7 @@ pub struct StandingV1 {
     pub repeats: Option<Vec<OutboxEpoch>>,
 }
 
-impl StandingV1 {
+impl RedInForce {
     /// Whether this is the RED with that number, or repeats it.
     pub fn is(&self, red: OutboxEpoch) -> bool {
         self.number == red || self.repeats.iter().flatten().any(|it| *it == red)
@@ -106,7 +106,7 @@ pub enum Damage {
 /// The state record.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct OutboxStateV1 {
+pub struct OutboxState {
     /// Grows with every process that opens the outbox.
     #[n(0)]
     pub generation: u64,
@@ -124,10 +124,10 @@ pub struct OutboxStateV1 {
     pub damage: Option<Damage>,
     /// REDs in force.
     #[n(5)]
-    pub standing: Vec<StandingV1>,
+    pub standing: Vec<RedInForce>,
     /// The history of the journal that the outbox has entered. `None` before the first recovery.
     #[n(6)]
-    pub entered: Option<EnteredV1>,
+    pub entered: Option<OutboxHistory>,
 }
 
 /// What a [`Write`] does with entries that it does not name.
@@ -148,9 +148,9 @@ pub struct Write {
     /// What happens to the entries that are not named here.
     pub keep: Keep,
     /// The new state record.
-    pub state: OutboxStateV1,
+    pub state: OutboxState,
     /// Entries to store.
-    pub put: BTreeMap<OutboxEpoch, StoredEntryV1>,
+    pub put: BTreeMap<OutboxEpoch, StoredEntry>,
     /// Entries to delete.
     pub delete: Vec<OutboxEpoch>,
 }
@@ -187,13 +187,13 @@ pub(super) fn read(
     owner: Owner,
     found: &Found,
     may_be_unsigned: bool,
-) -> Result<(OutboxStateV1, BTreeMap<OutboxEpoch, StoredEntryV1>), Corrupt> {
+) -> Result<(OutboxState, BTreeMap<OutboxEpoch, StoredEntry>), Corrupt> {
     let state = found.state.as_ref().ok_or(Corrupt::Missing)?;
-    let state = OutboxStateV1::from_canonical(state)?;
+    let state = OutboxState::from_canonical(state)?;
     let mut reader = ChainReader::new(owner, state.base);
     let mut entries = BTreeMap::new();
     for bytes in &found.entries {
-        let entry = StoredEntryV1::from_canonical(bytes)?;
+        let entry = StoredEntry::from_canonical(bytes)?;
         // In a damaged outbox, an entry may continue a head that another party remembers. Any other gap in the
         // chain is corruption.
         if let Link::Remembered(head) = entry.link

@@ -13,7 +13,7 @@
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::RedScope;
 
-use crate::outbox::{OutboxStatus, StandingV1, stops};
+use crate::outbox::{OutboxStatus, RedInForce, stops};
 use crate::rules::RedCall;
 
 /// The REDs among `calls` that must be raised in addition to the standing ones.
@@ -73,7 +73,7 @@ const fn freezes_subject(scope: &RedScope) -> bool {
 }
 
 /// Whether `standing` serves as the RED for `call`, so that its reset would also end the stop that `call` asks for.
-pub(super) fn is_ended_with(standing: &StandingV1, call: &RedCall) -> bool {
+pub(super) fn is_ended_with(standing: &RedInForce, call: &RedCall) -> bool {
     let is_same_subject = call.proposer.is_some() && standing.proposer == call.proposer;
     let are_personal = is_personal(&standing.scope) && is_personal(&call.scope);
     stops(&standing.scope, &call.scope) || (is_same_subject && are_personal)
@@ -83,14 +83,14 @@ pub(super) fn is_ended_with(standing: &StandingV1, call: &RedCall) -> bool {
 ///
 /// Returns `None` if a standing RED already freezes the proposer. If the proposer's REDs stop only missions,
 /// widens the call to the proposer itself. Without such REDs the call is unchanged.
-fn adapt_to_standing(mut call: RedCall, standing: &[StandingV1]) -> Option<RedCall> {
+fn adapt_to_standing(mut call: RedCall, standing: &[RedInForce]) -> Option<RedCall> {
     if !is_personal(&call.scope) {
         return Some(call);
     }
     let Some(proposer) = call.proposer.clone() else {
         return Some(call);
     };
-    let has_same_proposer = |it: &&StandingV1| it.proposer.as_ref() == Some(&proposer);
+    let has_same_proposer = |it: &&RedInForce| it.proposer.as_ref() == Some(&proposer);
     let mut earlier_reds = standing.iter().filter(has_same_proposer).filter(|it| is_personal(&it.scope)).peekable();
     let subject = RedScope::Subject(proposer.clone());
     let is_stopped = standing.iter().any(|it| stops(&it.scope, &subject));

@@ -17,9 +17,9 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_types::records::{ActionPayload, ResetPayload, SovereignActionIntentV1};
+use redlatch_types::records::{ActionPayload, Intent, ResetPayload};
 
-use super::{COVERED_BY_RED, Effect, FreezeFacts, Judge, TripV1, merge_reds};
+use super::{COVERED_BY_RED, Effect, FreezeFacts, Judge, TrippedIntent, merge_reds};
 use crate::outbox::OutboxStatus;
 use crate::rules::{Case, Epochs, Finding, Outcome, RedCall, finding};
 
@@ -31,7 +31,7 @@ const STANDING: &str = "standing-reds";
 /// The outcome for an intent that a standing RED covers. Usually the intent is withheld. But there is no
 /// verdict if the sentinel has not read the journal completely up to the intent's epoch. The RED may have been
 /// reset before the intent was made, and a final WITHHELD would then be wrong.
-fn outcome_if_covered(intent: &SovereignActionIntentV1, facts: &FreezeFacts<'_>) -> Outcome {
+fn outcome_if_covered(intent: &Intent, facts: &FreezeFacts<'_>) -> Outcome {
     if intent.autonomy_epoch > facts.epochs.autonomy || facts.may_lack_reset {
         Outcome::CannotJudge
     } else {
@@ -50,7 +50,7 @@ impl Judge {
     /// The finding that follows from the REDs in force.
     pub(super) fn standing_finding(
         &self,
-        intent: &SovereignActionIntentV1,
+        intent: &Intent,
         outbox_status: OutboxStatus<'_>,
         facts: &FreezeFacts<'_>,
     ) -> Finding {
@@ -68,7 +68,7 @@ impl Judge {
     /// Judges a reset. Returns the outcome, and its reason for people.
     fn reset_finding(
         &self,
-        intent: &SovereignActionIntentV1,
+        intent: &Intent,
         reset: &ResetPayload,
         outbox_status: OutboxStatus<'_>,
         facts: &FreezeFacts<'_>,
@@ -109,7 +109,7 @@ impl Judge {
         for digest in &self.trips {
             let judgement = self.judgements.get(digest);
             let kept = judgement.and_then(|it| match &it.tripped {
-                Some(TripV1::Kept(intent)) => Some((it.frozen_at, intent)),
+                Some(TrippedIntent::Kept(intent)) => Some((it.frozen_at, intent)),
                 _ => None,
             });
             let Some((frozen_at, intent)) = kept else {

@@ -28,7 +28,7 @@ use redlatch_terminal::output::note;
 use redlatch_terminal::{Common, Done};
 use redlatch_types::event::Accepted;
 use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, GitRef, Ingress, LandPayload, ProposalV1, ResourceScope, Text, WithdrawalV1,
+    ActionPayload, ActionProposal, AuthorityVariant, GitRef, Ingress, LandPayload, ResourceScope, Text, Withdrawal,
 };
 use redlatch_types::{Bytes, IntentDigest, Scope, SubjectId};
 
@@ -103,7 +103,7 @@ pub(super) async fn withdrawn_intent(client: &Client) -> Result<IntentDigest, Fa
 /// Signs the commands of the benchmark: it proposes the same landing again and again, and withdraws it.
 struct Proposer {
     signer: Signer,
-    proposal: ProposalV1,
+    proposal: ActionProposal,
     /// Whether a policy clause decides the proposal, not the verifiers.
     is_decided_by_clause: bool,
 }
@@ -146,7 +146,7 @@ impl Proposer {
 
     /// Returns the signed command that withdraws an intent.
     fn withdraw(&self, stamp: &Stamp, request: &Request, intent_digest: IntentDigest) -> Vec<u8> {
-        let withdrawal = WithdrawalV1 { intent_digest, reason: Text::lossy("bench") };
+        let withdrawal = Withdrawal { intent_digest, reason: Text::lossy("bench") };
         self.signer.withdraw(stamp, request, &withdrawal)
     }
 }
@@ -265,7 +265,7 @@ impl Operation for AppendClient {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::records::{ActionClass, PolicyClauseV1, RiskClass};
+    use redlatch_types::records::{ActionClass, PolicyClause, RiskClass};
 
     use super::*;
 
@@ -276,7 +276,7 @@ mod tests {
         let grant = rules.grants[0].0.clone();
         let by_clause = |rules: &InForce| landing_by_clause(rules, &grant.subject_id, 0);
         assert!(by_clause(&rules).is_none(), "there is no clause");
-        rules.constitution.set_policy_clauses(vec![PolicyClauseV1 {
+        rules.constitution.set_policy_clauses(vec![PolicyClause {
             clause_id: "bench".parse().expect("a name"),
             action_classes: vec![ActionClass::Land],
             risk_domains: vec![RiskClass::Low],

@@ -32,7 +32,7 @@ use redlatch_terminal::output::{self, note};
 use redlatch_terminal::{Common, Done};
 use redlatch_types::IntentDigest;
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::records::{ActionPayload, ProposalV1, Text, WithdrawalV1};
+use redlatch_types::records::{ActionPayload, ActionProposal, Text, Withdrawal};
 
 use super::load::{self, Load, Operation};
 use super::ms;
@@ -131,7 +131,7 @@ fn text(answer: &DecisionTimes) -> String {
 struct Context {
     signer: Signer,
     /// The template of all proposals. For each intent, a client changes only the branch.
-    proposal: ProposalV1,
+    proposal: ActionProposal,
     candidate: Candidate,
     stamp: Stamp,
     deadline: Duration,
@@ -209,7 +209,7 @@ impl DecideClient {
     async fn freeze(&self) -> Result<IntentDigest, String> {
         let context = &self.context;
         let landing = context.candidate.landing(&new_branch());
-        let proposal = ProposalV1 { payload: ActionPayload::Land(landing), ..context.proposal.clone() };
+        let proposal = ActionProposal { payload: ActionPayload::Land(landing), ..context.proposal.clone() };
         let request = Request::unrepeatable();
         let command = context.signer.freeze(&context.stamp, &request, &proposal);
         match self.submit(&command, &request).await? {
@@ -249,7 +249,7 @@ impl DecideClient {
     /// Withdraws an intent, so that its ballot does not continue and slow down the ballots of later intents.
     async fn withdraw(&self, intent_digest: IntentDigest) {
         let request = Request::unrepeatable();
-        let withdrawal = WithdrawalV1 { intent_digest, reason: Text::lossy("bench") };
+        let withdrawal = Withdrawal { intent_digest, reason: Text::lossy("bench") };
         let context = &self.context;
         let command = context.signer.withdraw(&context.stamp, &request, &withdrawal);
         self.submit(&command, &request).await.ignore("the intent may have ended, and otherwise it expires");

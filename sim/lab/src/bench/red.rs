@@ -27,7 +27,7 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_terminal::{Common, Done};
 use redlatch_types::event::Event;
-use redlatch_types::records::{RaiseOrderV1, RedScope, Text};
+use redlatch_types::records::{RaiseOrder, RedScope, Text};
 use redlatch_types::{Canonical, Envelope, MissionId, OutboxEpoch, Scope, SigningKey};
 
 use super::decide::candidate::development_folder;
@@ -194,11 +194,11 @@ impl Context {
         let unique = order_id.to_string();
         let mission = format!("bench-{}", unique.get(..16).unwrap_or(&unique));
         let mission: MissionId = mission.parse().map_err(|_| "invalid".to_owned())?;
-        let order = RaiseOrderV1 {
+        let order = RaiseOrder {
             order_id,
             scope: RedScope::Mission(mission),
             verbs: Vec::new(),
-            rollback_candidate_plan_digest_optional: None,
+            rollback_candidate_plan_digest: None,
             reason: Text::lossy("a benchmark"),
         };
         Ok(Envelope::seal(self.scope, &self.key, &order).to_canonical())

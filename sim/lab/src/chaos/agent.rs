@@ -12,7 +12,7 @@ use redlatch_client::answer::{Failed, Landed};
 use redlatch_client::client::random;
 use redlatch_client::git::Git;
 use redlatch_client::{Client, Failure};
-use redlatch_types::records::{GateFindingsV1, GateReceiptV1, GateVerdict, Text, candidate_digest};
+use redlatch_types::records::{GateFindings, GateReceipt, GateVerdict, Text, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, Name};
 use tokio::process::Command;
 use tokio::sync::Notify;
@@ -118,21 +118,21 @@ async fn sign_empty_commit(runner: &Client, repository: &Name, commit: &str, out
     let runner = runner.for_call().await?;
     let log = "an empty commit of redlatch chaos";
     let now = world::now_unix_ms();
-    let receipt = GateReceiptV1 {
+    let receipt = GateReceipt {
         gate_id: "gate".parse::<Name>().map_err(|error| failed(error.to_string()))?,
         spec_version: Text::lossy("1"),
         harness_fixture_digest: Digest::ZERO,
         environment_digest: Digest::ZERO,
         command: Text::lossy("# no command has run"),
-        verdict_and_findings: GateFindingsV1 {
+        verdict_and_findings: GateFindings {
             verdict: GateVerdict::Passed,
-            exit_code_optional: Some(0),
+            exit_code: Some(0),
             started_at_clock: now,
             ended_at_clock: now,
             log_digest: Digest::of(log.as_bytes()),
             log_bytes: log.len() as u64,
             findings: vec![Text::lossy(log)],
-            metric_optional: None,
+            metric: None,
         },
         provider_key_version: 1,
         receipt_id: random(),
@@ -140,7 +140,7 @@ async fn sign_empty_commit(runner: &Client, repository: &Name, commit: &str, out
         artifact_digests: Vec::new(),
         generated_at_clock: now,
         evidence_refs: Vec::new(),
-        check_optional: None,
+        check: None,
     };
     let envelope = Envelope::seal(runner.rosters().scope(), &runner.key()?, &receipt);
     Ok(file::replace_file(out, &envelope.to_canonical(), Access::Public)?)

@@ -175,8 +175,8 @@ impl People {
             return Err(failed("a node is behind"));
         }
         // A learner that is not in the middle of joining is a node that has rejoined, and needs its vote back.
-        let learner = in_force.roster.nodes.iter().find(|it| it.seat == Seat::Learner && it.joining_optional.is_none());
-        let has_lowered_grant = in_force.grants.iter().any(|(it, _)| it.restorable_tier_optional.is_some());
+        let learner = in_force.roster.nodes.iter().find(|it| it.seat == Seat::Learner && it.joining.is_none());
+        let has_lowered_grant = in_force.grants.iter().any(|(it, _)| it.restorable_tier.is_some());
         let proposed = if !in_force.grounds.is_empty() {
             let cause = "a drill of redlatch chaos".to_owned();
             let grounds = Vec::new();

@@ -14,7 +14,7 @@ use redlatch_client::red::{Raise, show};
 use redlatch_client::{Client, Failure};
 use redlatch_types::event::Event;
 use redlatch_types::mandate::NegativeVerb;
-use redlatch_types::records::{ActionClass, RedScope, SovereignActionIntentV1};
+use redlatch_types::records::{ActionClass, Intent, RedScope};
 use redlatch_types::{IntentDigest, OutboxEpoch, SubjectId};
 
 use super::record::{Gap, Log, Record, Red};
@@ -91,7 +91,7 @@ impl Race<'_> {
     }
 
     /// The intent that this event freezes on the resource.
-    pub(super) fn frozen(&self, event: &Event) -> Option<SovereignActionIntentV1> {
+    pub(super) fn frozen(&self, event: &Event) -> Option<Intent> {
         let Event::Frozen(_, _, intent, _) = event else {
             return None;
         };
@@ -100,8 +100,8 @@ impl Race<'_> {
 
     /// Returns the RED's scope for this intent. If the scope needs an intent or a mission that is missing, falls back
     /// to the proposer.
-    fn scope_for(&self, intent: Option<&SovereignActionIntentV1>) -> Result<RedScope, Failure> {
-        let mission = intent.and_then(|it| it.mission_id_optional.clone());
+    fn scope_for(&self, intent: Option<&Intent>) -> Result<RedScope, Failure> {
+        let mission = intent.and_then(|it| it.mission_id.clone());
         Ok(match (self.scope, intent, mission) {
             (Scope::Everything, ..) => RedScope::Everything,
             (Scope::Named(text), ..) => text.parse().map_err(|_| failed(format!("{text} is no scope")))?,

@@ -14,8 +14,8 @@ use redlatch_proto::v1::ProgressVote;
 use redlatch_terminal::output;
 use redlatch_types::event::{Authorized, Event};
 use redlatch_types::records::{
-    AgentQuorumDecisionV1, GateVerdict, OutcomeKind, PositiveAuthorityTransactionV1, QueueChange, SentinelVerdictV1,
-    SovereignActionIntentV1, Verdict, VoteV1, VoteVerdict,
+    GateVerdict, Intent, OutcomeKind, PositiveTransaction, QueueChange, QuorumDecision, SentinelVerdict, Verdict,
+    VerifierVote, VoteVerdict,
 };
 use redlatch_types::{Envelope, IntentDigest, MarkerNumber, TransactionId};
 
@@ -46,7 +46,7 @@ pub(super) struct Landing {
     /// Whether a runner has reported a passed check.
     is_checked: bool,
     /// The content of the intent, once its freeze was read.
-    frozen: Option<SovereignActionIntentV1>,
+    frozen: Option<Intent>,
     /// The digest of that intent.
     intent: Option<IntentDigest>,
     transaction: Option<TransactionId>,
@@ -210,7 +210,7 @@ impl Landing {
     }
 
     /// The content of this landing's intent. Fails if its freeze was not read yet.
-    pub(super) fn frozen(&self) -> Result<&SovereignActionIntentV1, Failure> {
+    pub(super) fn frozen(&self) -> Result<&Intent, Failure> {
         self.frozen.as_ref().ok_or_else(|| missing_in_journal("the freeze of the intent"))
     }
 
@@ -274,7 +274,7 @@ impl Landing {
                 let landing = intent.payload.land();
                 if let Some(land) = landing.filter(|it| it.new.0 == self.commit.bytes()) {
                     expect(self.is_checked, "a passed check before the freeze", "none")?;
-                    self.frozen = Some(SovereignActionIntentV1::clone(intent));
+                    self.frozen = Some(Intent::clone(intent));
                     self.intent = Some(*digest);
                     let new = short(&self.commit);
                     let reference = &land.resource.reference;
@@ -284,7 +284,7 @@ impl Landing {
                 }
             }
             Event::Authorized(body) if self.is_about(&body.decision.binding.intent_digest) => {
-                let id = PositiveAuthorityTransactionV1::id_of(&body.capability_id);
+                let id = PositiveTransaction::id_of(&body.capability_id);
                 self.transaction = Some(id);
                 verify_and_print_decision(cluster, at, body).await?;
             }
@@ -346,7 +346,7 @@ async fn verify_and_print_decision(cluster: &DemoCluster, at: u64, body: &Author
     let intent = body.decision.binding.intent_digest;
     let roster = &cluster.client()?.genesis.roster;
     print_leaf(at, "AUTHORIZED", "one decision and one single-use permission, based on:")?;
-    let green = body.green.open::<SentinelVerdictV1>().map_err(invalid_signature)?;
+    let green = body.green.open::<SentinelVerdict>().map_err(invalid_signature)?;
     let by_sentinel = *green.key() == roster.sentinel.key;
     let verdict = green.record();
     let is_green = by_sentinel && verdict.verdict == Verdict::Green && verdict.intent_digest == intent;
@@ -358,7 +358,7 @@ async fn verify_and_print_decision(cluster: &DemoCluster, at: u64, body: &Author
     let basis = body
         .quorum()
         .ok_or_else(|| Failure::new(ExitCode::Error, "expected a decision by the four verifiers; saw another kind"))?;
-    let group = basis.decision.open::<AgentQuorumDecisionV1>();
+    let group = basis.decision.open::<QuorumDecision>();
     let group = group.map_err(invalid_signature)?;
     let key = cluster.group_key()?;
     expect(*group.key() == key, "a signature with the quorum's key", short(group.key()))?;
@@ -381,7 +381,7 @@ fn invalid_signature(error: impl std::fmt::Display) -> Failure {
 
 /// Prints one vote. For a rejection, also prints the findings, after checking them against the digest in the vote.
 async fn print_vote(cluster: &DemoCluster, envelope: &Envelope) -> Result<(), Failure> {
-    let signed = envelope.open::<VoteV1>().map_err(invalid_signature)?;
+    let signed = envelope.open::<VerifierVote>().map_err(invalid_signature)?;
     let vote = signed.record();
     let seats = &cluster.client()?.genesis.roster.verifiers;
     let seat = seats.iter().find(|it| it.verifier_id == vote.verifier_id);

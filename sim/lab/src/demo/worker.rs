@@ -16,7 +16,7 @@ use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world::Monotonic;
 use redlatch_client::Failure;
 use redlatch_types::event::Event;
-use redlatch_types::records::{MissionBasis, MissionChange, MissionEventV1, RunChange};
+use redlatch_types::records::{MissionBasis, MissionChange, MissionEventRecord, RunChange};
 use tokio::process::Command;
 
 use super::cluster::DemoCluster;
@@ -67,7 +67,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// The events of the mission so far.
 struct Story {
     journal: Journal,
-    events: Vec<MissionEventV1>,
+    events: Vec<MissionEventRecord>,
 }
 
 /// Shows a mission that runs by itself.
@@ -146,7 +146,7 @@ impl Story {
         Ok(())
     }
 
-    async fn next_event(&mut self, expected: &str) -> Result<(u64, MissionEventV1), Failure> {
+    async fn next_event(&mut self, expected: &str) -> Result<(u64, MissionEventRecord), Failure> {
         let until = Monotonic::now().plus(EVENT_TIMEOUT);
         while Monotonic::now() < until {
             if let Some((at, Event::Mission(event))) = self.journal.next(POLL_INTERVAL).await? {

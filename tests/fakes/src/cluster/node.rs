@@ -13,7 +13,7 @@ use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_server::Authority;
 use redlatch_types::event::{Accepted, Event, Reply};
-use redlatch_types::records::{EffectState, ScopeState, StatusV1};
+use redlatch_types::records::{EffectState, NodeStatement, ScopeState};
 use redlatch_types::*;
 use tonic::{Request, Response, Status};
 
@@ -98,10 +98,10 @@ impl Node {
             Event::RedLatched(receipt, ..) => Some(receipt.latch_epoch),
             _ => None,
         });
-        let mut status = StatusV1 {
+        let mut status = NodeStatement {
             node_id: NodeId(self.id),
             nonce: digest(&request.nonce),
-            intent_digest_optional: intent.map(IntentDigest),
+            intent_digest: intent.map(IntentDigest),
             scope: ScopeState::Free,
             effect: EffectState::NotAsked,
             marker: MarkerNumber(0),

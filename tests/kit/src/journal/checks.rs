@@ -6,8 +6,8 @@ use redlatch_types::{Bytes, Canonical, Envelope};
 use super::*;
 
 /// The check `unit`, for all branches that begin with `main`.
-pub fn unit_check() -> CheckV1 {
-    CheckV1 {
+pub fn unit_check() -> CheckRule {
+    CheckRule {
         repository: id("repo"),
         name: id("unit"),
         ref_prefixes: vec![Text::lossy(MAIN)],
@@ -16,7 +16,7 @@ pub fn unit_check() -> CheckV1 {
         runners: vec![id("runner")],
         defining_paths: vec![Text::lossy("Makefile")],
         options: CheckOptions::NONE,
-        terms: redlatch_types::records::CheckTermsV1::default(),
+        terms: redlatch_types::records::CheckTerms::default(),
     }
 }
 
@@ -43,47 +43,47 @@ impl World {
     }
 
     /// The request for the check `unit` as persons have decided it.
-    fn check_request(&self, proposal: &ProposalV1) -> CheckRequestV1 {
+    fn check_request(&self, proposal: &ActionProposal) -> CheckRequest {
         let unit = unit_check();
         let decided = self.state.authority.governance.iter().flat_map(|it| &it.constitution.checks);
         let with_terms = decided.filter(|it| !it.terms.is_empty()).find(|it| it.name == unit.name);
-        CheckRequestV1 {
+        CheckRequest {
             land: proposal.payload.land().expect("a landing").clone(),
-            base_optional: proposal.base_optional.clone(),
+            base: proposal.base.clone(),
             definition_digest: with_terms.unwrap_or(&unit).digest(),
-            pull_request_optional: None,
+            pull_request: None,
         }
     }
 
     /// The agent's request for [`unit_check`] of a proposed landing.
-    pub fn request_check(&mut self, proposal: &ProposalV1) -> RawCommand {
+    pub fn request_check(&mut self, proposal: &ActionProposal) -> RawCommand {
         let payload = self.check_request(proposal).to_canonical();
         let record = self.envelope_record("agent", &payload);
         RawCommand::RequestCheck(Envelope::seal(self.scope(), &key(AGENT), &record), Bytes(payload))
     }
 
     /// A passed receipt with the key `n` for the last request about a proposed landing, after `change` has altered it.
-    pub fn check_receipt(&self, proposal: &ProposalV1, n: u8, change: impl FnOnce(&mut GateReceiptV1)) -> Envelope {
+    pub fn check_receipt(&self, proposal: &ActionProposal, n: u8, change: impl FnOnce(&mut GateReceipt)) -> Envelope {
         let request = self.check_request(proposal);
-        let checked = CheckedV1 {
+        let checked = CheckReport {
             definition_digest: request.definition_digest,
-            notes_optional: None,
+            notes: None,
             base_commit: request.base_commit().clone(),
             is_redefined: false,
-            traffic_optional: None,
-            old_tests_optional: None,
+            traffic: None,
+            old_tests: None,
             blocks: Vec::new(),
             request_id: self.state.authority.checks[&request.job_id()].request_id,
         };
-        let answer = |it: &mut GateReceiptV1| {
-            it.check_optional = Some(checked);
+        let answer = |it: &mut GateReceipt| {
+            it.check = Some(checked);
             change(it);
         };
         gate_receipt(self, request.land.new.0[0], answer, n)
     }
 
     /// Requests the check, reports a receipt, and returns the proposal with that evidence.
-    pub fn checked(&mut self, mut proposal: ProposalV1, change: impl FnOnce(&mut GateReceiptV1)) -> ProposalV1 {
+    pub fn checked(&mut self, mut proposal: ActionProposal, change: impl FnOnce(&mut GateReceipt)) -> ActionProposal {
         let request = self.request_check(&proposal);
         self.ok(request);
         let receipt = self.check_receipt(&proposal, RUNNER, change);

@@ -10,7 +10,7 @@ use super::*;
 pub const MEASURERS: [&str; 2] = ["runner", "runner2"];
 
 /// Three cases without an error meet this spec, or five with one.
-pub const SMALL_SPEC: MetricSpecV1 = MetricSpecV1 {
+pub const SMALL_SPEC: RequiredMetrics = RequiredMetrics {
     cases_min: 3,
     approvals_min: 3,
     high_risk_min: 0,
@@ -20,8 +20,8 @@ pub const SMALL_SPEC: MetricSpecV1 = MetricSpecV1 {
 };
 
 /// A rule with [`SMALL_SPEC`], short times, a measured reviewer and one release.
-pub fn small_rule() -> EvidenceRuleV1 {
-    EvidenceRuleV1 {
+pub fn small_rule() -> EvidenceRequirements {
+    EvidenceRequirements {
         agent_spec: SMALL_SPEC,
         reviewer_spec: SMALL_SPEC,
         reviewers: vec![id("reviewer")],
@@ -30,12 +30,12 @@ pub fn small_rule() -> EvidenceRuleV1 {
         canary_seconds: 60,
         mode_delay_seconds: 60,
         releases: vec![release_manifest().terms],
-        ..EvidenceRuleV1::new(MEASURERS.map(id).to_vec())
+        ..EvidenceRequirements::new(MEASURERS.map(id).to_vec())
     }
 }
 
 /// The change to [`small_rule`], after `change` has altered the rule.
-pub fn rule_change(change: impl FnOnce(&mut EvidenceRuleV1)) -> ActionPayload {
+pub fn rule_change(change: impl FnOnce(&mut EvidenceRequirements)) -> ActionPayload {
     let mut rule = small_rule();
     change(&mut rule);
     ActionPayload::EvidenceChange(Some(Box::new(rule)))
@@ -58,28 +58,28 @@ impl World {
     }
 
     /// The same organism after [`rule_change`].
-    pub fn with_rule(change: impl FnOnce(&mut EvidenceRuleV1)) -> World {
+    pub fn with_rule(change: impl FnOnce(&mut EvidenceRequirements)) -> World {
         World::with_rule_at(LATEST_LEVEL, change)
     }
 
-    pub fn with_rule_at(feature_level: u64, change: impl FnOnce(&mut EvidenceRuleV1)) -> World {
+    pub fn with_rule_at(feature_level: u64, change: impl FnOnce(&mut EvidenceRequirements)) -> World {
         let mut world = World::with_measurers_at(feature_level);
         world.make_change(rule_change(change));
         world
     }
 
     pub fn enrol_as(&mut self, subject: &str, actor_kind: ActorKind) {
-        self.make_change(enrol(ClientIdentityV1 { actor_kind, ..new_subject(subject, key_of(subject)) }));
+        self.make_change(enrol(ClientIdentity { actor_kind, ..new_subject(subject, key_of(subject)) }));
     }
 
     pub fn held_grant(&self, subject: &str) -> Grant {
         self.governance().grants[&self.grant(subject)].clone()
     }
 
-    pub fn cohort(&self, subject: &str) -> CohortV1 {
+    pub fn cohort(&self, subject: &str) -> Cohort {
         match subject {
-            "reviewer" => CohortV1::of_landings(&id(subject), CaseRole::Reviewer, &id("repo")),
-            _ => CohortV1::of_grant(&self.held_grant(subject).grant),
+            "reviewer" => Cohort::of_landings(&id(subject), CaseRole::Reviewer, &id("repo")),
+            _ => Cohort::of_grant(&self.held_grant(subject).grant),
         }
     }
 
@@ -92,14 +92,14 @@ impl World {
         self.promotion(|it| it.grant.max_tier = tier)
     }
 
-    pub fn evidence_command(&mut self, subject: &str, act: &EvidenceActV1) -> RawCommand {
+    pub fn evidence_command(&mut self, subject: &str, act: &EvidenceAct) -> RawCommand {
         let payload = act.to_canonical();
         let record = self.envelope_record(subject, &payload);
         RawCommand::Evidence(Envelope::seal(self.scope(), &key(key_of(subject)), &record), Bytes(payload))
     }
 
     /// A subject sends an act about evidence.
-    pub fn attest(&mut self, subject: &str, act: &EvidenceActV1) -> Result<(), Refusal> {
+    pub fn attest(&mut self, subject: &str, act: &EvidenceAct) -> Result<(), Refusal> {
         let command = self.evidence_command(subject, act);
         self.apply(command).reply.map(drop)
     }
@@ -114,18 +114,18 @@ impl World {
     }
 
     /// Requests a measurement. Returns the true answer, which no runner has sent yet.
-    pub fn request_measurement(&mut self, cohort: &CohortV1) -> MeasurementV1 {
-        self.attest("governor", &EvidenceActV1::Request(cohort.clone())).unwrap();
+    pub fn request_measurement(&mut self, cohort: &Cohort) -> CohortMeasurement {
+        self.attest("governor", &EvidenceAct::Request(cohort.clone())).unwrap();
         let request = self.state.authority.evidence.measurings[&cohort.digest()].request_id;
         self.ledger().cases.answer(&cohort.digest(), request).unwrap().clone()
     }
 
-    pub fn report_measurement(&mut self, runner: &str, it: &MeasurementV1) -> Result<(), Refusal> {
-        self.attest(runner, &EvidenceActV1::Measure(Box::new(it.clone())))
+    pub fn report_measurement(&mut self, runner: &str, it: &CohortMeasurement) -> Result<(), Refusal> {
+        self.attest(runner, &EvidenceAct::Measure(Box::new(it.clone())))
     }
 
     /// Both runners measure a subject.
-    pub fn measure(&mut self, subject: &str) -> MeasurementV1 {
+    pub fn measure(&mut self, subject: &str) -> CohortMeasurement {
         let answer = self.request_measurement(&self.cohort(subject));
         for runner in MEASURERS {
             self.report_measurement(runner, &answer).unwrap();
@@ -134,11 +134,11 @@ impl World {
     }
 
     /// A proposal that asks persons to land a commit on a branch of its own.
-    pub fn case_proposal(&self, commit: u8) -> ProposalV1 {
+    pub fn case_proposal(&self, commit: u8) -> ActionProposal {
         let branch = format!("refs/heads/case-{}", self.serial);
-        ProposalV1 {
+        ActionProposal {
             applicable_grant_id: None,
-            asks_persons_optional: Some(true),
+            asks_persons: Some(true),
             ..self.proposal("other", &branch, NO_COMMIT, commit)
         }
     }
@@ -150,7 +150,7 @@ impl World {
     /// Alice approves an intent, and it commits.
     pub fn commit_approved(&mut self, intent: IntentDigest) -> (TransactionId, MarkerNumber) {
         let capability = self.decide(intent);
-        let id = PositiveAuthorityTransactionV1::id_of(&capability);
+        let id = PositiveTransaction::id_of(&capability);
         self.ok(RawCommand::Prepare(intent, capability));
         match self.ok(RawCommand::Commit(id)) {
             Accepted::Committed(marker) => (id, marker),
@@ -162,14 +162,14 @@ impl World {
     pub fn finish_approved(&mut self, intent: IntentDigest) -> IntentDigest {
         let (transaction_id, marker) = self.commit_approved(intent);
         let claim = Envelope::seal(self.scope(), &key(GATE), &self.claim_record(transaction_id, marker));
-        let outcome = EffectOutcomeV1 {
+        let outcome = EffectOutcome {
             transaction_id,
             marker,
             claim_digest: claim.digest(),
             outcome: OutcomeKind::Done,
             observed_head: self.intent(intent).payload.swap().unwrap().1.clone(),
             detail: Text::default(),
-            result_optional: None,
+            result: None,
         };
         self.ok(RawCommand::ClaimEffect(claim));
         self.ok(RawCommand::ReportOutcome(Envelope::seal(self.scope(), &key(GATE), &outcome)));
@@ -196,20 +196,20 @@ impl World {
 
     /// Alice says that an action of the agent was wrong.
     pub fn mark_wrong(&mut self, intent: IntentDigest) {
-        self.attest("alice", &EvidenceActV1::MarkWrong(intent, id("agent"), Text::lossy("reverted"))).unwrap();
+        self.attest("alice", &EvidenceAct::MarkWrong(intent, id("agent"), Text::lossy("reverted"))).unwrap();
     }
 
     pub fn seal_verdict(&mut self, intent: IntentDigest, verdict: ReviewVerdict) -> Result<(), Refusal> {
         let seal = review_answer(verdict).seal(&intent.0, &id("reviewer"), &digest("salt"));
-        self.attest("reviewer", &EvidenceActV1::Seal(intent, seal))
+        self.attest("reviewer", &EvidenceAct::Seal(intent, seal))
     }
 
     pub fn reveal_verdict(&mut self, intent: IntentDigest, verdict: ReviewVerdict) -> Result<(), Refusal> {
-        self.attest("reviewer", &EvidenceActV1::Reveal(intent, review_answer(verdict), digest("salt")))
+        self.attest("reviewer", &EvidenceAct::Reveal(intent, review_answer(verdict), digest("salt")))
     }
 
     /// A landing that is a case of the agent and of the reviewer.
-    pub fn land_judged(&mut self, proposal: &ProposalV1, verdict: ReviewVerdict) -> IntentDigest {
+    pub fn land_judged(&mut self, proposal: &ActionProposal, verdict: ReviewVerdict) -> IntentDigest {
         let intent = self.freeze_as("agent", proposal).unwrap();
         self.seal_verdict(intent, verdict).unwrap();
         self.finish_approved(intent);

@@ -64,7 +64,7 @@ fn aborted_and_withdrawn(world: &mut World) {
     world.tick(START + 3 * MINUTE);
     world.ok(RawCommand::Abort(late, AbortReason::Expired));
     let digest = world.freeze_landing("refs/heads/regret", NO_COMMIT, 7);
-    let payload = WithdrawalV1 { intent_digest: digest, reason: Text::new("no longer wanted").unwrap() }.to_canonical();
+    let payload = Withdrawal { intent_digest: digest, reason: Text::new("no longer wanted").unwrap() }.to_canonical();
     let record = world.envelope_record("agent", &payload);
     world.ok(RawCommand::Withdraw(Envelope::seal(world.scope(), &key(AGENT), &record), Bytes(payload)));
 }
@@ -79,7 +79,7 @@ pub fn governed_history(feature_level: u64) -> World {
     world.make_change(change);
     resolved_effect(&mut world);
     world.make_change(enrol(new_subject("new", 60)));
-    let second_key = HumanKeyV1 { subject_id: id("bob"), ..human_key("bob", 70) };
+    let second_key = EnrolledKey { subject_id: id("bob"), ..human_key("bob", 70) };
     world.make_change(ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(second_key))));
     let change = world.promotion(|_| {});
     world.make_change(change);
@@ -89,7 +89,7 @@ pub fn governed_history(feature_level: u64) -> World {
     world.make_change(reset(&[1]));
     rosters(&mut world);
     declined(&mut world);
-    let act = root_act(&world, |a| a.old_outbox_root_optional = world.state.authority.outbox.root);
+    let act = root_act(&world, |a| a.old_outbox_root = world.state.authority.outbox.root);
     let act = sealed_root_act(&world, &act, ROOT);
     world.ok(act);
     world
@@ -117,7 +117,7 @@ fn resolved_effect(world: &mut World) {
     let Accepted::Authorized(capability) = world.ok(command) else {
         panic!("the intent must be decided");
     };
-    let id = PositiveAuthorityTransactionV1::id_of(&capability);
+    let id = PositiveTransaction::id_of(&capability);
     world.ok(RawCommand::Prepare(landing, capability));
     let Accepted::Committed(marker) = world.ok(RawCommand::Commit(id)) else {
         panic!("the transaction must be committed");
@@ -140,7 +140,7 @@ fn rosters(world: &mut World) {
     let mut verifiers = world.governance().roster.verifiers;
     verifiers[3].vote_key = key(27).public_key();
     world.make_change(ActionPayload::VerifierSetChange(verifiers));
-    let record = RejoinV1 {
+    let record = Rejoin {
         node_id: NodeId(3),
         roster_epoch: world.governance().roster.roster_epoch,
         incarnation: 7,
@@ -155,7 +155,7 @@ pub fn mission_history(feature_level: u64) -> World {
     let mut world = World::with_runner_at(feature_level);
     world.start_mission(brief());
     let draft = world.propose_mission(brief());
-    world.act(draft, MissionActV1::Cancel);
+    world.act(draft, MissionAct::Cancel);
     world.confirm_records(1);
     world
 }
@@ -164,14 +164,14 @@ pub fn mission_history(feature_level: u64) -> World {
 pub fn admission_history(feature_level: u64) -> World {
     let mut world = World::at_level(feature_level);
     world.freeze_landing(MAIN, NO_COMMIT, 7);
-    let gate = ClientIdentityV1 {
+    let gate = ClientIdentity {
         actor_kind: ActorKind::Gate,
         scopes: vec![id("web")],
-        admission_optional: Some(admission("gate", "web-gate", &[key(201).public_key()], START + limits::DAY_MS)),
+        admission: Some(admission("gate", "web-gate", &[key(201).public_key()], START + limits::DAY_MS)),
         ..new_subject("web-gate", 201)
     };
-    let repository = RepositoryV1 { name: id("web"), url: Text::lossy("https://git.example/web.git") };
-    let added = RepositoryPayload { repository, gate, subjects: vec![id("agent")], constitution_optional: None };
+    let repository = AddedRepository { name: id("web"), url: Text::lossy("https://git.example/web.git") };
+    let added = RepositoryPayload { repository, gate, subjects: vec![id("agent")], constitution: None };
     world.make_change(ActionPayload::SubjectChange(Box::new(SubjectPayload::AddRepository(Box::new(added)))));
     world
 }
@@ -220,7 +220,7 @@ pub fn drift_history(feature_level: u64) -> World {
     let mut world = World::at_level(feature_level);
     world.land(MAIN, NO_COMMIT, 7);
     let moved = world.moved(MAIN, 7, 8);
-    let report = GateReportV1 { moved: vec![moved.clone()], ..GateReportV1::first(id("repo")) };
+    let report = GateReport { moved: vec![moved.clone()], ..GateReport::first(id("repo")) };
     world.ok(world.gate_report(&report, GATE));
     world.make_change(ActionPayload::AdoptHead(moved));
     world
@@ -233,7 +233,7 @@ impl World {
     }
 
     /// A gate's report, signed with the key `n`.
-    pub fn gate_report(&self, report: &GateReportV1, n: u8) -> RawCommand {
+    pub fn gate_report(&self, report: &GateReport, n: u8) -> RawCommand {
         RawCommand::ReportGate(Envelope::seal(self.scope(), &key(n), report))
     }
 }

@@ -9,12 +9,12 @@ use super::persons::sign;
 use super::*;
 
 /// A contract in the repository of these tests. The runner may verify it, if its method needs one.
-pub fn contract(phase: StepPhase, method: ProofMethod, target: &str, expected: &str) -> ContractV1 {
+pub fn contract(phase: StepPhase, method: ProofMethod, target: &str, expected: &str) -> Contract {
     let verifiers = match method.needs_runner() {
         true => vec![id("runner")],
         false => Vec::new(),
     };
-    ContractV1 {
+    Contract {
         phase,
         claim: Text::lossy("it is true"),
         method,
@@ -22,14 +22,14 @@ pub fn contract(phase: StepPhase, method: ProofMethod, target: &str, expected: &
         target: Text::lossy(target),
         expected: Text::lossy(expected),
         verifiers,
-        task_optional: None,
-        terms: StepTermsV1::default(),
+        task: None,
+        terms: StepTerms::default(),
     }
 }
 
 /// A landing on `main`, a test run, a person's judgement, and a reset.
-pub fn brief() -> BriefV1 {
-    BriefV1 {
+pub fn brief() -> MissionBrief {
+    MissionBrief {
         goal: LongText::lossy("a better main branch"),
         steps: vec![
             contract(StepPhase::Work, ProofMethod::Landing, MAIN, "done"),
@@ -41,12 +41,12 @@ pub fn brief() -> BriefV1 {
         contacts: Vec::new(),
         budget: 100,
         places: vec![id("repo")],
-        supersedes_optional: None,
+        supersedes: None,
     }
 }
 
 /// The steps of [`brief`], after a tool that must work and a person who must consent.
-pub fn brief_with_readiness() -> BriefV1 {
+pub fn brief_with_readiness() -> MissionBrief {
     let readiness = StepPhase::Readiness;
     let mut brief = brief();
     let items = [
@@ -58,8 +58,8 @@ pub fn brief_with_readiness() -> BriefV1 {
 }
 
 /// A blocking branch that the runner ends with a readback.
-pub fn blocker(cause: &str) -> BranchV1 {
-    BranchV1 {
+pub fn blocker(cause: &str) -> MissionBranch {
+    MissionBranch {
         kind: BranchKind::Issue,
         is_blocking: true,
         cause: id(cause),
@@ -90,13 +90,13 @@ impl World {
     }
 
     /// A command of the subject with key `n` that names the mission's last event.
-    pub fn act_command(&mut self, n: u8, subject: &str, mission: MissionNumber, act: MissionActV1) -> RawCommand {
+    pub fn act_command(&mut self, n: u8, subject: &str, mission: MissionNumber, act: MissionAct) -> RawCommand {
         let live = self.state.authority.mission(mission);
         let head = live.map_or(0, |it| it.head);
-        self.mission_command(n, subject, &MissionCommandV1 { mission, head, act })
+        self.mission_command(n, subject, &MissionCommand { mission, head, act })
     }
     /// This command, signed with key `n`.
-    pub fn mission_command(&mut self, n: u8, subject: &str, command: &MissionCommandV1) -> RawCommand {
+    pub fn mission_command(&mut self, n: u8, subject: &str, command: &MissionCommand) -> RawCommand {
         let payload = command.to_canonical();
         let record = self.envelope_record(subject, &payload);
         RawCommand::Mission(Envelope::seal(self.scope(), &key(n), &record), Bytes(payload))
@@ -104,26 +104,26 @@ impl World {
     /// The operator confirms the records of this many ended missions.
     pub fn confirm_records(&mut self, count: u64) -> Accepted {
         let missions = self.state.authority.missions.as_ref();
-        let command = MissionCommandV1 {
+        let command = MissionCommand {
             mission: MissionNumber(0),
             head: missions.map_or(0, |it| it.recorded),
-            act: MissionActV1::Record(count),
+            act: MissionAct::Record(count),
         };
         let command = self.mission_command(GOVERNOR, "governor", &command);
         self.ok(command)
     }
     /// An act of the mission's first agent that must be accepted.
-    pub fn act(&mut self, mission: MissionNumber, act: MissionActV1) -> Accepted {
+    pub fn act(&mut self, mission: MissionNumber, act: MissionAct) -> Accepted {
         let command = self.act_command(AGENT, "agent", mission, act);
         self.ok(command)
     }
 
     /// Proposes a mission and stores that it is ready.
-    pub fn propose_mission(&mut self, brief: BriefV1) -> MissionNumber {
+    pub fn propose_mission(&mut self, brief: MissionBrief) -> MissionNumber {
         let missions = self.state.authority.missions.as_ref();
         let number = missions.map_or(MissionNumber(0), |it| it.last).next();
-        self.act(number, MissionActV1::New(Box::new(brief)));
-        let readiness = ReadinessV1 {
+        self.act(number, MissionAct::New(Box::new(brief)));
+        let readiness = MissionReadiness {
             tools: vec![Text::lossy("git")],
             access: Vec::new(),
             cost: 10,
@@ -131,11 +131,11 @@ impl World {
             consents: Vec::new(),
             expires_at: self.now() + 60 * MINUTE,
         };
-        self.act(number, MissionActV1::Ready(readiness));
+        self.act(number, MissionAct::Ready(readiness));
         number
     }
     /// Proposes a mission that Alice confirms. It opens if the slot is free.
-    pub fn start_mission(&mut self, brief: BriefV1) -> MissionNumber {
+    pub fn start_mission(&mut self, brief: MissionBrief) -> MissionNumber {
         let number = self.propose_mission(brief);
         let answer = self.alice_answers(number, MissionDecision::Confirm);
         self.ok(answer);
@@ -148,7 +148,7 @@ impl World {
         mission: MissionNumber,
         person: &mut Person,
         decision: MissionDecision,
-    ) -> MissionAnswerV1 {
+    ) -> MissionAnswer {
         let question = self.mission(mission).question(&decision);
         self.answer_to(question.unwrap_or(Digest::ZERO), mission, person, decision)
     }
@@ -159,10 +159,10 @@ impl World {
         mission: MissionNumber,
         person: &mut Person,
         decision: MissionDecision,
-    ) -> MissionAnswerV1 {
+    ) -> MissionAnswer {
         let head = self.mission(mission).head;
         let reason = Text::lossy("because");
-        let mut answer = MissionAnswerV1::unsigned(mission, head, question, decision, reason);
+        let mut answer = MissionAnswer::unsigned(mission, head, question, decision, reason);
         let value = answer.to_sign(&self.scope());
         let challenge = ChallengeId(value);
         answer.assertion = sign(challenge, person, WEBAUTHN_RP_ID, WEBAUTHN_ORIGIN, &value);
@@ -179,7 +179,7 @@ impl World {
     /// Lands for the mission's current step, up to the outcome.
     pub fn land_for(&mut self, mission: MissionNumber, old: u8, new: u8) -> TransactionId {
         let mut proposal = self.proposal("agent", MAIN, old, new);
-        proposal.mission_id_optional = Some(mission.id());
+        proposal.mission_id = Some(mission.id());
         let command = self.freeze_command(AGENT, "agent", &proposal);
         let digest = self.freeze(command);
         let (id, marker) = self.commit(digest);
@@ -192,12 +192,12 @@ impl World {
 
     /// The agent's claim that the verifier will find `value`.
     pub fn claim_value(&mut self, mission: MissionNumber, value: Digest) -> Accepted {
-        let claim = ClaimV1 { value, note: LongText::lossy("see for yourself"), used: vec![id("repo")] };
-        self.act(mission, MissionActV1::Claim(claim))
+        let claim = StepClaim { value, note: LongText::lossy("see for yourself"), used: vec![id("repo")] };
+        self.act(mission, MissionAct::Claim(claim))
     }
     /// Evidence of the runner about the current contract.
-    pub fn reading(&self, mission: MissionNumber, contract: &ContractV1, evidence: RunnerEvidence) -> RawCommand {
-        RawCommand::VerifyMission(Box::new(MissionReadingV1 {
+    pub fn reading(&self, mission: MissionNumber, contract: &Contract, evidence: RunnerEvidence) -> RawCommand {
+        RawCommand::VerifyMission(Box::new(ContractEvidence {
             mission,
             head: self.mission(mission).head,
             contract: contract.clone(),
@@ -213,29 +213,29 @@ impl World {
         &self,
         mission: MissionNumber,
         commit: u8,
-        change: impl FnOnce(&mut GateReceiptV1),
+        change: impl FnOnce(&mut GateReceipt),
     ) -> RunnerEvidence {
         let reference = self.mission(mission).receipt_reference(mission);
-        let refer_and_change = |it: &mut GateReceiptV1| {
+        let refer_and_change = |it: &mut GateReceipt| {
             it.evidence_refs = reference.into_iter().collect();
             change(it);
         };
         RunnerEvidence::Receipt(gate_receipt(self, commit, refer_and_change, RUNNER))
     }
     /// The runner finds the expected value in a content with this digest.
-    pub fn readback(&self, mission: MissionNumber, contract: &ContractV1, content: Digest) -> RawCommand {
+    pub fn readback(&self, mission: MissionNumber, contract: &Contract, content: Digest) -> RawCommand {
         self.changed_readback(mission, contract, RUNNER, |it| it.content_digest = content)
     }
     /// A readback after `change` has altered it, signed with key `n`.
     pub fn changed_readback(
         &self,
         mission: MissionNumber,
-        contract: &ContractV1,
+        contract: &Contract,
         n: u8,
-        change: impl FnOnce(&mut ReadbackV1),
+        change: impl FnOnce(&mut Readback),
     ) -> RawCommand {
         let live = self.mission(mission);
-        let mut record = ReadbackV1 {
+        let mut record = Readback {
             mission,
             head: live.head,
             scope_digest: live.scope.scope_digest,

@@ -99,8 +99,8 @@ pub fn roster_node(n: u8, seat: Seat) -> RosterNode {
         log_key: key(100 + n).public_key(),
         cosigner_key: key(110 + n).public_key(),
         record_key: key(node_key(n)).public_key(),
-        admission_optional: None,
-        joining_optional: None,
+        admission: None,
+        joining: None,
     }
 }
 
@@ -122,7 +122,7 @@ pub fn parties() -> Parties {
             witness_key: key(n + 10).public_key(),
             builds_digest: digest("builds"),
             policy_digest: digest("policy"),
-            admission_optional: None,
+            admission: None,
         })
         .collect();
     let subject =
@@ -153,11 +153,11 @@ pub fn authenticator(person: u8) -> SoftAuthenticator {
     let id = vec![person; 16];
     SoftAuthenticator::es256(&[person + 100; 32], id, 0).expect("the seed must be a valid scalar")
 }
-pub fn human_key(name: &str, person: u8) -> HumanKeyV1 {
+pub fn human_key(name: &str, person: u8) -> EnrolledKey {
     // Deriving a P-256 key is slow, and the explorations ask for it in each state.
     static AUTHENTICATORS: [OnceLock<SoftAuthenticator>; 256] = [const { OnceLock::new() }; 256];
     let enrolled = AUTHENTICATORS[usize::from(person)].get_or_init(|| authenticator(person)).enrolled(id(name), START);
-    HumanKeyV1 {
+    EnrolledKey {
         platform: Text::lossy("test"),
         app_host_identity: Text::lossy("test"),
         enrollment_evidence: digest("enrolled"),
@@ -165,11 +165,11 @@ pub fn human_key(name: &str, person: u8) -> HumanKeyV1 {
     }
 }
 
-pub fn development_genesis() -> GenesisV1 {
+pub fn development_genesis() -> Genesis {
     genesis_at(parties(), LATEST_LEVEL)
 }
 
-pub fn seal_genesis(genesis: &GenesisV1) -> RawCommand {
+pub fn seal_genesis(genesis: &Genesis) -> RawCommand {
     RawCommand::Bootstrap(Envelope::seal(genesis.scope(), &key(ROOT), genesis))
 }
 
@@ -199,7 +199,7 @@ impl World {
     }
 
     /// The same world after another genesis.
-    pub fn founded_by(genesis: &GenesisV1) -> World {
+    pub fn founded_by(genesis: &Genesis) -> World {
         World::before_genesis().found(genesis)
     }
 
@@ -208,7 +208,7 @@ impl World {
         World { sends_pulses: false, ..World::before_genesis() }.found(&development_genesis())
     }
 
-    fn found(mut self, genesis: &GenesisV1) -> World {
+    fn found(mut self, genesis: &Genesis) -> World {
         self.ok(seal_genesis(genesis));
         self.activate_first_key();
         self
@@ -298,7 +298,7 @@ impl World {
 
     /// Signed clock readings, for pairs of node and time.
     pub fn readings(&self, clocks: &[(u8, u64)]) -> Vec<Envelope> {
-        let record = |(node, clock_ms): &(u8, u64)| ClockReadingV1 {
+        let record = |(node, clock_ms): &(u8, u64)| ClockReading {
             node_id: NodeId(u64::from(*node)),
             roster_epoch: self.governance().roster.roster_epoch,
             previous_tick: self.state.authority.clock.tick,
@@ -314,24 +314,24 @@ impl World {
 
     /// A test pulse of the sentinel that names this state time.
     pub fn pulse(&self, state_time: u64) -> RawCommand {
-        let pulse = Envelope::seal(self.scope(), &self.sentinel(), &TestPulseV1 { state_time });
+        let pulse = Envelope::seal(self.scope(), &self.sentinel(), &TestPulse { state_time });
         let pulse_digest = pulse.digest();
         let actuator = private_key(&self.governance().roster.actuator.key);
-        let heard = Envelope::seal(self.scope(), &actuator, &PulseHeardV1 { pulse_digest });
+        let heard = Envelope::seal(self.scope(), &actuator, &PulseHeard { pulse_digest });
         RawCommand::ProveStopPath(pulse, heard)
     }
 
     /// A boot claim in the name of the first verifier, signed with this key.
     pub fn boot(&self, n: u8, generation: u64, boot: &str) -> RawCommand {
         let claim =
-            BootClaimV1 { verifier_id: id(VERIFIERS[0].0), generation, boot: digest(boot), key_epoch: KeyEpoch(0) };
+            BootClaim { verifier_id: id(VERIFIERS[0].0), generation, boot: digest(boot), key_epoch: KeyEpoch(0) };
         RawCommand::CountBoot(Envelope::seal(self.scope(), &key(n), &claim))
     }
 
-    pub fn key_confirmations(&self, mut tamper: impl FnMut(usize, &mut KeyConfirmationV1)) -> Vec<Envelope> {
+    pub fn key_confirmations(&self, mut tamper: impl FnMut(usize, &mut KeyConfirmation)) -> Vec<Envelope> {
         let mut confirmations = Vec::new();
         for (i, (name, n, _)) in VERIFIERS.iter().enumerate() {
-            let mut record = KeyConfirmationV1 {
+            let mut record = KeyConfirmation {
                 verifier_id: id(name),
                 quorum_key_epoch: KeyEpoch(1),
                 roster_epoch: RosterEpoch(1),
@@ -353,18 +353,18 @@ impl World {
     }
 
     /// A subject's proposal to move `reference` from commit `old` to commit `new`.
-    pub fn proposal(&self, subject: &str, reference: &str, old: u8, new: u8) -> ProposalV1 {
+    pub fn proposal(&self, subject: &str, reference: &str, old: u8, new: u8) -> ActionProposal {
         let object = |n: u8| Bytes(if n == NO_COMMIT { Vec::new() } else { vec![n; 20] });
         let resource = GitRef { repository: id("repo"), reference: Text::new(reference).unwrap() };
         let stored = self.state.authority.resources.get(&resource.id());
         let version = stored.map_or(0, |stored| stored.store_version);
         let payload = ActionPayload::Land(LandPayload { resource, old: object(old), new: object(new) });
-        ProposalV1 {
+        ActionProposal {
             applicable_grant_id: Some(self.grant(subject)),
-            executor_subject_id_optional: Some(id("gate")),
+            executor_subject_id: Some(id("gate")),
             expected_store_version: version,
             evidence: vec![digest("gate receipt")],
-            ..ProposalV1::new(id("repo"), payload, RollbackPlan::MoveRefBack, self.now() + 60 * MINUTE, 10 * MINUTE)
+            ..ActionProposal::new(id("repo"), payload, RollbackPlan::MoveRefBack, self.now() + 60 * MINUTE, 10 * MINUTE)
         }
     }
 
@@ -379,9 +379,9 @@ impl World {
         result
     }
 
-    pub fn envelope_record(&mut self, subject: &str, payload: &[u8]) -> CausalEnvelopeV1 {
+    pub fn envelope_record(&mut self, subject: &str, payload: &[u8]) -> CommandHeader {
         let event_id = EventId(self.unused_digest());
-        CausalEnvelopeV1::new(
+        CommandHeader::new(
             event_id,
             id(subject),
             self.actor_kind_of(subject),
@@ -396,7 +396,7 @@ impl World {
         identity.map_or(ActorKind::Agent, |s| s.actor_kind)
     }
     /// The command that freezes `proposal`, signed with key `n`.
-    pub fn freeze_command(&mut self, n: u8, subject: &str, proposal: &ProposalV1) -> RawCommand {
+    pub fn freeze_command(&mut self, n: u8, subject: &str, proposal: &ActionProposal) -> RawCommand {
         let payload = proposal.to_canonical();
         let record = self.envelope_record(subject, &payload);
         RawCommand::FreezeIntent(Envelope::seal(self.scope(), &key(n), &record), Bytes(payload))
@@ -415,14 +415,14 @@ impl World {
         let command = self.freeze_command(AGENT, "agent", &proposal);
         self.freeze(command)
     }
-    pub fn intent(&self, digest: IntentDigest) -> SovereignActionIntentV1 {
+    pub fn intent(&self, digest: IntentDigest) -> Intent {
         self.state.authority.intents[&digest].intent.clone()
     }
 
-    pub fn green_record(&mut self, digest: IntentDigest) -> SentinelVerdictV1 {
+    pub fn green_record(&mut self, digest: IntentDigest) -> SentinelVerdict {
         let intent = self.intent(digest);
         let governance = self.state.authority.governance.clone().unwrap();
-        SentinelVerdictV1 {
+        SentinelVerdict {
             verdict_id: self.unused_digest(),
             sentinel_identity_key_binary_policy_digest: governance.roster.sentinel.pin_digest(),
             metric_evidence_rollback_digest: intent.metric_evidence_rollout_rollback_digest,
@@ -433,15 +433,15 @@ impl World {
             constitution_epoch: governance.constitution.constitution_epoch,
             autonomy_epoch: governance.epoch.autonomy_epoch,
             risk_scope_digest: intent.risk_scope_digest,
-            candidate_digest_optional: intent.candidate_digest_optional,
+            candidate_digest: intent.candidate_digest,
             nonce: self.unused_digest(),
             issued_at: self.now(),
             expires_at: self.now() + 5 * MINUTE,
-            reason_optional: None,
+            reason: None,
         }
     }
-    pub fn vote(&self, digest: IntentDigest, verifier: usize, verdict: VoteVerdict) -> VoteV1 {
-        VoteV1 {
+    pub fn vote(&self, digest: IntentDigest, verifier: usize, verdict: VoteVerdict) -> VerifierVote {
+        VerifierVote {
             intent_digest: digest,
             verifier_id: id(VERIFIERS[verifier].0),
             verdict,
@@ -454,14 +454,14 @@ impl World {
     /// A valid authorization by the quorum with these votes.
     pub fn authorization(&mut self, digest: IntentDigest, verdicts: &[(usize, VoteVerdict)]) -> Authorization {
         let green = self.green_record(digest);
-        let votes: Vec<VoteV1> = verdicts.iter().map(|(v, verdict)| self.vote(digest, *v, *verdict)).collect();
+        let votes: Vec<VerifierVote> = verdicts.iter().map(|(v, verdict)| self.vote(digest, *v, *verdict)).collect();
         self.authorization_with_votes(digest, green, votes)
     }
     pub fn authorization_with_votes(
         &mut self,
         digest: IntentDigest,
-        green: SentinelVerdictV1,
-        votes: Vec<VoteV1>,
+        green: SentinelVerdict,
+        votes: Vec<VerifierVote>,
     ) -> Authorization {
         let scope = self.scope();
         let sealed: Vec<Envelope> =
@@ -473,7 +473,7 @@ impl World {
             .map(|(v, e)| SealLine { verifier_id: v.verifier_id.clone(), seal: e.digest() })
             .collect();
         seals.sort();
-        let sheet = SealSheetV1 { intent_digest: digest, seals };
+        let sheet = SealList { intent_digest: digest, seals };
         let decision = self.decision(digest, &green, &votes, &sealed, &sheet);
         Authorization {
             intent_digest: digest,
@@ -487,10 +487,10 @@ impl World {
         &self,
         digest: IntentDigest,
         green: &Envelope,
-        votes: &[VoteV1],
+        votes: &[VerifierVote],
         sealed: &[Envelope],
-        sheet: &SealSheetV1,
-    ) -> AgentQuorumDecisionV1 {
+        sheet: &SealList,
+    ) -> QuorumDecision {
         let intent = self.intent(digest);
         let governance = self.state.authority.governance.as_ref().unwrap();
         let mut counted: Vec<CountedVote> = votes
@@ -508,13 +508,13 @@ impl World {
             })
             .collect();
         counted.sort();
-        let verdict = SentinelVerdictV1::from_canonical(&green.body.0).unwrap();
+        let verdict = SentinelVerdict::from_canonical(&green.body.0).unwrap();
         let approve = |it: &&CountedVote| it.verdict == VoteVerdict::Approve;
         let approvers = counted.iter().filter(approve);
         let signers = approvers.map(|it| it.verifier_id.clone()).take(3).collect();
-        AgentQuorumDecisionV1 {
+        QuorumDecision {
             binding: CommonBindingSet::of(&intent, digest),
-            executor_subject_id: intent.executor_subject_id_optional.clone().unwrap(),
+            executor_subject_id: intent.executor_subject_id.clone().unwrap(),
             four_verifier_principals: VERIFIERS.iter().map(|v| id(v.0)).collect(),
             unopened_seals: sheet.unopened(&counted),
             signed_votes_dissents: counted,
@@ -558,10 +558,10 @@ impl World {
             other => panic!("{other:?}"),
         }
     }
-    pub fn claim_record(&self, id: TransactionId, marker: MarkerNumber) -> EffectClaimV1 {
+    pub fn claim_record(&self, id: TransactionId, marker: MarkerNumber) -> EffectClaim {
         let transaction = &self.state.authority.transactions[&id];
         let intent = self.intent(transaction.transaction.binding.intent_digest);
-        EffectClaimV1 {
+        EffectClaim {
             transaction_id: id,
             marker,
             resource_id: intent.payload.resource().id(),
@@ -577,33 +577,27 @@ impl World {
             RawCommand::ClaimEffect(envelope) => envelope.digest(),
             _ => unreachable!(),
         };
-        let record = EffectOutcomeV1 {
+        let record = EffectOutcome {
             transaction_id: id,
             marker,
             claim_digest: claim,
             outcome,
             observed_head: Bytes(vec![head; 20]),
             detail: Text::default(),
-            result_optional: None,
+            result: None,
         };
         RawCommand::ReportOutcome(Envelope::seal(self.scope(), &key(GATE), &record))
     }
     /// The answer of `signer` to a rollback order.
-    pub fn rollback_report(
-        &self,
-        order: &RollbackOrderV1,
-        outcome: OutcomeKind,
-        head: &Bytes,
-        signer: u8,
-    ) -> RawCommand {
-        let record = EffectOutcomeV1 {
+    pub fn rollback_report(&self, order: &RollbackOrder, outcome: OutcomeKind, head: &Bytes, signer: u8) -> RawCommand {
+        let record = EffectOutcome {
             transaction_id: order.transaction_id,
             marker: order.marker,
             claim_digest: order.digest(),
             outcome,
             observed_head: head.clone(),
             detail: Text::default(),
-            result_optional: None,
+            result: None,
         };
         RawCommand::ReportOutcome(Envelope::seal(self.scope(), &key(signer), &record))
     }

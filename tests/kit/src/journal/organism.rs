@@ -13,8 +13,8 @@ pub fn fourth_node() -> RosterNode {
 }
 
 /// A clause that lets the policy decide landings, based on the runner's receipt.
-pub fn landing_clause() -> PolicyClauseV1 {
-    PolicyClauseV1 {
+pub fn landing_clause() -> PolicyClause {
+    PolicyClause {
         clause_id: id("unit-tested"),
         action_classes: vec![ActionClass::Land],
         risk_domains: vec![RiskClass::Low],
@@ -34,25 +34,25 @@ pub fn gate_passed(world: &World) -> Envelope {
 
 /// A receipt that gate `unit` passed for `commit`, after `change` has altered it, signed with key
 /// `n`.
-pub fn gate_receipt(world: &World, commit: u8, change: impl FnOnce(&mut GateReceiptV1), n: u8) -> Envelope {
+pub fn gate_receipt(world: &World, commit: u8, change: impl FnOnce(&mut GateReceipt), n: u8) -> Envelope {
     let ActionPayload::Land(land) = world.proposal("agent", MAIN, NO_COMMIT, commit).payload else {
         unreachable!();
     };
-    let mut record = GateReceiptV1 {
+    let mut record = GateReceipt {
         gate_id: id("unit"),
         spec_version: Text::lossy("1"),
         harness_fixture_digest: digest("harness"),
         environment_digest: digest("environment"),
         command: Text::lossy("make test"),
-        verdict_and_findings: GateFindingsV1 {
+        verdict_and_findings: GateFindings {
             verdict: GateVerdict::Passed,
-            exit_code_optional: Some(0),
+            exit_code: Some(0),
             started_at_clock: 10,
             ended_at_clock: 20,
             log_digest: digest("log"),
             log_bytes: 3,
             findings: Vec::new(),
-            metric_optional: None,
+            metric: None,
         },
         provider_key_version: 1,
         receipt_id: digest("id"),
@@ -60,10 +60,10 @@ pub fn gate_receipt(world: &World, commit: u8, change: impl FnOnce(&mut GateRece
         artifact_digests: Vec::new(),
         generated_at_clock: 20,
         evidence_refs: Vec::new(),
-        check_optional: None,
+        check: None,
     };
     change(&mut record);
-    let notes = record.check_optional.as_mut().and_then(|it| it.notes_optional.take());
+    let notes = record.check.as_mut().and_then(|it| it.notes.take());
     record.set_notes(notes.unwrap_or_default(), world.state.authority.feature_level());
     Envelope::seal(world.scope(), &key(n), &record)
 }
@@ -91,24 +91,24 @@ pub fn policy_authorization(world: &mut World, digest: IntentDigest, receipts: V
 pub const NEXT_SENTINEL: u8 = 70;
 
 /// The next act of the root. It changes nothing.
-pub fn next_root_act(world: &World) -> RootActV1 {
+pub fn next_root_act(world: &World) -> RootAct {
     let governance = world.governance();
-    RootActV1 {
+    RootAct {
         number: governance.root_acts + 1,
         previous_kernel_digest: governance.kernel.digest(),
         kernel: governance.kernel,
-        roster: RosterV1 { roster_epoch: governance.roster.roster_epoch.next(), ..governance.roster },
-        old_outbox_root_optional: None,
+        roster: Roster { roster_epoch: governance.roster.roster_epoch.next(), ..governance.roster },
+        old_outbox_root: None,
         reason: Text::lossy("a test"),
-        persons_optional: None,
+        persons: None,
         added_builds: Vec::new(),
         added_policies: Vec::new(),
-        recovery_optional: None,
+        recovery: None,
     }
 }
 
 /// The act that replaces the nodes and verifiers that `change` alters, with its statement.
-pub fn replacing_act(world: &World, change: impl FnOnce(&mut RosterV1)) -> RootActV1 {
+pub fn replacing_act(world: &World, change: impl FnOnce(&mut Roster)) -> RootAct {
     let mut act = next_root_act(world);
     change(&mut act.roster);
     act.name_replacement(&world.governance().roster, world.state.kept(), None, None);
@@ -116,10 +116,10 @@ pub fn replacing_act(world: &World, change: impl FnOnce(&mut RosterV1)) -> RootA
 }
 
 /// The act that replaces the sentinel, after `change` has altered it.
-pub fn root_act(world: &World, change: impl FnOnce(&mut RootActV1)) -> RootActV1 {
-    let mut act = RootActV1 {
+pub fn root_act(world: &World, change: impl FnOnce(&mut RootAct)) -> RootAct {
+    let mut act = RootAct {
         number: 1,
-        old_outbox_root_optional: Some(Digest::ZERO),
+        old_outbox_root: Some(Digest::ZERO),
         reason: Text::lossy("the sentinel is lost"),
         ..next_root_act(world)
     };
@@ -131,25 +131,25 @@ pub fn root_act(world: &World, change: impl FnOnce(&mut RootActV1)) -> RootActV1
 
 /// New keys for persons, as an act of the root gives them. Each person has the client key and the
 /// authenticator with their number.
-pub fn replaced_persons(world: &World, persons: &[(&str, u8)]) -> ReplacedPersonsV1 {
+pub fn replaced_persons(world: &World, persons: &[(&str, u8)]) -> ReplacedPersons {
     let subjects = world.governance().subjects;
-    let subject = |(name, n): &(&str, u8)| ClientIdentityV1 {
+    let subject = |(name, n): &(&str, u8)| ClientIdentity {
         public_key: key(*n).public_key(),
         ..subjects[&id::<SubjectId>(name)].clone()
     };
-    ReplacedPersonsV1 {
+    ReplacedPersons {
         subjects: persons.iter().map(subject).collect(),
         human_keys: persons.iter().map(|(name, n)| human_key(name, *n)).collect(),
     }
 }
 
-pub fn sealed_root_act(world: &World, act: &RootActV1, n: u8) -> RawCommand {
+pub fn sealed_root_act(world: &World, act: &RootAct, n: u8) -> RawCommand {
     RawCommand::RootAct(Envelope::seal(world.scope(), &key(n), act))
 }
 
 /// A node's statement that its build supports this feature level.
 pub fn feature_support(world: &World, node: u8, level: u64) -> Envelope {
-    let record = FeatureSupportV1 {
+    let record = FeatureSupport {
         node_id: NodeId(u64::from(node)),
         roster_epoch: world.governance().roster.roster_epoch,
         feature_level: level,
@@ -174,8 +174,8 @@ pub fn reset(grounds: &[u64]) -> ActionPayload {
     })
 }
 
-pub fn new_subject(name: &str, n: u8) -> ClientIdentityV1 {
-    ClientIdentityV1 {
+pub fn new_subject(name: &str, n: u8) -> ClientIdentity {
+    ClientIdentity {
         subject_id: id(name),
         actor_kind: ActorKind::Agent,
         public_key: key(n).public_key(),
@@ -184,23 +184,23 @@ pub fn new_subject(name: &str, n: u8) -> ClientIdentityV1 {
         scopes: vec![id("repo")],
         issuer: id("governor"),
         created_at: START,
-        revoked_at_optional: None,
-        person_optional: None,
-        admission_optional: None,
+        revoked_at: None,
+        person: None,
+        admission: None,
     }
 }
 
-pub fn enrol(subject: ClientIdentityV1) -> ActionPayload {
+pub fn enrol(subject: ClientIdentity) -> ActionPayload {
     ActionPayload::SubjectChange(Box::new(SubjectPayload::Enrol(subject)))
 }
 
 /// A production genesis: mode HUMAN_GATED, no grants, hardware keys only.
-pub fn production_genesis() -> GenesisV1 {
+pub fn production_genesis() -> Genesis {
     production(development_genesis())
 }
 
 /// Turns a development genesis into one of production.
-pub fn production(mut record: GenesisV1) -> GenesisV1 {
+pub fn production(mut record: Genesis) -> Genesis {
     record.kind = OrganismKind::Production;
     record.grants.clear();
     record.activations.truncate(1);
@@ -217,10 +217,10 @@ pub fn production(mut record: GenesisV1) -> GenesisV1 {
 }
 
 /// The admission of a party with these signing keys.
-pub fn admission(role: &str, name: &str, keys: &[PublicKey], expires_at: u64) -> Box<AdmissionV1> {
+pub fn admission(role: &str, name: &str, keys: &[PublicKey], expires_at: u64) -> Box<TlsAdmission> {
     let keys: Vec<String> = keys.iter().map(|it| format!(r#""key":"{it}""#)).collect();
     let enrolment = format!(r#"{{"role":"{role}","name":"{name}",{},"tls_key":"AAAA"}}"#, keys.join(","));
-    Box::new(AdmissionV1 {
+    Box::new(TlsAdmission {
         tls_key: Bytes(vec![0; 3]),
         expires_at,
         enrolment: Bytes(enrolment.into_bytes()),

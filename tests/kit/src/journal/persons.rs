@@ -21,7 +21,7 @@ pub fn bob() -> Person {
 }
 
 /// The command that records an approval.
-pub fn record(approval: &HumanApprovalV1) -> RawCommand {
+pub fn record(approval: &HumanApproval) -> RawCommand {
     RawCommand::RecordApproval(Box::new(approval.clone()))
 }
 
@@ -32,10 +32,10 @@ pub(super) fn sign(
     rp_id: &str,
     origin: &str,
     value: &Digest,
-) -> HumanApprovalV1 {
+) -> HumanApproval {
     let asserted = person.authenticator.assert(rp_id, origin, value);
     let key = human_key(person.name, person.client_key);
-    HumanApprovalV1 {
+    HumanApproval {
         challenge_id: challenge,
         key_id: key.id(),
         user_presence_flags: asserted.authenticator_data[32],
@@ -81,7 +81,7 @@ impl World {
     }
 
     /// A change of the organism, proposed by the governor.
-    pub fn change(&self, payload: ActionPayload) -> ProposalV1 {
+    pub fn change(&self, payload: ActionPayload) -> ActionProposal {
         let resource = payload.resource().id();
         let version = self.state.authority.resources.get(&resource);
         let target = match &payload {
@@ -91,10 +91,16 @@ impl World {
             },
             _ => None,
         };
-        ProposalV1 {
+        ActionProposal {
             expected_store_version: version.map_or(0, |r| r.store_version),
-            promotion_target_subject_id_optional: target,
-            ..ProposalV1::new(id("organism"), payload, RollbackPlan::FreezeRef, self.now() + 60 * MINUTE, 10 * MINUTE)
+            promotion_target_subject_id: target,
+            ..ActionProposal::new(
+                id("organism"),
+                payload,
+                RollbackPlan::FreezeRef,
+                self.now() + 60 * MINUTE,
+                10 * MINUTE,
+            )
         }
     }
     /// Freezes a change of the organism, proposed by the governor.
@@ -117,7 +123,7 @@ impl World {
     }
 
     pub fn challenge_command(&mut self, digest: IntentDigest, person: &Person) -> RawCommand {
-        let request = ChallengeRequestV1 {
+        let request = ChallengeRequest {
             intent_digest: digest,
             approver_subject_id: id(person.name),
             nonce: self.unused_digest(),
@@ -134,26 +140,20 @@ impl World {
             other => panic!("{other:?}"),
         }
     }
-    pub fn approve(&self, challenge: ChallengeId, person: &mut Person) -> HumanApprovalV1 {
+    pub fn approve(&self, challenge: ChallengeId, person: &mut Person) -> HumanApproval {
         self.approve_at(challenge, person, WEBAUTHN_RP_ID, WEBAUTHN_ORIGIN)
     }
     /// An approval with another WebAuthn relying party or origin.
-    pub fn approve_at(
-        &self,
-        challenge: ChallengeId,
-        person: &mut Person,
-        rp_id: &str,
-        origin: &str,
-    ) -> HumanApprovalV1 {
+    pub fn approve_at(&self, challenge: ChallengeId, person: &mut Person, rp_id: &str, origin: &str) -> HumanApproval {
         let value = self.approval_challenge(challenge, person);
         sign(challenge, person, rp_id, origin, &value)
     }
     /// The person's decline for this reason, not sent yet.
-    pub fn decline(&self, challenge: ChallengeId, person: &mut Person, reason: &str) -> HumanDeclineV1 {
+    pub fn decline(&self, challenge: ChallengeId, person: &mut Person, reason: &str) -> HumanDecline {
         let reason = Text::lossy(reason);
         let approval = self.approval_challenge(challenge, person);
         let value = redlatch_journal::webauthn::decline_challenge(&approval, &reason);
-        HumanDeclineV1 { assertion: sign(challenge, person, WEBAUTHN_RP_ID, WEBAUTHN_ORIGIN, &value), reason }
+        HumanDecline { assertion: sign(challenge, person, WEBAUTHN_RP_ID, WEBAUTHN_ORIGIN, &value), reason }
     }
     /// What the person signs to approve.
     fn approval_challenge(&self, challenge: ChallengeId, person: &Person) -> Digest {
@@ -166,7 +166,7 @@ impl World {
             &id(person.name),
         )
     }
-    pub fn human_authorization(&mut self, digest: IntentDigest, mut approvals: Vec<HumanApprovalV1>) -> RawCommand {
+    pub fn human_authorization(&mut self, digest: IntentDigest, mut approvals: Vec<HumanApproval>) -> RawCommand {
         approvals.sort_by_key(|a| a.challenge_id);
         let green = self.green_record(digest);
         RawCommand::AuthorizeHuman(Box::new(HumanAuthorization {
@@ -177,7 +177,7 @@ impl World {
         }))
     }
     /// The command that decides by these approvals. Records them first, if the journal records approvals.
-    pub fn decision_by(&mut self, digest: IntentDigest, mut approvals: Vec<HumanApprovalV1>) -> RawCommand {
+    pub fn decision_by(&mut self, digest: IntentDigest, mut approvals: Vec<HumanApproval>) -> RawCommand {
         if self.state.authority.records_approvals() {
             for approval in approvals.drain(..) {
                 self.ok(record(&approval));
@@ -218,9 +218,9 @@ impl World {
     }
 
     /// An amendment with the next constitution, after `change` has altered it.
-    pub fn amendment(&self, change: impl FnOnce(&mut ConstitutionV1)) -> ActionPayload {
+    pub fn amendment(&self, change: impl FnOnce(&mut Constitution)) -> ActionPayload {
         let current = self.governance().constitution;
-        let mut next = ConstitutionV1 {
+        let mut next = Constitution {
             constitution_epoch: current.constitution_epoch.next(),
             previous_constitution_digest: current.digest(),
             old_runtime_approval_digest: Digest::ZERO,
@@ -235,8 +235,8 @@ impl World {
         let replaced = self.grant("agent");
         let current = self.governance().grants[&replaced].grant.clone();
         let mut promotion = PromotionPayload {
-            grant: AutonomyGrantV1 { max_tier: Tier::A4, promotion_receipt_id: Digest::ZERO, ..current },
-            replaces_optional: Some(replaced),
+            grant: AutonomyGrant { max_tier: Tier::A4, promotion_receipt_id: Digest::ZERO, ..current },
+            replaces: Some(replaced),
             dataset_digest: digest("dataset"),
             rollback_digest: digest("rollback"),
         };

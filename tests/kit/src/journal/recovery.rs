@@ -9,9 +9,9 @@ use super::*;
 pub const LAST_NUMBER: u64 = 1_000;
 
 /// The act that begins history 1 after the leaves of `world`. `change` alters its recovery.
-pub fn recovery_act(world: &World, change: impl FnOnce(&mut RecoveryV1)) -> Signed<RootActV1> {
+pub fn recovery_act(world: &World, change: impl FnOnce(&mut JournalRecovery)) -> Signed<RootAct> {
     let (kept, outbox) = (world.state.kept(), &world.state.authority.outbox);
-    let mut recovery = RecoveryV1 {
+    let mut recovery = JournalRecovery {
         history: 1,
         kept,
         last_seen: kept,
@@ -25,7 +25,7 @@ pub fn recovery_act(world: &World, change: impl FnOnce(&mut RecoveryV1)) -> Sign
     };
     change(&mut recovery);
     let last = recovery.last_number;
-    let mut act = RootActV1 { number: last + 1, recovery_optional: Some(recovery), ..next_root_act(world) };
+    let mut act = RootAct { number: last + 1, recovery: Some(recovery), ..next_root_act(world) };
     act.roster.roster_epoch = RosterEpoch(last + 1);
     let scope = Scope { organism_epoch: last, ..world.scope() };
     let envelope = Envelope::seal(scope, &key(ROOT), &act);
@@ -33,12 +33,12 @@ pub fn recovery_act(world: &World, change: impl FnOnce(&mut RecoveryV1)) -> Sign
 }
 
 /// A production genesis in the class "one server".
-pub fn one_server_genesis() -> GenesisV1 {
+pub fn one_server_genesis() -> Genesis {
     on_one_server(production_genesis(), &[Allowance::ServedPasskeys])
 }
 
 /// The move to three servers. The first one keeps a node, two verifiers and the sentinel.
-pub fn growth_act(world: &World, change: impl FnOnce(&mut RootActV1)) -> Signed<RootActV1> {
+pub fn growth_act(world: &World, change: impl FnOnce(&mut RootAct)) -> Signed<RootAct> {
     let recovery = recovery_act(world, |_| {});
     let mut act = recovery.record().clone();
     act.roster.nodes = [1, 4, 5].map(|n| roster_node(n, Seat::Voter)).into();
@@ -67,7 +67,7 @@ impl Backup {
     }
 
     /// Loses all leaves after this backup, and begins history 1. `change` alters the recovery.
-    pub fn recover(&self, world: &mut World, change: impl FnOnce(&mut RecoveryV1)) -> Applied {
+    pub fn recover(&self, world: &mut World, change: impl FnOnce(&mut JournalRecovery)) -> Applied {
         let last_seen = world.state.kept();
         world.state = self.state.clone();
         world.leaves.truncate(self.leaves);
@@ -81,7 +81,7 @@ impl Backup {
 }
 
 /// Begins history 1 after the leaves of `world`.
-pub fn recover(world: &mut World, change: impl FnOnce(&mut RecoveryV1)) -> Result<Applied, Refusal> {
+pub fn recover(world: &mut World, change: impl FnOnce(&mut JournalRecovery)) -> Result<Applied, Refusal> {
     let act = recovery_act(world, change);
     let applied = world.state.begin_history(&act)?;
     world.leaves.extend(applied.leaves.iter().cloned());

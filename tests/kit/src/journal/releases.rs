@@ -8,16 +8,16 @@ use super::*;
 pub const RELEASE_GATES: [&str; 2] = ["install", "rehearsal"];
 
 /// A candidate that the repository's gate promotes.
-pub fn release_manifest() -> ManifestV1 {
-    let gate = |name| ReleaseGateV1 {
+pub fn release_manifest() -> CandidateManifest {
+    let gate = |name| ReleaseTest {
         name: id(name),
         about: Text::default(),
-        command_optional: Some(Text::lossy("make test")),
-        metric_optional: None,
+        command: Some(Text::lossy("make test")),
+        metric: None,
     };
-    let file = |name: &str| ReleaseFileV1 { name: Text::lossy(name), digest: digest(name), bytes: name.len() as u64 };
-    ManifestV1 {
-        terms: ReleaseTermsV1 {
+    let file = |name: &str| ManifestFile { name: Text::lossy(name), digest: digest(name), bytes: name.len() as u64 };
+    CandidateManifest {
+        terms: ReleaseTerms {
             name: id("app"),
             branch: GitRef { repository: id("repo"), reference: Text::lossy(MAIN) },
             realm: id("repo"),
@@ -28,7 +28,7 @@ pub fn release_manifest() -> ManifestV1 {
             runners: vec![id("runner")],
             reviewers: vec![id("reviewer")],
             hosts: Vec::new(),
-            build_optional: None,
+            build: None,
             threats: Vec::new(),
         },
         version: Text::lossy("1.0"),
@@ -44,8 +44,8 @@ pub fn release_manifest() -> ManifestV1 {
 
 impl World {
     /// The agent proposes the mission of a candidate, and Alice confirms it.
-    pub fn open_release(&mut self, manifest: &ManifestV1) -> MissionNumber {
-        self.start_mission(BriefV1 { budget: 10, ..manifest.brief(id("agent"), Some(600)) })
+    pub fn open_release(&mut self, manifest: &CandidateManifest) -> MissionNumber {
+        self.start_mission(MissionBrief { budget: 10, ..manifest.brief(id("agent"), Some(600)) })
     }
 
     pub fn open_candidate(&self) -> Candidate {
@@ -53,21 +53,21 @@ impl World {
     }
 
     /// A passed gate of the open release, after `change` has altered its receipt.
-    pub fn release_gate(&self, name: &str, change: impl FnOnce(&mut GateReceiptV1)) -> EvidenceActV1 {
+    pub fn release_gate(&self, name: &str, change: impl FnOnce(&mut GateReceipt)) -> EvidenceAct {
         let candidate = self.open_candidate();
-        let mut receipt = GateReceiptV1 {
+        let mut receipt = GateReceipt {
             gate_id: id(name),
             release_candidate_digest: candidate.manifest.digest(),
             artifact_digests: candidate.manifest.file_digests(),
-            ..GateReceiptV1::from_canonical(&gate_passed(self).body.0).unwrap()
+            ..GateReceipt::from_canonical(&gate_passed(self).body.0).unwrap()
         };
         change(&mut receipt);
-        EvidenceActV1::Gate(candidate.mission, Box::new(receipt))
+        EvidenceAct::Gate(candidate.mission, Box::new(receipt))
     }
 
-    pub fn release_review(&self, verdict: ReviewVerdict) -> EvidenceActV1 {
+    pub fn release_review(&self, verdict: ReviewVerdict) -> EvidenceAct {
         let candidate = self.open_candidate();
-        EvidenceActV1::Review(candidate.mission, candidate.manifest.digest(), review_answer(verdict))
+        EvidenceAct::Review(candidate.mission, candidate.manifest.digest(), review_answer(verdict))
     }
 
     pub fn pass_release_gates(&mut self) {
@@ -83,18 +83,18 @@ impl World {
     }
 
     /// The swap that gives a channel this candidate.
-    pub fn release_swap(&self, manifest: &ManifestV1, channel: ReleaseChannel) -> SwapPayload {
+    pub fn release_swap(&self, manifest: &CandidateManifest, channel: ReleaseChannel) -> SwapPayload {
         let resource = manifest.terms.resource(channel);
         let stored = self.state.authority.resources.get(&ResourceRef::External(resource.clone()).id());
         SwapPayload { resource, old: stored.and_then(|it| it.head.clone()).unwrap_or_default(), new: manifest.head() }
     }
 
     /// A proposal of an effect without a grant, for the mission in the slot if there is one.
-    pub fn effect_proposal(&self, payload: ActionPayload) -> ProposalV1 {
-        ProposalV1 {
+    pub fn effect_proposal(&self, payload: ActionPayload) -> ActionProposal {
+        ActionProposal {
             audience: id("repo"),
-            executor_subject_id_optional: Some(id("gate")),
-            mission_id_optional: self.state.authority.mission_in_slot().map(|it| it.id()),
+            executor_subject_id: Some(id("gate")),
+            mission_id: self.state.authority.mission_in_slot().map(|it| it.id()),
             ..self.change(payload)
         }
     }

@@ -10,8 +10,8 @@ pub const WORK: MissionNumber = MissionNumber(1);
 const CREW: [(&str, u8); 3] = [("worker", 40), ("fallback", 41), ("reviewer", 42)];
 
 /// A landing on `main` with three attempts, after `change` has altered its terms.
-pub fn work_contract(change: impl FnOnce(&mut WorkTermsV1)) -> ContractV1 {
-    let mut work = WorkTermsV1 {
+pub fn work_contract(change: impl FnOnce(&mut WorkTerms)) -> Contract {
+    let mut work = WorkTerms {
         branch: GitRef { repository: id("repo"), reference: Text::lossy(MAIN) },
         workers: vec![id("worker"), id("fallback")],
         reviewers: vec![id("reviewer")],
@@ -25,30 +25,30 @@ pub fn work_contract(change: impl FnOnce(&mut WorkTermsV1)) -> ContractV1 {
     };
     change(&mut work);
     let mut step = contract(StepPhase::Work, ProofMethod::Landing, MAIN, "done");
-    step.task_optional = Some(LongText::lossy("repair the test"));
-    step.terms.work_optional = Some(Box::new(work));
+    step.task = Some(LongText::lossy("repair the test"));
+    step.terms.work = Some(Box::new(work));
     step
 }
 
 /// This step, and Alice's acceptance.
-pub fn brief_with_step(step: ContractV1) -> BriefV1 {
+pub fn brief_with_step(step: Contract) -> MissionBrief {
     let acceptance = contract(StepPhase::Acceptance, ProofMethod::Judgement, "src", "yes");
-    BriefV1 { steps: vec![step, acceptance], ..brief() }
+    MissionBrief { steps: vec![step, acceptance], ..brief() }
 }
 
 /// An answer with one finding.
-pub fn review_answer(verdict: ReviewVerdict) -> ReviewV1 {
-    ReviewV1 {
+pub fn review_answer(verdict: ReviewVerdict) -> ReviewAnswer {
+    ReviewAnswer {
         verdict,
         summary: LongText::lossy("read it"),
         findings: vec![Text::lossy("a finding")],
-        release_optional: None,
+        release: None,
     }
 }
 
 /// The result of a run with this commit.
-pub fn run_result(commit: u8) -> RunActV1 {
-    RunActV1::Deliver(Bytes(vec![commit; 20]), DebriefV1::default())
+pub fn run_result(commit: u8) -> RunAct {
+    RunAct::Deliver(Bytes(vec![commit; 20]), Debrief::default())
 }
 
 pub(super) fn key_of(subject: &str) -> u8 {
@@ -86,7 +86,7 @@ impl World {
     }
 
     /// The same organism, in which the mission [`WORK`] is at this step.
-    pub fn with_work(step: ContractV1) -> World {
+    pub fn with_work(step: Contract) -> World {
         let mut world = World::with_crew();
         world.start_mission(brief_with_step(step));
         world
@@ -108,20 +108,20 @@ impl World {
     }
 
     /// A subject acts on the mission in the slot.
-    pub fn act_as(&mut self, subject: &str, act: MissionActV1) -> Result<(), Refusal> {
+    pub fn act_as(&mut self, subject: &str, act: MissionAct) -> Result<(), Refusal> {
         let command = self.act_command(key_of(subject), subject, self.working(), act);
         self.apply(command).reply.map(drop)
     }
 
     /// A subject reports about the run or panel with this id.
-    pub fn report_about(&mut self, id: Digest, subject: &str, act: RunActV1) -> Result<(), Refusal> {
-        let command = MissionCommandV1 { mission: self.working(), head: 0, act: MissionActV1::Run(id, Box::new(act)) };
+    pub fn report_about(&mut self, id: Digest, subject: &str, act: RunAct) -> Result<(), Refusal> {
+        let command = MissionCommand { mission: self.working(), head: 0, act: MissionAct::Run(id, Box::new(act)) };
         let command = self.mission_command(key_of(subject), subject, &command);
         self.apply(command).reply.map(drop)
     }
 
     /// A subject reports about the last run.
-    pub fn report_as(&mut self, subject: &str, act: RunActV1) -> Result<(), Refusal> {
+    pub fn report_as(&mut self, subject: &str, act: RunAct) -> Result<(), Refusal> {
         self.report_about(self.last_run().id, subject, act)
     }
 
@@ -135,12 +135,12 @@ impl World {
     pub fn review_as(&mut self, subject: &str, verdict: ReviewVerdict) -> Result<(), Refusal> {
         let run = self.last_run();
         let packet = run.packet.map_or(Digest::ZERO, |it| it.digest());
-        let act = RunActV1::Review(run.commit.unwrap_or_default(), packet, review_answer(verdict));
+        let act = RunAct::Review(run.commit.unwrap_or_default(), packet, review_answer(verdict));
         self.report_as(subject, act)
     }
 
     /// The proposal of the mission's agent to land a commit on `main`, with all receipts about that commit.
-    pub fn run_proposal(&self, commit: u8) -> ProposalV1 {
+    pub fn run_proposal(&self, commit: u8) -> ActionProposal {
         let agent = self.mission(self.working()).agent.as_str();
         let mut proposal = self.proposal(agent, MAIN, self.run_base().0[0], commit);
         let jobs = self.state.authority.checks.values();
@@ -149,7 +149,7 @@ impl World {
         proposal.evidence.sort();
         (proposal.expected_boundary_version, proposal.expected_contract_version) =
             self.governance().constitution.versions_for(&proposal.payload);
-        proposal.mission_id_optional = Some(self.working().id());
+        proposal.mission_id = Some(self.working().id());
         proposal
     }
 
@@ -159,7 +159,7 @@ impl World {
     }
 
     /// A subject proposes a landing.
-    pub fn freeze_as(&mut self, subject: &str, proposal: &ProposalV1) -> Result<IntentDigest, Refusal> {
+    pub fn freeze_as(&mut self, subject: &str, proposal: &ActionProposal) -> Result<IntentDigest, Refusal> {
         let command = self.freeze_command(key_of(subject), subject, proposal);
         match self.apply(command).reply? {
             Accepted::Frozen(intent) => Ok(intent),
@@ -189,7 +189,7 @@ impl World {
         let worker = first.worker.as_str();
         for step in RunPhase::ALL.iter().filter(|it| (first.phase..phase).contains(*it)) {
             let done = match step {
-                RunPhase::Dispatching => self.report_as(worker, RunActV1::Start(self.run_base())),
+                RunPhase::Dispatching => self.report_as(worker, RunAct::Start(self.run_base())),
                 RunPhase::Executing => self.report_as(worker, run_result(self.mission(self.working()).head as u8)),
                 RunPhase::Gate => {
                     self.checked(self.run_proposal(self.run_commit()), |_| {});

@@ -21,14 +21,14 @@ impl Outbox {
     pub fn of(sentinel: u8) -> Outbox {
         Outbox { sentinel, number: 0, root: Digest::ZERO, entries: Vec::new() }
     }
-    pub fn verdict(scope: &RedScope, verbs: &[u64], plan: Option<Digest>) -> RedVerdictV1 {
+    pub fn verdict(scope: &RedScope, verbs: &[u64], plan: Option<Digest>) -> RedVerdict {
         let (scope_kind, scope_value) = scope.to_kind_and_value();
-        RedVerdictV1 {
+        RedVerdict {
             verdict_id: digest("red"),
             scope_kind,
             scope_value,
             negative_verbs: verbs.to_vec(),
-            rollback_candidate_plan_digest_optional: plan,
+            rollback_candidate_plan_digest: plan,
             reason: Text::new("because").unwrap(),
             issued_at: START,
         }
@@ -37,12 +37,12 @@ impl Outbox {
         let verdict = Bytes(verdict);
         let number = OutboxEpoch(self.number + 1);
         let previous = self.root;
-        let root = SentinelRedOutboxV1::root_after(&previous, number, &Digest::of(&verdict.0), source.as_ref());
-        let record = SentinelRedOutboxV1 {
+        let root = RedRecord::root_after(&previous, number, &Digest::of(&verdict.0), source.as_ref());
+        let record = RedRecord {
             outbox_epoch: number,
             previous_outbox_root_digest: previous,
             red_verdict: verdict,
-            source_intent_digest_optional: source,
+            source_intent_digest: source,
             signed_outbox_root_digest: root,
             protected_latest_outbox_epoch: number,
         };
@@ -81,11 +81,11 @@ impl World {
         }
     }
     /// The actuator's next attempt to carry out the stop of a latch.
-    pub fn attempt(&mut self, latch: LatchNumber) -> SafetyActionIntentV1 {
+    pub fn attempt(&mut self, latch: LatchNumber) -> SafetyActionIntent {
         let governance = self.state.authority.governance.clone().unwrap();
         let stored = self.state.authority.latches[&latch].clone();
         let previous = stored.attempt.as_ref().map(|a| &a.intent);
-        SafetyActionIntentV1::derive(
+        SafetyActionIntent::derive(
             &stored.receipt,
             governance.roster.actuator.pin_digest(),
             Rebase {
@@ -97,13 +97,13 @@ impl World {
             },
         )
     }
-    pub fn store_attempt(&mut self, latch: LatchNumber) -> SafetyActionIntentV1 {
+    pub fn store_attempt(&mut self, latch: LatchNumber) -> SafetyActionIntent {
         let attempt = self.attempt(latch);
         self.ok(RawCommand::StoreSafetyIntent(Box::new(attempt.clone())));
         attempt
     }
-    pub fn capability_command(&self, attempt: &SafetyActionIntentV1, n: u8) -> RawCommand {
-        let capability = SafetyCapabilityV1::of(attempt);
+    pub fn capability_command(&self, attempt: &SafetyActionIntent, n: u8) -> RawCommand {
+        let capability = SafetyCapability::of(attempt);
         RawCommand::PrepareSafety(Envelope::seal(self.scope(), &key(n), &capability))
     }
     pub fn prepare_safety(&mut self, latch: LatchNumber) -> TransactionId {
@@ -123,7 +123,7 @@ impl World {
     }
     /// The sentinel's acknowledgement of a latch, for the outbox entry with this number.
     pub fn ack(&self, latch: LatchNumber, number: u64) -> RawCommand {
-        let record = OutboxAckV1 { latch, outbox_epoch: OutboxEpoch(number), sentinel_key: key(SENTINEL).public_key() };
+        let record = OutboxAck { latch, outbox_epoch: OutboxEpoch(number), sentinel_key: key(SENTINEL).public_key() };
         RawCommand::AcknowledgeOutbox(Envelope::seal(self.scope(), &key(SENTINEL), &record))
     }
 }

@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 
 use redlatch_types::checkpoint::{Checkpoint, Origin, Stage};
 use redlatch_types::event::Event;
-use redlatch_types::in_force::HistoryStartV1;
+use redlatch_types::in_force::HistoryStart;
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::merkle::leaf_hash;
 use redlatch_types::note::{Note, SignatureLine};
@@ -29,8 +29,8 @@ use redlatch_types::receipt::{Receipt, TlogProof};
 use redlatch_types::records::*;
 use redlatch_types::*;
 use redlatch_watch::outbox::{
-    Damage, Delivery, Effect, Found, Head, Keep, Memory, OtherMemories, Outbox, OutboxStateV1, RedRequest,
-    StoredEntryV1, Write, Writer,
+    Damage, Delivery, Effect, Found, Head, Keep, Memory, OtherMemories, Outbox, OutboxState, RedRequest, StoredEntry,
+    Write, Writer,
 };
 
 pub use journal::{ACTUATOR, AGENT, GATE, MAIN, MINUTE, SENTINEL, START, World, approvals, digest, id, key};
@@ -113,8 +113,8 @@ pub fn subject(name: &str) -> RedScope {
 /// generation.
 #[derive(Debug, Clone, Default)]
 pub struct Disk {
-    pub state: Option<OutboxStateV1>,
-    pub entries: BTreeMap<OutboxEpoch, StoredEntryV1>,
+    pub state: Option<OutboxState>,
+    pub entries: BTreeMap<OutboxEpoch, StoredEntry>,
 }
 
 impl Disk {
@@ -227,7 +227,7 @@ impl Sentinel {
         self.run(out)
     }
     /// Restarts the sentinel after the journal has begun a new history.
-    pub fn enter_history(&mut self, scope: Scope, start: &HistoryStartV1) -> Vec<Delivery> {
+    pub fn enter_history(&mut self, scope: Scope, start: &HistoryStart) -> Vec<Delivery> {
         self.scope = scope;
         self.restart();
         let mut out = Vec::new();

@@ -1,7 +1,7 @@
 //! A journal that is lost and goes on in a new history, from a backup and an act of the root.
 
 use redlatch_types::event::Event;
-use redlatch_types::in_force::{InForceV1, KeptLeaves, NewHistory, NotApplied};
+use redlatch_types::in_force::{GovernanceInForce, KeptLeaves, NewHistory, NotApplied};
 use redlatch_watch::outbox::Head;
 
 use super::journal::World;
@@ -16,17 +16,17 @@ pub fn recover(world: &mut World, backup: &Backup, last_red: Head) {
 }
 
 /// The governance of the genesis.
-pub fn genesis_in_force(world: &World) -> InForceV1 {
+pub fn genesis_in_force(world: &World) -> GovernanceInForce {
     let Event::Bootstrapped(genesis, _) = &world.events[0] else {
         panic!("the first event is the genesis");
     };
-    InForceV1::of_genesis(genesis)
+    GovernanceInForce::of_genesis(genesis)
 }
 
 /// The last history that these leaves begin, for a process that knows this governance.
 pub fn last_history(
-    genesis: InForceV1,
-    known: &InForceV1,
+    genesis: GovernanceInForce,
+    known: &GovernanceInForce,
     leaves: &[Vec<u8>],
 ) -> Result<Option<Box<NewHistory>>, NotApplied> {
     let mut kept = KeptLeaves::new(genesis, known);

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use redlatch_base::transport::Tls;
 use redlatch_client::config::is_unset;
-use redlatch_types::records::{ActorKind, GenesisV1};
+use redlatch_types::records::{ActorKind, Genesis};
 use serde::Serialize;
 
 use super::process::{Addresses, ProcessFiles};
@@ -105,7 +105,7 @@ pub(crate) fn config(
     name: &str,
     files: ProcessFiles,
     addresses: &Addresses,
-    genesis: &GenesisV1,
+    genesis: &Genesis,
     mut candidates: Candidates,
     listen: [SocketAddr; 2],
 ) -> VerifierToml {

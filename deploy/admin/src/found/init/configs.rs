@@ -15,7 +15,7 @@ use redlatch_base::transport::Tls;
 use redlatch_base::world;
 use redlatch_client::{Failure, authenticator};
 use redlatch_model::config::Listen;
-use redlatch_types::records::{GenesisV1, ORGANISM_REALM};
+use redlatch_types::records::{Genesis, ORGANISM_REALM};
 use tokio::net::TcpSocket;
 
 use super::keys::Keys;
@@ -60,7 +60,7 @@ impl ProcessFolder {
 ///
 /// # Errors
 /// [`Failure`] if there are too few free ports, or if a file cannot be written.
-pub(super) fn write(folder: &Path, genesis: &GenesisV1, keys: &Keys, shape: &Shape) -> Result<(), Failure> {
+pub(super) fn write(folder: &Path, genesis: &Genesis, keys: &Keys, shape: &Shape) -> Result<(), Failure> {
     let mut scopes = genesis.subjects.iter().flat_map(|subject| &subject.scopes);
     let repository = scopes.next().map(ToString::to_string).unwrap_or_default();
     let mut hosts = Vec::new();
@@ -183,7 +183,7 @@ fn addresses(hosts: &[Host<'_>]) -> Addresses {
 
 /// The rules of a development organism's sentinel. They allow actions on refs of its repositories, and changes to
 /// the organism.
-fn development_rules(genesis: &GenesisV1) -> SentinelRules {
+fn development_rules(genesis: &Genesis) -> SentinelRules {
     let scopes = genesis.subjects.iter().flat_map(|subject| &subject.scopes);
     let mut allowed = all_refs(scopes.map(|it| it.as_str()).filter(|it| *it != ORGANISM_REALM));
     allowed.extend(own_resources());

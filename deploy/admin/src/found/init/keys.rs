@@ -9,7 +9,7 @@ use redlatch_client::propose::key_record;
 use redlatch_client::{Failure, authenticator};
 use redlatch_journal::development::{Parties, Subject};
 use redlatch_types::pins::{any_build, any_policy};
-use redlatch_types::records::{HumanKeyV1, PinnedParty};
+use redlatch_types::records::{EnrolledKey, PinnedParty};
 use redlatch_types::{Name, PublicKey};
 
 use super::party::Party;
@@ -42,8 +42,8 @@ fn services(shape: &Shape) -> Vec<(&str, PartyRole)> {
 ///
 /// # Errors
 /// [`Failure`] if a record cannot be read, or if its person's name cannot be used.
-pub(super) fn read_passkeys(shape: &Shape) -> Result<Vec<HumanKeyV1>, Failure> {
-    let keys: Vec<HumanKeyV1> = shape.person_keys.iter().map(|file| key_record(file)).collect::<Result<_, _>>()?;
+pub(super) fn read_passkeys(shape: &Shape) -> Result<Vec<EnrolledKey>, Failure> {
+    let keys: Vec<EnrolledKey> = shape.person_keys.iter().map(|file| key_record(file)).collect::<Result<_, _>>()?;
     let is_service = |name: &str| services(shape).iter().any(|(service, _)| *service == name);
     let mut names = keys.iter().map(|key| key.subject_id.as_str());
     match names.find(|name| name.contains('/') || is_service(name)) {
@@ -62,12 +62,12 @@ pub(super) struct Keys {
     sentinel: Party,
     actuator: Party,
     subjects: Vec<Party>,
-    human_keys: Vec<HumanKeyV1>,
+    human_keys: Vec<EnrolledKey>,
 }
 
 impl Keys {
     /// Enrols all parties. Without `human_keys`, the default persons get authenticators in files.
-    pub(super) fn create(folder: &Path, shape: &Shape, mut human_keys: Vec<HumanKeyV1>) -> Result<Keys, Failure> {
+    pub(super) fn create(folder: &Path, shape: &Shape, mut human_keys: Vec<EnrolledKey>) -> Result<Keys, Failure> {
         let mut subjects = Vec::new();
         for (name, role) in services(shape) {
             Name::new(name).map_err(|error| Failure::new(ExitCode::Error, error.to_string()))?;

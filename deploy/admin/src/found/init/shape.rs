@@ -8,7 +8,7 @@ use clap::Args;
 use redlatch_base::exit::ExitCode;
 use redlatch_client::Failure;
 use redlatch_types::Name;
-use redlatch_types::records::{CheckV1, ProtectionV1};
+use redlatch_types::records::{CheckRule, RefProtection};
 
 use crate::found::configs::{runner, verifiers};
 use crate::found::provider::REVIEWER;
@@ -40,7 +40,7 @@ pub struct Shape {
     pub(super) host_of: Option<HostOf>,
     /// The checks that landings must pass.
     #[arg(skip)]
-    pub(crate) checks: Vec<CheckV1>,
+    pub(crate) checks: Vec<CheckRule>,
     /// If present, the runner is a service with this sandbox, and all clients know the gated repository.
     #[arg(skip)]
     pub(crate) sandbox: Option<runner::Sandbox>,
@@ -52,7 +52,7 @@ pub struct Shape {
     pub(crate) more_runners: Vec<String>,
     /// Which refs are protected, if not all are.
     #[arg(skip)]
-    pub(crate) protections: Vec<ProtectionV1>,
+    pub(crate) protections: Vec<RefProtection>,
     /// The URL of the repository and the login there, if it is on a forge.
     #[arg(skip)]
     pub(crate) forge: Option<(String, verifiers::GitHost)>,
@@ -73,7 +73,7 @@ impl Shape {
 
     /// The same organism with a runner service, in which landings must pass these checks.
     #[must_use]
-    pub fn with_checks(self, checks: Vec<CheckV1>) -> Shape {
+    pub fn with_checks(self, checks: Vec<CheckRule>) -> Shape {
         Shape { checks, sandbox: Some(runner::Sandbox::default()), ..self }
     }
 

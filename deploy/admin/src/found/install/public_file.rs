@@ -12,11 +12,11 @@ use redlatch_base::{file, world};
 use redlatch_client::Failure;
 use redlatch_terminal::output;
 use redlatch_types::limits::DAY_MS;
-use redlatch_types::records::{GenesisV1, fingerprint};
+use redlatch_types::records::{Genesis, fingerprint};
 use redlatch_types::{Canonical, Digest, OrganismId};
 
-use crate::found::act_file::{ActFile, ActFileV1, Pinned};
-use crate::found::admission::{AdmissionFile, AdmissionFileV1};
+use crate::found::act_file::{ActFile, EncodedActFile, Pinned};
+use crate::found::admission::{AdmissionFile, EncodedAdmissionFile};
 use crate::found::authority::self_signed;
 use crate::found::bundle::Bundle;
 use crate::found::configs::{self, HostSettings, Surroundings};
@@ -41,10 +41,10 @@ impl PublicFile {
     /// Reads the file, and detects its kind.
     pub(super) fn read(path: &Path) -> Result<PublicFile, Failure> {
         let bytes = file::read_file(path)?;
-        if let Ok(record) = ActFileV1::from_canonical(&bytes) {
+        if let Ok(record) = EncodedActFile::from_canonical(&bytes) {
             return Ok(PublicFile::Act(Box::new(ActFile::of(record)?)));
         }
-        Ok(match AdmissionFileV1::from_canonical(&bytes) {
+        Ok(match EncodedAdmissionFile::from_canonical(&bytes) {
             Ok(record) => PublicFile::Admission(Box::new(AdmissionFile::of(record)?)),
             Err(_) => PublicFile::Bundle(Box::new(Bundle::read(path)?)),
         })
@@ -86,7 +86,7 @@ impl PublicFile {
         }
     }
 
-    pub(super) fn genesis(&self) -> &GenesisV1 {
+    pub(super) fn genesis(&self) -> &Genesis {
         match self {
             PublicFile::Bundle(it) => &it.genesis,
             PublicFile::Admission(it) => &it.genesis,

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 
 use redlatch_client::Failure;
 use redlatch_types::limits::FAILURE_DOMAINS_MIN;
-use redlatch_types::records::RosterV1;
+use redlatch_types::records::Roster;
 
 use crate::found::configs::Addresses;
 
 /// Refuses a roster whose seats, at these addresses, are not on separate servers.
-pub(super) fn check_separate(roster: &RosterV1, addresses: &Addresses) -> Result<(), Failure> {
+pub(super) fn check_separate(roster: &Roster, addresses: &Addresses) -> Result<(), Failure> {
     let node_hosts = Vec::from_iter(addresses.nodes.values().map(|it| host(it)));
     let has_most_nodes = |server: &&str| 2 * node_hosts.iter().filter(|it| *it == server).count() >= node_hosts.len();
     // The distinct pairs of a verifier's server and its failure domain.

@@ -1,6 +1,6 @@
 //! Tests which enrolments get a seat, and what a new sentinel's host gets.
 
-use redlatch_types::records::AddedPinV1;
+use redlatch_types::records::AddedPin;
 use redlatch_types::{Digest, SigningKey};
 
 use super::*;
@@ -11,10 +11,10 @@ fn root() -> SigningKey {
     SigningKey::from_seed([9; 32])
 }
 
-fn act_for(bundle: &Bundle, successors: &Successors, level: u64) -> Result<RootActV1, Failure> {
+fn act_for(bundle: &Bundle, successors: &Successors, level: u64) -> Result<RootAct, Failure> {
     let rules = InForce::of_genesis(bundle.genesis.clone()).expect("a mode");
     let mut act = Changes::with_reason("burnt").for_recovery(&rules, 0)?;
-    successors.seat(&mut act, &rules.roster, JournalHeadV1 { size: 1, root: Digest::ZERO }, level)?;
+    successors.seat(&mut act, &rules.roster, JournalHead { size: 1, root: Digest::ZERO }, level)?;
     Ok(act)
 }
 
@@ -87,14 +87,14 @@ fn a_new_sentinel_gets_the_latest_builds_and_the_whole_policy() {
     let list = Bytes(format!("{old_build}\n{}\n", sentinel.build).into_bytes());
     let mut successors = Successors::of(vec![sentinel]).expect("one party");
     let mut act = act_for(&bundle, &successors, REPLACEMENT_LEVEL).expect("an act");
-    let refusal = |it: &Successors, act: &RootActV1| it.pinned_texts(&act.roster).expect_err("refused").text;
+    let refusal = |it: &Successors, act: &RootAct| it.pinned_texts(&act.roster).expect_err("refused").text;
     assert!(refusal(&successors, &act).contains("list of builds"));
     successors.learn_file(bundle.envelope.to_canonical()).expect("a bundle");
     assert!(refusal(&successors, &act).contains("is not pinned"));
 
     act.roster.sentinel.added_builds.push(Digest::of(&list.0));
     let party = act.roster.sentinel.name.clone();
-    act.added_builds.push(AddedPinV1 { party, earlier: Bytes(Vec::new()), later: list.clone() });
+    act.added_builds.push(AddedPin { party, earlier: Bytes(Vec::new()), later: list.clone() });
     successors.learn_act(&Envelope::try_seal(bundle.genesis.scope(), &root(), &act).expect("signed"));
     assert_eq!(successors.pinned_texts(&act.roster).expect("all texts")[0], list);
 

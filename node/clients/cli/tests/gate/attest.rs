@@ -3,7 +3,7 @@
 
 use std::process::{Command, Stdio};
 
-use redlatch_types::records::{GateReceiptV1, GateVerdict};
+use redlatch_types::records::{GateReceipt, GateVerdict};
 use redlatch_types::{Canonical, Digest, Envelope};
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -31,11 +31,11 @@ impl Bench {
         redlatch(&arguments)
     }
 
-    pub fn receipt(&self) -> GateReceiptV1 {
+    pub fn receipt(&self) -> GateReceipt {
         let bytes = std::fs::read(self.at("receipt")).expect("a receipt");
         let envelope = Envelope::from_canonical(&bytes).expect("an envelope");
         assert_eq!(envelope.key, key(RUNNER).public_key());
-        envelope.open::<GateReceiptV1>().expect("signed").record().clone()
+        envelope.open::<GateReceipt>().expect("signed").record().clone()
     }
 }
 
@@ -52,7 +52,7 @@ async fn a_run_is_signed_with_its_log_and_its_commit() {
     let receipt = bench.receipt();
     let findings = &receipt.verdict_and_findings;
     assert_eq!(findings.verdict, GateVerdict::Passed);
-    assert_eq!(findings.exit_code_optional, Some(0));
+    assert_eq!(findings.exit_code, Some(0));
     assert_eq!(findings.log_digest, Digest::of(log.as_bytes()));
     assert_eq!(receipt.command.as_str(), command);
     assert_eq!(receipt.check(&bench.candidate(b)), Ok(()));
@@ -165,7 +165,7 @@ async fn signs_failed_and_empty_runs_as_such() {
         assert_eq!(result.code, 1, "{command}: {}", result.text);
         let findings = bench.receipt().verdict_and_findings;
         assert_eq!(findings.verdict, verdict, "{command}");
-        assert_eq!(findings.exit_code_optional, code, "{command}");
+        assert_eq!(findings.exit_code, code, "{command}");
         assert!(bench.receipt().check(&bench.candidate(b)).is_err());
     }
 }

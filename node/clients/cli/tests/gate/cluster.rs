@@ -5,13 +5,13 @@ pub use redlatch_fakes::cluster::{Cluster, NodeBehaviour};
 use redlatch_journal::development::{self, Subject};
 use redlatch_kit::{id, key, parties};
 use redlatch_model::view;
-use redlatch_types::records::{ActorKind, GenesisV1};
+use redlatch_types::records::{ActorKind, Genesis};
 
 /// Key of the enrolled runner.
 pub const RUNNER: u8 = 13;
 
 /// The genesis of the shared test world, with a runner in addition.
-fn genesis(feature_level: u64) -> GenesisV1 {
+fn genesis(feature_level: u64) -> Genesis {
     let mut parties = parties();
     parties.subjects.push(Subject {
         subject_id: id("runner"),
@@ -28,7 +28,7 @@ pub fn start(feature_level: u64) -> Cluster {
     (shared.cosigners, shared.witnesses) = (vec![1, 2, 3], 3);
     shared.view = Some(View {
         status: |authority, free| {
-            let (nonce, intent) = (free.nonce, free.intent_digest_optional);
+            let (nonce, intent) = (free.nonce, free.intent_digest);
             let query = view::StatusQuery { nonce, intent };
             view::status(authority, free.tree_size, free.node_id, query, &[]).expect("started")
         },

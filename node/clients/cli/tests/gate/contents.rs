@@ -3,7 +3,7 @@
 use redlatch_kit::{NO_COMMIT, bob};
 use redlatch_types::Bytes;
 use redlatch_types::command::RawCommand;
-use redlatch_types::records::{ActionPayload, ContentsV1, ProposalV1};
+use redlatch_types::records::{ActionPayload, ActionProposal, LandingContents};
 
 use crate::bench::Bench;
 
@@ -12,9 +12,9 @@ async fn refuses_a_landing_that_brings_more_than_it_lists() {
     let bench = Bench::new().await;
     let [a, b, c] = bench.first_commits();
     bench.cluster.world(|world| {
-        let without_grant = ProposalV1 {
+        let without_grant = ActionProposal {
             applicable_grant_id: None,
-            asks_persons_optional: Some(true),
+            asks_persons: Some(true),
             ..world.proposal("agent", "refs/heads/declined", NO_COMMIT, 9)
         };
         let intent = world.freeze_as("alice", &without_grant).unwrap();
@@ -31,7 +31,7 @@ async fn refuses_a_landing_that_brings_more_than_it_lists() {
         if let ActionPayload::Land(land) = &mut proposal.payload {
             land.new = id(c);
         }
-        proposal.contents_optional = Some(Box::new(ContentsV1::new(tree, Some(ancestors))));
+        proposal.contents = Some(Box::new(LandingContents::new(tree, Some(ancestors))));
         let intent = shared.world.freeze_as("agent", &proposal).unwrap();
         shared.world.commit(intent);
         drop(shared);

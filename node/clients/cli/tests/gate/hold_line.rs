@@ -9,7 +9,7 @@ use redlatch_base::transport::{Credentials, Limits, Listener, Routes, caller, se
 use redlatch_proto::v1;
 use redlatch_proto::v1::hold_line_server::{HoldLine, HoldLineServer};
 use redlatch_types::limits::MINUTE_MS;
-use redlatch_types::records::{ActionClass, PermitBeatV1, RedScope, ScopeState, SentinelLine};
+use redlatch_types::records::{ActionClass, PermitBeat, RedScope, ScopeState, SentinelLine};
 use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, OutboxEpoch, Scope};
 use tonic::{Request, Response, Status};
 
@@ -74,7 +74,7 @@ impl HoldLine for FakeActuator {
         let (from, held) = state.held.clone();
         let held = if state.asked < from { Vec::new() } else { held };
         state.asked += 1;
-        let beat = PermitBeatV1 {
+        let beat = PermitBeat {
             nonce: Digest(request.into_inner().nonce.try_into().expect("32 bytes")),
             held,
             sentinel: SentinelLine::Beating,
@@ -141,7 +141,7 @@ async fn refuses_a_stopped_approver_and_a_free_base_that_level_9_accepts() {
     use redlatch_kit::journal::NO_COMMIT;
     use redlatch_types::Bytes;
     use redlatch_types::limits::SCOPE_LEVEL;
-    use redlatch_types::records::{ActionPayload, BaseV1, ProtectionV1, Text, Tier};
+    use redlatch_types::records::{ActionPayload, BaseBranch, RefProtection, Text, Tier};
 
     // A held organism's gate still carries out what an old level has decided.
     let bench = Bench::found("sha1", SCOPE_LEVEL - 1).await;
@@ -150,7 +150,7 @@ async fn refuses_a_stopped_approver_and_a_free_base_that_level_9_accepts() {
     let scratch = "refs/heads/scratch";
     bench.cluster.world(|world| {
         world.land(scratch, NO_COMMIT, 1);
-        let protection = ProtectionV1 {
+        let protection = RefProtection {
             ref_prefixes: vec![Text::lossy("refs/heads/release/")],
             ..world.governance().constitution.protection_of(&redlatch_kit::id("repo"))
         };
@@ -160,8 +160,8 @@ async fn refuses_a_stopped_approver_and_a_free_base_that_level_9_accepts() {
     let land = |reference: &str, base: Option<&str>| {
         let intent = bench.cluster.world(|world| {
             let mut proposal = world.proposal("agent", reference, NO_COMMIT, 1);
-            (proposal.applicable_grant_id, proposal.asks_persons_optional) = (None, Some(true));
-            proposal.base_optional = base.map(|it| BaseV1 { reference: Text::lossy(it), head: Bytes(vec![1; 20]) });
+            (proposal.applicable_grant_id, proposal.asks_persons) = (None, Some(true));
+            proposal.base = base.map(|it| BaseBranch { reference: Text::lossy(it), head: Bytes(vec![1; 20]) });
             if let ActionPayload::Land(land) = &mut proposal.payload {
                 land.new = Bytes(hex::decode(b).expect("hex"));
             }

@@ -2,7 +2,7 @@
 //! and one lying node cannot change that.
 
 use redlatch_base::keys::store_key;
-use redlatch_types::records::{ActionPayload, ActorKind, ClientIdentityV1, SubjectPayload};
+use redlatch_types::records::{ActionPayload, ActorKind, ClientIdentity, SubjectPayload};
 use redlatch_types::{Bytes, IntentDigest};
 
 use crate::bench::{Bench, CommandResult, redlatch};
@@ -29,12 +29,12 @@ impl Bench {
     }
 
     /// Returns the subjects in the journal.
-    fn subjects(&self) -> Vec<ClientIdentityV1> {
+    fn subjects(&self) -> Vec<ClientIdentity> {
         let governance = self.cluster.lock().world.governance();
         governance.subjects.values().cloned().collect()
     }
 
-    fn nodes_show(&self, nodes: &[u64], subjects: Option<&[ClientIdentityV1]>) {
+    fn nodes_show(&self, nodes: &[u64], subjects: Option<&[ClientIdentity]>) {
         let mut shared = self.cluster.lock();
         shared.subjects_of.clear();
         for node in nodes {
@@ -98,7 +98,7 @@ async fn refuses_an_agent_if_one_node_shows_its_revocation() {
     let b = &bench.commits[1];
     let mut revoked = bench.subjects();
     let agent = revoked.iter_mut().find(|it| it.public_key == key(AGENT).public_key());
-    agent.expect("enrolled").revoked_at_optional = Some(1);
+    agent.expect("enrolled").revoked_at = Some(1);
     bench.nodes_show(&[3], Some(&revoked));
     let text = bench.push_candidate_by(AGENT, b).refused("client_refused");
     assert!(text.contains("agent is ignored"), "{text}");
@@ -122,7 +122,7 @@ async fn a_gate_enrolled_after_genesis_works_until_it_is_revoked() {
     result.refused("the nodes did not show later executors");
     bench.nodes_show(&[], None);
 
-    let gate = ClientIdentityV1 { actor_kind: ActorKind::Gate, ..new_subject("late-gate", LATE_GATE_KEY) };
+    let gate = ClientIdentity { actor_kind: ActorKind::Gate, ..new_subject("late-gate", LATE_GATE_KEY) };
     bench.change_subjects(enrol(gate));
     assert!(bench.check().ok().contains("late-gate"));
     // The gate has stored its name, and does not need the nodes for it.
@@ -147,7 +147,7 @@ impl Bench {
     fn committed_for(&self, gate: &str, old: &str, new: &str) -> IntentDigest {
         let mut shared = self.cluster.lock();
         let mut proposal = shared.world.proposal("agent", MAIN, 0, 1);
-        proposal.executor_subject_id_optional = Some(id(gate));
+        proposal.executor_subject_id = Some(id(gate));
         let ActionPayload::Land(land) = &mut proposal.payload else { unreachable!("the bench lands") };
         land.old = Bytes(hex::decode(old).expect("hex"));
         land.new = Bytes(hex::decode(new).expect("hex"));

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use redlatch_proto::v1;
 use redlatch_types::command::RawCommand;
-use redlatch_types::records::{OutcomeKind, RedScope, RollbackOrderV1};
+use redlatch_types::records::{OutcomeKind, RedScope, RollbackOrder};
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest};
 
 use crate::bench::{Bench, CommandResult};
@@ -199,7 +199,7 @@ async fn undoes_only_orders_from_a_majority_with_a_receipt() {
     let marker = bench.cluster.lock().world.state.authority.issued.marker;
     let landing = bench.cluster.lock().world.intent(intent);
     let (old, new) = landing.payload.swap().expect("a landing");
-    let invented = RollbackOrderV1 {
+    let invented = RollbackOrder {
         transaction_id: redlatch_types::TransactionId(Digest::of(b"nobody's")),
         marker: marker.next(),
         latch_epoch: redlatch_types::LatchNumber(1),
@@ -259,7 +259,7 @@ async fn reports_and_undoes_older_claims_after_an_act_of_the_root() {
     {
         let mut shared = bench.cluster.lock();
         let root = shared.world.state.authority.outbox.root;
-        let act = root_act(&shared.world, |act| act.old_outbox_root_optional = root);
+        let act = root_act(&shared.world, |act| act.old_outbox_root = root);
         let act = sealed_root_act(&shared.world, &act, ROOT);
         shared.world.ok(act);
     }

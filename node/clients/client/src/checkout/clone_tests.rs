@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use redlatch_base::exit::ProcessError;
 use redlatch_kit::id;
 use redlatch_types::Digest;
-use redlatch_types::records::{GateVerdict, ProtectionV1, Text};
+use redlatch_types::records::{GateVerdict, RefProtection, Text};
 use tempfile::TempDir;
 
 use super::lfs::LfsError;
@@ -142,7 +142,7 @@ async fn a_check_gets_lfs_content_on_request_and_within_its_limit() {
         let mut workspace = Workspace::fetch(&host, &attest).expect("a clone");
         workspace.terms.needs_lfs = needs_lfs;
         workspace.artifacts = is_gate.then(|| Artifacts { folder: bench.source().into(), version: "1".to_owned() });
-        workspace.protection = Some(ProtectionV1 {
+        workspace.protection = Some(RefProtection {
             repository: id("demo"),
             ref_prefixes: vec![Text::lossy("refs/tags/v")],
             allows_submodules: false,

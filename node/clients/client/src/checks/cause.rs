@@ -2,7 +2,7 @@
 //!
 //! The file also has the findings by which a runner says that the commit may not be the cause of a failure.
 
-use redlatch_types::records::GateReceiptV1;
+use redlatch_types::records::GateReceipt;
 
 /// The runner's finding if a check fails on the commit, and also fails on the commit's base.
 pub(crate) const BASE_FAILS: &str = "its base fails too";
@@ -79,12 +79,12 @@ const CAUSES: [(&[&str], &str); 12] = [
 ];
 
 /// Whether a receipt has exactly this finding.
-pub(crate) fn has_finding(receipt: &GateReceiptV1, finding: &str) -> bool {
+pub(crate) fn has_finding(receipt: &GateReceipt, finding: &str) -> bool {
     receipt.verdict_and_findings.findings.iter().any(|it| it.as_str() == finding)
 }
 
 /// The finding which says that the setup has failed for a reason outside the commit.
-pub(crate) fn setup_outage(receipt: &GateReceiptV1) -> Option<&'static str> {
+pub(crate) fn setup_outage(receipt: &GateReceipt) -> Option<&'static str> {
     [SETUP_CUT_OFF, SETUP_OUTAGE].into_iter().find(|it| has_finding(receipt, it))
 }
 

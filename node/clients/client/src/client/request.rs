@@ -19,7 +19,7 @@ use redlatch_base::file;
 use redlatch_journal::IndexKey;
 use redlatch_link::nodes::Submitted;
 use redlatch_types::event::{Event, Origination};
-use redlatch_types::records::{CausalEnvelopeV1, MissionBasis};
+use redlatch_types::records::{CommandHeader, MissionBasis};
 use redlatch_types::{Canonical, Digest, EventId, Refusal};
 
 use super::{SentRequest, locked};
@@ -188,7 +188,7 @@ pub(crate) fn stored_digest(leaf: &[u8]) -> Result<EventId, Failure> {
     };
     let event = Event::from_canonical(leaf).map_err(|fault| unreadable(&fault.to_string()))?;
     let origin = origination(&event).ok_or_else(|| unreadable(event.word()))?;
-    let envelope = CausalEnvelopeV1::from_canonical(&origin.envelope.body.0);
+    let envelope = CommandHeader::from_canonical(&origin.envelope.body.0);
     let envelope = envelope.map_err(|fault| unreadable(&fault.to_string()))?;
     Ok(envelope.correlation_id)
 }

@@ -6,8 +6,8 @@
 
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
-    CausalEnvelopeV1, ChallengeRequestV1, CheckRequestV1, ClientIdentityV1, EvidenceActV1, Ingress, MissionCommandV1,
-    ProposalV1, QueueActV1, WithdrawalV1,
+    ActionProposal, ChallengeRequest, CheckRequest, ClientIdentity, CommandHeader, EvidenceAct, Ingress,
+    MissionCommand, QueueAct, Withdrawal,
 };
 use redlatch_types::{Bytes, Canonical, Envelope, Record, Scope, SigningKey};
 
@@ -18,7 +18,7 @@ use crate::failure::Failure;
 /// An enrolled subject with its signing key.
 pub struct Signer {
     /// The subject's enrolment record.
-    pub subject: ClientIdentityV1,
+    pub subject: ClientIdentity,
     pub(super) key: SigningKey,
     /// The interface, such as the command line, that the subject's proposals record as their source.
     pub(crate) ingress: Ingress,
@@ -52,49 +52,48 @@ impl Client {
 
 impl Signer {
     /// Builds a signed FreezeIntent command.
-    pub fn freeze(&self, stamp: &Stamp, request: &Request, proposal: &ProposalV1) -> Vec<u8> {
+    pub fn freeze(&self, stamp: &Stamp, request: &Request, proposal: &ActionProposal) -> Vec<u8> {
         let payload = Bytes(proposal.to_canonical());
-        let record =
-            CausalEnvelopeV1 { block_id_optional: proposal.block_id(), ..self.header(stamp, request, &payload) };
+        let record = CommandHeader { block_id: proposal.block_id(), ..self.header(stamp, request, &payload) };
         RawCommand::FreezeIntent(self.seal(stamp.scope, &record), payload).to_canonical()
     }
 
     /// Builds a signed Withdraw command.
-    pub fn withdraw(&self, stamp: &Stamp, request: &Request, withdrawal: &WithdrawalV1) -> Vec<u8> {
+    pub fn withdraw(&self, stamp: &Stamp, request: &Request, withdrawal: &Withdrawal) -> Vec<u8> {
         let payload = Bytes(withdrawal.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
         RawCommand::Withdraw(envelope, payload).to_canonical()
     }
 
     /// Builds a signed OpenChallenge command.
-    pub(crate) fn challenge(&self, stamp: &Stamp, request: &Request, question: &ChallengeRequestV1) -> Vec<u8> {
+    pub(crate) fn challenge(&self, stamp: &Stamp, request: &Request, question: &ChallengeRequest) -> Vec<u8> {
         let payload = Bytes(question.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
         RawCommand::OpenChallenge(envelope, payload).to_canonical()
     }
 
     /// Builds a signed RequestCheck command.
-    pub(crate) fn request_check(&self, stamp: &Stamp, request: &Request, check: &CheckRequestV1) -> Vec<u8> {
+    pub(crate) fn request_check(&self, stamp: &Stamp, request: &Request, check: &CheckRequest) -> Vec<u8> {
         let payload = Bytes(check.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
         RawCommand::RequestCheck(envelope, payload).to_canonical()
     }
 
     /// Builds a signed command about evidence.
-    pub(crate) fn evidence(&self, stamp: &Stamp, request: &Request, act: &EvidenceActV1) -> Vec<u8> {
+    pub(crate) fn evidence(&self, stamp: &Stamp, request: &Request, act: &EvidenceAct) -> Vec<u8> {
         let payload = Bytes(act.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
         RawCommand::Evidence(envelope, payload).to_canonical()
     }
 
     /// Builds a signed command about the landing queue.
-    pub fn queue(&self, stamp: &Stamp, request: &Request, act: &QueueActV1) -> Vec<u8> {
+    pub fn queue(&self, stamp: &Stamp, request: &Request, act: &QueueAct) -> Vec<u8> {
         let payload = Bytes(act.to_canonical());
         RawCommand::Queue(self.envelope(stamp, request, &payload), payload).to_canonical()
     }
 
     /// Builds a signed command about a mission.
-    pub(crate) fn mission(&self, stamp: &Stamp, request: &Request, command: &MissionCommandV1) -> Vec<u8> {
+    pub(crate) fn mission(&self, stamp: &Stamp, request: &Request, command: &MissionCommand) -> Vec<u8> {
         let payload = Bytes(command.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
         RawCommand::Mission(envelope, payload).to_canonical()
@@ -117,11 +116,11 @@ impl Signer {
     }
 
     /// The record that an envelope signs.
-    fn header(&self, stamp: &Stamp, request: &Request, payload: &Bytes) -> CausalEnvelopeV1 {
+    fn header(&self, stamp: &Stamp, request: &Request, payload: &Bytes) -> CommandHeader {
         let subject = &self.subject;
-        CausalEnvelopeV1 {
+        CommandHeader {
             correlation_id: request.correlation(),
-            ..CausalEnvelopeV1::new(
+            ..CommandHeader::new(
                 request.event,
                 subject.subject_id.clone(),
                 subject.actor_kind,

@@ -7,8 +7,8 @@ use redlatch_base::Role;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::transport::Link;
 use redlatch_gate::subjects::fetch_subjects;
-use redlatch_types::in_force::AdmittedV1;
-use redlatch_types::records::{ActorKind, ClientIdentityV1};
+use redlatch_types::in_force::AdmittedSubject;
+use redlatch_types::records::{ActorKind, ClientIdentity};
 
 use super::Client;
 use crate::failure::Failure;
@@ -19,7 +19,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if no majority agrees. Its text uses `wanted` to say what the caller was looking for.
-    pub async fn agreed_subjects(&self, wanted: &str) -> Result<Vec<ClientIdentityV1>, Failure> {
+    pub async fn agreed_subjects(&self, wanted: &str) -> Result<Vec<ClientIdentity>, Failure> {
         let voters = self.voters()?;
         let names = voters.iter().map(|(_, name)| *name);
         let majority = self.rosters().roster().majority();
@@ -30,7 +30,7 @@ impl Client {
         })?;
         let subjects = Vec::from_iter(agreed.subjects.into_values());
         let directory = self.credentials().directory();
-        directory.learn_subjects(AdmittedV1::of_all(&subjects));
+        directory.learn_subjects(AdmittedSubject::of_all(&subjects));
         Ok(subjects)
     }
 
@@ -40,7 +40,7 @@ impl Client {
     /// [`Failure`] if no majority answers, if no single brain fits, or if the configuration has no address.
     pub async fn brain_link(&self, repository: &str) -> Result<Link, Failure> {
         let mut brains = self.agreed_subjects("the brain's key").await?;
-        brains.retain(|it| it.actor_kind == ActorKind::Brain && it.revoked_at_optional.is_none());
+        brains.retain(|it| it.actor_kind == ActorKind::Brain && it.revoked_at.is_none());
         if brains.is_empty() {
             return Err(Failure::usage("the organism has no brain").hint("admit one, or ask your clone with --local"));
         }

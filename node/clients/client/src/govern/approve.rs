@@ -24,7 +24,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
 use redlatch_journal::development::authenticator::SoftAssertion;
 use redlatch_proto::v1::support_request::Support;
-use redlatch_types::records::{ActionPayload, HumanApprovalV1, HumanKeyV1, Text};
+use redlatch_types::records::{ActionPayload, EnrolledKey, HumanApproval, Text};
 use redlatch_types::{ChallengeId, Digest, EventId, IntentDigest, Refusal, SubjectId};
 
 use crate::answer::{Advice, Approved};
@@ -116,7 +116,7 @@ async fn approve(client: &Client, request: &Approve, confirm: impl Confirm) -> R
 pub(crate) struct Decider<'a> {
     client: &'a Client,
     person: Person<'a>,
-    key: HumanKeyV1,
+    key: EnrolledKey,
 }
 
 impl<'a> Decider<'a> {
@@ -128,9 +128,10 @@ impl<'a> Decider<'a> {
         let person = Person::new(client).await?;
 
         let (owner, credential_id) = authenticator::identity(client.authenticator()?)?;
-        let key = person.in_force().human_keys.iter().find(|key| {
-            key.subject_id == owner && key.credential_id.0 == credential_id && key.revoked_at_optional.is_none()
-        });
+        let key =
+            person.in_force().human_keys.iter().find(|key| {
+                key.subject_id == owner && key.credential_id.0 == credential_id && key.revoked_at.is_none()
+            });
         let key = key.cloned().ok_or_else(|| {
             let text = format!("this authenticator's key is not enrolled for {owner}, or is revoked");
             Failure::new(ExitCode::Refused, text)
@@ -169,7 +170,7 @@ impl<'a> Decider<'a> {
     ///
     /// # Errors
     /// [`Failure`] if the authenticator cannot be used.
-    pub(crate) fn sign_value(&self, value: &Digest) -> Result<HumanApprovalV1, Failure> {
+    pub(crate) fn sign_value(&self, value: &Digest) -> Result<HumanApproval, Failure> {
         let assertion = self.ask_authenticator(self.relying_party()?, value)?;
         Ok(person::record(ChallengeId(*value), &self.key, assertion))
     }

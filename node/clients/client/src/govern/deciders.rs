@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use redlatch_types::SubjectId;
 use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{
-    ActionClass, ActionPayload, ActorKind, AttestationClass, ClientIdentityV1, HumanKeyV1, KeyPayload, ORGANISM_REALM,
+    ActionClass, ActionPayload, ActorKind, AttestationClass, ClientIdentity, EnrolledKey, KeyPayload, ORGANISM_REALM,
     SubjectPayload,
 };
 
@@ -61,7 +61,7 @@ pub(crate) fn of(rules: &InForce) -> Vec<Decider> {
 /// Refuses a new person whose name says that it is a computer of an enrolled person, who could then approve twice.
 pub(crate) fn check_not_second_voice(rules: &InForce, change: &ActionPayload) -> Result<(), Failure> {
     let ActionPayload::SubjectChange(change) = change else { return Ok(()) };
-    let is_person = |it: &ClientIdentityV1| it.actor_kind == ActorKind::Human && it.person_optional.is_none();
+    let is_person = |it: &ClientIdentity| it.actor_kind == ActorKind::Human && it.person.is_none();
     let Some(new) = change.record(|_| None).filter(is_person) else { return Ok(()) };
     let name = &new.subject_id;
     let mut persons = rules.subjects.iter().filter(|it| is_active(it) && is_person(it)).map(|it| &it.subject_id);
@@ -128,7 +128,7 @@ fn new_single_keys(rules: &InForce, change: &ActionPayload) -> Vec<SubjectId> {
 
 /// Whether a person has only one key, and that key is on a device. A key in a file does not count, because the file can
 /// be copied.
-fn is_single_device(keys: &[&HumanKeyV1]) -> bool {
+fn is_single_device(keys: &[&EnrolledKey]) -> bool {
     matches!(keys, [key] if key.attestation_class != AttestationClass::Software)
 }
 
@@ -138,9 +138,7 @@ fn new_person(change: &ActionPayload) -> Option<&SubjectId> {
         return None;
     };
     match &**change {
-        SubjectPayload::Enrol(it) if it.actor_kind == ActorKind::Human && it.person_optional.is_none() => {
-            Some(&it.subject_id)
-        }
+        SubjectPayload::Enrol(it) if it.actor_kind == ActorKind::Human && it.person.is_none() => Some(&it.subject_id),
         _ => None,
     }
 }
@@ -225,15 +223,15 @@ fn approvers(rules: &InForce) -> BTreeSet<&SubjectId> {
 
 /// The keys that can decide every recovery action, by person. A subject that acts for a person does not count as
 /// another person here. The journal counts it as another person only below `APPROVAL_LEVEL`.
-fn usable_keys(rules: &InForce) -> BTreeMap<&SubjectId, Vec<&HumanKeyV1>> {
+fn usable_keys(rules: &InForce) -> BTreeMap<&SubjectId, Vec<&EnrolledKey>> {
     let subjects = rules.subjects.iter().filter(|it| is_active(it));
     let subjects = subjects.filter(|it| rules.feature_level < TEAM_LEVEL || it.has_scope(ORGANISM_REALM));
     let persons = subjects.filter(|it| *it.person() == it.subject_id);
     let enrolled: BTreeSet<&SubjectId> = persons.map(|it| &it.subject_id).collect();
-    let can_approve = |key: &&HumanKeyV1| {
+    let can_approve = |key: &&EnrolledKey| {
         RECOVERY_ACTIONS.iter().all(|it| rules.may_decide(key, *it)) && enrolled.contains(&key.subject_id)
     };
-    let mut keys: BTreeMap<&SubjectId, Vec<&HumanKeyV1>> = BTreeMap::new();
+    let mut keys: BTreeMap<&SubjectId, Vec<&EnrolledKey>> = BTreeMap::new();
     for key in rules.human_keys.iter().filter(can_approve) {
         keys.entry(&key.subject_id).or_default().push(key);
     }
@@ -243,17 +241,17 @@ fn usable_keys(rules: &InForce) -> BTreeMap<&SubjectId, Vec<&HumanKeyV1>> {
 /// Persons with a client that can propose changes to the organism. A client that acts for no person counts as a person
 /// itself.
 fn proposers(rules: &InForce) -> BTreeSet<&SubjectId> {
-    let can_propose = |it: &&ClientIdentityV1| {
+    let can_propose = |it: &&ClientIdentity| {
         let mut scopes = it.scopes.iter();
         is_active(it)
             && !matches!(it.actor_kind, ActorKind::Gate | ActorKind::Brain)
             && scopes.any(|scope| scope.as_str() == ORGANISM_REALM)
     };
-    rules.subjects.iter().filter(can_propose).map(ClientIdentityV1::person).collect()
+    rules.subjects.iter().filter(can_propose).map(ClientIdentity::person).collect()
 }
 
-fn is_active(subject: &ClientIdentityV1) -> bool {
-    subject.revoked_at_optional.is_none()
+fn is_active(subject: &ClientIdentity) -> bool {
+    subject.revoked_at.is_none()
 }
 
 #[cfg(test)]
@@ -305,10 +303,10 @@ mod tests {
     #[test]
     fn counts_only_persons_whose_keys_have_a_relying_party() {
         let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
-        let deputy = |it: &&mut HumanKeyV1| it.subject_id.as_str() == "deputy";
+        let deputy = |it: &&mut EnrolledKey| it.subject_id.as_str() == "deputy";
         let key = rules.human_keys.iter_mut().find(deputy).expect("a key");
         let listed = &rules.constitution.relying_parties[0];
-        key.relying_party_optional = Some(listed.rp_id.clone());
+        key.relying_party = Some(listed.rp_id.clone());
         assert_eq!(approvers(&rules).len(), 2);
         let mut constitution = rules.constitution.clone();
         constitution.relying_parties.clear();
@@ -322,7 +320,7 @@ mod tests {
         let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let mut subjects = rules.subjects.iter_mut();
         let deputy = subjects.find(|it| it.subject_id.as_str() == "deputy");
-        deputy.expect("a person").person_optional = Some("approver".parse().expect("a name"));
+        deputy.expect("a person").person = Some("approver".parse().expect("a name"));
         assert_eq!(approvers(&rules).len(), 1);
     }
 
@@ -349,12 +347,12 @@ mod tests {
         }
         assert!(of(&rules).iter().all(|it| it.needs_second_key));
 
-        let deputy = |it: &&HumanKeyV1| it.subject_id.as_str() == "deputy";
-        let second = HumanKeyV1 {
+        let deputy = |it: &&EnrolledKey| it.subject_id.as_str() == "deputy";
+        let second = EnrolledKey {
             credential_id: Bytes(vec![1]),
             ..rules.human_keys.iter().find(deputy).expect("a key").clone()
         };
-        let enrol = |key: &HumanKeyV1| ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(key.clone())));
+        let enrol = |key: &EnrolledKey| ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(key.clone())));
         assert_eq!(notes(&rules, &enrol(&second)), [""; 0]);
         let mut without_deputy = rules.clone();
         without_deputy.human_keys.retain(|it| !deputy(&it));
@@ -379,8 +377,8 @@ mod tests {
         let key = key.expect("a key").clone();
         for number in 0..ADDED {
             let subject_id: SubjectId = format!("person{number}").parse().expect("a name");
-            rules.subjects.push(ClientIdentityV1 { subject_id: subject_id.clone(), ..subject.clone() });
-            rules.human_keys.push(HumanKeyV1 { subject_id, ..key.clone() });
+            rules.subjects.push(ClientIdentity { subject_id: subject_id.clone(), ..subject.clone() });
+            rules.human_keys.push(EnrolledKey { subject_id, ..key.clone() });
         }
         let deciders = of(&rules);
         assert_eq!(deciders.len(), ADDED + 2);
@@ -391,10 +389,10 @@ mod tests {
     fn says_that_a_human_without_a_person_is_a_new_person() {
         let rules = crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let enrol = |kind, person: Option<&SubjectId>| {
-            let subject = ClientIdentityV1 {
+            let subject = ClientIdentity {
                 subject_id: "laptop".parse().expect("a name"),
                 actor_kind: kind,
-                person_optional: person.cloned(),
+                person: person.cloned(),
                 ..rules.subjects[0].clone()
             };
             notes(&rules, &ActionPayload::SubjectChange(Box::new(SubjectPayload::Enrol(subject))))

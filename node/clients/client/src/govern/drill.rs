@@ -16,7 +16,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::evidence::DRILL_BRANCH;
 use redlatch_types::mandate::NegativeVerb;
-use redlatch_types::records::{ActorKind, ClientIdentityV1, RedScope};
+use redlatch_types::records::{ActorKind, ClientIdentity, RedScope};
 use redlatch_types::{AutonomyEpoch, IntentDigest, MissionNumber, Name, SubjectId};
 
 use crate::answer::{Drilled, Landed, Raised};
@@ -97,7 +97,7 @@ impl Client {
 /// Checks that the drill may begin. Refuses a drill that the journal would count as an error, or that would stop real
 /// work. Also refuses a drill during a stop, because the two resets could be confused. `own_mission` is a live mission
 /// that the caller has proposed.
-fn check_start(caller: &ClientIdentityV1, rules: &InForce, own_mission: Option<MissionNumber>) -> Result<(), Failure> {
+fn check_start(caller: &ClientIdentity, rules: &InForce, own_mission: Option<MissionNumber>) -> Result<(), Failure> {
     let name = &caller.subject_id;
     rules.check_not_held()?;
     let (text, hint) = if caller.actor_kind != ActorKind::Operator {
@@ -258,7 +258,7 @@ mod tests {
         assert_eq!(check_start(&operator, &rules, None), Ok(()));
         assert!(check_start(&operator, &rules, Some(MissionNumber(3))).is_err_and(|it| it.text.contains("mission 3")));
         assert!(refusal(&agent, &rules).contains("only an operator"));
-        let with_grant = ClientIdentityV1 { subject_id: rules.grants[0].0.subject_id.clone(), ..operator.clone() };
+        let with_grant = ClientIdentity { subject_id: rules.grants[0].0.subject_id.clone(), ..operator.clone() };
         assert!(refusal(&with_grant, &rules).contains("lower the grant"));
 
         let cause = GroundCause::Latch(redlatch_types::LatchNumber(1));

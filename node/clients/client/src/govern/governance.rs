@@ -11,7 +11,7 @@ mod upgrade;
 
 use redlatch_ballot::missing::Tolerance;
 use redlatch_ballot::tally::Floors;
-use redlatch_types::records::{AutonomyGrantV1, Owned, OwnerRule};
+use redlatch_types::records::{AutonomyGrant, Owned, OwnerRule};
 use redlatch_types::time::rfc3339;
 
 use crate::answer::{
@@ -47,13 +47,13 @@ impl From<&InForce> for Governed {
 }
 
 fn answer(in_force: &InForce) -> Governed {
-    let subject = |it: &redlatch_types::records::ClientIdentityV1| GovernedSubject {
+    let subject = |it: &redlatch_types::records::ClientIdentity| GovernedSubject {
         subject: it.subject_id.to_string(),
         kind: it.actor_kind.to_string(),
         scopes: texts(&it.scopes),
-        person: it.person_optional.as_ref().map(ToString::to_string),
-        admitted_until: it.admission_optional.as_ref().map(|it| rfc3339(it.expires_at)),
-        revoked: it.revoked_at_optional.is_some(),
+        person: it.person.as_ref().map(ToString::to_string),
+        admitted_until: it.admission.as_ref().map(|it| rfc3339(it.expires_at)),
+        revoked: it.revoked_at.is_some(),
     };
     let nodes = in_force.roster.nodes.iter().map(|it| GovernedNode {
         node: it.name.to_string(),
@@ -70,7 +70,7 @@ fn answer(in_force: &InForce) -> Governed {
         device: it.platform.to_string(),
         class: it.attestation_class.to_string(),
         location: it.location().to_owned(),
-        revoked: it.revoked_at_optional.is_some(),
+        revoked: it.revoked_at.is_some(),
     });
     let grounds =
         in_force.grounds.iter().map(|it| GovernedGround { ground: it.number.0.into(), cause: it.cause.to_string() });
@@ -114,7 +114,7 @@ fn owners_answer(rule: &OwnerRule) -> GovernedOwners {
 }
 
 /// Describes a grant. `committed` is the number of actions that have used its budget.
-fn grant_answer((it, committed): &(AutonomyGrantV1, u64)) -> GovernedGrant {
+fn grant_answer((it, committed): &(AutonomyGrant, u64)) -> GovernedGrant {
     GovernedGrant {
         grant: it.id().to_string(),
         subject: it.subject_id.to_string(),
@@ -125,8 +125,8 @@ fn grant_answer((it, committed): &(AutonomyGrantV1, u64)) -> GovernedGrant {
         committed: (*committed).into(),
         expires_at: rfc3339(it.expires_at),
         resources: it.resource_environment_scope.iter().map(parse::written).collect(),
-        daily_budget: it.daily_budget_optional.map(Into::into),
-        restorable_tier: it.restorable_tier_optional.map(|tier| tier.to_string()),
+        daily_budget: it.daily_budget.map(Into::into),
+        restorable_tier: it.restorable_tier.map(|tier| tier.to_string()),
     }
 }
 

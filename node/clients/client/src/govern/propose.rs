@@ -45,8 +45,8 @@ use redlatch_proto::v1;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::INTENT_TTL_MS_MAX;
 use redlatch_types::records::{
-    ActionPayload, AmendPayload, AuthorityVariant, AutonomyGrantV1, ClientIdentityV1, ExternalResource, GrantPayload,
-    HumanKeyV1, KeyPayload, Mode, PromotionPayload, ResetPayload, SubjectPayload, SwapPayload, Text, Tier,
+    ActionPayload, AmendPayload, AuthorityVariant, AutonomyGrant, ClientIdentity, EnrolledKey, ExternalResource,
+    GrantPayload, KeyPayload, Mode, PromotionPayload, ResetPayload, SubjectPayload, SwapPayload, Text, Tier,
 };
 use redlatch_types::{AutonomyEpoch, Canonical, Digest, EventId, GroundNumber, IntentDigest, Name, SubjectId};
 
@@ -389,7 +389,7 @@ fn rescoped(
     Ok(SubjectPayload::Rescope(name.clone(), scopes.to_vec()))
 }
 
-fn find_subject<'a>(in_force: &'a InForce, name: &SubjectId) -> Result<&'a ClientIdentityV1, Failure> {
+fn find_subject<'a>(in_force: &'a InForce, name: &SubjectId) -> Result<&'a ClientIdentity, Failure> {
     let found = in_force.subjects.iter().find(|it| it.subject_id == *name);
     found.ok_or_else(|| Failure::usage(format!("no subject is named {name}")))
 }
@@ -404,7 +404,7 @@ fn promotion(request: &Promotion, in_force: &InForce, now: u64, reporter: &Repor
     let replaced = request.replaces.as_ref().map(|name| grants::only(in_force, name)).transpose()?;
     Ok(GrantPayload::Promote(PromotionPayload {
         grant: promoted(request, replaced, in_force, now, reporter)?,
-        replaces_optional: replaced.map(AutonomyGrantV1::id),
+        replaces: replaced.map(AutonomyGrant::id),
         dataset_digest,
         rollback_digest,
     }))
@@ -414,20 +414,20 @@ fn promotion(request: &Promotion, in_force: &InForce, now: u64, reporter: &Repor
 /// no `old`.
 fn promoted(
     promotion: &Promotion,
-    old: Option<&AutonomyGrantV1>,
+    old: Option<&AutonomyGrant>,
     in_force: &InForce,
     now: u64,
     reporter: &Reporter,
-) -> Result<AutonomyGrantV1, Failure> {
+) -> Result<AutonomyGrant, Failure> {
     let expires_at = now.saturating_add(promotion.life.saturating_mul(1_000));
     if let Some(old) = old {
         let next = Tier::ALL.iter().copied().find(|tier| *tier > old.max_tier);
-        return Ok(AutonomyGrantV1 {
+        return Ok(AutonomyGrant {
             max_tier: next.ok_or_else(|| Failure::usage("the grant already has the highest tier, A5"))?,
             promotion_receipt_id: Digest::ZERO,
             issued_at: now,
             expires_at,
-            restorable_tier_optional: None,
+            restorable_tier: None,
             ..old.clone()
         });
     }
@@ -444,7 +444,7 @@ fn promoted(
         reporter.notice(format!("warning: without {option} this grant allows nothing"));
     }
     let subject = promotion.subject.clone();
-    Ok(AutonomyGrantV1 {
+    Ok(AutonomyGrant {
         subject_id: subject.ok_or_else(|| Failure::usage("--subject is missing"))?,
         role_id: promotion.role.clone(),
         mode: promotion.mode.unwrap_or(in_force.epoch.active_mode),
@@ -459,8 +459,8 @@ fn promoted(
         constitution_epoch: in_force.constitution.constitution_epoch,
         autonomy_epoch: AutonomyEpoch(in_force.epoch.autonomy_epoch.0 + 1),
         delegate_subject_ids: Vec::new(),
-        daily_budget_optional: promotion.daily_budget,
-        restorable_tier_optional: None,
+        daily_budget: promotion.daily_budget,
+        restorable_tier: None,
     })
 }
 
@@ -468,9 +468,9 @@ fn promoted(
 ///
 /// # Errors
 /// [`Failure`] if the file cannot be read, or has no such record.
-pub fn key_record(path: &Path) -> Result<HumanKeyV1, Failure> {
+pub fn key_record(path: &Path) -> Result<EnrolledKey, Failure> {
     let bytes = file::read_file(path)?;
-    HumanKeyV1::from_canonical(&bytes).map_err(|error| {
+    EnrolledKey::from_canonical(&bytes).map_err(|error| {
         let text = format!("{} is not the record of a key: {error}", path.display());
         Failure::usage(text)
     })

@@ -31,7 +31,7 @@ use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::sentinel_client::SentinelClient;
 use redlatch_types::mandate::NegativeVerb;
-use redlatch_types::records::{RaiseOrderV1, RedScope, SovereignActionIntentV1, Text};
+use redlatch_types::records::{Intent, RaiseOrder, RedScope, Text};
 use redlatch_types::{Canonical, Digest, Envelope, EventId};
 use tonic::Status;
 
@@ -187,27 +187,27 @@ impl Order {
     }
 
     /// The record that stops this scope. It asks for a rollback only if the scope is the intent that binds the plan.
-    fn record(&self, order_id: Digest, scope: &RedScope, intent: Option<&SovereignActionIntentV1>) -> RaiseOrderV1 {
+    fn record(&self, order_id: Digest, scope: &RedScope, intent: Option<&Intent>) -> RaiseOrder {
         let to_undo =
             intent.filter(|_| matches!(scope, RedScope::Intent(_)) && self.verbs.contains(&NegativeVerb::Rollback));
         let verbs = self.verbs.iter().copied().filter(|it| *it != NegativeVerb::Rollback || to_undo.is_some());
-        RaiseOrderV1 {
+        RaiseOrder {
             order_id,
             scope: scope.clone(),
             verbs: verbs.collect(),
-            rollback_candidate_plan_digest_optional: to_undo.map(|it| it.rollback.digest(&it.payload)),
+            rollback_candidate_plan_digest: to_undo.map(|it| it.rollback.digest(&it.payload)),
             reason: Text::lossy(self.reason.trim()),
         }
     }
 
     /// The record that freezes everything in place of a doubtful name. It has an id of its own, which follows from the
     /// order's id, because the sentinel may have a narrower RED for that one.
-    fn widened(&self, order_id: Digest) -> RaiseOrderV1 {
-        RaiseOrderV1 {
+    fn widened(&self, order_id: Digest) -> RaiseOrder {
+        RaiseOrder {
             order_id: Digest::of_parts(&[b"redlatch/v1/wider-order\0", &order_id.0]),
             scope: RedScope::Everything,
             verbs: Vec::new(),
-            rollback_candidate_plan_digest_optional: None,
+            rollback_candidate_plan_digest: None,
             reason: Text::lossy(&format!("{} (ordered for {})", self.reason.trim(), self.name.trim())),
         }
     }
@@ -258,7 +258,7 @@ async fn open_repositories(client: &Client) -> Vec<String> {
 /// # Errors
 /// [`Failure`] if the sentinel refuses the order or does not answer before the deadline. Then the same order can be sent
 /// again, because it cannot raise a second RED.
-async fn submit_order(client: &Client, order: &RaiseOrderV1) -> Result<v1::RaiseResponse, Failure> {
+async fn submit_order(client: &Client, order: &RaiseOrder) -> Result<v1::RaiseResponse, Failure> {
     // The client does not check that its key belongs to an operator or a person. The sentinel checks that, because it
     // follows the journal.
     let sealed = Envelope::seal(client.genesis.scope(), &client.key()?, order);

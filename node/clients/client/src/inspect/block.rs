@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::Canonical;
-use redlatch_types::records::{BlockReceiptV1, BlockV1, ConstitutionV1};
+use redlatch_types::records::{BlockReceipt, Constitution, RepositoryBlock};
 
 use crate::answer::{BlockCheck, Blocks, ListedBlock};
 use crate::client::Client;
@@ -21,7 +21,7 @@ impl Client {
 }
 
 /// Like [`Client::blocks`], for a caller that has the constitution. If there are no blocks, it asks no node.
-pub async fn list(client: &Client, constitution: &ConstitutionV1) -> Result<Blocks, Failure> {
+pub async fn list(client: &Client, constitution: &Constitution) -> Result<Blocks, Failure> {
     let ratified = Vec::from_iter(constitution.blocks.iter().filter(|it| !it.is_archived()));
     let branches = BTreeSet::from_iter(ratified.iter().map(|it| it.branch.id()));
     let mut fresh = BTreeMap::new();
@@ -34,8 +34,8 @@ pub async fn list(client: &Client, constitution: &ConstitutionV1) -> Result<Bloc
 }
 
 /// Describes one block. `fresh` has the encoded fresh receipts of all blocks on its branch.
-fn listed(block: &BlockV1, fresh: &[Vec<u8>]) -> ListedBlock {
-    let mut receipts = fresh.iter().filter_map(|it| BlockReceiptV1::from_canonical(it).ok());
+fn listed(block: &RepositoryBlock, fresh: &[Vec<u8>]) -> ListedBlock {
+    let mut receipts = fresh.iter().filter_map(|it| BlockReceipt::from_canonical(it).ok());
     let receipt = receipts.find(|it| block.has_scope(&it.scope) && !it.checks.is_empty());
     let passed = BTreeMap::from_iter(receipt.iter().flat_map(|it| it.checks.clone()));
     let checks = Vec::from_iter(block.checks.iter().map(|it| BlockCheck {
@@ -52,7 +52,7 @@ fn listed(block: &BlockV1, fresh: &[Vec<u8>]) -> ListedBlock {
         boundary_version: block.boundary_version.into(),
         contract_version: block.contract_version.into(),
         resolution_hash: receipt.map(|it| it.scope.resolution_hash.to_string()),
-        risk: block.risk_optional.map(|it| it.to_string()),
+        risk: block.risk.map(|it| it.to_string()),
         summary: format!("{count} of {} required gate receipts are fresh", checks.len()),
         checks,
     }

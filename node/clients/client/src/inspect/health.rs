@@ -357,7 +357,7 @@ fn of_organism(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Probl
         let text = format!("the disk of the leader {} is full, so nothing lands", leader.name);
         Problem::unavailable(text, "Give it space").of(format!("node/{}", leader.name))
     }));
-    let end = rules.constitution.expires_at_optional;
+    let end = rules.constitution.expires_at;
     if end.is_some_and(|end| status.state_time() >= end) {
         let text = "the constitution has expired, so nothing lands";
         problems.push(Problem::unavailable(text, "Let persons amend it"));

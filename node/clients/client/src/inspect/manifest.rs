@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use redlatch_base::world;
 use redlatch_proto::v1;
-use redlatch_types::records::{CheckV1, Ingress, Text};
+use redlatch_types::records::{CheckRule, Ingress, Text};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest};
 
@@ -248,8 +248,8 @@ async fn of_clone(client: &Client, folder: &Path) -> [Fact; 3] {
         [] => "all branches and tags".to_owned(),
         _ => Vec::from_iter(prefixes.iter().map(|it| format!("{it}*"))).join(", "),
     };
-    let describe = |it: &CheckV1| {
-        let command = if it.terms.ci_optional.is_some() { "the forge's CI" } else { it.command.as_str() };
+    let describe = |it: &CheckRule| {
+        let command = if it.terms.ci.is_some() { "the forge's CI" } else { it.command.as_str() };
         format!("{} on {}: {command}", it.name, refs(&it.ref_prefixes))
     };
     let lines = Vec::from_iter(rules.constitution.checks.iter().filter(|it| it.repository == name).map(describe));

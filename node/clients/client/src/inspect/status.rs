@@ -22,7 +22,7 @@ use redlatch_base::world;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1::{self, ClusterResponse};
 use redlatch_types::Name;
-use redlatch_types::records::{CheckV1, RosterNode};
+use redlatch_types::records::{CheckRule, RosterNode};
 
 use crate::answer::{Effect, Node, Status};
 use crate::client::Client;
@@ -185,7 +185,7 @@ async fn add_backup_and_hints(client: &Client, report: &mut Status) -> Option<In
         let unchecked = in_force.gated_repositories().into_iter().filter(|it| !has_checks(it));
         report.unchecked_repositories = unchecked.map(ToString::to_string).collect();
         let protection =
-            |it: &CheckV1| format!("check {} in {}: {}", it.name, it.repository, it.options.protection.meaning());
+            |it: &CheckRule| format!("check {} in {}: {}", it.name, it.repository, it.options.protection.meaning());
         report.protections = in_force.constitution.checks.iter().map(protection).collect();
     }
     in_force

@@ -20,7 +20,7 @@ use redlatch_model::view::void_reason;
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Event, Ground};
-use redlatch_types::records::{AuthorityVariant, SovereignActionIntentV1, Text, Verdict};
+use redlatch_types::records::{AuthorityVariant, Intent, Text, Verdict};
 use redlatch_types::{AutonomyEpoch, Bytes, Canonical, IntentDigest, LatchNumber, Refusal};
 
 use super::votes;
@@ -73,11 +73,7 @@ impl Surroundings {
     ///
     /// Call this before asking for the progress. An intent that commits changes its own surroundings, so they can make
     /// it look void. A progress that is fetched afterwards shows the commit, and prevents that mistake.
-    pub(crate) async fn fetch(
-        client: &Client,
-        intent: &SovereignActionIntentV1,
-        timeout: Duration,
-    ) -> Option<Surroundings> {
+    pub(crate) async fn fetch(client: &Client, intent: &Intent, timeout: Duration) -> Option<Surroundings> {
         let resource = intent.payload.resource().id();
         let (rules, resource) = join(client.nodes.governance(timeout), client.nodes.resource(resource, timeout)).await;
         let rules = InForce::read(&rules.ok()?).ok()?;
@@ -89,7 +85,7 @@ impl Surroundings {
 
     /// Returns how many approvals, from how many failure domains, the verifiers' decision needs. Returns `None` if the
     /// verifiers do not decide this intent, or if these rules have changed since the freeze.
-    pub(crate) fn floors(&self, intent: &SovereignActionIntentV1) -> Option<Floors> {
+    pub(crate) fn floors(&self, intent: &Intent) -> Option<Floors> {
         let spec = &self.rules.constitution.independence_spec;
         let applies = intent.required_authority_variant == AuthorityVariant::AgentQuorum
             && spec.digest() == intent.independence_spec_digest;
@@ -97,7 +93,7 @@ impl Surroundings {
     }
 
     /// If a change since the freeze has voided the intent, returns the refusal that names that change.
-    pub(super) fn void_reason(&self, intent: &SovereignActionIntentV1) -> Option<Refusal> {
+    pub(super) fn void_reason(&self, intent: &Intent) -> Option<Refusal> {
         let rules = &self.rules;
         let version = self.resource.store_version;
         let reason = void_reason(intent, &rules.epoch, rules.grounds.iter(), version);
@@ -106,7 +102,7 @@ impl Surroundings {
 
     /// Returns the reason why an uncommitted intent can never commit: it is void, or its grant allows no action at
     /// state time `now`. Returns `None` if the surroundings show no such reason.
-    fn cause(&self, intent: &SovereignActionIntentV1, is_decided: bool, now: u64) -> Option<Cause> {
+    fn cause(&self, intent: &Intent, is_decided: bool, now: u64) -> Option<Cause> {
         Some(match self.void_reason(intent) {
             Some(Refusal::StaleHead) => self.stale_head(intent),
             Some(refusal) if is_decided => Cause::of_refusal(refusal),
@@ -119,7 +115,7 @@ impl Surroundings {
         })
     }
 
-    fn stale_head(&self, intent: &SovereignActionIntentV1) -> Cause {
+    fn stale_head(&self, intent: &Intent) -> Cause {
         match (intent.payload.land(), &self.resource.head) {
             (Some(land), Some(head)) if land.new.0 == *head => {
                 Cause::new(Refusal::StaleHead, FailureCause::AlreadyLanded)
@@ -132,7 +128,7 @@ impl Surroundings {
         }
     }
 
-    fn ended_grant(&self, intent: &SovereignActionIntentV1, now: u64) -> Option<Cause> {
+    fn ended_grant(&self, intent: &Intent, now: u64) -> Option<Cause> {
         let id = intent.applicable_grant_id?;
         let (grant, _) = self.rules.grants.iter().find(|(it, _)| it.id() == id)?;
         if now >= grant.expires_at {
@@ -146,7 +142,7 @@ impl Surroundings {
 
 /// What is known about an intent at one moment.
 pub(crate) struct Observation<'a> {
-    pub(crate) intent: &'a SovereignActionIntentV1,
+    pub(crate) intent: &'a Intent,
     pub(crate) surroundings: Option<&'a Surroundings>,
     pub(crate) progress: &'a v1::ProgressResponse,
     pub(crate) floors: Option<Floors>,
@@ -316,11 +312,7 @@ fn usual_cause(refusal: Refusal) -> Option<FailureCause> {
 }
 
 /// Checks that an approval of an undecided intent can still lead to its commit.
-pub async fn check_approvable(
-    client: &Client,
-    digest: IntentDigest,
-    intent: &SovereignActionIntentV1,
-) -> Result<(), Failure> {
+pub async fn check_approvable(client: &Client, digest: IntentDigest, intent: &Intent) -> Result<(), Failure> {
     let surroundings = Surroundings::fetch(client, intent, NODE_TIMEOUT).await;
     let progress = client.nodes.progress(digest, NODE_TIMEOUT).await;
     let progress = progress.unwrap_or_default();

@@ -5,7 +5,7 @@ use redlatch_journal::IndexKey;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::IntentDigest;
 use redlatch_types::event::Event;
-use redlatch_types::records::SovereignActionIntentV1;
+use redlatch_types::records::Intent;
 
 use crate::client::Client;
 use crate::failure::Failure;
@@ -14,7 +14,7 @@ use crate::failure::Failure;
 ///
 /// # Errors
 /// [`Failure`] if no node proves it.
-pub async fn fetch_intent(client: &Client, digest: IntentDigest) -> Result<SovereignActionIntentV1, Failure> {
+pub async fn fetch_intent(client: &Client, digest: IntentDigest) -> Result<Intent, Failure> {
     let at = At::IndexKey(IndexKey::Frozen(digest).to_bytes());
     match client.proven(at).await?.0 {
         Event::Frozen(found, _, intent, _) if found == digest && intent.digest() == digest => Ok(*intent),

@@ -8,8 +8,8 @@ use redlatch_gate::rules::binding::call_of;
 use redlatch_journal::summary;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    AbortReason, AuthorityVariant, CommitMarkerV1, OutcomeKind, PositiveAuthorityTransactionV1, RequestEnd,
-    RequestEndV1, ResourceRef, SovereignActionIntentV1, WithdrawalV1,
+    AbortReason, AuthorityVariant, CommitMarker, EndedRequest, Intent, OutcomeKind, PositiveTransaction, RequestEnd,
+    ResourceRef, Withdrawal,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, Canonical, IntentDigest, Refusal, TransactionId};
@@ -68,7 +68,7 @@ impl IntentOutcome {
     pub(super) fn of(
         last: &Event,
         rollback: Option<TransactionId>,
-        intent: &SovereignActionIntentV1,
+        intent: &Intent,
         final_refusal: Option<Refusal>,
         now: u64,
     ) -> IntentOutcome {
@@ -79,7 +79,7 @@ impl IntentOutcome {
             Event::Committed(marker) => IntentOutcome::of_marker(marker, now),
             Event::Aborted(_, _, reason) => IntentOutcome::Aborted(reason.clone()),
             Event::Withdrawn(_, origin) => {
-                let withdrawal = WithdrawalV1::from_canonical(&origin.payload.0);
+                let withdrawal = Withdrawal::from_canonical(&origin.payload.0);
                 IntentOutcome::Withdrawn(withdrawal.map_or(String::new(), |it| it.reason.to_string()))
             }
             Event::Declined(_, person, reason) => IntentOutcome::Declined(declined_by(person, reason)),
@@ -104,9 +104,9 @@ impl IntentOutcome {
     }
 
     /// The outcome of an intent that has ended with its landing request.
-    fn of_request(end: &RequestEndV1) -> IntentOutcome {
+    fn of_request(end: &EndedRequest) -> IntentOutcome {
         let text = describe_end(end).replace("\n  ", "; ");
-        match (end.cause, end.refusal_optional, end.intent_optional) {
+        match (end.cause, end.refusal, end.intent) {
             (RequestEnd::Landed | RequestEnd::NotMoved, _, Some(intent)) => IntentOutcome::Spent(intent),
             (RequestEnd::SentBack, ..) => IntentOutcome::Declined(text),
             (RequestEnd::Expired, ..) => IntentOutcome::Expired,
@@ -115,7 +115,7 @@ impl IntentOutcome {
         }
     }
 
-    fn of_marker(marker: &CommitMarkerV1, now: u64) -> IntentOutcome {
+    fn of_marker(marker: &CommitMarker, now: u64) -> IntentOutcome {
         if marker.effect_deadline <= now {
             IntentOutcome::Lapsed
         } else {
@@ -143,9 +143,9 @@ impl IntentOutcome {
     }
 
     /// The sentence for people. `cause` is why the intent has not committed, as the nodes report it.
-    pub(super) fn summary(&self, intent: &SovereignActionIntentV1, cause: Option<&Cause>) -> String {
+    pub(super) fn summary(&self, intent: &Intent, cause: Option<&Cause>) -> String {
         // Without an executor, the journal itself carries out the change.
-        let executor = intent.executor_subject_id_optional.as_ref();
+        let executor = intent.executor_subject_id.as_ref();
         let executor = executor.map_or("the journal", |it| it.as_str());
         let resource = intent.payload.resource();
         let why = |refusal| explanation(refusal, cause);
@@ -270,7 +270,7 @@ fn ended(outcome: OutcomeKind, head: &Bytes, executor: &str, resource: &Resource
 /// The transaction of a decided intent.
 pub(super) fn transaction<'a>(events: impl IntoIterator<Item = &'a Event>) -> Option<TransactionId> {
     events.into_iter().find_map(|event| match event {
-        Event::Authorized(body) => Some(PositiveAuthorityTransactionV1::id_of(&body.capability_id)),
+        Event::Authorized(body) => Some(PositiveTransaction::id_of(&body.capability_id)),
         _ => None,
     })
 }
@@ -300,7 +300,7 @@ fn clause(text: &str) -> String {
     first.into_iter().chain(letters).collect()
 }
 
-fn after_failure(intent: &SovereignActionIntentV1) -> &'static str {
+fn after_failure(intent: &Intent) -> &'static str {
     match intent.payload.call() {
         Some(_) => "remove the cause, then make a new call",
         None => "propose the action again",

@@ -18,9 +18,7 @@ use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Authorized, Basis, Event};
-use redlatch_types::records::{
-    AgentQuorumDecisionV1, NoteKind, OrganismKind, SentinelVerdictV1, SovereignActionIntentV1, Verdict,
-};
+use redlatch_types::records::{Intent, NoteKind, OrganismKind, QuorumDecision, SentinelVerdict, Verdict};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, IntentDigest, Refusal};
 
@@ -46,7 +44,7 @@ pub(super) struct IntentFacts {
     /// The kind of the organism. It determines whether persons can decide in the terminal.
     pub(super) kind: OrganismKind,
     pub(super) digest: IntentDigest,
-    pub(super) intent: SovereignActionIntentV1,
+    pub(super) intent: Intent,
     /// The leaves about the intent, in the order of their positions. The freeze comes first.
     steps: Vec<FetchedLeaf>,
     /// Progress of the decision, from the node that knows most.
@@ -235,7 +233,7 @@ fn report(facts: &IntentFacts) -> IntentReport {
         proven: it.proven,
         leaf: Leaf { position: Decimal(it.position), event_view: describe::event_view(&it.event) },
     });
-    let executor = intent.executor_subject_id_optional.as_ref();
+    let executor = intent.executor_subject_id.as_ref();
     IntentReport {
         intent: facts.digest.to_string(),
         state: intent_outcome.word().to_owned(),
@@ -279,7 +277,7 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> Decision {
         _ => None,
     });
     let progress = &facts.progress;
-    let earlier_decline = facts.intent.declined_optional.iter();
+    let earlier_decline = facts.intent.declined.iter();
     let earlier_decline = earlier_decline.map(|it| format!("persons decide: {it}"));
     let noted = facts.intent.notes().into_iter().map(|(name, it)| match it.kind {
         NoteKind::FailedTry => format!("check {name} has {it}"),
@@ -310,7 +308,7 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> Decision {
 
 /// The decision as recorded in its leaf. `reported` has the fields that the leaf does not contain.
 fn decision_of_leaf(body: &Authorized, proven: bool, votes: &[v1::ProgressVote], reported: Decision) -> Decision {
-    let green = SentinelVerdictV1::from_canonical(&body.green.body.0);
+    let green = SentinelVerdict::from_canonical(&body.green.body.0);
     let green = green.is_ok_and(|it| it.verdict == Verdict::Green);
     let mut decision = Decision {
         proven,
@@ -319,7 +317,7 @@ fn decision_of_leaf(body: &Authorized, proven: bool, votes: &[v1::ProgressVote],
     };
     match &body.basis {
         Basis::Quorum(basis) => {
-            if let Ok(record) = AgentQuorumDecisionV1::from_canonical(&basis.decision.body.0) {
+            if let Ok(record) = QuorumDecision::from_canonical(&basis.decision.body.0) {
                 decision.votes = votes::of_decision(&record, votes);
                 decision.signers = record.signers.iter().map(ToString::to_string).collect();
             }

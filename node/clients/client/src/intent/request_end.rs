@@ -8,7 +8,7 @@ use std::path::Path;
 use redlatch_base::exit::ExitCode;
 use redlatch_types::Canonical;
 use redlatch_types::Refusal;
-use redlatch_types::records::{GateReceiptV1, RequestEnd, RequestEndV1};
+use redlatch_types::records::{EndedRequest, GateReceipt, RequestEnd};
 
 use super::cause::Cause;
 use crate::clone::without_login;
@@ -66,7 +66,7 @@ pub(crate) fn freeze_failure(refusal: Refusal, for_mission: bool, has_authority:
 }
 
 /// Says in words why a landing request has ended. Each reason or comment gets a line of its own.
-pub fn describe_end(end: &RequestEndV1) -> String {
+pub fn describe_end(end: &EndedRequest) -> String {
     // Lists the remarks as "VERB by AUTHOR: REMARK". With an empty verb, lists the remarks alone.
     let lines = |verb: &str| {
         let remarks = end.remarks.iter().map(|(author, remark)| match verb {
@@ -75,7 +75,7 @@ pub fn describe_end(end: &RequestEndV1) -> String {
         });
         Vec::from_iter(remarks.map(|line| escape::line(&line))).join("\n  ")
     };
-    let receipt = end.receipt_optional.as_ref().and_then(|it| GateReceiptV1::from_canonical(&it.body.0).ok());
+    let receipt = end.receipt.as_ref().and_then(|it| GateReceipt::from_canonical(&it.body.0).ok());
     match (end.cause, receipt) {
         (RequestEnd::Landed, _) => "the change has landed".to_owned(),
         (RequestEnd::Withdrawn, _) => lines("withdrawn"),
@@ -94,14 +94,14 @@ pub fn describe_end(end: &RequestEndV1) -> String {
         (RequestEnd::NotMoved, _) => {
             "the landing is committed, but the git gate has not reported it as done".to_owned()
         }
-        _ => end.refusal_optional.map_or(end.cause.to_string(), |it| it.to_string()),
+        _ => end.refusal.map_or(end.cause.to_string(), |it| it.to_string()),
     }
 }
 
 /// The failure of a command whose request has not landed.
-pub(crate) fn end_failure(end: &RequestEndV1) -> Failure {
+pub(crate) fn end_failure(end: &EndedRequest) -> Failure {
     let text = describe_end(end);
-    let refusal = end.refusal_optional;
+    let refusal = end.refusal;
     let code = refusal.filter(|_| end.cause != RequestEnd::Refused).map(|it| format!("{}: ", it.code()));
     let failure = Failure::new(ExitCode::Refused, format!("refused: {}{text}", code.unwrap_or_default()));
     match (end.cause, refusal) {

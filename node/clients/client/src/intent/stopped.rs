@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use redlatch_types::records::{EffectState, ScopeState, StatusV1};
+use redlatch_types::records::{EffectState, NodeStatement, ScopeState};
 use redlatch_types::{AutonomyEpoch, IntentDigest, Refusal};
 
 use super::cause::NODE_TIMEOUT;
@@ -38,7 +38,7 @@ pub(crate) async fn fetch_claim_refusal(
 ///
 /// One status shows the effect, its scope and the epoch at the same position of the journal. So no claim can have
 /// happened between reading one of them and reading another.
-pub(super) fn claim_refusal(status: &StatusV1, epoch: AutonomyEpoch) -> Option<Refusal> {
+pub(super) fn claim_refusal(status: &NodeStatement, epoch: AutonomyEpoch) -> Option<Refusal> {
     match status.scope {
         _ if status.effect != EffectState::Outstanding => None,
         ScopeState::Latched => Some(Refusal::RedLatched),

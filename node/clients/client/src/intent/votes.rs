@@ -7,7 +7,7 @@
 use redlatch_ballot::missing::MissingApprovals;
 use redlatch_ballot::tally::Floors;
 use redlatch_proto::v1;
-use redlatch_types::records::{AgentQuorumDecisionV1, CountedVote, FindingV1, FindingsV1, Text, VoteVerdict};
+use redlatch_types::records::{CountedVote, EvaluatorFinding, EvaluatorFindings, QuorumDecision, Text, VoteVerdict};
 use redlatch_types::{FailureDomain, IntentDigest, VerifierId};
 
 use crate::answer::{Advice, Finding, Vote};
@@ -18,7 +18,7 @@ const ABSENT: &str = "absent";
 const OPENED: &str = "opened";
 
 /// The votes in a journaled decision, and the state of the verifiers that are not in it.
-pub(super) fn of_decision(decision: &AgentQuorumDecisionV1, reported: &[v1::ProgressVote]) -> Vec<Vote> {
+pub(super) fn of_decision(decision: &QuorumDecision, reported: &[v1::ProgressVote]) -> Vec<Vote> {
     let counted = &decision.signed_votes_dissents;
     let votes = decision.four_verifier_principals.iter().map(|verifier| {
         let reported = reported.iter().find(|it| it.verifier == verifier.as_str());
@@ -46,7 +46,7 @@ fn of_counted(intent: &IntentDigest, vote: &CountedVote, reported: Option<&v1::P
 fn are_findings_of(intent: &IntentDigest, vote: &CountedVote, reported: &[v1::ProgressFinding]) -> bool {
     let finding = |it: &v1::ProgressFinding| {
         let sentences = it.sentences.iter().map(|sentence| Text::new(sentence).ok());
-        Some(FindingV1 {
+        Some(EvaluatorFinding {
             evaluator: it.evaluator.parse().ok()?,
             verdict: it.verdict.parse().ok()?,
             sentences: sentences.collect::<Option<_>>()?,
@@ -55,7 +55,7 @@ fn are_findings_of(intent: &IntentDigest, vote: &CountedVote, reported: &[v1::Pr
     };
     let findings = reported.iter().map(finding).collect::<Option<Vec<_>>>();
     findings.is_some_and(|findings| {
-        let record = FindingsV1 { intent_digest: *intent, verifier_id: vote.verifier_id.clone(), findings };
+        let record = EvaluatorFindings { intent_digest: *intent, verifier_id: vote.verifier_id.clone(), findings };
         record.digest() == vote.findings_digest
     })
 }

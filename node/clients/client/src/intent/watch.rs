@@ -15,8 +15,7 @@ use redlatch_proto::v1;
 use redlatch_types::event::{Basis, Event};
 use redlatch_types::limits::VERDICT_TTL_MS_MAX;
 use redlatch_types::records::{
-    AbortReason, ActionClass, AuthorityVariant, OutcomeKind, PositiveAuthorityTransactionV1, SovereignActionIntentV1,
-    Text, WithdrawalV1,
+    AbortReason, ActionClass, AuthorityVariant, Intent, OutcomeKind, PositiveTransaction, Text, Withdrawal,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, IntentDigest, MarkerNumber, Refusal, SubjectId, TransactionId};
@@ -94,7 +93,7 @@ pub(crate) struct CommitLeaf {
 pub(crate) struct Watch<'a> {
     client: &'a Client,
     intent: IntentDigest,
-    record: SovereignActionIntentV1,
+    record: Intent,
     transaction: Option<TransactionId>,
     /// State time at the last leaf that was read.
     now: u64,
@@ -139,7 +138,7 @@ impl<'a> Watch<'a> {
         self.intent
     }
 
-    pub(crate) fn record(&self) -> &SovereignActionIntentV1 {
+    pub(crate) fn record(&self) -> &Intent {
         &self.record
     }
 
@@ -155,7 +154,7 @@ impl<'a> Watch<'a> {
 
     /// If persons decide this intent because of an earlier decline, describes that decline.
     pub(crate) fn earlier_decline(&self) -> Option<String> {
-        self.record.declined_optional.as_ref().map(ToString::to_string)
+        self.record.declined.as_ref().map(ToString::to_string)
     }
 
     /// The state time at which the intent expires.
@@ -335,7 +334,7 @@ impl<'a> Watch<'a> {
                 self.report(position, Step::Frozen(*digest));
             }
             Event::Authorized(body) if body.decision.binding.intent_digest == self.intent => {
-                let id = PositiveAuthorityTransactionV1::id_of(&body.capability_id);
+                let id = PositiveTransaction::id_of(&body.capability_id);
                 self.transaction = Some(id);
                 self.expires_at = self.expires_at.min(body.capability.expires_at);
                 let basis = basis(&body.basis);
@@ -496,7 +495,7 @@ pub(crate) async fn withdraw(client: &Client, signer: &Signer, watch: &Watch<'_>
     // Earlier slow answers must not prevent the withdrawal.
     client.restart_deadline();
     let request = Request::unrepeatable();
-    let withdrawal = WithdrawalV1 { intent_digest: intent, reason: Text::lossy(reason) };
+    let withdrawal = Withdrawal { intent_digest: intent, reason: Text::lossy(reason) };
     let withdraw = |stamp: &Stamp| signer.withdraw(stamp, &request, &withdrawal);
     let submitted = client.submit_stamped(signer, &request, WITHDRAWAL_TTL_MS, withdraw);
     let submitted = submitted.await;

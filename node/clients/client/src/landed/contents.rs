@@ -10,7 +10,7 @@ use futures::FutureExt;
 use redlatch_link::changed_lines;
 use redlatch_types::Bytes;
 use redlatch_types::limits::{COMPARED_DEPTH_MAX, COMPARED_FOLDERS_MAX, COMPARED_PATH_BYTES_MAX, LANDING_FILES_MAX};
-use redlatch_types::records::{ChangedLinesV1, ContentsV1, PathRules};
+use redlatch_types::records::{ChangedLines, LandingContents, PathRules};
 
 use crate::git::{Git, GitError, ObjectId};
 
@@ -32,15 +32,15 @@ impl Git {
     /// Lists the tree of `commit`, and those of its ancestors that are not in the history of `base`. If this repository
     /// lacks `base`, lists all ancestors.
     ///
-    /// If the ancestors cannot all be listed, `listing_optional` is `None`.
-    pub fn contents(&self, commit: &ObjectId, base: Option<&ObjectId>) -> Result<ContentsV1, GitError> {
+    /// If the ancestors cannot all be listed, `listing` is `None`.
+    pub fn contents(&self, commit: &ObjectId, base: Option<&ObjectId>) -> Result<LandingContents, GitError> {
         self.contents_above(commit, base.as_slice())
     }
 
     /// Like [`Git::contents`], but leaves out the histories of several bases.
-    fn contents_above(&self, commit: &ObjectId, bases: &[&ObjectId]) -> Result<ContentsV1, GitError> {
+    fn contents_above(&self, commit: &ObjectId, bases: &[&ObjectId]) -> Result<LandingContents, GitError> {
         let (newest, is_cut) = self.newest_contents(commit, bases)?;
-        Ok(ContentsV1 { listing_optional: newest.listing_optional.filter(|_| !is_cut), ..newest })
+        Ok(LandingContents { listing: newest.listing.filter(|_| !is_cut), ..newest })
     }
 
     /// Lists the tree of `commit` and its newest ancestors outside the histories of `bases`, at most `ANCESTORS_MAX` of
@@ -49,11 +49,11 @@ impl Git {
         &self,
         commit: &ObjectId,
         bases: &[&ObjectId],
-    ) -> Result<(ContentsV1, bool), GitError> {
+    ) -> Result<(LandingContents, bool), GitError> {
         let name = commit.to_string();
         // Ask for two more than the limit: the commit itself, and one extra ancestor that shows whether the list is
         // cut.
-        let limit = format!("--max-count={}", ContentsV1::ANCESTORS_MAX + 2);
+        let limit = format!("--max-count={}", LandingContents::ANCESTORS_MAX + 2);
         let excluded = Vec::from_iter(bases.iter().map(|it| format!("^{it}")));
         let mut arguments = vec!["rev-list", "--ignore-missing", "--format=%H %T %P", &limit, &name];
         arguments.extend(excluded.iter().map(String::as_str));
@@ -81,9 +81,9 @@ impl Git {
         };
         // A shallow clone shows its oldest commits without their parents. So there, a root commit may hide more
         // ancestors.
-        let is_cut = ancestors.len() > 2 * ContentsV1::ANCESTORS_MAX || (has_root && self.is_shallow());
-        ancestors.truncate(2 * ContentsV1::ANCESTORS_MAX);
-        Ok((ContentsV1::new(tree, Some(ancestors)), is_cut))
+        let is_cut = ancestors.len() > 2 * LandingContents::ANCESTORS_MAX || (has_root && self.is_shallow());
+        ancestors.truncate(2 * LandingContents::ANCESTORS_MAX);
+        Ok((LandingContents::new(tree, Some(ancestors)), is_cut))
     }
 
     /// Like [`Git::contents`], for a commit that is a rebase of `original`. The list also includes `original` and the
@@ -97,7 +97,7 @@ impl Git {
         original: &ObjectId,
         base: Option<&ObjectId>,
         parent: Option<&ObjectId>,
-    ) -> Result<ContentsV1, GitError> {
+    ) -> Result<LandingContents, GitError> {
         let of_rebased = self.contents(commit, base)?;
         let of_original = self.contents_above(original, &Vec::from_iter(base.into_iter().chain(parent)))?;
         let original = Bytes(original.bytes().to_vec());
@@ -105,12 +105,12 @@ impl Git {
         let all = lists.map(|(rebased_ids, original_ids)| {
             [rebased_ids, original_ids, &[original.clone(), of_original.tree.clone()]].concat()
         });
-        let all = all.filter(|it| it.len() <= 2 * ContentsV1::ANCESTORS_MAX);
-        Ok(ContentsV1 { rebased_from_optional: Some(original), ..ContentsV1::new(of_rebased.tree, all) })
+        let all = all.filter(|it| it.len() <= 2 * LandingContents::ANCESTORS_MAX);
+        Ok(LandingContents { rebased_from: Some(original), ..LandingContents::new(of_rebased.tree, all) })
     }
 
     /// The changed lines from `old` to `new`. `None` for a new ref, or if the change is too large to list.
-    pub(crate) fn changed_lines(&self, old: &Bytes, new: &Bytes) -> Result<Option<ChangedLinesV1>, GitError> {
+    pub(crate) fn changed_lines(&self, old: &Bytes, new: &Bytes) -> Result<Option<ChangedLines>, GitError> {
         if old.0.is_empty() {
             return Ok(None);
         }
@@ -126,11 +126,11 @@ impl Git {
     /// the approval of all owners of paths.
     pub(crate) fn list_owned(
         &self,
-        contents: ContentsV1,
+        contents: LandingContents,
         rules: &PathRules,
         base: &Bytes,
         new: &Bytes,
-    ) -> Result<ContentsV1, GitError> {
+    ) -> Result<LandingContents, GitError> {
         if base.0.is_empty() || !rules.has_owners() {
             return Ok(contents);
         }
@@ -149,7 +149,7 @@ impl Git {
         &self,
         commit: &ObjectId,
         base: Option<&ObjectId>,
-        listed: &ContentsV1,
+        listed: &LandingContents,
     ) -> Result<bool, GitError> {
         if let Some(lines) = listed.lines() {
             let old = Bytes(base.map(|it| it.bytes().to_vec()).unwrap_or_default());
@@ -185,12 +185,12 @@ mod tests {
         let rebased = git.rebased_contents(&middle, &tip, Some(&base), None).expect("git runs");
         let original = Bytes(tip.bytes().to_vec());
         assert!(rebased.ancestors().is_some_and(|it| it.contains(&original) && it.contains(&whole.tree)));
-        assert_eq!(rebased.rebased_from_optional, Some(original));
+        assert_eq!(rebased.rebased_from, Some(original));
 
         let (unknown, _) = ObjectId::of_bytes(&[1; 20]).expect("an id");
         assert!(contents(&tip, Some(&unknown)).covers(&whole));
         assert!(!contents(&tip, Some(&middle)).covers(&whole));
-        assert!(!ContentsV1 { tree: of_middle.tree, ..whole.clone() }.covers(&whole));
+        assert!(!LandingContents { tree: of_middle.tree, ..whole.clone() }.covers(&whole));
 
         std::fs::write(folder.path().join(".git/shallow"), format!("{middle}\n")).expect("written");
         assert_eq!(contents(&tip, Some(&base)).ancestors(), None);

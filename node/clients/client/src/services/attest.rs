@@ -31,7 +31,7 @@ use std::time::Duration;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{Access, Destination};
 use redlatch_base::{build_id, world};
-use redlatch_types::records::{ActorKind, GateFindingsV1, GateReceiptV1, GateVerdict, Text, candidate_digest};
+use redlatch_types::records::{ActorKind, GateFindings, GateReceipt, GateVerdict, Text, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, Name};
 
 use crate::answer::Attested;
@@ -126,7 +126,7 @@ impl Attest {
 
     /// Builds a failed receipt without running the command. `reason` says why an agent's claim about `candidate` is
     /// false.
-    pub(crate) fn refutation(&self, candidate: Digest, reason: &str) -> GateReceiptV1 {
+    pub(crate) fn refutation(&self, candidate: Digest, reason: &str) -> GateReceipt {
         let run = Run::prevented(reason.to_owned());
         receipt(self, Text::lossy(&self.command), candidate, findings(&run, None), run.environment)
     }
@@ -148,7 +148,7 @@ enum CommandEnd {
 /// The result of a check.
 pub(crate) struct Checked {
     /// The receipt, which is not signed yet.
-    pub(crate) receipt: GateReceiptV1,
+    pub(crate) receipt: GateReceipt,
     /// How to change the command or its options, if that may make the check pass.
     advice: Option<String>,
 }
@@ -243,7 +243,7 @@ async fn attest(
     let bytes = envelope.to_canonical();
     outputs.receipt.write(&bytes, Access::Public)?;
     let findings = &checked.receipt.verdict_and_findings;
-    let exit_code = findings.exit_code_optional;
+    let exit_code = findings.exit_code;
     let answer = Attested {
         verdict: findings.verdict.word().to_owned(),
         findings: findings.findings.iter().map(Text::to_string).collect(),
@@ -385,7 +385,7 @@ async fn execute(arguments: &Attest, script: &Script, sandbox: &dyn Sandbox, tre
     Ok(Run { end, started_at, ended_at, environment: ended.environment, log: ended.log })
 }
 
-fn findings(run: &Run, expect: Option<&str>) -> GateFindingsV1 {
+fn findings(run: &Run, expect: Option<&str>) -> GateFindings {
     let has_expected_text = expect.is_none_or(|text| contains(&run.log, text.as_bytes()));
     let has_output = !run.log.trim_ascii().is_empty();
     let (verdict, finding) = judge(&run.end, has_output, has_expected_text);
@@ -394,15 +394,15 @@ fn findings(run: &Run, expect: Option<&str>) -> GateFindingsV1 {
         CommandEnd::FailedInPipe(writer) => Some(writer.code.into()),
         CommandEnd::TimeLimit(_) | CommandEnd::Stopped(_) => None,
     };
-    GateFindingsV1 {
+    GateFindings {
         verdict,
-        exit_code_optional: exit_code,
+        exit_code,
         started_at_clock: run.started_at,
         ended_at_clock: run.ended_at,
         log_digest: Digest::of(&run.log),
         log_bytes: u64::try_from(run.log.len()).unwrap_or(u64::MAX),
         findings: vec![Text::lossy(&finding)],
-        metric_optional: None,
+        metric: None,
     }
 }
 
@@ -460,11 +460,11 @@ fn receipt(
     arguments: &Attest,
     command: Text,
     candidate: Digest,
-    findings: GateFindingsV1,
+    findings: GateFindings,
     environment: Digest,
-) -> GateReceiptV1 {
+) -> GateReceipt {
     let ended_at = findings.ended_at_clock;
-    GateReceiptV1 {
+    GateReceipt {
         gate_id: arguments.gate_id.clone(),
         spec_version: Text::lossy(&arguments.spec_version),
         harness_fixture_digest: Digest::of(build_id::build_id().as_bytes()),
@@ -477,7 +477,7 @@ fn receipt(
         artifact_digests: Vec::new(),
         generated_at_clock: world::now_unix_ms().max(ended_at),
         evidence_refs: arguments.evidence_refs.clone(),
-        check_optional: None,
+        check: None,
     }
 }
 

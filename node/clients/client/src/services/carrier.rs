@@ -33,7 +33,8 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::support_request::Support;
 use redlatch_types::limits::REQUEST_REMARKS_MAX;
 use redlatch_types::records::{
-    AuthorityVariant, BuildResult, BuildV1, LandPayload, LandingMethod, ParentV1, QueueActV1, RequestEnd, Text,
+    AuthorityVariant, BuildResult, CandidateBuild, LandPayload, LandingMethod, ParentRequest, QueueAct, RequestEnd,
+    Text,
 };
 use redlatch_types::{Bytes, Digest, IntentDigest, Name, Refusal};
 
@@ -340,7 +341,7 @@ struct Carried<'a> {
 
 impl Carried<'_> {
     /// Does the work of a step. Returns the act to submit to the journal, or `None` if there is nothing to submit yet.
-    async fn work(&self, tries: &Tries) -> Result<Option<QueueActV1>, Failure> {
+    async fn work(&self, tries: &Tries) -> Result<Option<QueueAct>, Failure> {
         if let Some(pull_requests) = &self.gated.pull_requests
             && let Some(act) = pull_requests.before(self.entry, &tries.step, &self.rules.constitution).await?
         {
@@ -361,11 +362,11 @@ impl Carried<'_> {
                 if let Some(land) = self.entry.landing() {
                     self.send_pack(&land.new, None, receipts).await;
                 }
-                Ok(Some(QueueActV1::Advance(self.entry.id)))
+                Ok(Some(QueueAct::Advance(self.entry.id)))
             }
             // `RequestCheck`, `Freeze`, `Drop` and `End` need no git: the journal makes them when the gate asks.
             // `round` skips the steps that only wait.
-            _ => Ok(Some(QueueActV1::Advance(self.entry.id))),
+            _ => Ok(Some(QueueAct::Advance(self.entry.id))),
         }
     }
 
@@ -385,7 +386,7 @@ impl Carried<'_> {
             Ok(None) => None,
             Ok(Some(act)) => match self.client.act_on_queue(self.signer, &act).await? {
                 Ok(_) if self.is_ready_after(&act, &tries.step) => {
-                    let frozen = self.client.act_on_queue(self.signer, &QueueActV1::Advance(id)).await?;
+                    let frozen = self.client.act_on_queue(self.signer, &QueueAct::Advance(id)).await?;
                     frozen.ignore("the next round asks for the freeze again");
                     None
                 }
@@ -414,31 +415,31 @@ impl Carried<'_> {
     /// Whether the freeze is the only step that can follow this accepted act, so that the service need not ask for the
     /// next step. That is so after a successful build that is not ahead, if no check can apply to the ref. It is never
     /// so for a relay, which must ask its forge before each freeze.
-    fn is_ready_after(&self, act: &QueueActV1, step: &Step) -> bool {
-        matches!(act, QueueActV1::Build(_, BuildV1 { result: BuildResult::Commit(..), .. }))
+    fn is_ready_after(&self, act: &QueueAct, step: &Step) -> bool {
+        matches!(act, QueueAct::Build(_, CandidateBuild { result: BuildResult::Commit(..), .. }))
             && matches!(step, Step::Build(_, false))
             && self.gated.forge.is_none()
             && self.rules.constitution.possible_checks_of(&self.entry.request.land.resource).next().is_none()
     }
 
     /// The act that ends the request as refused, with the lines of the failure as its remarks.
-    fn end(&self, failure: &Failure) -> QueueActV1 {
+    fn end(&self, failure: &Failure) -> QueueAct {
         let lines = failure.text.trim_start_matches("refused: ").lines().take(REQUEST_REMARKS_MAX);
         let remarks = lines.map(|it| Text::lossy(it.trim())).collect();
-        QueueActV1::End(self.entry.id, RequestEnd::Refused, failure.refusal, remarks)
+        QueueAct::End(self.entry.id, RequestEnd::Refused, failure.refusal, remarks)
     }
 
     /// The act that ends the request, if its change since `base` exceeds the hard limit on size. Otherwise `None`.
-    fn end_if_huge(&self, base: &Bytes) -> Result<Option<QueueActV1>, GitError> {
+    fn end_if_huge(&self, base: &Bytes) -> Result<Option<QueueAct>, GitError> {
         let excess = size::excess(&self.gated.git, base, &self.entry.request.land.new)?;
         let refusal = Some(Refusal::LimitExceeded);
-        Ok(excess.map(|it| QueueActV1::End(self.entry.id, RequestEnd::Refused, refusal, vec![Text::lossy(&it)])))
+        Ok(excess.map(|it| QueueAct::End(self.entry.id, RequestEnd::Refused, refusal, vec![Text::lossy(&it)])))
     }
 
     /// Returns the act that lists the commits and changed lines that the request adds to its base. `above`, if given,
     /// is a commit of the request's parent, and only what follows it is listed. For a huge change, returns the act that
     /// ends the request.
-    fn list(&self, above: Option<&Bytes>) -> Result<QueueActV1, Failure> {
+    fn list(&self, above: Option<&Bytes>) -> Result<QueueAct, Failure> {
         let git = &self.gated.git;
         let land = &self.entry.request.land;
         let head = self.gated.present_commit(&land.new)?;
@@ -453,22 +454,22 @@ impl Carried<'_> {
         // List only the newest commits that fit. Commits that have landed as a squash pile up on an agent's branch, but
         // the parent's commit is among the newest.
         let (contents, _) = git.newest_contents(&head, &Vec::from_iter(&bases))?;
-        Ok(QueueActV1::List(self.entry.id, above.cloned(), contents.with_lines(lines.as_ref())))
+        Ok(QueueAct::List(self.entry.id, above.cloned(), contents.with_lines(lines.as_ref())))
     }
 
     /// Builds the request's commit on top of `onto`, or on the ref's current head if `onto` is `None`. Returns the act
     /// that reports the commit, a conflict or an empty change, or the act that ends a huge request.
-    async fn build(&self, onto: Option<Bytes>, parent: Option<&ParentV1>) -> Result<QueueActV1, Failure> {
+    async fn build(&self, onto: Option<Bytes>, parent: Option<&ParentRequest>) -> Result<QueueAct, Failure> {
         let git = &self.gated.git;
         let request = &self.entry.request;
         let onto = onto.map_or_else(|| self.gated.head(&request.land.resource.reference), Ok)?;
         let head = self.gated.present_commit(&request.land.new)?;
         if has_conflict(&self.gated.read(&head)?) {
             let remark = Text::lossy("the commit has an unresolved conflict: run jj resolve, and land again");
-            return Ok(QueueActV1::End(self.entry.id, RequestEnd::Refused, None, vec![remark]));
+            return Ok(QueueAct::End(self.entry.id, RequestEnd::Refused, None, vec![remark]));
         }
         // A new branch without a base is compared with the default branch, as the hooks do.
-        let base = match &request.base_optional {
+        let base = match &request.base {
             Some(base) => self.gated.commit(&base.head)?,
             None if onto.0.is_empty() => self.gated.commit(&self.gated.head(&Text::lossy("HEAD"))?)?,
             None => self.gated.commit(&onto)?,
@@ -496,7 +497,7 @@ impl Carried<'_> {
                 };
                 contents = contents.with_lines(self.lines.between(git, &onto, &commit)?.as_ref());
                 let owner_rules = self.rules.constitution.path_rules(&request.land.resource.repository);
-                let below = request.base_optional.as_ref().map_or(&onto, |it| &it.head);
+                let below = request.base.as_ref().map_or(&onto, |it| &it.head);
                 contents = git.list_owned(contents, &owner_rules, below, &commit)?;
                 self.send_pack(&commit, base.as_ref(), &request.evidence).await;
                 BuildResult::Commit(commit, contents, change)
@@ -507,7 +508,7 @@ impl Carried<'_> {
                 return Err(Failure::new(ExitCode::Error, error.to_string()));
             }
         };
-        Ok(QueueActV1::Build(self.entry.id, BuildV1 { onto, result }))
+        Ok(QueueAct::Build(self.entry.id, CandidateBuild { onto, result }))
     }
 
     /// Sends the verifiers these evidence files, and the git objects that `commit` and the requested commit add to
@@ -529,14 +530,14 @@ impl Carried<'_> {
     async fn rebuild(
         &self,
         onto: &Bytes,
-        parent: Option<&ParentV1>,
+        parent: Option<&ParentRequest>,
         message: Vec<u8>,
     ) -> Result<(Bytes, Digest), BuildError> {
         let mut requested = self.entry.requested();
         if let Some(parent) = parent {
             requested.base.clone_from(&parent.commit);
         }
-        let landed = parent.and_then(|it| it.landed_as_optional.as_ref()).unwrap_or(&requested.base);
+        let landed = parent.and_then(|it| it.landed_as.as_ref()).unwrap_or(&requested.base);
         let mut rebuild =
             Rebuild::new(&self.gated.git, &requested, onto).with_message(message).at_level(self.rules.feature_level);
         if self.gated.forge.is_some() {
@@ -565,7 +566,7 @@ impl Carried<'_> {
     ///
     /// Returns `None` to keep waiting. Otherwise returns the act that asks for a new intent, that sends a change to
     /// persons because of its size, or that ends the request.
-    async fn follow_decision(&self, intent: IntentDigest, waited: Duration) -> Result<Option<QueueActV1>, Failure> {
+    async fn follow_decision(&self, intent: IntentDigest, waited: Duration) -> Result<Option<QueueAct>, Failure> {
         let mut watch = Watch::new(self.client, intent).await?;
         if watch.record().required_authority_variant == AuthorityVariant::Policy {
             self.send_receipts(&watch).await?;
@@ -596,11 +597,11 @@ impl Carried<'_> {
             matches!(cause.refusal(), Some(Refusal::Unauthorized | Refusal::Expired | Refusal::BudgetExceeded));
         let pause = OUTAGE_PAUSE * (1 << self.entry.intents_frozen.saturating_sub(1).min(8));
         let threshold = self.rules.constitution.independence_spec.quorum_threshold;
-        let too_large = watch.objections.only_size(threshold, watch.record().feature_level_optional);
+        let too_large = watch.objections.only_size(threshold, watch.record().feature_level);
         Ok(match cause.prospect {
             Prospect::Waiting if !lacks_right || waited < DECISION_WAIT => None,
-            _ if let Some(limit) = too_large => Some(QueueActV1::TooLarge(self.entry.id, intent, limit)),
-            _ if is_outage || is_overtaken => (waited >= pause).then_some(QueueActV1::Retry(self.entry.id, intent)),
+            _ if let Some(limit) = too_large => Some(QueueAct::TooLarge(self.entry.id, intent, limit)),
+            _ if is_outage || is_overtaken => (waited >= pause).then_some(QueueAct::Retry(self.entry.id, intent)),
             _ => Some(self.end(&failure)),
         })
     }

@@ -25,8 +25,8 @@ use redlatch_journal::mission::Run;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::{
-    CheckTermsV1, ContractV1, GitRef, MissionActV1, MissionBasis, MissionChange, MissionCommandV1, MissionEventV1,
-    ProofMethod, RunActV1, RunChange, Stall,
+    CheckTerms, Contract, GitRef, MissionAct, MissionBasis, MissionChange, MissionCommand, MissionEventRecord,
+    ProofMethod, RunAct, RunChange, Stall,
 };
 use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name, Refusal, SubjectId};
 
@@ -99,8 +99,8 @@ impl Client {
 /// After each such question, the service counts the mission's tokens from zero again. A node can hide questions, and so
 /// make the service continue an earlier count. But it cannot invent a question, so each real question starts at most
 /// one new count.
-async fn last_budget_question<F: Future<Output = Result<MissionEventV1, Failure>>>(
-    events: &[MissionEventV1],
+async fn last_budget_question<F: Future<Output = Result<MissionEventRecord, Failure>>>(
+    events: &[MissionEventRecord],
     prove: impl FnOnce(u64) -> F,
 ) -> Result<u64, Failure> {
     let Some(head) = events.iter().rfind(|it| asks_about_limit(it)).map(|it| it.head) else {
@@ -113,7 +113,7 @@ async fn last_budget_question<F: Future<Output = Result<MissionEventV1, Failure>
     }
 }
 
-fn asks_about_limit(event: &MissionEventV1) -> bool {
+fn asks_about_limit(event: &MissionEventRecord) -> bool {
     matches!(&event.change, MissionChange::BranchOpened(it, _) if it.contract.digest == Stall::OverBudget.digest())
 }
 
@@ -154,7 +154,7 @@ impl Assignment {
     ///
     /// # Errors
     /// [`Failure`] if there is none, or if no node proves it.
-    pub async fn contract(&self) -> Result<ContractV1, Failure> {
+    pub async fn contract(&self) -> Result<Contract, Failure> {
         let contract = self.facts.proven_contract(&self.client.for_call().await?).await?;
         contract.ok_or_else(|| refused(Refusal::WrongState))
     }
@@ -163,9 +163,9 @@ impl Assignment {
     ///
     /// # Errors
     /// [`Failure`] unless a receipt proves that persons have confirmed the mission.
-    pub async fn steps_to_prepare(&self) -> Result<Vec<&ContractV1>, Failure> {
+    pub async fn steps_to_prepare(&self) -> Result<Vec<&Contract>, Failure> {
         // The id of this duty is the digest of the event that has completed the mission's confirmation.
-        let confirms = |it: &MissionEventV1| {
+        let confirms = |it: &MissionEventRecord| {
             matches!(it.change, MissionChange::Confirmed(_, true)) && Digest::of(&it.to_canonical()) == self.id
         };
         match self.facts.events.iter().find(|it| confirms(it)) {
@@ -179,7 +179,7 @@ impl Assignment {
     ///
     /// # Errors
     /// [`Failure`] if the journal refuses the report, or after a long outage.
-    pub async fn report(&self, act: RunActV1) -> Result<(), Failure> {
+    pub async fn report(&self, act: RunAct) -> Result<(), Failure> {
         self.submit(act, &Request::unrepeatable()).await.map(drop)
     }
 
@@ -196,7 +196,7 @@ impl Assignment {
     /// [`Failure`] if the journal refuses the report, or after a long outage.
     pub async fn report_token_limit(&self) -> Result<(), Failure> {
         // The amount 0 means that the token limit was reached, not the budget.
-        self.report(RunActV1::OverBudget(0)).await
+        self.report(RunAct::OverBudget(0)).await
     }
 
     /// Like [`Assignment::report`], but also verifies the receipt. Use it if the service's next action relies on the
@@ -204,7 +204,7 @@ impl Assignment {
     ///
     /// # Errors
     /// [`Failure`] unless a receipt proves that the journal has accepted it.
-    pub async fn report_proven(&self, act: RunActV1) -> Result<(), Failure> {
+    pub async fn report_proven(&self, act: RunAct) -> Result<(), Failure> {
         let head = self.submit(act.clone(), &Request::unrepeatable()).await?;
         let event = self.proven(self.facts.number, head).await?;
         if run_act(&event) != Some(act) {
@@ -215,9 +215,9 @@ impl Assignment {
 
     /// Submits a report, and returns the number of the mission's event that records it. All retries use the same event
     /// id, so a retry gets the outcome of the first submission.
-    async fn submit(&self, act: RunActV1, request: &Request) -> Result<u64, Failure> {
+    async fn submit(&self, act: RunAct, request: &Request) -> Result<u64, Failure> {
         let command =
-            &MissionCommandV1 { mission: self.facts.number, head: 0, act: MissionActV1::Run(self.id, Box::new(act)) };
+            &MissionCommand { mission: self.facts.number, head: 0, act: MissionAct::Run(self.id, Box::new(act)) };
         let submit = move || async move {
             let sign = |stamp: &_| self.signer.mission(stamp, request, command);
             self.client.for_call().await?.submit_stamped(&self.signer, request, COMMAND_TTL_MS, sign).await
@@ -232,9 +232,9 @@ impl Assignment {
     ///
     /// # Errors
     /// [`Failure`] unless a receipt proves that this very call has started the run.
-    pub async fn start(&self, contract: &ContractV1, checkout: &Checkout<'_>) -> Result<Packet, Failure> {
+    pub async fn start(&self, contract: &Contract, checkout: &Checkout<'_>) -> Result<Packet, Failure> {
         let request = Request::unrepeatable();
-        let head = self.submit(RunActV1::Start(checkout.base()), &request).await?;
+        let head = self.submit(RunAct::Start(checkout.base()), &request).await?;
         let event = self.proven(self.facts.number, head).await?;
         match (&event.basis, &event.change) {
             (MissionBasis::Command(origin), MissionChange::Run(id, RunChange::Started(packet)))
@@ -247,7 +247,7 @@ impl Assignment {
     }
 
     /// Reads the event with the number `head` of a mission, and verifies its receipt.
-    async fn proven(&self, mission: MissionNumber, head: u64) -> Result<MissionEventV1, Failure> {
+    async fn proven(&self, mission: MissionNumber, head: u64) -> Result<MissionEventRecord, Failure> {
         let read = move || async move {
             let at = At::IndexKey(IndexKey::Mission(mission, head).to_bytes());
             self.client.for_call().await?.proven(at).await
@@ -264,7 +264,7 @@ impl Assignment {
     /// # Errors
     /// [`Failure`] if no receipt proves such an event.
     pub async fn proven_change<T>(&self, select: fn(&RunChange) -> Option<T>) -> Result<T, Failure> {
-        let selected_in = |event: &MissionEventV1| match &event.change {
+        let selected_in = |event: &MissionEventRecord| match &event.change {
             MissionChange::Run(id, change) if *id == self.id => select(change),
             _ => None,
         };
@@ -282,7 +282,7 @@ impl Assignment {
     ///
     /// # Errors
     /// [`Failure`] if the repository does not answer, or lacks that branch.
-    pub async fn check_out_head(&self, folder: &Path, contract: &ContractV1) -> Result<Checkout<'_>, Failure> {
+    pub async fn check_out_head(&self, folder: &Path, contract: &Contract) -> Result<Checkout<'_>, Failure> {
         let mut contracts = [contract].into_iter().chain(&self.facts.brief.steps);
         let landing = contracts.find(|it| it.method == ProofMethod::Landing && it.place == contract.place);
         let reference = landing.map_or("HEAD", |it| it.target.as_str());
@@ -299,7 +299,7 @@ impl Assignment {
     ///
     /// # Errors
     /// [`Failure`] if the commit cannot be fetched.
-    pub fn check_out(&self, folder: &Path, contract: &ContractV1, commit: &Bytes) -> Result<Checkout<'_>, Failure> {
+    pub fn check_out(&self, folder: &Path, contract: &Contract, commit: &Bytes) -> Result<Checkout<'_>, Failure> {
         Checkout::fetch(self, folder, &contract.place, commit)?.with_files()
     }
 
@@ -307,9 +307,9 @@ impl Assignment {
     ///
     /// # Errors
     /// [`Failure`] if no majority of the nodes shows the same terms.
-    pub async fn terms_with_setup(&self, branch: &GitRef) -> Result<CheckTermsV1, Failure> {
-        if self.rules.constitution.checks_of(branch).all(|it| it.terms.setup_optional.is_none()) {
-            return Ok(CheckTermsV1::default());
+    pub async fn terms_with_setup(&self, branch: &GitRef) -> Result<CheckTerms, Failure> {
+        if self.rules.constitution.checks_of(branch).all(|it| it.terms.setup.is_none()) {
+            return Ok(CheckTerms::default());
         }
         self.client.terms_with_setup(&branch.repository, |it| it.covers(branch)).await
     }
@@ -347,7 +347,7 @@ impl Assignment {
         let mut delivered_notes = Vec::new();
         let mut notes = Vec::new();
         for event in &self.facts.events {
-            if let Some(RunActV1::Deliver(_, debrief)) = run_act(event) {
+            if let Some(RunAct::Deliver(_, debrief)) = run_act(event) {
                 delivered_notes = debrief.carry_forward;
             } else if matches!(event.change, MissionChange::Landed(_)) {
                 notes.extend(delivered_notes.drain(..).map(|it| it.to_string()));
@@ -363,9 +363,9 @@ impl Assignment {
 }
 
 /// What a worker or reviewer has reported, if the event records that.
-fn run_act(event: &MissionEventV1) -> Option<RunActV1> {
+fn run_act(event: &MissionEventRecord) -> Option<RunAct> {
     match act(event)? {
-        MissionActV1::Run(_, act) => Some(*act),
+        MissionAct::Run(_, act) => Some(*act),
         _ => None,
     }
 }
@@ -377,24 +377,24 @@ fn bytes(id: &ObjectId) -> Bytes {
 #[cfg(test)]
 mod tests {
     use futures::executor::block_on;
-    use redlatch_types::records::{BranchKind, FrozenContractV1, OpenBranchV1, StepPhase};
+    use redlatch_types::records::{BranchKind, FrozenContract, OpenBranch, StepPhase};
 
     use super::*;
 
     /// Event `head`, which calls a founder for this reason.
-    fn question(head: u64, stall: Stall) -> MissionEventV1 {
-        let contract = FrozenContractV1 {
+    fn question(head: u64, stall: Stall) -> MissionEventRecord {
+        let contract = FrozenContract {
             digest: stall.digest(),
             phase: StepPhase::Work,
             method: ProofMethod::Judgement,
-            landing_optional: None,
+            landing: None,
             terms: Default::default(),
         };
         let cause = stall.word().parse().expect("a name");
         let branch =
-            OpenBranchV1 { number: head, kind: BranchKind::Stalled, is_blocking: true, cause, contract, amount: 0 };
+            OpenBranch { number: head, kind: BranchKind::Stalled, is_blocking: true, cause, contract, amount: 0 };
         let change = MissionChange::BranchOpened(Box::new(branch), Digest::ZERO);
-        MissionEventV1 { mission: MissionNumber(1), head, change, basis: MissionBasis::Journal }
+        MissionEventRecord { mission: MissionNumber(1), head, change, basis: MissionBasis::Journal }
     }
 
     #[test]
@@ -404,7 +404,7 @@ mod tests {
             let event = journal.iter().find(|it| it.head == head).cloned();
             std::future::ready(event.ok_or_else(|| unproven("the event")))
         };
-        let period = |shown: &[MissionEventV1]| block_on(last_budget_question(shown, prove)).ok();
+        let period = |shown: &[MissionEventRecord]| block_on(last_budget_question(shown, prove)).ok();
         assert_eq!(period(&[]), Some(0));
         assert_eq!(period(&journal[..1]), Some(1));
         assert_eq!(period(&journal), Some(2));

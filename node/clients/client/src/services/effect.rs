@@ -34,8 +34,7 @@ use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::{
-    CommitMarkerV1, EffectClaimV1, EffectOutcomeV1, OutcomeKind, PositiveAuthorityTransactionV1,
-    SovereignActionIntentV1, Text,
+    CommitMarker, EffectClaim, EffectOutcome, Intent, OutcomeKind, PositiveTransaction, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, MarkerNumber, NodeId, Refusal, TransactionId};
 
@@ -68,8 +67,8 @@ pub struct Report {
 
 /// A committed effect with a proven marker.
 struct Committed {
-    intent: SovereignActionIntentV1,
-    marker: CommitMarkerV1,
+    intent: Intent,
+    marker: CommitMarker,
     /// The history in which the marker is proven.
     history: u64,
 }
@@ -137,7 +136,7 @@ impl Committed {
             Event::Authorized(body) => body.capability_id,
             _ => return Err(not_committed()),
         };
-        let id = PositiveAuthorityTransactionV1::id_of(&capability);
+        let id = PositiveTransaction::id_of(&capability);
         // Check that the marker exists before waiting for its proof.
         fetch_event(client, IndexKey::Committed(id)).await?;
         let (committed, origin) = client.proven(at(IndexKey::Committed(id))).await?;
@@ -167,9 +166,9 @@ impl Committed {
     }
 
     /// Builds the claim. Without a key, it is always the same for the same effect.
-    fn claim(&self, key: Option<Digest>) -> EffectClaimV1 {
+    fn claim(&self, key: Option<Digest>) -> EffectClaim {
         let marker = &self.marker;
-        EffectClaimV1 {
+        EffectClaim {
             transaction_id: marker.transaction_id,
             marker: marker.marker,
             resource_id: self.intent.payload.resource().id(),
@@ -278,7 +277,7 @@ async fn give_up(
     client: &Client,
     signer: &Signer,
     committed: &Committed,
-    claim: &EffectClaimV1,
+    claim: &EffectClaim,
     failure: Failure,
 ) -> Failure {
     client.restart_deadline();
@@ -356,7 +355,7 @@ struct ReportTarget {
 }
 
 impl ReportTarget {
-    fn of_effect(committed: &Committed, claim: &EffectClaimV1) -> ReportTarget {
+    fn of_effect(committed: &Committed, claim: &EffectClaim) -> ReportTarget {
         let heads = committed.intent.payload.swap();
         let (failed, done) = heads.map_or_else(Default::default, |(old, new)| (old.clone(), new.clone()));
         ReportTarget {
@@ -400,15 +399,15 @@ impl ReportTarget {
         })
     }
 
-    fn record(&self, outcome: OutcomeKind, head: Option<&str>, detail: &str) -> Result<EffectOutcomeV1, Failure> {
-        Ok(EffectOutcomeV1 {
+    fn record(&self, outcome: OutcomeKind, head: Option<&str>, detail: &str) -> Result<EffectOutcome, Failure> {
+        Ok(EffectOutcome {
             transaction_id: self.transaction_id,
             marker: self.marker,
             claim_digest: self.claim_digest,
             outcome,
             observed_head: self.observed(outcome, head)?,
             detail: Text::lossy(detail),
-            result_optional: None,
+            result: None,
         })
     }
 
@@ -426,7 +425,7 @@ impl ReportTarget {
     }
 }
 
-async fn report(client: &Client, signer: &Signer, record: &EffectOutcomeV1) -> Result<Reported, Failure> {
+async fn report(client: &Client, signer: &Signer, record: &EffectOutcome) -> Result<Reported, Failure> {
     let scope = *client.signed_status().await?.scope();
     let envelope: Envelope = signer.seal(scope, record);
     submit(client, &RawCommand::ReportOutcome(envelope)).await?;

@@ -39,8 +39,8 @@ use redlatch_types::event::Event;
 use redlatch_types::limits::COVERAGE_LEVEL;
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{
-    BlockScopeV1, CheckJobV1, CheckRequestV1, CheckedV1, EvidenceActV1, GateReceiptV1, GateVerdict, GitRef,
-    ProtectionV1, TestProtection, Text,
+    BlockScope, CheckAssignment, CheckReport, CheckRequest, EvidenceAct, GateReceipt, GateVerdict, GitRef,
+    RefProtection, TestProtection, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, EventId, PublicKey, Refusal};
 
@@ -75,12 +75,12 @@ const SETUP_PAUSE: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug)]
 pub struct ProvenJob {
     /// The request, and the definition of the check.
-    pub job: CheckJobV1,
+    pub job: CheckAssignment,
     request_id: EventId,
     /// Path or URL of the repository.
     address: String,
     /// Says which tags the checkout gets.
-    protection: ProtectionV1,
+    protection: RefProtection,
     /// The keys of the check's runners. A test report for the base is accepted if one of these keys has signed it.
     runner_keys: Vec<PublicKey>,
     /// The feature level of the journal when the job was read.
@@ -97,7 +97,7 @@ pub struct ProvenJob {
 struct Examined {
     ran: Ran,
     judged: judge::Judged,
-    blocks: Vec<BlockScopeV1>,
+    blocks: Vec<BlockScope>,
     /// The paths in which the commit differs from its base.
     paths: Vec<String>,
 }
@@ -130,8 +130,7 @@ impl ProvenJob {
         // A job of the queue may be built on a commit that does not contain the protected head. The clone then lacks
         // it.
         let is_fetched = |it: &Bytes| {
-            self.job.requested_optional.is_none()
-                || workspace.git().run(&["cat-file", "-e", &hex::encode(&it.0)]).is_ok()
+            self.job.requested.is_none() || workspace.git().run(&["cat-file", "-e", &hex::encode(&it.0)]).is_ok()
         };
         workspace.setup_cache = protected_head.filter(is_fetched).map(|it| (owner, it));
         Ok(workspace)
@@ -139,8 +138,8 @@ impl ProvenJob {
 
     /// The job's branch. For a new branch, the existing branch from which it starts.
     fn base_branch(&self) -> GitRef {
-        let CheckRequestV1 { land, base_optional, .. } = &self.job.request;
-        let forked_from = base_optional.as_ref().map(|it| &it.reference);
+        let CheckRequest { land, base, .. } = &self.job.request;
+        let forked_from = base.as_ref().map(|it| &it.reference);
         GitRef { reference: forked_from.unwrap_or(&land.resource.reference).clone(), ..land.resource.clone() }
     }
 
@@ -149,7 +148,7 @@ impl ProvenJob {
     async fn check_build(&self, workspace: &Workspace<'_>) -> Result<Option<Failure>, Failure> {
         let land = &self.job.request.land;
         let git = workspace.git();
-        let Some(request) = &self.job.requested_optional else {
+        let Some(request) = &self.job.requested else {
             return Ok(None);
         };
         if request.head != land.new {
@@ -219,7 +218,7 @@ impl ProvenJob {
 
     /// Runs the check, and judges the commit.
     async fn examine(&self, workspace: &mut Workspace<'_>) -> Result<Examined, Failure> {
-        let CheckJobV1 { request, check, blocks, .. } = &self.job;
+        let CheckAssignment { request, check, blocks, .. } = &self.job;
         let compared = async {
             let paths = workspace.paths_against(request.base_commit()).await?;
             Ok::<_, Failure>((workspace.resolve(blocks, &paths).await?, paths))
@@ -230,7 +229,7 @@ impl ProvenJob {
             Err(failure) => (blocks.iter().map(|it| it.scope_in(&[])).collect(), Vec::new(), Some(failure)),
         };
         workspace.is_watched = scripts::watched_files(check, &paths);
-        let is_by_ci = check.terms.ci_optional.is_some();
+        let is_by_ci = check.terms.ci.is_some();
         let obstacle = match obstacle {
             None if is_by_ci => self.ci_obstacle(workspace, &paths).await?,
             other => other,
@@ -250,12 +249,12 @@ impl ProvenJob {
     }
 
     /// Runs the check. Returns the unsigned receipt, and the logs that it names.
-    async fn run(&self, workspace: &mut Workspace<'_>) -> Result<(GateReceiptV1, Vec<Vec<u8>>), Failure> {
+    async fn run(&self, workspace: &mut Workspace<'_>) -> Result<(GateReceipt, Vec<Vec<u8>>), Failure> {
         let Examined { ran, judged, blocks, .. } = self.examine(workspace).await?;
         let test_list = self.keep_report(&ran);
         let is_flaky = self.has_only_flaky_failures(&ran);
         let mut receipt = ran.receipt;
-        receipt.check_optional = Some(self.checked(blocks, workspace));
+        receipt.check = Some(self.checked(blocks, workspace));
         receipt.artifact_digests.extend(test_list.as_deref().map(Digest::of));
         if not_run::is_ended_early(&self.job.check, &receipt) {
             receipt.verdict_and_findings.verdict = GateVerdict::NotRun;
@@ -270,7 +269,7 @@ impl ProvenJob {
             }
         }
         let mut logs = judged.add_to(&mut receipt, self.feature_level);
-        if let Some(notes) = receipt.check_optional.as_mut().and_then(|it| it.notes_optional.as_mut()) {
+        if let Some(notes) = receipt.check.as_mut().and_then(|it| it.notes.as_mut()) {
             notes.is_flaky = is_flaky;
         }
         logs.push(ran.log);
@@ -280,7 +279,7 @@ impl ProvenJob {
 
     /// Whether a run uses up a try. An outage never does. Unless persons have set the number of tries, only a run whose
     /// command has started does.
-    fn is_try(&self, receipt: &GateReceiptV1) -> bool {
+    fn is_try(&self, receipt: &GateReceipt) -> bool {
         let has_started = receipt.environment_digest != Digest::ZERO && !has_finding(receipt, SETUP_FAILED);
         match self.job.check.options.tries {
             Some(_) => setup_outage(receipt).is_none(),
@@ -289,16 +288,16 @@ impl ProvenJob {
     }
 
     /// The part of a receipt that ties it to this job. `Judged::add_to` completes it.
-    fn checked(&self, blocks: Vec<BlockScopeV1>, workspace: &Workspace<'_>) -> CheckedV1 {
-        CheckedV1 {
+    fn checked(&self, blocks: Vec<BlockScope>, workspace: &Workspace<'_>) -> CheckReport {
+        CheckReport {
             definition_digest: self.job.check.digest(),
-            notes_optional: None,
+            notes: None,
             base_commit: self.job.request.base_commit().clone(),
             is_redefined: true,
             request_id: self.request_id,
             blocks,
-            traffic_optional: Some(workspace.all_hosts.traffic()).filter(|it| !it.is_empty()).map(Box::new),
-            old_tests_optional: None,
+            traffic: Some(workspace.all_hosts.traffic()).filter(|it| !it.is_empty()).map(Box::new),
+            old_tests: None,
         }
     }
 
@@ -374,7 +373,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the journal refuses the act, or after a long outage.
-    pub async fn deliver_evidence(&self, act: &EvidenceActV1) -> Result<(), Failure> {
+    pub async fn deliver_evidence(&self, act: &EvidenceAct) -> Result<(), Failure> {
         match through_outage(move || async move { self.for_call().await?.record_evidence(act).await }).await {
             Err(failure) if failure.refusal == Some(Refusal::AlreadySpent) => Ok(()),
             result => result,
@@ -393,7 +392,7 @@ impl Client {
             return Err(Failure::new(ExitCode::Error, format!("unexpected leaf from a node: {}", event.word())));
         };
         let name = job.check.repository.as_str();
-        let address = self.config().address_of(name).or(job.url_optional.as_ref().map(Text::as_str));
+        let address = self.config().address_of(name).or(job.url.as_ref().map(Text::as_str));
         let address = address.ok_or_else(|| {
             Failure::usage(format!("this runner does not know where the repository {name} is"))
                 .hint(format!("set `repositories.{name}` to its path or URL"))
@@ -403,7 +402,7 @@ impl Client {
         Ok(ProvenJob {
             address: address.to_owned(),
             protection: rules.constitution.protection_of(&job.check.repository),
-            runner_keys: runners.filter(|it| it.revoked_at_optional.is_none()).map(|it| it.public_key).collect(),
+            runner_keys: runners.filter(|it| it.revoked_at.is_none()).map(|it| it.public_key).collect(),
             feature_level: rules.feature_level,
             job: *job,
             request_id: origin.event_id,
@@ -457,13 +456,12 @@ impl Client {
         sandbox: &'a dyn Sandbox,
         attest: &'a Attest,
     ) -> Result<Workspace<'a>, Failure> {
-        let CheckJobV1 { request, check, requested_optional, .. } = &proven.job;
+        let CheckAssignment { request, check, requested, .. } = &proven.job;
         let base = request.base_commit();
         let head = self.journal_head(proven).await;
         // The head may fill the cache of the setup. For a job outside the queue, it must also be the job's base. A job
         // of the queue gets the head even if its own base has not landed.
-        let may_fill =
-            |it: &Bytes| check.terms.setup_optional.is_some() && (it == base || requested_optional.is_some());
+        let may_fill = |it: &Bytes| check.terms.setup.is_some() && (it == base || requested.is_some());
         let mut workspace = proven.workspace(sandbox, attest, head.clone().filter(may_fill))?;
         workspace.test_protection = check.options.protection;
         if let Some(head) = &head {

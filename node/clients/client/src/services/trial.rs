@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use redlatch_base::exit::ExitCode;
 use redlatch_test_reports::{Outcome, Report};
 use redlatch_types::endpoint::as_typed;
-use redlatch_types::records::{CheckV1, GateVerdict, ProtectionV1, TestProtection, Text, path_matcher};
+use redlatch_types::records::{CheckRule, GateVerdict, RefProtection, TestProtection, Text, path_matcher};
 use redlatch_types::{Bytes, Digest};
 use serde::{Deserialize, Serialize};
 
@@ -61,8 +61,8 @@ pub struct Request<S> {
 /// # Errors
 /// [`Failure`] if the repository does not answer, if the sandbox does not work, or if the setup needs too many hosts.
 pub async fn run(
-    check: &CheckV1,
-    protection: ProtectionV1,
+    check: &CheckRule,
+    protection: RefProtection,
     repo: &str,
     sandbox: &dyn Sandbox,
 ) -> Result<Trial, Failure> {
@@ -114,7 +114,7 @@ impl Judgement {
 
 /// Runs the check on the workspace's commit, which people know as `head`, and on its broken copy. The text continues a
 /// sentence about the check.
-async fn judge(workspace: &Workspace<'_>, check: &CheckV1, head: &str) -> Result<Judgement, Failure> {
+async fn judge(workspace: &Workspace<'_>, check: &CheckRule, head: &str) -> Result<Judgement, Failure> {
     let ran = workspace.run_other(workspace.commit(), Cache::None).await?;
     if !ran.has_passed() {
         let found = &ran.receipt.verdict_and_findings;
@@ -182,7 +182,7 @@ pub(super) enum Sensitivity {
 /// [`Failure`] if the sandbox does not work, or if the setup has had an outage.
 pub(super) async fn sensitivity(
     workspace: &Workspace<'_>,
-    check: &CheckV1,
+    check: &CheckRule,
     seen: &Seen,
 ) -> Result<Sensitivity, Failure> {
     let listing = workspace.list(&["ls-tree", "-r", "-z", &workspace.commit().to_string()]).await?;
@@ -195,14 +195,14 @@ pub(super) async fn sensitivity(
 }
 
 /// The term `cannot_fail` would change nothing for a source that is unread or exempt.
-fn clears_a_source(check: &CheckV1, sources: &[(&str, &str)], seen: &Seen) -> bool {
+fn clears_a_source(check: &CheckRule, sources: &[(&str, &str)], seen: &Seen) -> bool {
     let is_exempt = path_matcher(&check.terms.exempt_paths);
     sources.iter().any(|(_, path)| seen.has_read(path) && !is_exempt(path))
 }
 
 /// Names the source files that neither the setup nor the command has read. `None` if there are none, or if the check
 /// does not observe its reads.
-fn unread_text(check: &CheckV1, sources: &[(&str, &str)], seen: &Seen) -> Option<String> {
+fn unread_text(check: &CheckRule, sources: &[(&str, &str)], seen: &Seen) -> Option<String> {
     if seen.reads.is_none() {
         return (check.options.protection != TestProtection::Paths).then(|| {
             format!(
@@ -227,7 +227,7 @@ fn unread_text(check: &CheckV1, sources: &[(&str, &str)], seen: &Seen) -> Option
 }
 
 /// How many tests have run, and what protects them.
-fn protection_text(check: &CheckV1, report: &Report) -> String {
+fn protection_text(check: &CheckRule, report: &Report) -> String {
     let protection = check.options.protection;
     match protection {
         TestProtection::Report if report.names_its_tests() => {
@@ -245,7 +245,7 @@ fn protection_text(check: &CheckV1, report: &Report) -> String {
 }
 
 /// Warnings about test paths that protect nothing, and about a test that no landing can extend without persons.
-fn path_warnings(check: &CheckV1, listing: &str) -> Vec<String> {
+fn path_warnings(check: &CheckRule, listing: &str) -> Vec<String> {
     let paths = Vec::from_iter(listing.split_terminator('\0').filter_map(|it| Some(it.split_once('\t')?.1)));
     let is_test = path_matcher(&check.terms.test_paths);
     let can_have_tests = |path: &&str| is_test(path) || (check.reads_sources() && path.ends_with(".rs"));
@@ -292,7 +292,7 @@ fn failure_text(head: &str, verdict: GateVerdict, findings: &[&str], log: &[u8])
 }
 
 /// The mode and path of each source file in the output of `git ls-tree -r -z`. Tests and defining paths are left out.
-fn sources<'a>(check: &CheckV1, listing: &'a str) -> Vec<(&'a str, &'a str)> {
+fn sources<'a>(check: &CheckRule, listing: &'a str) -> Vec<(&'a str, &'a str)> {
     let is_kept = path_matcher(&[&check.defining_paths[..], &check.terms.test_paths].concat());
     // Each entry is `MODE TYPE ID\tPATH`, and a mode has six digits.
     let entries = listing.split_terminator('\0').filter_map(|it| Some((it.get(..6)?, it.split_once('\t')?.1)));

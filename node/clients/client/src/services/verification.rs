@@ -15,9 +15,7 @@ use std::path::PathBuf;
 
 use redlatch_base::world;
 use redlatch_types::command::RawCommand;
-use redlatch_types::records::{
-    ContractV1, GateReceiptV1, MissionReadingV1, ProofMethod, ReadbackV1, RunnerEvidence, Text,
-};
+use redlatch_types::records::{Contract, ContractEvidence, GateReceipt, ProofMethod, Readback, RunnerEvidence, Text};
 use redlatch_types::{Bytes, Digest, Envelope, MissionNumber, Name, Record, Refusal};
 
 use crate::answer::MissionChanged;
@@ -121,7 +119,7 @@ struct Verification<'a> {
     arguments: &'a Verify,
     signer: Signer,
     facts: MissionFacts,
-    contract: ContractV1,
+    contract: Contract,
     /// The digest that the agent has claimed: that of a commit, or of the content of a target.
     claimed: Digest,
 }
@@ -130,7 +128,7 @@ struct Verification<'a> {
 enum Found {
     Proof(RunnerEvidence),
     /// The claim does not hold. The receipt gives the reason to the journal, and the failure gives it to the caller.
-    Failure(Box<GateReceiptV1>, Failure),
+    Failure(Box<GateReceipt>, Failure),
 }
 
 impl Verification<'_> {
@@ -151,7 +149,7 @@ impl Verification<'_> {
                 // Submit it with the number of the mission's newest event.
                 _ => fetch_head(client, mission).await?,
             };
-            let reading = MissionReadingV1 { mission, head, contract: self.contract.clone(), evidence };
+            let reading = ContractEvidence { mission, head, contract: self.contract.clone(), evidence };
             submit_once(client, &RawCommand::VerifyMission(Box::new(reading)), mission, head).await
         };
         match (submitted.await, failure) {
@@ -284,11 +282,7 @@ impl Verification<'_> {
 
 /// Returns the current contract and the claimed value. Fails early if there is no claim that this runner may verify,
 /// because the journal would refuse the result after all the work.
-fn to_verify(
-    facts: &MissionFacts,
-    contract: Option<ContractV1>,
-    signer: &Signer,
-) -> Result<(ContractV1, Digest), Failure> {
+fn to_verify(facts: &MissionFacts, contract: Option<Contract>, signer: &Signer) -> Result<(Contract, Digest), Failure> {
     let hint = hints::position(&facts.summary, &facts.state);
     let position = facts.state.path.last().filter(|it| it.proof.is_none());
     let Some((contract, position)) = contract.zip(position) else {
@@ -320,7 +314,7 @@ fn to_verify(
 fn commit(
     arguments: &Verify,
     facts: &MissionFacts,
-    contract: &ContractV1,
+    contract: &Contract,
     claimed: Digest,
     repo: &str,
     reporter: &Reporter,
@@ -367,7 +361,7 @@ fn sources<'a>(arguments: &'a Verify, client: &Client) -> Sources<'a> {
 
 /// Builds the runner's statement of what it has read. If the statement would not prove the claim, fails with the
 /// refusal code that the journal would return.
-fn readback(facts: &MissionFacts, contract: &ContractV1, claimed: Digest, seen: &Seen) -> Result<ReadbackV1, Failure> {
+fn readback(facts: &MissionFacts, contract: &Contract, claimed: Digest, seen: &Seen) -> Result<Readback, Failure> {
     let content = seen.content.as_deref();
     let expected = &contract.expected;
     let result = target::result(content, expected);
@@ -392,7 +386,7 @@ fn readback(facts: &MissionFacts, contract: &ContractV1, claimed: Digest, seen: 
             facts.number.id()
         )));
     }
-    Ok(ReadbackV1 {
+    Ok(Readback {
         mission: facts.number,
         head: facts.state.head,
         scope_digest: facts.state.scope.scope_digest,

@@ -31,7 +31,7 @@ use redlatch_types::event::Event;
 use redlatch_types::merkle::leaf_hash;
 use redlatch_types::note::Note;
 use redlatch_types::policy::{Group, Policy, RequiredSigners};
-use redlatch_types::records::{GenesisV1, RosterV1};
+use redlatch_types::records::{Genesis, Roster};
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest};
@@ -54,7 +54,7 @@ pub struct SignedHead {
     /// Journal, size and root.
     pub checkpoint: Checkpoint,
     /// The roster whose parties have signed it.
-    pub roster: RosterV1,
+    pub roster: Roster,
     /// When the nodes signed it, in milliseconds since 1970.
     pub signed_at_ms: u64,
     /// The nodes that have signed it.
@@ -175,7 +175,7 @@ pub fn lock_saved(path: &Path, access: Lock, reporter: &Reporter) -> Result<File
 /// [`Failure`] if the folder has no head, or if its signatures or the rosters are not valid.
 pub fn signed_head(folder: &TileFolder) -> Result<SignedHead, Failure> {
     let head = stored_head(folder)?;
-    let genesis = folder.genesis()?.open::<GenesisV1>();
+    let genesis = folder.genesis()?.open::<Genesis>();
     let genesis = genesis.map_err(|error| damaged(format!("the genesis is not signed: {error}")))?;
     let rosters = RosterChain::of_genesis(genesis.record());
     let mut rosters = rosters.map_err(|error| damaged(format!("the genesis has no valid roster: {error}")))?;

@@ -29,7 +29,7 @@ use redlatch_types::command::RawCommand;
 use redlatch_types::event::Event;
 use redlatch_types::note::Note;
 use redlatch_types::receipt::Receipt;
-use redlatch_types::records::GenesisV1;
+use redlatch_types::records::Genesis;
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Canonical, OrganismId, RosterEpoch};
 
@@ -171,7 +171,7 @@ pub(super) fn check_saved(folder: &TileFolder, organism: OrganismId) -> Result<O
     let path = folder.path().display();
     // Identify the organism by the genesis, which is there even if the folder has lost its checkpoint.
     let genesis = folder.genesis().ok();
-    let genesis = genesis.and_then(|it| it.open::<GenesisV1>().ok());
+    let genesis = genesis.and_then(|it| it.open::<Genesis>().ok());
     let genesis = genesis.map(|it| it.record().organism_id());
     if genesis.is_some_and(|it| it != organism) {
         let text = format!("{path} has the journal of another organism");

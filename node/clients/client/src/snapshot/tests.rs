@@ -11,7 +11,7 @@ use redlatch_tiles::TileFolder;
 use redlatch_types::event::Event;
 use redlatch_types::merkle::leaf_hash;
 use redlatch_types::receipt::{Receipt, TlogProof};
-use redlatch_types::records::RootActV1;
+use redlatch_types::records::RootAct;
 use redlatch_types::{Canonical, Digest, Envelope, OrganismId};
 use tempfile::TempDir;
 
@@ -118,7 +118,7 @@ fn keeps_the_act_that_began_the_history_for_nodes_that_join_later() {
     folder.store_rosters(&[link]).expect("written");
     let stored = Envelope::from_canonical(&fs::read(&path).expect("a file"))
         .expect("a record")
-        .open::<RootActV1>()
+        .open::<RootAct>()
         .expect("a signed act");
     assert_eq!(stored.envelope(), act.envelope());
     // A save that ends here has not replaced the checkpoint yet.

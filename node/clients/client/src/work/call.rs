@@ -29,7 +29,7 @@ use redlatch_proto::v1;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::CALL_INPUT_BYTES_MAX;
 use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, CallPayload, CallV1, ExternalResource, ResourceRef, Text,
+    ActionPayload, AuthorityVariant, CallPayload, ExternalResource, GuardedCall, ResourceRef, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, EventId, IntentDigest, Name, Refusal};
 
@@ -294,7 +294,7 @@ async fn propose(client: &Client, call: &Call) -> Result<(IntentDigest, EventId)
             rules.check_not_held()?;
             let realm = realm_of(client, (&signer, &rules), call).await?;
             let (resource, staged) = stage(&Effector::of(client, &rules, &realm).await?, &staged).await?;
-            let staged = CallV1 { is_again: call.run == Run::Again, ..staged };
+            let staged = GuardedCall { is_again: call.run == Run::Again, ..staged };
             let asked = on_current_head(client, resource, staged).await?;
             let payload = ActionPayload::Call(Box::new(asked.clone()));
             if let Some(open) = waiting_intent(client, (&signer, &rules), &payload).await? {
@@ -330,20 +330,24 @@ fn continued(client: &Client, call: &Call, open: (IntentDigest, EventId)) -> Res
 }
 
 /// Sends the arguments and inputs to the effector. Returns the resource that the call changes, and the call's record.
-async fn stage(effector: &Effector, request: &v1::StageRequest) -> Result<(ExternalResource, CallV1), Failure> {
+async fn stage(effector: &Effector, request: &v1::StageRequest) -> Result<(ExternalResource, GuardedCall), Failure> {
     let staged = effector.ask(|mut it| {
         let request = request.clone();
         async move { it.stage(request).await }
     });
     let staged = staged.await?;
-    let (Ok(call), Ok(path)) = (CallV1::from_canonical(&staged.call), Text::new(&staged.path)) else {
+    let (Ok(call), Ok(path)) = (GuardedCall::from_canonical(&staged.call), Text::new(&staged.path)) else {
         return Err(Failure::new(ExitCode::Error, "cannot read the effector's answer")
             .hint("install the same version of redlatch as on the effector"));
     };
     Ok((ExternalResource { realm: effector.realm.clone(), path }, call))
 }
 
-async fn on_current_head(client: &Client, resource: ExternalResource, call: CallV1) -> Result<CallPayload, Failure> {
+async fn on_current_head(
+    client: &Client,
+    resource: ExternalResource,
+    call: GuardedCall,
+) -> Result<CallPayload, Failure> {
     let id = ResourceRef::External(resource.clone()).id();
     let head = client.ask(async |left| client.nodes.resource(id, left).await).await?.head;
     Ok(CallPayload::new(resource, Bytes(head.unwrap_or_default()), call))

@@ -17,7 +17,7 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::REQUEST_REMARKS_MAX;
-use redlatch_types::records::{LandingRequestV1, QueueActV1, QueueChange, RequestEnd, RequestEndV1, Text};
+use redlatch_types::records::{EndedRequest, LandingRequest, QueueAct, QueueChange, RequestEnd, Text};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, SubjectId};
 
@@ -101,12 +101,7 @@ impl Listing {
 }
 
 /// The parts of a queue entry that follow from the request itself, with the given state and summary.
-fn described(
-    id: Digest,
-    agent: &SubjectId,
-    request: &LandingRequestV1,
-    (state, summary): (&str, String),
-) -> QueueEntry {
+fn described(id: Digest, agent: &SubjectId, request: &LandingRequest, (state, summary): (&str, String)) -> QueueEntry {
     QueueEntry {
         request: id.to_string(),
         agent: agent.to_string(),
@@ -235,7 +230,7 @@ impl Client {
         let client = self.for_call().await?;
         let (signer, in_force) = client.signer().await?;
         in_force.check_not_held()?;
-        match client.act_on_queue(&signer, &QueueActV1::Front(id)).await? {
+        match client.act_on_queue(&signer, &QueueAct::Front(id)).await? {
             Ok(_) => self.landing_request(id).await,
             Err(it @ Refusal::UnknownIntent) => Err(refused(it).hint("redlatch queue show says how it has ended")),
             Err(it @ Refusal::Unauthorized) => Err(refused(it).hint("ask a person or an operator")),
@@ -264,7 +259,7 @@ impl Client {
         }
         let client = self.for_call().await?;
         let (signer, _) = client.signer().await?;
-        let refusal = match client.act_on_queue(&signer, &QueueActV1::End(id, cause, None, remarks)).await? {
+        let refusal = match client.act_on_queue(&signer, &QueueAct::End(id, cause, None, remarks)).await? {
             Ok(_) => return self.landing_request(id).await,
             Err(refusal) => refusal,
         };
@@ -311,7 +306,7 @@ impl Client {
     }
 
     /// A request and its agent, without a proof.
-    pub(crate) async fn signed_request(&self, id: Digest) -> Result<(SubjectId, LandingRequestV1), Failure> {
+    pub(crate) async fn signed_request(&self, id: Digest) -> Result<(SubjectId, LandingRequest), Failure> {
         if let Ok(Event::Queue(event, Some(by))) = Event::from_canonical(&self.leaf(&IndexKey::Requested(id)).await?.1)
             && let QueueChange::Requested(request) = event.change
         {
@@ -332,18 +327,18 @@ impl Client {
     /// The last intent of a request that has ended or is open. `None` if it has none, or if no node answers.
     pub(crate) async fn last_intent_of(&self, id: Digest) -> Option<IntentDigest> {
         if let Some(end) = self.request_end(id).await.ok()? {
-            return end.intent_optional;
+            return end.intent;
         }
         match self.whole_listing().await.ok()?.find(id) {
             Some((entry, _)) => entry.intents().next(),
             // The request may have ended between the two calls.
-            None => self.request_end(id).await.ok()??.intent_optional,
+            None => self.request_end(id).await.ok()??.intent,
         }
     }
 
     /// How a request has ended. `None` if the answering node has no such record, for example because the request is
     /// open.
-    pub(crate) async fn request_end(&self, id: Digest) -> Result<Option<RequestEndV1>, Failure> {
+    pub(crate) async fn request_end(&self, id: Digest) -> Result<Option<EndedRequest>, Failure> {
         let at = At::IndexKey(IndexKey::RequestEnded(id).to_bytes());
         match self.ask(async |time_left| self.nodes.leaf(at, time_left).await).await {
             Err(CallError::Absent(_)) => Ok(None),
@@ -358,7 +353,7 @@ impl Client {
     pub(crate) async fn act_on_queue(
         &self,
         signer: &Signer,
-        act: &QueueActV1,
+        act: &QueueAct,
     ) -> Result<Result<Accepted, Refusal>, Failure> {
         let request = Request::unrepeatable();
         self.restart_deadline();

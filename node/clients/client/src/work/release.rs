@@ -30,7 +30,7 @@ use futures::future::join_all;
 use redlatch_base::exit::ExitCode;
 use redlatch_journal::evidence::Candidate;
 use redlatch_journal::mission::Mission;
-use redlatch_types::records::{ManifestV1, ReleaseChannel, Text};
+use redlatch_types::records::{CandidateManifest, ReleaseChannel, Text};
 use redlatch_types::{MissionNumber, Name};
 
 use crate::answer::ReleaseReport;
@@ -108,7 +108,7 @@ impl Client {
     }
 
     /// The manifest of a release, as a receipt proves it.
-    async fn release_manifest(&self, mission: MissionNumber) -> Result<ManifestV1, Failure> {
+    async fn release_manifest(&self, mission: MissionNumber) -> Result<CandidateManifest, Failure> {
         let client = &self.for_call().await?;
         let none = || {
             Failure::usage(format!("{} is no release", mission.id())).hint("redlatch release show shows the latest one")
@@ -232,8 +232,8 @@ async fn restore_files(client: &Client, mission: MissionNumber, saved: Option<&P
 }
 
 /// The manifest of a live mission, unproven.
-async fn live_manifest(client: &Client, mission: MissionNumber) -> Result<Option<ManifestV1>, Failure> {
-    let manifest = |(_, state): (_, Mission)| state.scope.steps.into_iter().find_map(|it| it.terms.release_optional);
+async fn live_manifest(client: &Client, mission: MissionNumber) -> Result<Option<CandidateManifest>, Failure> {
+    let manifest = |(_, state): (_, Mission)| state.scope.steps.into_iter().find_map(|it| it.terms.release);
     Ok(fetch_state(client, mission).await?.and_then(manifest).map(|it| *it))
 }
 

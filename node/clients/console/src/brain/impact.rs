@@ -12,7 +12,7 @@ use redlatch_client::Failure;
 use redlatch_client::brain::Brain;
 use redlatch_client::brain::model::{Answer, Hit, HitKind, Impact, LimitKind, Request, Verdict};
 use redlatch_client::git::ObjectId;
-use redlatch_types::records::BlockV1;
+use redlatch_types::records::RepositoryBlock;
 
 use super::{TIME_LIMIT, Visit, limits, missing_program, part};
 use crate::ConsoleContext;
@@ -74,7 +74,7 @@ fn question(
     })
 }
 
-fn show<'a>(answer: &Answer, blocks: impl Iterator<Item = &'a BlockV1>) -> Html {
+fn show<'a>(answer: &Answer, blocks: impl Iterator<Item = &'a RepositoryBlock>) -> Html {
     let hits_of_kind = |kind| answer.hits.iter().filter(move |it| it.kind == kind);
     // The blocks that the change touches or reaches, each with one of its files as the example.
     let blocks = Vec::from_iter(blocks.filter_map(|it| Some((it, first_member(answer, it)?))));
@@ -134,7 +134,7 @@ fn headline(answer: &Answer) -> Html {
 
 /// The first file of the block that the change touches (`Target`), or else the first that it reaches. Ignores files
 /// that only tend to change together with the touched files (`CoChange`). `None` if the block has no such file.
-fn first_member<'a>(answer: &'a Answer, block: &BlockV1) -> Option<&'a Hit> {
+fn first_member<'a>(answer: &'a Answer, block: &RepositoryBlock) -> Option<&'a Hit> {
     let is_member = block.matcher();
     let hits = answer.hits.iter().filter(|it| it.kind != HitKind::CoChange);
     hits.filter(|it| is_member(&it.anchor.path)).min_by_key(|it| it.kind != HitKind::Target)
@@ -156,14 +156,14 @@ mod tests {
             "verdict": verdict, "reason": "cannot read <u>", "commit": "", "snapshot": "", "generation": 1,
             "hits": Vec::from_iter(hits.iter().map(hit)), "limits": [{ "kind": "truncated", "text": "more <s>" }],
         });
-        let block = |name: &str| BlockV1 {
+        let block = |name: &str| RepositoryBlock {
             name: redlatch_kit::id(name),
             branch: GitRef { repository: redlatch_kit::id("demo"), reference: Text::lossy("refs/heads/main") },
             paths: vec![Text::lossy(name)],
             checks: Vec::new(),
             boundary_version: 1,
             contract_version: 1,
-            risk_optional: None,
+            risk: None,
         };
         let blocks = ["pay", "shop"].map(block);
         show(&serde_json::from_value(answer).unwrap(), blocks.iter()).into_string()

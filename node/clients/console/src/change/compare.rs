@@ -9,7 +9,7 @@ use std::path::Path;
 use redlatch_client::git::{GitError, ObjectId};
 use redlatch_client::{ExitCode, Failure};
 use redlatch_types::Bytes;
-use redlatch_types::records::{ActionPayload, CheckV1, GitRef, SovereignActionIntentV1, Text};
+use redlatch_types::records::{ActionPayload, CheckRule, GitRef, Intent, Text};
 
 use super::clones::{self, Repository};
 use super::diff::{self, FileChange, Patch};
@@ -40,7 +40,7 @@ pub(crate) struct Comparison {
     pub(super) range: Range,
     pub(crate) repository: Repository,
     /// The named checks of the ref.
-    pub(super) checks: Vec<CheckV1>,
+    pub(super) checks: Vec<CheckRule>,
 }
 
 /// What a commit says about itself.
@@ -79,13 +79,13 @@ impl Window {
 
 impl Range {
     /// `None` unless the intent lands or adopts a commit.
-    pub(crate) fn of_intent(intent: &SovereignActionIntentV1) -> Option<Range> {
+    pub(crate) fn of_intent(intent: &Intent) -> Option<Range> {
         let (ActionPayload::Land(land) | ActionPayload::AdoptHead(land)) = &intent.payload else {
             return None;
         };
         (!land.new.0.is_empty()).then(|| Range {
             branch: land.resource.clone(),
-            old: land.base_commit(intent.base_optional.as_ref()).clone(),
+            old: land.base_commit(intent.base.as_ref()).clone(),
             new: land.new.clone(),
         })
     }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_client::Failure;
-use redlatch_types::records::HumanKeyV1;
+use redlatch_types::records::EnrolledKey;
 use redlatch_types::{Canonical, SubjectId};
 
 /// The extension of the record files. `redlatch authenticator` uses the same extension.
@@ -18,7 +18,7 @@ const DEVICE_LEN_MAX: usize = 40;
 pub(super) struct Folder {
     path: PathBuf,
     /// The person's keys, including those that earlier runs of the command have written.
-    pub(super) keys: Vec<HumanKeyV1>,
+    pub(super) keys: Vec<EnrolledKey>,
     /// The files that this command has written, each with the fingerprint of its passkey.
     pub(super) written: Vec<(PathBuf, String)>,
 }
@@ -40,14 +40,14 @@ impl Folder {
             if file.extension().is_none_or(|it| it != EXTENSION) || !file.is_file() {
                 continue;
             }
-            let record = HumanKeyV1::from_canonical(&file::read_file(&file)?);
+            let record = EnrolledKey::from_canonical(&file::read_file(&file)?);
             keys.extend(record.ok().filter(|key| key.subject_id == *person));
         }
         Ok(Folder { path: path.to_owned(), keys, written: Vec::new() })
     }
 
     /// Writes the record of a new key. Never replaces a file.
-    pub(super) fn add(&mut self, key: HumanKeyV1) -> Result<(), Failure> {
+    pub(super) fn add(&mut self, key: EnrolledKey) -> Result<(), Failure> {
         let bytes = key.to_canonical();
         let mut number = 1;
         let path = loop {
@@ -65,7 +65,7 @@ impl Folder {
 }
 
 /// A file name from person and device, of characters that every system allows. A number tells equal names apart.
-fn file_name(key: &HumanKeyV1, number: u32) -> String {
+fn file_name(key: &EnrolledKey, number: u32) -> String {
     let person = key.subject_id.as_str();
     let device = key.platform.as_str();
     let mut name = slug(person);

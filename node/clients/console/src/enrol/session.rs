@@ -13,7 +13,7 @@ use redlatch_client::Failure;
 use redlatch_client::client::random;
 use redlatch_journal::development::authenticator::SoftAssertion;
 use redlatch_journal::webauthn::{Assertion, Credential, Registration, Verified, read_registration, verify};
-use redlatch_types::records::{ActionClass, AttestationClass, HumanKeyV1, Text};
+use redlatch_types::records::{ActionClass, AttestationClass, EnrolledKey, Text};
 use redlatch_types::{Bytes, Digest, SubjectId};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -78,7 +78,7 @@ impl Session {
     }
 
     /// As [`Creation::signed`], and writes the record.
-    pub(super) fn signed(&mut self, trial: &SoftAssertion) -> Result<HumanKeyV1, Failure> {
+    pub(super) fn signed(&mut self, trial: &SoftAssertion) -> Result<EnrolledKey, Failure> {
         let key = self.creation.signed(trial)?;
         self.folder.add(key.clone())?;
         Ok(key)
@@ -95,7 +95,7 @@ impl Creation {
     ///
     /// # Errors
     /// [`Failure`] if the device's name cannot be used.
-    pub(crate) fn start(&mut self, device: &str, existing: &[HumanKeyV1]) -> Result<Value, Failure> {
+    pub(crate) fn start(&mut self, device: &str, existing: &[EnrolledKey]) -> Result<Value, Failure> {
         let usage = |text: String| Failure::new(ExitCode::Usage, text).hint("type a short name, such as Anna's phone");
         let device = Text::new(device.trim())
             .map_err(|error| usage(format!("the name of the device cannot be used: {error}")))?;
@@ -107,7 +107,7 @@ impl Creation {
         Ok(self.creation_options(&challenge, existing))
     }
 
-    fn creation_options(&self, challenge: &Digest, existing: &[HumanKeyV1]) -> Value {
+    fn creation_options(&self, challenge: &Digest, existing: &[EnrolledKey]) -> Value {
         let person = self.person.as_str();
         let algorithms = ALGORITHMS.map(|alg| json!({ "type": "public-key", "alg": alg }));
         let existing: Vec<Value> = existing.iter().map(|key| descriptor(&key.credential_id.0)).collect();
@@ -152,7 +152,7 @@ impl Creation {
     ///
     /// # Errors
     /// [`Failure`] with the rule that the signature breaks.
-    pub(crate) fn signed(&mut self, trial: &SoftAssertion) -> Result<HumanKeyV1, Failure> {
+    pub(crate) fn signed(&mut self, trial: &SoftAssertion) -> Result<EnrolledKey, Failure> {
         let Some(Attempt { device, challenge, registration: Some(registration) }) = self.attempt.take() else {
             return Err(out_of_order());
         };
@@ -176,8 +176,8 @@ impl Creation {
         registration: &Registration,
         trial: &Assertion<'_>,
         verified: &Verified,
-    ) -> HumanKeyV1 {
-        HumanKeyV1 {
+    ) -> EnrolledKey {
+        EnrolledKey {
             subject_id: self.person.clone(),
             credential_id: Bytes(registration.credential_id.clone()),
             public_key: Bytes(registration.key.to_cose()),
@@ -192,11 +192,11 @@ impl Creation {
             scopes: ActionClass::ALL.to_vec(),
             // The journal sets the time when it enrols the key.
             created_at: 0,
-            rotated_at_optional: None,
-            revoked_at_optional: None,
+            rotated_at: None,
+            revoked_at: None,
             counter: verified.counter,
             backup_eligible: verified.backup_eligible,
-            relying_party_optional: Some(Text::lossy(&self.rp_id)),
+            relying_party: Some(Text::lossy(&self.rp_id)),
         }
     }
 }

@@ -9,7 +9,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::{Request, StatusCode};
 use redlatch_base::file;
 use redlatch_journal::development::authenticator::SoftAuthenticator;
-use redlatch_types::records::{AttestationClass, HumanKeyV1};
+use redlatch_types::records::{AttestationClass, EnrolledKey};
 use redlatch_types::{Canonical, Digest};
 use serde_json::json;
 use tempfile::TempDir;
@@ -68,9 +68,9 @@ impl Page {
         self.accepted("/enrol/signed", &trial).await
     }
 
-    fn record(&self, name: &str) -> HumanKeyV1 {
+    fn record(&self, name: &str) -> EnrolledKey {
         let bytes = file::read_file(&self.folder.path().join(name)).expect("a record");
-        HumanKeyV1::from_canonical(&bytes).expect("a key")
+        EnrolledKey::from_canonical(&bytes).expect("a key")
     }
 
     fn files(&self) -> usize {
@@ -122,7 +122,7 @@ async fn writes_a_public_record_for_each_of_two_devices() {
     assert_eq!(key.attestation_class, AttestationClass::Hardware);
     assert_eq!(key.app_host_identity.as_str(), ORIGIN);
     assert_eq!(key.counter, 1);
-    let relying_party = key.relying_party_optional.expect("a relying party");
+    let relying_party = key.relying_party.expect("a relying party");
     assert_eq!(relying_party.as_str(), "localhost");
 
     let second = page.enrol("Anna's phone", &mut authenticator(2)).await;

@@ -17,9 +17,9 @@ use redlatch_terminal::screen::split_cause;
 use redlatch_types::event::{Event, Ground};
 use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{
-    AbortReason, ActionClass, ActionPayload, EffectOutcomeV1, EvidenceActV1, MissionActV1, MissionBasis, MissionChange,
-    MissionDisposition, MissionEventV1, OutcomeKind, QueueChange, QueueEventV1, RedVerdictV1, RequestEnd, ReviewV1,
-    ReviewVerdict, RunActV1, SovereignActionIntentV1, WithdrawalV1,
+    AbortReason, ActionClass, ActionPayload, EffectOutcome, EvidenceAct, Intent, MissionAct, MissionBasis,
+    MissionChange, MissionDisposition, MissionEventRecord, OutcomeKind, QueueChange, QueueEvent, RedVerdict,
+    RequestEnd, ReviewAnswer, ReviewVerdict, RunAct, Withdrawal,
 };
 use redlatch_types::{
     Bytes, Canonical, Digest, IntentDigest, LatchNumber, MissionNumber, Refusal, SubjectId, TransactionId,
@@ -176,11 +176,11 @@ pub(crate) struct RunVerdict {
     #[n(1)]
     pub(crate) commit: Bytes,
     #[n(2)]
-    pub(crate) answer: ReviewV1,
+    pub(crate) answer: ReviewAnswer,
 }
 
 impl Action {
-    pub(crate) fn new(digest: IntentDigest, frozen_at: u64, intent: &SovereignActionIntentV1, position: u64) -> Action {
+    pub(crate) fn new(digest: IntentDigest, frozen_at: u64, intent: &Intent, position: u64) -> Action {
         let land = intent.payload.land();
         let what = summary::what(&intent.payload);
         let (_, cause) = split_cause(&what);
@@ -199,16 +199,16 @@ impl Action {
             declines: Vec::new(),
             mark: None,
             verdicts: BTreeMap::new(),
-            mission: intent.mission_id_optional.as_ref().and_then(|it| it.number()),
+            mission: intent.mission_id.as_ref().and_then(|it| it.number()),
             is_review: intent.is_review(),
             approved_in: intent.approved_review().map(|it| it.intent_digest),
             spent_by: None,
             review_of: intent
-                .request_optional
+                .request
                 .as_ref()
                 .filter(|_| intent.is_review())
                 .map(|it| (it.request_id, intent.expires_at)),
-            closes: intent.declined_optional.as_ref().and_then(|it| it.closed_rollback()),
+            closes: intent.declined.as_ref().and_then(|it| it.closed_rollback()),
             run_verdict: None,
         }
     }
@@ -249,7 +249,7 @@ pub(crate) struct Stop {
     #[n(1)]
     pub(crate) latch: Option<u64>,
     #[n(2)]
-    pub(crate) red: Option<RedVerdictV1>,
+    pub(crate) red: Option<RedVerdict>,
     #[n(3)]
     pub(crate) reason: String,
     #[n(4)]
@@ -437,13 +437,13 @@ impl Index {
 
     /// The mission's latest run verdict, if it is about this landing's commit: the head of the landing request, or the
     /// proposed commit if the landing has no request.
-    fn run_verdict(&self, intent: &SovereignActionIntentV1) -> Option<Box<RunVerdict>> {
-        let mission = self.missions.get(&intent.mission_id_optional.as_ref()?.number()?.0)?;
-        let commit = intent.request_optional.as_ref().map_or(&intent.payload.land()?.new, |it| &it.head);
+    fn run_verdict(&self, intent: &Intent) -> Option<Box<RunVerdict>> {
+        let mission = self.missions.get(&intent.mission_id.as_ref()?.number()?.0)?;
+        let commit = intent.request.as_ref().map_or(&intent.payload.land()?.new, |it| &it.head);
         mission.run_verdict.clone().filter(|it| it.commit == *commit)
     }
 
-    fn apply_to_request(&mut self, position: u64, event: &QueueEventV1) {
+    fn apply_to_request(&mut self, position: u64, event: &QueueEvent) {
         self.reopen_review(event);
         let outcome = event.end().map_or(Outcome::Replaced, |it| Outcome::of_request(it.cause));
         let reason = event.end().map(describe_end).unwrap_or_default().replace("\n  ", "; ");
@@ -460,7 +460,7 @@ impl Index {
 
     /// Marks an ended review as open again. From feature level 11 on, a review stays valid after a harmless change of
     /// the organism (`ReviewKept`), and after the request has dropped the landing that spent the review (`Dropped`).
-    fn reopen_review(&mut self, event: &QueueEventV1) {
+    fn reopen_review(&mut self, event: &QueueEvent) {
         if !matches!(event.change, QueueChange::ReviewKept(_) | QueueChange::Dropped(_)) {
             return;
         }
@@ -493,13 +493,11 @@ impl Index {
     }
 
     /// Records a person's mark as wrong, or a reviewer's verdict. `None` if the act is about no known intent.
-    fn apply_evidence(&mut self, act: &EvidenceActV1, by: SubjectId) -> Option<()> {
+    fn apply_evidence(&mut self, act: &EvidenceAct, by: SubjectId) -> Option<()> {
         match act {
-            EvidenceActV1::MarkWrong(intent, _, reason) => {
-                self.action_mut(intent)?.mark = Some((by, reason.to_string()))
-            }
-            EvidenceActV1::Seal(intent, _) => _ = self.action_mut(intent)?.verdicts.insert(by, None),
-            EvidenceActV1::Reveal(intent, it, _) => {
+            EvidenceAct::MarkWrong(intent, _, reason) => self.action_mut(intent)?.mark = Some((by, reason.to_string())),
+            EvidenceAct::Seal(intent, _) => _ = self.action_mut(intent)?.verdicts.insert(by, None),
+            EvidenceAct::Reveal(intent, it, _) => {
                 let shown = (it.verdict, short(it.summary.as_str()));
                 self.action_mut(intent)?.verdicts.insert(by, Some(shown));
             }
@@ -530,7 +528,7 @@ impl Index {
                 action
             }
             Event::Withdrawn(intent, origin) => {
-                let reason = WithdrawalV1::from_canonical(&origin.payload.0).ok()?.reason;
+                let reason = Withdrawal::from_canonical(&origin.payload.0).ok()?.reason;
                 // No leaf records a refusal. But redlatch's tools withdraw a refused intent, with the refusal's code as
                 // the reason.
                 let code = reason.as_str().trim_start_matches("refused: ").trim_start_matches("unavailable: ");
@@ -581,7 +579,7 @@ impl Index {
                 self.end(order.intent_digest, Outcome::BeingUndone, "")?.ground = self.ground_of(order.latch_epoch);
             }
             Event::EffectReported(id, kind, _, envelope) => {
-                let detail = EffectOutcomeV1::from_canonical(&envelope.body.0).ok()?.detail;
+                let detail = EffectOutcome::from_canonical(&envelope.body.0).ok()?.detail;
                 self.report(id, *kind, detail.as_str())?;
             }
             Event::EffectResolved(id, kind, _) => self.report(id, *kind, "")?,
@@ -633,8 +631,8 @@ impl Index {
         }
     }
 
-    fn apply_to_mission(&mut self, event: &MissionEventV1) {
-        if let (MissionChange::Drafted(_), Some(MissionActV1::New(brief))) = (&event.change, act(event)) {
+    fn apply_to_mission(&mut self, event: &MissionEventRecord) {
+        if let (MissionChange::Drafted(_), Some(MissionAct::New(brief))) = (&event.change, act(event)) {
             let row = MissionRow {
                 is_release: brief.manifest().is_some(),
                 goal: short(brief.goal.as_str()),
@@ -649,8 +647,8 @@ impl Index {
             return;
         };
         row.times.push(self.state_time);
-        if let (MissionBasis::Command(by), Some(MissionActV1::Run(_, act))) = (&event.basis, act(event))
-            && let RunActV1::Review(commit, _, answer) = *act
+        if let (MissionBasis::Command(by), Some(MissionAct::Run(_, act))) = (&event.basis, act(event))
+            && let RunAct::Review(commit, _, answer) = *act
         {
             row.run_verdict = Some(Box::new(RunVerdict { reviewer: by.subject_id.clone(), commit, answer }));
         }

@@ -4,8 +4,8 @@ use redlatch_kit::*;
 use redlatch_types::IntentDigest;
 use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::{
-    ChangeApprovalV1, OutcomeKind, QueueChange, QueueEventV1, RedScope, RequestEnd, RequestEndV1, ReviewedV1, Text,
-    WithdrawalV1,
+    ChangeApproval, EndedRequest, OutcomeKind, QueueChange, QueueEvent, RedScope, RequestEnd, ReviewedCommits, Text,
+    Withdrawal,
 };
 
 use super::index::{Outcome, Search};
@@ -141,7 +141,7 @@ fn a_withdrawal_with_a_refusal_code_is_a_refusal() {
         let mut world = World::new();
         let intent_digest = world.freeze_landing(MAIN, 0, 1);
         let Some(Event::Frozen(.., Some(mut origin))) = world.events.last().cloned() else { panic!("no freeze") };
-        origin.payload.0 = WithdrawalV1 { intent_digest, reason: Text::lossy(reason) }.to_canonical();
+        origin.payload.0 = Withdrawal { intent_digest, reason: Text::lossy(reason) }.to_canonical();
         world.events.push(Event::Withdrawn(intent_digest, origin));
         assert_eq!(outcomes(&world), [expected]);
     }
@@ -150,10 +150,9 @@ fn a_withdrawal_with_a_refusal_code_is_a_refusal() {
 /// The leaf that ends an intent of a request. Without a cause, the request goes on.
 fn queue_leaf(intent: IntentDigest, cause: Option<RequestEnd>) -> Event {
     let remarks = vec![(id("alice"), Text::lossy("a.rs:1: why?"))];
-    let end =
-        |cause| RequestEndV1 { cause, refusal_optional: None, remarks, receipt_optional: None, intent_optional: None };
+    let end = |cause| EndedRequest { cause, refusal: None, remarks, receipt: None, intent: None };
     let change = cause.map(end).map_or(QueueChange::Dropped(intent), |it| QueueChange::Ended(Box::new(it)));
-    Event::Queue(Box::new(QueueEventV1 { request_id: Digest::ZERO, change, ended_intents: vec![intent] }), None)
+    Event::Queue(Box::new(QueueEvent { request_id: Digest::ZERO, change, ended_intents: vec![intent] }), None)
 }
 
 #[test]
@@ -177,9 +176,9 @@ fn an_intent_ends_with_its_request_or_is_replaced() {
 fn a_spent_review_is_neither_stopped_nor_a_second_landing() {
     let mut world = World::new();
     let [review, landing] = [1, 2].map(|it| world.freeze_landing(MAIN, 0, it));
-    let reviewed = ReviewedV1 { intent_digest: review, land: world.moved(MAIN, 0, 1) };
+    let reviewed = ReviewedCommits { intent_digest: review, land: world.moved(MAIN, 0, 1) };
     let Some(Event::Frozen(_, _, intent, _)) = world.events.last_mut() else { panic!("no freeze") };
-    intent.change_optional = Some(Box::new(ChangeApprovalV1::Approved(Digest::ZERO, reviewed)));
+    intent.change = Some(Box::new(ChangeApproval::Approved(Digest::ZERO, reviewed)));
     world.finish_landing(landing);
     world.events.push(queue_leaf(review, Some(RequestEnd::Stopped)));
     assert_eq!(outcomes(&world), [Outcome::Spent, Outcome::Done]);
@@ -195,7 +194,7 @@ fn a_review_that_is_kept_stays_open_in_the_next_epoch() {
     index.actions[0].review_of = Some((Digest::ZERO, u64::MAX));
     let epoch = world.governance().epoch.clone();
     let change = QueueChange::ReviewKept(epoch.autonomy_epoch);
-    let kept = QueueEventV1 { request_id: Digest::ZERO, change, ended_intents: Vec::new() };
+    let kept = QueueEvent { request_id: Digest::ZERO, change, ended_intents: Vec::new() };
     for (event, outcome) in
         [(Event::EpochPublished(Box::new(epoch)), Outcome::Voided), (Event::Queue(Box::new(kept), None), Outcome::Open)]
     {

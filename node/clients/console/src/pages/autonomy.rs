@@ -134,7 +134,7 @@ fn numbers(it: &Standing, spec: &MetricSpec) -> Html {
 mod tests {
     use redlatch_client::{ExitCode, Failure, autonomy};
     use redlatch_journal::evidence::Ledger;
-    use redlatch_types::records::EvidenceRuleV1;
+    use redlatch_types::records::EvidenceRequirements;
 
     use super::*;
 
@@ -142,7 +142,7 @@ mod tests {
     fn a_grant_without_cases_is_not_proven_and_a_missing_count_shows_no_number() {
         let mut ledger = Ledger { state: redlatch_kit::World::new().state.clone(), ..Ledger::default() };
         let governance = ledger.state.authority.governance.as_mut().unwrap();
-        governance.constitution.evidence_optional = Some(Box::new(EvidenceRuleV1::new(Vec::new())));
+        governance.constitution.evidence = Some(Box::new(EvidenceRequirements::new(Vec::new())));
         let report = autonomy::report(&ledger).unwrap();
         let page = standings(&report).into_string();
         for part in ["not proven", "A3", "100%", "60 more cases", "no runner"] {

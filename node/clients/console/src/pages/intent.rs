@@ -25,7 +25,7 @@ use redlatch_client::approve::amendment::short_summary;
 use redlatch_journal::summary::summary;
 use redlatch_terminal::screen;
 use redlatch_types::IntentDigest;
-use redlatch_types::records::{ActionPayload, RollbackPlan, SovereignActionIntentV1};
+use redlatch_types::records::{ActionPayload, Intent, RollbackPlan};
 
 use super::actions::branch;
 use super::bar;
@@ -91,7 +91,7 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
         (Some(range), ..) => {
             let mut change = Change::of(context, &range, &checks::judged_tests(intent, &in_force)).await;
             let since = review::since(context, intent, change.comparison.as_ref()).await;
-            let takes_comments = standing.is_open() && intent.request_optional.is_some() && change.comparison.is_some();
+            let takes_comments = standing.is_open() && intent.request.is_some() && change.comparison.is_some();
             change.body = html! { (since) @if takes_comments { p.about { "To comment on a line, click its number." } } div #change { (change.body) } };
             let checked = checks::content(&client, intent, &in_force, change.comparison.as_ref()).await;
             // A change that cannot be read has no impact to show.
@@ -108,7 +108,7 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
         }
         _ => rules::content(context, intent, &in_force),
     };
-    if let Some(measured) = &intent.measured_optional {
+    if let Some(measured) = &intent.measured {
         evidence::add_to(&mut content, measured);
     }
     let text = summary(intent, &digest);
@@ -120,18 +120,18 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
         h1 { (content.title.unwrap_or_else(|| sentence(&headline(&intent.payload)))) }
         p.byline {
             (standing.state()) " " strong { (plain(&intent.proposer_subject_id)) } " proposes " (content.about) (raised_risk(intent.risk.word()))
-            @if let Some(mission) = intent.mission_id_optional.as_ref().and_then(|it| it.number()) {
+            @if let Some(mission) = intent.mission_id.as_ref().and_then(|it| it.number()) {
                 " · " a href={ "/missions/" (mission.id()) } { "mission " (mission.id()) }
             }
         }
         div.review {
             div.concerns { (standing.objections(has_concerns)) @if has_concerns { ul { @for it in &content.concerns { li { (it) } } } } }
             dl {
-                @if let Some(it) = &intent.measured_optional { (row("Evidence", evidence::verdict(it))) }
+                @if let Some(it) = &intent.measured { (row("Evidence", evidence::verdict(it))) }
                 @if let Some(checks) = content.checks { (row("Checks", checks)) }
                 (row("Verifiers", standing.verifiers()))
                 @if let Some(impact) = content.impact { (row("Impact", impact)) }
-                @if let Some(it) = &intent.change_optional { (row("Approval", review::approval(it))) }
+                @if let Some(it) = &intent.change { (row("Approval", review::approval(it))) }
                 (row("Way back", html! { (undoing(intent)) }))
             }
             (standing.case())
@@ -145,15 +145,15 @@ async fn page_of(context: &ConsoleContext, digest: IntentDigest) -> Result<Respo
 }
 
 /// The reason field and the buttons of the decision bar. Only a landing request can be sent back.
-fn controls(intent: &SovereignActionIntentV1) -> Html {
+fn controls(intent: &Intent) -> Html {
     html! {
         @if let Some(code) = rules::codes(&intent.payload).first() { (bar::heard_code(code)) }
-        @match &intent.request_optional {
+        @match &intent.request {
             Some(it) => { (bar::reason("decline-reason", "What must change?")) (bar::send_back(it.request_id)) }
             None => (bar::reason("decline-reason", "Why decline?")),
         }
         (bar::no("decline", "Decline")) (bar::yes("approve", "Approve"))
-        @if intent.request_optional.is_some() {
+        @if intent.request.is_some() {
             p.about #answers {
                 strong { "Send back" } " also delivers your line comments, and needs no passkey. "
                 strong { "Decline" } " signs your reason with your passkey. Both end the request."
@@ -163,7 +163,7 @@ fn controls(intent: &SovereignActionIntentV1) -> Html {
 }
 
 /// The content of a landing or an adoption. `checked` has the checks and their concerns.
-fn landing(intent: &SovereignActionIntentV1, range: &Range, change: Change, mut checked: Content) -> Content {
+fn landing(intent: &Intent, range: &Range, change: Change, mut checked: Content) -> Content {
     let is_adoption = intent.payload.land().is_none();
     if is_adoption {
         checked.concerns.push(html! { "These commits have reached the branch without a decision." });
@@ -177,8 +177,8 @@ fn landing(intent: &SovereignActionIntentV1, range: &Range, change: Change, mut 
         about: html! {
             @if is_adoption { "to adopt " } @else { "to land " } (commit) " on " (branch(range.branch.reference.as_str()))
             " in " strong { (plain(&range.branch.repository)) }
-            @if let Some(base) = &intent.base_optional { ", new from " (branch(base.reference.as_str())) }
-            @if let Some(request) = &intent.pull_request_optional { " · pull request " (request.number) }
+            @if let Some(base) = &intent.base { ", new from " (branch(base.reference.as_str())) }
+            @if let Some(request) = &intent.pull_request { " · pull request " (request.number) }
             @if let Some(asker) = intent.asker() { " · asked by " (asker.to_string()) }
             @if let Some(head) = &change.head { " · author " (quoted_title(head.author.split(" <").next().unwrap_or_default())) " · " (change.size) }
         },
@@ -191,7 +191,7 @@ fn landing(intent: &SovereignActionIntentV1, range: &Range, change: Change, mut 
 
 /// Shows every line of the signed text, exactly. An amendment may have a `short_text`, which leaves out the unchanged
 /// rules. Then the short text comes first, and the whole text is in a collapsed section below it.
-fn signed_terms(intent: &SovereignActionIntentV1, text: &str, short_text: Option<&str>) -> Html {
+fn signed_terms(intent: &Intent, text: &str, short_text: Option<&str>) -> Html {
     let lines = |text: &str| {
         let (deciding_facts, other_facts, texts) = screen::sorted(text);
         html! {
@@ -209,7 +209,7 @@ fn signed_terms(intent: &SovereignActionIntentV1, text: &str, short_text: Option
 }
 
 /// How the effect can be undone. An intent carries its own plan.
-fn undoing(intent: &SovereignActionIntentV1) -> &'static str {
+fn undoing(intent: &Intent) -> &'static str {
     match &intent.rollback {
         _ if !intent.action.is_external() => "No stop undoes it. Persons have to approve another change.",
         _ if intent.payload.call().is_some() => {

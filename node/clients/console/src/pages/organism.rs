@@ -4,7 +4,7 @@ use maud::{Html, html};
 use redlatch_client::health::{self, Condition};
 use redlatch_client::in_force::InForce;
 use redlatch_client::manifest::RepositoryGarden;
-use redlatch_types::records::{ActorKind, AutonomyGrantV1, ClientIdentityV1};
+use redlatch_types::records::{ActorKind, AutonomyGrant, ClientIdentity};
 
 use crate::ConsoleContext;
 use crate::html::{Tone, badge, counted, list, plain, quoted, sentence, short_id, table, time, time_left};
@@ -69,14 +69,14 @@ fn gardens(all: &[RepositoryGarden]) -> Html {
     table(["Repository", "Stale notes", "Broken citations", "Drift of blocks", "Note"], rows)
 }
 
-fn enrolled(rules: &InForce) -> impl Iterator<Item = &ClientIdentityV1> {
-    rules.subjects.iter().filter(|it| it.revoked_at_optional.is_none())
+fn enrolled(rules: &InForce) -> impl Iterator<Item = &ClientIdentity> {
+    rules.subjects.iter().filter(|it| it.revoked_at.is_none())
 }
 
-fn name(subject: &ClientIdentityV1) -> Html {
+fn name(subject: &ClientIdentity) -> Html {
     html! {
         span.title { a href=(Query::default().with("agent", &subject.subject_id).at("/history")) { (plain(&subject.subject_id)) } }
-        @if let Some(it) = &subject.admission_optional { span.about { "admitted until " (time(it.expires_at)) } }
+        @if let Some(it) = &subject.admission { span.about { "admitted until " (time(it.expires_at)) } }
     }
 }
 
@@ -105,19 +105,19 @@ fn agents(view: &LiveView, rules: &InForce) -> Html {
 }
 
 /// What a grant allows, what is left of it, and when it ends.
-fn grant(grant: &AutonomyGrantV1, used: u64, rules: &InForce, now: u64) -> [Html; 3] {
+fn grant(grant: &AutonomyGrant, used: u64, rules: &InForce, now: u64) -> [Html; 3] {
     let scopes = grant.resource_environment_scope.iter().map(|it| format!("{}:{}", it.repository, it.ref_prefix));
     let today = rules.committed_today.get(&grant.id()).copied().unwrap_or(0);
     [
         html! {
             strong { (grant.max_tier) } " for " (list(&grant.action_classes))
-            @if let Some(tier) = grant.restorable_tier_optional { " " (badge(Tone::Doubt, &format!("{tier} before a stop"))) }
+            @if let Some(tier) = grant.restorable_tier { " " (badge(Tone::Doubt, &format!("{tier} before a stop"))) }
             @if grant.mode != rules.epoch.active_mode { " " (badge(Tone::Plain, &format!("only in {}", grant.mode))) }
             span.about { code { (list(scopes)) } " · risk " (list(&grant.risk_domains)) }
         },
         html! {
             (grant.budget.saturating_sub(used)) " of " (grant.budget) " left"
-            @if let Some(daily) = grant.daily_budget_optional { span.about { (today) " of " (daily) " used today" } }
+            @if let Some(daily) = grant.daily_budget { span.about { (today) " of " (daily) " used today" } }
         },
         html! {
             (time_left(grant.expires_at))

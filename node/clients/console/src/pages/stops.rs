@@ -247,7 +247,7 @@ fn way_back(context: &ConsoleContext, view: &LiveView) -> Html {
             form.card data-propose="/stops/restore" {
                 h2 { "Return the grants" }
                 p { "A reset has lowered these grants. The proposal names the latest reset as its evidence." }
-                @if rules.constitution.evidence_optional.is_some() { p { "Tier A3 and above also need " a href="/autonomy" { "cases that meet the rule" } "." } }
+                @if rules.constitution.evidence.is_some() { p { "Tier A3 and above also need " a href="/autonomy" { "cases that meet the rule" } "." } }
                 @for it in &lowered { (choice(it.grant_id, html! { strong { (plain(&it.subject_id)) } " back to " (it.tier) ", grant " (short_id(it.grant_id)) })) }
                 (submit(context, view, rules, ActionClass::GrantChange, "Propose the return"))
             }

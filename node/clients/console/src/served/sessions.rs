@@ -13,7 +13,7 @@ use redlatch_client::client::random;
 use redlatch_client::in_force::InForce;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_journal::webauthn::{self, Assertion, Credential, CredentialKey};
-use redlatch_types::records::HumanKeyV1;
+use redlatch_types::records::EnrolledKey;
 use redlatch_types::{Digest, HumanKeyId, SubjectId};
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
@@ -86,7 +86,7 @@ impl Sessions {
         ticket: &Ticket,
         assertion: &Assertion<'_>,
         now: u64,
-    ) -> Result<&'a HumanKeyV1, Failure> {
+    ) -> Result<&'a EnrolledKey, Failure> {
         let is_fresh = |issued_at: u64| now.saturating_sub(issued_at) < TICKET_SECONDS;
         let challenge = self.challenge(ticket);
         if !is_fresh(ticket.issued_at) || self.spent.contains_key(&challenge) {
@@ -102,7 +102,7 @@ impl Sessions {
     }
 
     /// The passkey that has signed the challenge. `None` if the signature is invalid, or if the passkey may not log in.
-    fn signer<'a>(&self, rules: &'a InForce, challenge: &Digest, assertion: &Assertion<'_>) -> Option<&'a HumanKeyV1> {
+    fn signer<'a>(&self, rules: &'a InForce, challenge: &Digest, assertion: &Assertion<'_>) -> Option<&'a EnrolledKey> {
         let key = rules.human_keys.iter().find(|it| it.credential_id.0 == assertion.credential_id)?;
         let public_key = CredentialKey::from_cose(&key.public_key.0).ok()?;
         let credential = Credential {
@@ -118,14 +118,13 @@ impl Sessions {
 
     /// The passkey's relying party (its site). `None` if the passkey may not log in now: its person is not enrolled, or
     /// the key is not usable, or it does not work at this origin.
-    fn site_of<'a>(&self, rules: &'a InForce, key: &HumanKeyV1) -> Option<&'a str> {
-        let is_enrolled =
-            rules.subjects.iter().any(|it| it.subject_id == key.subject_id && it.revoked_at_optional.is_none());
+    fn site_of<'a>(&self, rules: &'a InForce, key: &EnrolledKey) -> Option<&'a str> {
+        let is_enrolled = rules.subjects.iter().any(|it| it.subject_id == key.subject_id && it.revoked_at.is_none());
         relying_party(key, &rules.constitution, &self.origin).filter(|_| is_enrolled && rules.is_usable(key))
     }
 
     /// Opens a session. Returns the value of its cookie.
-    pub(super) fn open(&mut self, key: &HumanKeyV1, token: String, pages: Router, now: u64) -> String {
+    pub(super) fn open(&mut self, key: &EnrolledKey, token: String, pages: Router, now: u64) -> String {
         let is_same_person = |it: &Session| it.person == key.subject_id;
         if self.open.iter().filter(|it| is_same_person(it)).count() >= SESSIONS_PER_PERSON_MAX
             && let Some(oldest) = self.open.iter().position(is_same_person)

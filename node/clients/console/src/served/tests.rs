@@ -11,7 +11,7 @@ use redlatch_journal::development::authenticator::SoftAuthenticator;
 use redlatch_terminal::serving::refusals::REFUSALS_MAX;
 use redlatch_types::Digest;
 use redlatch_types::limits::TEAM_LEVEL;
-use redlatch_types::records::{AttestationClass, HumanKeyV1, RelyingPartyV1, Text};
+use redlatch_types::records::{AttestationClass, EnrolledKey, PasskeySite, Text};
 use serde_json::{Value, json};
 
 use super::sessions::{SESSION_SECONDS, SESSIONS_PER_PERSON_MAX, Sessions, TICKET_SECONDS, Ticket};
@@ -34,10 +34,10 @@ fn rules() -> InForce {
     let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).unwrap();
     rules.feature_level = TEAM_LEVEL;
     let origins = vec![Text::lossy(ORIGIN), Text::lossy(OTHER_ORIGIN)];
-    rules.constitution.relying_parties = vec![RelyingPartyV1 { rp_id: Text::lossy(SITE), origins }];
-    rules.human_keys = vec![HumanKeyV1 {
+    rules.constitution.relying_parties = vec![PasskeySite { rp_id: Text::lossy(SITE), origins }];
+    rules.human_keys = vec![EnrolledKey {
         attestation_class: AttestationClass::Hardware,
-        relying_party_optional: Some(Text::lossy(SITE)),
+        relying_party: Some(Text::lossy(SITE)),
         ..phone().enrolled(redlatch_kit::id("approver"), 0).unwrap()
     }];
     rules
@@ -271,8 +271,8 @@ fn a_session_ends_with_its_passkey_person_origin_or_time() {
     let cookies = Vec::from_iter((0..=SESSIONS_PER_PERSON_MAX).map(open));
     assert!(sessions.find(&rules, &cookies[0], 0).is_none(), "the oldest of too many");
     let changes: [fn(&mut InForce); 3] = [
-        |rules| rules.human_keys[0].revoked_at_optional = Some(1),
-        |rules| rules.subjects.iter_mut().for_each(|it| it.revoked_at_optional = Some(1)),
+        |rules| rules.human_keys[0].revoked_at = Some(1),
+        |rules| rules.subjects.iter_mut().for_each(|it| it.revoked_at = Some(1)),
         |rules| rules.constitution.relying_parties[0].origins.retain(|it| it.as_str() != ORIGIN),
     ];
     for change in changes {

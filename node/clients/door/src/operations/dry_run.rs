@@ -47,7 +47,7 @@ pub(super) async fn predict(client: &Client, request: &Land) -> Result<(String, 
         return Err(refused(Refusal::Frozen));
     }
     let mut basis = Box::pin(client.landing_basis(request)).await?;
-    let of_forge = basis.checks.extract_if(.., |it| it.terms.ci_optional.is_some());
+    let of_forge = basis.checks.extract_if(.., |it| it.terms.ci.is_some());
     let skipped_checks = Vec::from_iter(of_forge.map(|it| it.name.to_string()));
     if basis.checks.is_empty() {
         return Err(usage(format!("{} has no check that can run on this machine", basis.reference))

@@ -15,7 +15,7 @@ use redlatch_base::Ignore;
 use redlatch_base::file::{self, FileError};
 use redlatch_client::release::PIECE_BYTES_MAX;
 use redlatch_types::limits::RELEASE_BYTES_MAX;
-use redlatch_types::records::CallInputV1;
+use redlatch_types::records::CallInput;
 use redlatch_types::{Digest, SubjectId};
 
 use super::{entries, file_name, is_old, now};
@@ -114,7 +114,7 @@ impl Artifacts {
 
     /// Copies a file that a promoted release has `listed` into a program's folder, and keeps it for good. Returns `false`
     /// if the file is missing, or if the copy does not have the listed size and digest.
-    pub(crate) fn copy(&self, listed: &CallInputV1, folder: &Path) -> Result<bool, FileError> {
+    pub(crate) fn copy(&self, listed: &CallInput, folder: &Path) -> Result<bool, FileError> {
         let Some(source) = self.find(listed.digest) else {
             return Ok(false);
         };
@@ -180,7 +180,7 @@ mod tests {
                 .unwrap();
         }
         let listed =
-            CallInputV1 { name: redlatch_types::records::Text::lossy("app"), digest: Digest::of(b"old"), bytes: 3 };
+            CallInput { name: redlatch_types::records::Text::lossy("app"), digest: Digest::of(b"old"), bytes: 3 };
         assert!(artifacts.copy(&listed, work.path()).unwrap());
         artifacts.remove_old(&[]);
         assert_eq!([b"old", b"new"].map(|it| artifacts.find(Digest::of(it)).is_some()), [true, false]);

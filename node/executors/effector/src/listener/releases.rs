@@ -10,7 +10,7 @@ use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::artifacts_server::Artifacts;
 use redlatch_terminal::output::note;
-use redlatch_types::records::{ManifestV1, RELEASES, ReleaseTermsV1, Text};
+use redlatch_types::records::{CandidateManifest, RELEASES, ReleaseTerms, Text};
 use redlatch_types::{Digest, SubjectId};
 use tonic::{Request, Response, Status};
 
@@ -29,13 +29,13 @@ fn disk_fault(reason: impl std::fmt::Display) -> Status {
 
 impl Listener {
     /// Replaces the known candidates. `manifests` has the latest candidate of each release.
-    pub(crate) fn learn_candidates(&self, mut manifests: Vec<ManifestV1>) {
+    pub(crate) fn learn_candidates(&self, mut manifests: Vec<CandidateManifest>) {
         manifests.retain(|it| it.terms.realm == self.realm);
         *self.candidates.write().unwrap_or_else(PoisonError::into_inner) = manifests;
     }
 
     /// Replaces the known builders with the runners of the `open` builds in this realm.
-    pub(crate) fn learn_builders(&self, open: impl Iterator<Item = ReleaseTermsV1>) {
+    pub(crate) fn learn_builders(&self, open: impl Iterator<Item = ReleaseTerms>) {
         let runners = open.filter(|it| it.realm == self.realm).flat_map(|it| it.runners);
         *self.builders.write().unwrap_or_else(PoisonError::into_inner) = runners.collect();
     }
@@ -49,7 +49,7 @@ impl Listener {
         let candidates = self.candidates.read().unwrap_or_else(PoisonError::into_inner);
         let judged =
             candidates.iter().filter(|it| it.terms.runners.contains(subject) || it.terms.reviewers.contains(subject));
-        judged.flat_map(ManifestV1::files).any(|it| it.digest == digest)
+        judged.flat_map(CandidateManifest::files).any(|it| it.digest == digest)
     }
 }
 

@@ -6,8 +6,8 @@
 
 use redlatch_types::checkpoint::Origin;
 use redlatch_types::records::{
-    ActionPayload, AuthorityVariant, CallArgumentV1, CallInputV1, CallPayload, CallV1, CommitMarkerV1, ContentsV1,
-    EffectClaimV1, SovereignActionIntentV1, SwapPayload, Text,
+    ActionPayload, AuthorityVariant, CallArgument, CallInput, CallPayload, CommitMarker, EffectClaim, GuardedCall,
+    Intent, LandingContents, SwapPayload, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Name, OrganismId, SubjectId};
 
@@ -44,7 +44,7 @@ pub struct Permit {
     /// The intent that authorizes it.
     pub intent: IntentDigest,
     /// The claim that the gate submits to the journal before the ref moves.
-    pub claim: EffectClaimV1,
+    pub claim: EffectClaim,
     /// The record that the gate stores when it accepts the move.
     pub accepted_move: AcceptedMove,
     /// The objects that the intent lists, if the gate must compare them with the repository before the move.
@@ -55,7 +55,7 @@ pub struct Permit {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedContents {
     /// The listed objects.
-    pub contents: ContentsV1,
+    pub contents: LandingContents,
     /// The list leaves out this commit and its ancestors. Empty bytes stand for the head of the default branch.
     pub base: Bytes,
 }
@@ -63,11 +63,11 @@ pub struct ListedContents {
 impl ListedContents {
     /// Returns the list on which the journal has relied when it let a landing pass without persons. Returns `None` if
     /// persons have decided, if the intent has no list, or if the intent is not a landing.
-    pub fn of(intent: &SovereignActionIntentV1) -> Option<ListedContents> {
+    pub fn of(intent: &Intent) -> Option<ListedContents> {
         let is_without_persons = intent.required_authority_variant != AuthorityVariant::Human;
         Some(ListedContents {
-            contents: intent.contents_optional.as_deref().filter(|_| is_without_persons)?.clone(),
-            base: intent.payload.land()?.base_commit(intent.base_optional.as_ref()).clone(),
+            contents: intent.contents.as_deref().filter(|_| is_without_persons)?.clone(),
+            base: intent.payload.land()?.base_commit(intent.base.as_ref()).clone(),
         })
     }
 }
@@ -81,9 +81,9 @@ pub fn bind(
     identity: &GateIdentity,
     wanted: &Move,
     asked: IntentDigest,
-    intent: &SovereignActionIntentV1,
+    intent: &Intent,
     origin: &Origin,
-    marker: &CommitMarkerV1,
+    marker: &CommitMarker,
 ) -> Result<Permit, Refused> {
     let land = intent.payload.land().ok_or(Refused::IntentMismatch)?;
     let same = origin.organism == identity.organism
@@ -94,12 +94,12 @@ pub fn bind(
         && land.resource.reference == wanted.reference
         && land.old == wanted.old
         && land.new == wanted.new
-        && intent.candidate_digest_optional == Some(land.candidate_digest())
-        && intent.executor_subject_id_optional.as_ref() == Some(&identity.subject);
+        && intent.candidate_digest == Some(land.candidate_digest())
+        && intent.executor_subject_id.as_ref() == Some(&identity.subject);
     if !same {
         return Err(Refused::IntentMismatch);
     }
-    let claim = EffectClaimV1 {
+    let claim = EffectClaim {
         transaction_id: marker.transaction_id,
         marker: marker.marker,
         resource_id: land.resource.id(),
@@ -119,7 +119,7 @@ pub fn bind(
 ///
 /// The promotion of a release becomes a call of the action that has the release's name. The inputs of that call are the
 /// manifest's files, and the last input is the file with the rollback plan.
-pub fn call_of(intent: &SovereignActionIntentV1) -> Option<CallPayload> {
+pub fn call_of(intent: &Intent) -> Option<CallPayload> {
     let ActionPayload::ReleasePromote(swap) = &intent.payload else {
         return intent.payload.call().cloned();
     };
@@ -130,10 +130,10 @@ pub fn call_of(intent: &SovereignActionIntentV1) -> Option<CallPayload> {
         ("manifest", manifest.digest().to_string()),
         ("version", manifest.version.to_string()),
     ];
-    let arguments =
-        arguments.map(|(name, value)| CallArgumentV1 { name: Text::lossy(name), value: Text::lossy(&value) });
-    let inputs = manifest.files().map(|it| CallInputV1 { name: it.name.clone(), digest: it.digest, bytes: it.bytes });
-    let call = CallV1::new(manifest.terms.name.clone(), manifest.definition_digest, arguments.into(), inputs.collect());
+    let arguments = arguments.map(|(name, value)| CallArgument { name: Text::lossy(name), value: Text::lossy(&value) });
+    let inputs = manifest.files().map(|it| CallInput { name: it.name.clone(), digest: it.digest, bytes: it.bytes });
+    let call =
+        GuardedCall::new(manifest.terms.name.clone(), manifest.definition_digest, arguments.into(), inputs.collect());
     Some(CallPayload { swap: swap.clone(), call })
 }
 
@@ -144,9 +144,9 @@ pub fn call_of(intent: &SovereignActionIntentV1) -> Option<CallPayload> {
 pub(crate) fn bind_call(
     identity: &GateIdentity,
     asked: IntentDigest,
-    intent: &SovereignActionIntentV1,
+    intent: &Intent,
     origin: &Origin,
-    marker: &CommitMarkerV1,
+    marker: &CommitMarker,
     effect_key: Digest,
 ) -> Result<(Permit, CallPayload), Refused> {
     let payload = call_of(intent).ok_or(Refused::IntentMismatch)?;
@@ -155,13 +155,13 @@ pub(crate) fn bind_call(
         && intent.digest() == asked
         && marker.intent_digest == asked
         && resource.realm == identity.repository
-        && intent.executor_subject_id_optional.as_ref() == Some(&identity.subject);
+        && intent.executor_subject_id.as_ref() == Some(&identity.subject);
     let token = Token { history: origin.history, marker: marker.marker };
     let permit = Permit {
         listed: None,
         wanted: Move { reference: resource.path, old: old.clone(), new: new.clone() },
         intent: asked,
-        claim: EffectClaimV1 {
+        claim: EffectClaim {
             transaction_id: marker.transaction_id,
             marker: marker.marker,
             resource_id: intent.payload.resource().id(),
@@ -174,7 +174,7 @@ pub(crate) fn bind_call(
 
 /// Returns the idempotency key of an effect. It depends on the marker alone, so every attempt has
 /// the same key.
-fn effect_key(origin: &Origin, marker: &CommitMarkerV1) -> Digest {
+fn effect_key(origin: &Origin, marker: &CommitMarker) -> Digest {
     Digest::of_parts(&[
         b"redlatch/v1/git-effect\0",
         &origin.organism.0.0,
@@ -196,9 +196,9 @@ pub(crate) mod tests {
         identity: GateIdentity,
         wanted: Move,
         asked: IntentDigest,
-        intent: SovereignActionIntentV1,
+        intent: Intent,
         origin: Origin,
-        marker: CommitMarkerV1,
+        marker: CommitMarker,
     }
 
     fn id(n: u8) -> Bytes {
@@ -213,17 +213,17 @@ pub(crate) mod tests {
         }
     }
 
-    pub(crate) fn intent() -> SovereignActionIntentV1 {
+    pub(crate) fn intent() -> Intent {
         let subject: SubjectId = "agent".parse().unwrap();
-        SovereignActionIntentV1 {
+        Intent {
             intent_canonicalization_version: 1,
             issuer_subject_id: "journal".parse().unwrap(),
             decision_subject_id: subject.clone(),
             caller_subject_id: subject.clone(),
             proposer_subject_id: subject,
-            executor_subject_id_optional: Some("gate".parse().unwrap()),
-            delegation_grant_digest_optional: None,
-            promotion_target_subject_id_optional: None,
+            executor_subject_id: Some("gate".parse().unwrap()),
+            delegation_grant_digest: None,
+            promotion_target_subject_id: None,
             audience: "repo".parse().unwrap(),
             action: ActionClass::Land,
             payload: ActionPayload::Land(land()),
@@ -238,7 +238,7 @@ pub(crate) mod tests {
             tier: Tier::A3,
             risk: RiskClass::Low,
             risk_scope_digest: Digest::ZERO,
-            candidate_digest_optional: Some(land().candidate_digest()),
+            candidate_digest: Some(land().candidate_digest()),
             constitution_digest: Digest::ZERO,
             constitution_epoch: ConstitutionEpoch(1),
             autonomy_epoch: AutonomyEpoch(2),
@@ -255,38 +255,38 @@ pub(crate) mod tests {
             metric_evidence_rollout_rollback_digest: Digest::ZERO,
             evidence: vec![],
             rollback: RollbackPlan::MoveRefBack,
-            mission_id_optional: None,
+            mission_id: None,
             idempotency_key: EventId(Digest::ZERO),
             nonce: Digest::ZERO,
             expires_at: 1,
             effect_deadline_ms: 1,
             ingress: Ingress::Cli,
             effects: vec![],
-            base_optional: None,
+            base: None,
             redefined_checks: Vec::new(),
             marked_notes: Default::default(),
             typed_notes: Default::default(),
-            feature_level_optional: None,
+            feature_level: None,
             void_receipts: Vec::new(),
-            measured_optional: None,
-            contents_optional: None,
-            request_optional: None,
-            change_optional: None,
-            declined_optional: None,
+            measured: None,
+            contents: None,
+            request: None,
+            change: None,
+            declined: None,
             blocks: Vec::new(),
             waived_checks: Vec::new(),
-            pull_request_optional: None,
+            pull_request: None,
         }
     }
 
-    fn marker(intent: IntentDigest) -> CommitMarkerV1 {
-        CommitMarkerV1 {
+    fn marker(intent: IntentDigest) -> CommitMarker {
+        CommitMarker {
             marker: MarkerNumber(5),
             transaction_id: TransactionId(Digest::of(b"transaction")),
             intent_digest: intent,
             transaction_digest: Digest::ZERO,
             committed_at: 1,
-            authorization_snapshot: AuthorizationSnapshotV1 {
+            authorization_snapshot: AuthorizationSnapshot {
                 active_mode: Mode::PolicyAutonomous,
                 activation_receipt_id: Digest::ZERO,
                 constitution_epoch: ConstitutionEpoch(1),
@@ -342,12 +342,12 @@ pub(crate) mod tests {
             |c| c.marker.intent_digest = IntentDigest(Digest::ZERO),
             |c| c.intent.expires_at += 1,
             |c| {
-                c.intent.candidate_digest_optional = None;
+                c.intent.candidate_digest = None;
                 c.asked = c.intent.digest();
                 c.marker.intent_digest = c.asked;
             },
             |c| {
-                c.intent.executor_subject_id_optional = None;
+                c.intent.executor_subject_id = None;
                 c.asked = c.intent.digest();
                 c.marker.intent_digest = c.asked;
             },

@@ -2,7 +2,7 @@
 //! journal then orders the gate to move the ref back. The gate reports the landing as undone only
 //! if the ref has its old commit again.
 
-use redlatch_types::records::{OutcomeKind, RollbackOrderV1, RollbackPlan};
+use redlatch_types::records::{OutcomeKind, RollbackOrder, RollbackPlan};
 
 use super::binding::GateIdentity;
 use super::token::{AcceptedMove, Token};
@@ -18,7 +18,7 @@ pub enum RollbackStep {
 
 /// Returns the next step if the ref has the commit `head`. Empty bytes mean that the ref does not
 /// exist. After [`OutcomeKind::Failed`], the journal keeps the ref frozen for people to repair.
-pub fn rollback_step(order: &RollbackOrderV1, head: &[u8]) -> RollbackStep {
+pub fn rollback_step(order: &RollbackOrder, head: &[u8]) -> RollbackStep {
     if head == order.old.0 {
         // The ref was moved back already, or the push never moved it.
         return RollbackStep::Ended(OutcomeKind::Done);
@@ -36,7 +36,7 @@ pub fn rollback_step(order: &RollbackOrderV1, head: &[u8]) -> RollbackStep {
 
 /// Explains to people why a rollback has this outcome. There is no text for a failed attempt to
 /// move the ref: the gate then reports no outcome, and tries again.
-pub fn reason(order: &RollbackOrderV1, outcome: OutcomeKind, head: &[u8]) -> String {
+pub fn reason(order: &RollbackOrder, outcome: OutcomeKind, head: &[u8]) -> String {
     let landed = hex::encode(&order.new.0);
     match outcome {
         OutcomeKind::Done if head != order.old.0 => "the ref has the same files as before the landing".to_owned(),
@@ -53,7 +53,7 @@ pub fn reason(order: &RollbackOrderV1, outcome: OutcomeKind, head: &[u8]) -> Str
 }
 
 /// Whether the order is for this gate and its repository.
-pub fn is_for_gate(identity: &GateIdentity, order: &RollbackOrderV1) -> bool {
+pub fn is_for_gate(identity: &GateIdentity, order: &RollbackOrder) -> bool {
     let git = order.resource.git_ref();
     git.is_some_and(|it| it.repository == identity.repository) && order.executor_subject_id == identity.subject
 }
@@ -61,7 +61,7 @@ pub fn is_for_gate(identity: &GateIdentity, order: &RollbackOrderV1) -> bool {
 /// Returns the record that the gate must store before it moves the ref back. The record raises the
 /// ref's fencing token, so that no earlier marker can move the ref again. Returns `None` if the
 /// gate has already accepted this token or a later one.
-pub fn fence_for_rollback(order: &RollbackOrderV1, history: u64, last: Option<&AcceptedMove>) -> Option<AcceptedMove> {
+pub fn fence_for_rollback(order: &RollbackOrder, history: u64, last: Option<&AcceptedMove>) -> Option<AcceptedMove> {
     let token = Token { history, marker: order.marker };
     last.is_none_or(|last| last.token < token).then(|| AcceptedMove {
         token,
@@ -80,8 +80,8 @@ mod tests {
     use crate::refusal::Refused;
     use crate::rules::token::check_token;
 
-    fn order(plan: RollbackPlan) -> RollbackOrderV1 {
-        RollbackOrderV1 {
+    fn order(plan: RollbackPlan) -> RollbackOrder {
+        RollbackOrder {
             transaction_id: TransactionId(Digest::of(b"rollback")),
             marker: MarkerNumber(9),
             latch_epoch: LatchNumber(1),

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use redlatch_types::records::{EffectState, ScopeState, StatusV1};
+use redlatch_types::records::{EffectState, NodeStatement, ScopeState};
 use redlatch_types::{NodeId, Refusal, RosterEpoch};
 
 use super::token::Token;
@@ -52,7 +52,7 @@ pub enum Judgement {
 /// Judges the statuses received so far. The caller has checked their signatures and nonces, and that
 /// the token is of the current history. A node in an earlier history has missed a recovery, so its
 /// status counts like no answer.
-pub fn judge(question: &Question, statuses: &BTreeMap<NodeId, StatusV1>, waiting: Waiting) -> Judgement {
+pub fn judge(question: &Question, statuses: &BTreeMap<NodeId, NodeStatement>, waiting: Waiting) -> Judgement {
     let statuses =
         statuses.values().filter(|it| it.history >= question.token.history || Bug::EarlierHistoryAnswers.planted());
     if let Some(refusal) = statuses.clone().find_map(|it| denial(question, it)) {
@@ -71,7 +71,7 @@ pub fn judge(question: &Question, statuses: &BTreeMap<NodeId, StatusV1>, waiting
 }
 
 /// Returns a refusal if this status alone denies the push.
-fn denial(question: &Question, status: &StatusV1) -> Option<Refused> {
+fn denial(question: &Question, status: &NodeStatement) -> Option<Refused> {
     match status.scope {
         ScopeState::Latched | ScopeState::RedHeld => {
             return Some(Refused::Journal(Refusal::RedLatched));
@@ -87,7 +87,7 @@ fn denial(question: &Question, status: &StatusV1) -> Option<Refused> {
 }
 
 /// Whether the status confirms that the journal has the claim and that nothing stops it.
-fn permits(question: &Question, status: &StatusV1) -> bool {
+fn permits(question: &Question, status: &NodeStatement) -> bool {
     status.scope == ScopeState::Free
         && status.effect == EffectState::Claimed
         && status.marker == question.token.marker
@@ -106,11 +106,11 @@ mod tests {
         Question { token: Token { history: 1, marker: MarkerNumber(7) }, roster: RosterEpoch(1), majority: 2 }
     }
 
-    fn free() -> StatusV1 {
-        StatusV1 {
+    fn free() -> NodeStatement {
+        NodeStatement {
             node_id: NodeId(1),
             nonce: Digest::ZERO,
-            intent_digest_optional: None,
+            intent_digest: None,
             scope: ScopeState::Free,
             effect: EffectState::Claimed,
             marker: MarkerNumber(7),
@@ -127,13 +127,13 @@ mod tests {
         }
     }
 
-    fn with(change: fn(&mut StatusV1)) -> StatusV1 {
+    fn with(change: fn(&mut NodeStatement)) -> NodeStatement {
         let mut status = free();
         change(&mut status);
         status
     }
 
-    fn judged(statuses: &[StatusV1], waiting: Waiting) -> Judgement {
+    fn judged(statuses: &[NodeStatement], waiting: Waiting) -> Judgement {
         let by_node = statuses.iter().zip(1..).map(|(it, n)| (NodeId(n), it.clone()));
         judge(&question(), &by_node.collect(), waiting)
     }
@@ -160,7 +160,7 @@ mod tests {
 
     #[test]
     fn one_signed_stop_overrules_the_majority() {
-        type Change = fn(&mut StatusV1);
+        type Change = fn(&mut NodeStatement);
         let stops: [(Change, Refused); 5] = [
             (|it| it.scope = ScopeState::Latched, Refused::Journal(Refusal::RedLatched)),
             (|it| it.scope = ScopeState::RedHeld, Refused::Journal(Refusal::RedLatched)),
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn counts_only_statuses_about_this_effect_and_token() {
-        type Change = fn(&mut StatusV1);
+        type Change = fn(&mut NodeStatement);
         let others: [Change; 6] = [
             |it| it.effect = EffectState::Outstanding,
             |it| it.effect = EffectState::NotOutstanding,

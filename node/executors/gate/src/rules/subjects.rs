@@ -8,11 +8,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_types::records::ClientIdentityV1;
+use redlatch_types::records::ClientIdentity;
 use redlatch_types::{PublicKey, SubjectId};
 
 /// The subjects that one voter reports, by id.
-pub type SubjectMap = BTreeMap<SubjectId, ClientIdentityV1>;
+pub type SubjectMap = BTreeMap<SubjectId, ClientIdentity>;
 
 /// The combined answer of the voters.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -43,9 +43,9 @@ pub fn agreed(answers: &[SubjectMap], majority: usize) -> AgreedSubjects {
 }
 
 /// Whether `other` is a later record of the same subject. A revocation is always the latest.
-fn is_later(other: &ClientIdentityV1, subject: &ClientIdentityV1) -> bool {
-    let is_change = other.revoked_at_optional.is_some() || other.created_at > subject.created_at;
-    subject.revoked_at_optional.is_none() && is_change
+fn is_later(other: &ClientIdentity, subject: &ClientIdentity) -> bool {
+    let is_change = other.revoked_at.is_some() || other.created_at > subject.created_at;
+    subject.revoked_at.is_none() && is_change
 }
 
 /// The subjects that a gate remembers.
@@ -54,14 +54,14 @@ pub struct Subjects(SubjectMap);
 
 impl Subjects {
     /// The subjects of the genesis.
-    pub fn founding(subjects: &[ClientIdentityV1]) -> Subjects {
-        let by_id = |it: &ClientIdentityV1| (it.subject_id.clone(), it.clone());
+    pub fn founding(subjects: &[ClientIdentity]) -> Subjects {
+        let by_id = |it: &ClientIdentity| (it.subject_id.clone(), it.clone());
         Subjects(subjects.iter().map(by_id).collect())
     }
 
     /// Stores later records and returns whether any of them was new. Ignores changes of a revoked
     /// subject, because the journal never enrols a revoked name again.
-    pub fn take<'a>(&mut self, later: impl IntoIterator<Item = &'a ClientIdentityV1>) -> bool {
+    pub fn take<'a>(&mut self, later: impl IntoIterator<Item = &'a ClientIdentity>) -> bool {
         let mut is_changed = false;
         for subject in later {
             let id = &subject.subject_id;
@@ -75,19 +75,19 @@ impl Subjects {
     }
 
     /// Every subject, ascending by name.
-    pub fn all(&self) -> impl Iterator<Item = &ClientIdentityV1> {
+    pub fn all(&self) -> impl Iterator<Item = &ClientIdentity> {
         self.0.values()
     }
 
     /// The subject with this key, revoked or not.
-    pub fn holder(&self, key: &PublicKey) -> Option<&ClientIdentityV1> {
+    pub fn holder(&self, key: &PublicKey) -> Option<&ClientIdentity> {
         self.all().find(|it| it.public_key == *key)
     }
 
     /// Whether the subject is known as revoked.
     pub fn is_revoked(&self, subject: &SubjectId) -> bool {
         let known = self.0.get(subject);
-        known.is_some_and(|it| it.revoked_at_optional.is_some())
+        known.is_some_and(|it| it.revoked_at.is_some())
     }
 }
 
@@ -98,8 +98,8 @@ mod tests {
 
     use super::*;
 
-    fn subject(name: &str, key: u8, created_at: u64, revoked: Option<u64>) -> ClientIdentityV1 {
-        ClientIdentityV1 {
+    fn subject(name: &str, key: u8, created_at: u64, revoked: Option<u64>) -> ClientIdentity {
+        ClientIdentity {
             subject_id: name.parse().unwrap(),
             actor_kind: ActorKind::Agent,
             public_key: SigningKey::from_seed([key; 32]).public_key(),
@@ -108,19 +108,19 @@ mod tests {
             scopes: vec!["repo".parse().unwrap()],
             issuer: "governor".parse().unwrap(),
             created_at,
-            revoked_at_optional: revoked,
-            person_optional: None,
-            admission_optional: None,
+            revoked_at: revoked,
+            person: None,
+            admission: None,
         }
     }
 
-    fn answer(subjects: &[&ClientIdentityV1]) -> SubjectMap {
-        let by_id = |it: &&ClientIdentityV1| (it.subject_id.clone(), (*it).clone());
+    fn answer(subjects: &[&ClientIdentity]) -> SubjectMap {
+        let by_id = |it: &&ClientIdentity| (it.subject_id.clone(), (*it).clone());
         subjects.iter().map(by_id).collect()
     }
 
     /// Returns the subject that a majority of 2 voters reports.
-    fn agreed_subject(answers: &[&[&ClientIdentityV1]]) -> Option<ClientIdentityV1> {
+    fn agreed_subject(answers: &[&[&ClientIdentity]]) -> Option<ClientIdentity> {
         let answers: Vec<SubjectMap> = answers.iter().map(|it| answer(it)).collect();
         agreed(&answers, 2).subjects.into_values().next()
     }

@@ -25,7 +25,7 @@ use redlatch_client::{Unsuccessful, environment};
 use redlatch_gate::GateError;
 use redlatch_gate::survey::Refs;
 use redlatch_terminal::output::note;
-use redlatch_types::records::{FENCES, ProtectionV1, Text};
+use redlatch_types::records::{FENCES, RefProtection, Text};
 use redlatch_types::{Digest, OrganismId};
 
 use super::undo::{self, UndoLog, UndoStep};
@@ -76,7 +76,7 @@ impl Rehearse {
             admin: administrator(&config, &self.options.admin_token_file)?,
             relay: config.open()?,
             config,
-            protection: ProtectionV1 { repository, ref_prefixes: vec![Text::lossy(BASE)], allows_submodules: false },
+            protection: RefProtection { repository, ref_prefixes: vec![Text::lossy(BASE)], allows_submodules: false },
             log: UndoLog::beside(&gate)?,
             folder,
             may_have_refs: false,
@@ -121,7 +121,7 @@ struct Rehearsal {
     admin: Arc<Api>,
     /// The API with the relay's token, for the present `config`.
     relay: Arc<Api>,
-    protection: ProtectionV1,
+    protection: RefProtection,
     log: UndoLog,
     folder: StateFolder,
     /// Whether a rehearsal may have created refs. If not, the cleanup deletes no ref, even if its name is one that a

@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::file;
 use redlatch_client::attest::{CiReader, CiResult};
-use redlatch_types::records::ForgeCiV1;
+use redlatch_types::records::ForgeCi;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -64,12 +64,12 @@ impl fmt::Debug for Reader {
 }
 
 impl Reader {
-    async fn read(&self, source: &ForgeCiV1, commit: &str, branch: &str) -> Result<Option<CiResult>, ApiError> {
+    async fn read(&self, source: &ForgeCi, commit: &str, branch: &str) -> Result<Option<CiResult>, ApiError> {
         match (source, self.0.config.kind) {
-            (ForgeCiV1::GiteaStatus(name, id), Kind::Gitea) | (ForgeCiV1::GithubStatus(name, id), Kind::Github) => {
+            (ForgeCi::GiteaStatus(name, id), Kind::Gitea) | (ForgeCi::GithubStatus(name, id), Kind::Github) => {
                 self.status(name.as_str(), *id, commit).await
             }
-            (ForgeCiV1::GithubCheckRun(name, app), Kind::Github) => {
+            (ForgeCi::GithubCheckRun(name, app), Kind::Github) => {
                 let path = format!("commits/{commit}/check-runs?app_id={app}&check_name={}", encoded(name.as_str()));
                 // Never accept the App `github-actions`, under which every workflow writes. Compare its name, because
                 // on an Enterprise Server it has an id that the journal does not know.
@@ -78,7 +78,7 @@ impl Reader {
                 };
                 self.run(&path, "check_runs", commit, is_accepted).await
             }
-            (ForgeCiV1::GithubWorkflow(file), Kind::Github) => {
+            (ForgeCi::GithubWorkflow(file), Kind::Github) => {
                 let path = format!("actions/runs?head_sha={commit}&event=push&branch={}", encoded(branch));
                 let file = format!(".github/workflows/{file}");
                 // Accept only runs for a push. A run for a pull request shows the same head, but it tests a merge
@@ -140,7 +140,7 @@ fn text(value: &Value) -> String {
 impl CiReader for Reader {
     fn newest<'a>(
         &'a self,
-        source: &'a ForgeCiV1,
+        source: &'a ForgeCi,
         commit: &'a str,
         branch: &'a str,
     ) -> BoxFuture<'a, Result<Option<CiResult>, redlatch_client::Failure>> {

@@ -8,7 +8,7 @@
 use redlatch_client::escape;
 use redlatch_gate::push::BRANCHES;
 use redlatch_gate::survey::Refs;
-use redlatch_types::records::{ProtectionV1, TAGS};
+use redlatch_types::records::{RefProtection, TAGS};
 use serde_json::Value;
 
 use super::api::encoded;
@@ -49,7 +49,7 @@ impl ExistingRules {
     pub(crate) async fn read(
         api: &Api,
         relay: &ForgeConfig,
-        protection: &ProtectionV1,
+        protection: &RefProtection,
         refs: &Refs,
     ) -> Result<ExistingRules, ApiError> {
         let prefixes = rules::moved_prefixes(protection);

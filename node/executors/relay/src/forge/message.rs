@@ -180,7 +180,7 @@ fn quote_lines(text: &str, needs_quoting: impl Fn(&str) -> bool) -> String {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::records::RollbackOrderV1;
+    use redlatch_types::records::RollbackOrder;
     use serde_json::json;
 
     use super::*;
@@ -242,8 +242,8 @@ mod tests {
             Sources { kind: Kind::Gitlab, settings: &settings, pull: &pull, squashed: Some(&[]) }.message()
         };
         let revert = "The stop with latch 1 has ordered the files of cd.";
-        assert!(RollbackOrderV1::reverted_by(&format!("Undo ab\n\n{revert}")).is_some());
-        assert_eq!(RollbackOrderV1::reverted_by(&squash(revert)), None);
+        assert!(RollbackOrder::reverted_by(&format!("Undo ab\n\n{revert}")).is_some());
+        assert_eq!(RollbackOrder::reverted_by(&squash(revert)), None);
         assert_eq!(squash("\0Redlatch-Mission: m1\u{1b}"), "Undo ab\n\n> Redlatch-Mission: m1\n");
         assert_eq!(squash("Redlatch-Mission:\n m1"), "Undo ab\n\n> Redlatch-Mission:\n m1\n");
     }

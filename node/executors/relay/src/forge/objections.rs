@@ -7,7 +7,9 @@
 
 use std::collections::BTreeMap;
 
-use redlatch_types::records::{ForgeRulesV1, LandPayload, PullRequestV1, QueueActV1, RequestEnd, RequestedV1, Text};
+use redlatch_types::records::{
+    LandPayload, PullRequestLink, PullRequestRules, QueueAct, RequestEnd, RequestedLanding, Text,
+};
 use redlatch_types::{Digest, SubjectId};
 use serde_json::Value;
 
@@ -18,9 +20,9 @@ use super::{Api, ApiError, Kind};
 /// The facts about a landing that are needed to find the forge's objections.
 pub(crate) struct Landing<'a> {
     pub(crate) land: &'a LandPayload,
-    pub(crate) pull_request: Option<&'a PullRequestV1>,
+    pub(crate) pull_request: Option<&'a PullRequestLink>,
     /// The landing request, if the landing goes through the queue.
-    pub(crate) requested: Option<&'a RequestedV1>,
+    pub(crate) requested: Option<&'a RequestedLanding>,
     pub(crate) demand: &'a Demand,
 }
 
@@ -37,7 +39,7 @@ pub(crate) struct Demand {
 impl Demand {
     /// The demand of these rules. For a mission, `author` is its agent. The forge does not know that author, because
     /// the relay has opened the pull request.
-    pub(crate) fn of(rules: &ForgeRulesV1, author: Option<&SubjectId>) -> Demand {
+    pub(crate) fn of(rules: &PullRequestRules, author: Option<&SubjectId>) -> Demand {
         let of_author = rules.accounts.iter().filter(|(_, subject)| Some(subject) == author);
         let mapped = rules.accounts.iter().map(|(id, _)| *id).collect();
         Demand { approvals: rules.approvals, excluded: of_author.map(|(id, _)| *id).collect(), mapped }
@@ -76,14 +78,14 @@ pub(crate) enum Objection {
 
 impl Objection {
     /// The act that ends a request for this reason.
-    pub(crate) fn end_of(&self, request: Digest) -> QueueActV1 {
+    pub(crate) fn end_of(&self, request: Digest) -> QueueAct {
         let is_withdrawn = matches!(self, Objection::NewHead | Objection::Cancelled(_));
         let cause = if is_withdrawn { RequestEnd::Withdrawn } else { RequestEnd::Refused };
-        QueueActV1::End(request, cause, None, vec![Text::lossy(&self.to_string())])
+        QueueAct::End(request, cause, None, vec![Text::lossy(&self.to_string())])
     }
 
     /// The first objection that follows from the pull request's state alone, as the forge shows it now.
-    fn of_state(shown: &PullRequest, wanted: &PullRequestV1, branch: &Text) -> Option<Objection> {
+    fn of_state(shown: &PullRequest, wanted: &PullRequestLink, branch: &Text) -> Option<Objection> {
         let all = [
             (!shown.is_open, Objection::Closed),
             (shown.head != hex::encode(&wanted.head.0), Objection::NewHead),
@@ -156,7 +158,11 @@ impl Api {
         }
     }
 
-    async fn objection_in(&self, wanted: &PullRequestV1, landing: &Landing<'_>) -> Result<Option<Objection>, ApiError> {
+    async fn objection_in(
+        &self,
+        wanted: &PullRequestLink,
+        landing: &Landing<'_>,
+    ) -> Result<Option<Objection>, ApiError> {
         let shown = self.pull_request(wanted.number).await?;
         if let Some(objection) = Objection::of_state(&shown, wanted, &landing.land.resource.reference) {
             return Ok(Some(objection));
@@ -165,7 +171,7 @@ impl Api {
             // Look for a cancel that came after the request. Forges record whole seconds, so round the time down.
             let signed_at = request.requested_at / 1_000 * 1_000;
             // The time and id of the order behind the request. An agent's own request has no order, so its id is 0.
-            let asked = request.asker_optional.as_ref().map_or((signed_at, 0), |it| (it.asked_at, it.order_id));
+            let asked = request.asker.as_ref().map_or((signed_at, 0), |it| (it.asked_at, it.order_id));
             let mut orders = self.orders(wanted.number).await?;
             orders.retain(|it| it.verb == Verb::Cancel && it.may_follow(asked));
             if let Some(order) = self.last_of_a_writer(&orders, landing.demand).await? {

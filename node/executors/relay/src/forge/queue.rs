@@ -11,7 +11,7 @@ use redlatch_client::queue::{Entry, Step};
 use redlatch_client::{ExitCode, Failure};
 use redlatch_terminal::output::note;
 use redlatch_types::MissionId;
-use redlatch_types::records::{ConstitutionV1, GitRef, OnForgeV1, QueueActV1, Text};
+use redlatch_types::records::{Constitution, ForgeObservation, GitRef, QueueAct, Text};
 
 use super::dialect::PullRequest;
 use super::objections::{Demand, Landing, Objection};
@@ -42,10 +42,10 @@ impl PullRequests for QueuedPulls {
         &'a self,
         entry: &'a Entry,
         step: &'a Step,
-        rules: &'a ConstitutionV1,
-    ) -> LocalBoxFuture<'a, Result<Option<QueueActV1>, Failure>> {
+        rules: &'a Constitution,
+    ) -> LocalBoxFuture<'a, Result<Option<QueueAct>, Failure>> {
         Box::pin(async move {
-            let author = entry.request.mission_id_optional.as_ref().map(|_| &entry.agent);
+            let author = entry.request.mission_id.as_ref().map(|_| &entry.agent);
             let demand = &Demand::of(&rules.forge_rules_of(&entry.request.land.resource.repository), author);
             match step {
                 Step::Forge(_) => self.admit(entry, rules, demand).await,
@@ -77,14 +77,9 @@ impl QueuedPulls {
     /// Decides whether an entry is ready on the forge, so that it can take its turn in the queue. For a mission, this
     /// first opens the pull request. Returns the act that reports the progress or ends the request. Returns `None`
     /// while the entry waits for approvals, or for the forge to show its head.
-    async fn admit(
-        &self,
-        entry: &Entry,
-        rules: &ConstitutionV1,
-        demand: &Demand,
-    ) -> Result<Option<QueueActV1>, Failure> {
-        let report = |opened_optional, is_ready| QueueActV1::Forge(entry.id, OnForgeV1 { opened_optional, is_ready });
-        if let Some(mission) = entry.request.mission_id_optional.as_ref().filter(|_| entry.pull_request().is_none())
+    async fn admit(&self, entry: &Entry, rules: &Constitution, demand: &Demand) -> Result<Option<QueueAct>, Failure> {
+        let report = |opened, is_ready| QueueAct::Forge(entry.id, ForgeObservation { opened, is_ready });
+        if let Some(mission) = entry.request.mission_id.as_ref().filter(|_| entry.pull_request().is_none())
             && let Some(opened) = self.open(entry, mission, rules).await?
         {
             // The forge needs a moment to notice a push.
@@ -92,7 +87,7 @@ impl QueuedPulls {
             return Ok(has_head.then(|| report(Some(opened.number), false)));
         }
         Ok(match self.api.objection_to(entry, demand).await? {
-            None => Some(report(entry.on_forge.opened_optional, true)),
+            None => Some(report(entry.on_forge.opened, true)),
             Some(Objection::TooFewApprovals(..)) => None,
             Some(objection) => Some(objection.end_of(entry.id)),
         })
@@ -105,7 +100,7 @@ impl QueuedPulls {
         &self,
         entry: &Entry,
         mission: &MissionId,
-        rules: &ConstitutionV1,
+        rules: &Constitution,
     ) -> Result<Option<PullRequest>, Failure> {
         let land = &entry.request.land;
         let base = entry.request.land.resource.reference.as_str();

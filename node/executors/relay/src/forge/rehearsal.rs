@@ -9,7 +9,7 @@ use std::time::Duration;
 use http::{Method, StatusCode};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_gate::push::BRANCHES;
-use redlatch_types::records::{GitRef, LandPayload, PullRequestV1, Text};
+use redlatch_types::records::{GitRef, LandPayload, PullRequestLink, Text};
 use redlatch_types::{Bytes, Name};
 use serde_json::{Value, json};
 
@@ -260,7 +260,7 @@ impl PullTrials<'_> {
     async fn objects(&self, head: &[u8], is_expected: impl Fn(Option<Objection>) -> bool) -> Result<bool, ApiError> {
         let resource = GitRef { repository: self.repository.clone(), reference: Text::lossy(BASE) };
         let land = LandPayload { resource, old: Bytes::default(), new: Bytes(head.to_vec()) };
-        let wanted = PullRequestV1 { number: self.number, head: land.new.clone() };
+        let wanted = PullRequestLink { number: self.number, head: land.new.clone() };
         let mut demand = Demand::default();
         demand.approvals = 1;
         let landing = Landing { land: &land, pull_request: Some(&wanted), requested: None, demand: &demand };

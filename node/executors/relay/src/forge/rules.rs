@@ -15,7 +15,7 @@ use http::Method;
 use redlatch_base::world;
 use redlatch_gate::push::BRANCHES;
 use redlatch_gate::survey::Refs;
-use redlatch_types::records::{FENCES, ProtectionV1, TAGS, Text};
+use redlatch_types::records::{FENCES, RefProtection, TAGS, Text};
 use serde_json::{Value, json};
 
 use super::api::encoded;
@@ -263,7 +263,7 @@ fn contains(found: &Value, wanted: &Value) -> bool {
 
 /// The prefixes of the short names that need a rule. `kind` is `refs/heads/` or `refs/tags/`. Beside the protected
 /// refs, they cover the fence branches, and the names that git could confuse with a protected branch.
-fn prefixes(protection: &ProtectionV1, kind: &str) -> Vec<String> {
+fn prefixes(protection: &RefProtection, kind: &str) -> Vec<String> {
     let decided = protection.ref_prefixes.iter().map(Text::as_str).chain([FENCES]);
     let mut found: Vec<String> = decided.filter_map(|it| Some(it.strip_prefix(kind)?.to_owned())).collect();
     if protection.ref_prefixes.is_empty() {
@@ -284,7 +284,7 @@ fn prefixes(protection: &ProtectionV1, kind: &str) -> Vec<String> {
 }
 
 /// The prefixes of the full names of the refs that the relay moves.
-pub(super) fn moved_prefixes(protection: &ProtectionV1) -> Vec<String> {
+pub(super) fn moved_prefixes(protection: &RefProtection) -> Vec<String> {
     let mut moved: Vec<&str> = protection.ref_prefixes.iter().map(Text::as_str).collect();
     if moved.is_empty() {
         moved.extend([BRANCHES, TAGS]);
@@ -311,7 +311,7 @@ fn gitlab_pusher(config: &ForgeConfig) -> Value {
 }
 
 /// The rules that the forge must have to enforce a protection.
-fn wanted(config: &ForgeConfig, protection: &ProtectionV1) -> Vec<Rule> {
+fn wanted(config: &ForgeConfig, protection: &RefProtection) -> Vec<Rule> {
     let branches = prefixes(protection, BRANCHES);
     let tags = prefixes(protection, TAGS);
     let account = [&config.account];
@@ -380,11 +380,11 @@ fn rulesets(
 }
 
 /// Compares the rules of a forge with those that a protection needs. `config` names the relay.
-pub(crate) async fn changes(api: &Api, config: &ForgeConfig, protection: &ProtectionV1) -> Result<Changes, ApiError> {
+pub(crate) async fn changes(api: &Api, config: &ForgeConfig, protection: &RefProtection) -> Result<Changes, ApiError> {
     let rules = wanted(config, protection);
     let mut changes = Changes::default();
     // The rules that protect all refs serve only to enumerate the forge's lists.
-    let rules_for_all_refs = wanted(config, &ProtectionV1 { ref_prefixes: Vec::new(), ..protection.clone() });
+    let rules_for_all_refs = wanted(config, &RefProtection { ref_prefixes: Vec::new(), ..protection.clone() });
     for (list, key) in BTreeMap::from_iter(rules_for_all_refs.iter().map(|it| (it.list, key_of(it.list)))) {
         let wanted_in_list: Vec<&Rule> = rules.iter().filter(|it| it.list == list).collect();
         let found = match read(api, list).await {
@@ -465,7 +465,7 @@ impl Changes {
 ///
 /// Returns two texts, which are empty if all is well. The first is the weakness: why others can move a protected ref.
 /// The second says what the relay cannot find out.
-pub(crate) async fn observe(api: &Api, decided: &ProtectionV1, refs: &Refs) -> Result<(String, String), ApiError> {
+pub(crate) async fn observe(api: &Api, decided: &RefProtection, refs: &Refs) -> Result<(String, String), ApiError> {
     // Compare with the protection that `gate connect` has set. If persons have decided on another one since then, the
     // forge has weakened nothing, so the difference must raise no RED.
     let installed = connected(&api.config, decided);
@@ -490,13 +490,13 @@ pub(crate) async fn observe(api: &Api, decided: &ProtectionV1, refs: &Refs) -> R
 }
 
 /// The protection that `gate connect` has set.
-pub(crate) fn connected(config: &ForgeConfig, decided: &ProtectionV1) -> ProtectionV1 {
-    ProtectionV1 { ref_prefixes: config.protected.iter().map(|it| Text::lossy(it)).collect(), ..decided.clone() }
+pub(crate) fn connected(config: &ForgeConfig, decided: &RefProtection) -> RefProtection {
+    RefProtection { ref_prefixes: config.protected.iter().map(|it| Text::lossy(it)).collect(), ..decided.clone() }
 }
 
 /// Returns the weakness of the rules, and what stays unknown. If the relay may not read the rules, it asks the forge
 /// whether single branches are marked as protected.
-async fn observe_rules(api: &Api, protection: &ProtectionV1, refs: &Refs) -> Result<(String, String), ApiError> {
+async fn observe_rules(api: &Api, protection: &RefProtection, refs: &Refs) -> Result<(String, String), ApiError> {
     if api.get("").await?["archived"] == true {
         return Err(ApiError::Unavailable("has archived the repository".to_owned()));
     }

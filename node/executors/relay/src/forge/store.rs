@@ -25,7 +25,7 @@ use redlatch_gate::rules::binding::{ListedContents, Move};
 use redlatch_gate::survey::Refs;
 use redlatch_gate::{GateError, Refused};
 use redlatch_link::fetch_checks::checked_fetch;
-use redlatch_types::records::{FENCES, ForgeRulesV1, LandPayload, RollbackOrderV1, SovereignActionIntentV1, Text};
+use redlatch_types::records::{FENCES, Intent, LandPayload, PullRequestRules, RollbackOrder, Text};
 use redlatch_types::{Bytes, Digest, OrganismId};
 
 use super::Api;
@@ -63,7 +63,7 @@ pub(crate) struct Store {
     /// Whether candidates may contain submodule entries. `None` until the nodes have supplied this setting.
     pub(crate) allows_submodules: Option<bool>,
     /// The rules for pull requests. `None` until the nodes have supplied them.
-    pub(crate) rules: Option<ForgeRulesV1>,
+    pub(crate) rules: Option<PullRequestRules>,
     /// Locked while a candidate is fetched.
     pub(crate) fetching: Arc<Mutex<()>>,
 }
@@ -275,14 +275,14 @@ impl Store {
     /// Returns why the state of the pull request on the forge forbids this landing, or `None` if nothing does.
     async fn objection_of(
         &self,
-        intent: &SovereignActionIntentV1,
+        intent: &Intent,
         land: &LandPayload,
         new: &ObjectId,
     ) -> Result<Option<String>, GateError> {
         let unknown = || GateError::Unavailable("the nodes have not said how many approvals are needed".to_owned());
-        let pull_request = intent.pull_request_optional.as_ref();
-        let requested = intent.request_optional.as_deref();
-        let author = intent.mission_id_optional.as_ref().map(|_| &intent.caller_subject_id);
+        let pull_request = intent.pull_request.as_ref();
+        let requested = intent.request.as_deref();
+        let author = intent.mission_id.as_ref().map(|_| &intent.caller_subject_id);
         let demand = &Demand::of(self.rules.as_ref().ok_or_else(unknown)?, author);
         if let Some(objection) = self.api.objection(&Landing { land, pull_request, requested, demand }).await? {
             return Ok(Some(objection.to_string()));
@@ -363,7 +363,7 @@ impl Forge for Store {
         Ok(self.tree(one)? == self.tree(other)?)
     }
 
-    fn revert(&self, order: &RollbackOrderV1) -> Result<(), GateError> {
+    fn revert(&self, order: &RollbackOrder) -> Result<(), GateError> {
         let reference = &order.resource.git_ref().ok_or(Refused::IntentMismatch)?.reference;
         let head = self.head(reference)?;
         // Revert only if the branch still has the files of the landing.
@@ -374,7 +374,7 @@ impl Forge for Store {
         self.push_one((reference.as_str(), &head, &self.new_commit(&self.tree(&order.old.0)?, &head, &message)?))
     }
 
-    async fn objection(&self, intent: &SovereignActionIntentV1) -> Result<Option<String>, GateError> {
+    async fn objection(&self, intent: &Intent) -> Result<Option<String>, GateError> {
         let land = intent.payload.land().ok_or(Refused::IntentMismatch)?;
         let Some(new) = self.candidate(&land.new).await? else {
             return Ok(Some("the forge does not have the candidate".to_owned()));

@@ -27,7 +27,7 @@ use redlatch_client::queue::Entry;
 use redlatch_client::tail::{Next, Tail};
 use redlatch_client::{Client, Failure};
 use redlatch_types::event::Event;
-use redlatch_types::records::{ConstitutionV1, ForgeRulesV1, GitRef, Text};
+use redlatch_types::records::{Constitution, GitRef, PullRequestRules, Text};
 use redlatch_types::{Canonical, Name};
 
 use crate::forge::{Api, OpenPulls, PullRequest};
@@ -59,7 +59,7 @@ struct Round<'a> {
     api: &'a Api,
     gated: &'a GatedRepository,
     repository: &'a Name,
-    rules: ConstitutionV1,
+    rules: Constitution,
     /// When the present epoch began. Each stop and each reset begins one.
     epoch_since: u64,
     entries: Vec<(Entry, QueueEntry)>,
@@ -70,7 +70,7 @@ impl Round<'_> {
         GitRef { repository: self.repository.clone(), reference: Text::lossy(&pull.base) }
     }
 
-    fn forge_rules(&self) -> ForgeRulesV1 {
+    fn forge_rules(&self) -> PullRequestRules {
         self.rules.forge_rules_of(self.repository)
     }
 

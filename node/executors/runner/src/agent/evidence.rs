@@ -20,7 +20,7 @@ use redlatch_client::client::random;
 use redlatch_client::duty::Assignment;
 use redlatch_client::runner::{EvidenceJob, Material, ProvenLanding, ProvenRelease};
 use redlatch_types::limits::{INTENT_TTL_MS_MAX, SEAL_TTL_MS};
-use redlatch_types::records::{AccessV1, EvidenceActV1, ReviewV1};
+use redlatch_types::records::{EvidenceAct, ReviewAnswer, StepAccess};
 use redlatch_types::{Canonical, Digest, IntentDigest, MissionNumber};
 
 use super::judge::{rejection, report_no_verdict, sealed};
@@ -66,14 +66,14 @@ impl Agent {
         prompt: &Prompt<'_>,
         seconds: u64,
         permit: &Permit,
-    ) -> Result<ReviewV1, Failure> {
+    ) -> Result<ReviewAnswer, Failure> {
         match &material.defect {
             Some(defect) => Ok(rejection(defect)),
             None => self.provider.ask(id, material.tree(), prompt, seconds, permit).await,
         }
     }
 
-    async fn review_release(&self, mission: MissionNumber) -> Result<EvidenceActV1, Failure> {
+    async fn review_release(&self, mission: MissionNumber) -> Result<EvidenceAct, Failure> {
         let release = self.client.proven_release(mission).await?;
         let assignment = Arc::new(self.client.assignment(mission, release.manifest.digest()).await?);
         self.provider.enter_round(&assignment);
@@ -81,13 +81,17 @@ impl Agent {
         if let Err(failure) = &review {
             report_no_verdict(&assignment, &failure.text).await;
         }
-        Ok(EvidenceActV1::Review(mission, assignment.id, review?))
+        Ok(EvidenceAct::Review(mission, assignment.id, review?))
     }
 
-    async fn judge_release(&self, release: &ProvenRelease, assignment: &Arc<Assignment>) -> Result<ReviewV1, Failure> {
+    async fn judge_release(
+        &self,
+        release: &ProvenRelease,
+        assignment: &Arc<Assignment>,
+    ) -> Result<ReviewAnswer, Failure> {
         let manifest = &release.manifest;
         let digest = assignment.id;
-        let permit = self.permit(assignment, &AccessV1::default())?;
+        let permit = self.permit(assignment, &StepAccess::default())?;
         self.provider.check_hosts(&manifest.terms.hosts)?;
         self.provider.check_tries(digest)?;
         // Terms with a build, threats or a metric demand that an approval names its provider and model.
@@ -106,7 +110,7 @@ impl Agent {
         let mut review = permit.settle(assignment).await.and(review)?;
         // Add the names of the provider and the model, if they were asked.
         if material.defect.is_none() {
-            let stated = review.release_optional.get_or_insert_default();
+            let stated = review.release.get_or_insert_default();
             [stated.provider, stated.model] = names;
         }
         if manifest.terms.is_answered_by(&review) {
@@ -125,7 +129,7 @@ impl Agent {
 
     /// Judges a landing, and returns the seal of the verdict. Stores the verdict first, so that it can still be
     /// revealed after a restart.
-    async fn seal_verdict(&self, intent: IntentDigest) -> Result<EvidenceActV1, Failure> {
+    async fn seal_verdict(&self, intent: IntentDigest) -> Result<EvidenceAct, Failure> {
         let landing = self.client.proven_landing(intent).await?;
         let entry = self.verdict_file(&landing);
         if !entry.exists() {
@@ -140,14 +144,14 @@ impl Agent {
             file::create_file(&entry, &(review, random()).to_canonical(), Access::Private)?;
         }
         let (review, salt) = sealed(&entry)?;
-        Ok(EvidenceActV1::Seal(intent, review.seal(&intent.0, &landing.reviewer, &salt)))
+        Ok(EvidenceAct::Seal(intent, review.seal(&intent.0, &landing.reviewer, &salt)))
     }
 
-    async fn reveal_verdict(&self, intent: IntentDigest) -> Result<EvidenceActV1, Failure> {
+    async fn reveal_verdict(&self, intent: IntentDigest) -> Result<EvidenceAct, Failure> {
         let landing = self.client.proven_landing(intent).await?;
         landing.check_decided().await?;
         let (review, salt) = sealed(&self.verdict_file(&landing))?;
-        Ok(EvidenceActV1::Reveal(intent, review, salt))
+        Ok(EvidenceAct::Reveal(intent, review, salt))
     }
 }
 

@@ -20,7 +20,7 @@ use redlatch_client::brain::Brain;
 use redlatch_client::duty::{Assignment, Change, Checkout, Packet};
 use redlatch_client::mission::Act;
 use redlatch_client::{Failure, escape};
-use redlatch_types::records::{ContractV1, DebriefV1, LongText, RunActV1, RunEnd, RunPhase, WorkTermsV1};
+use redlatch_types::records::{Contract, Debrief, LongText, RunAct, RunEnd, RunPhase, WorkTerms};
 use redlatch_types::{Bytes, Digest};
 
 use super::permit::Permit;
@@ -35,22 +35,22 @@ const SUBJECT_CHARS_MAX: usize = 72;
 /// A run that this process has started.
 struct Execution<'a> {
     assignment: &'a Assignment,
-    terms: &'a WorkTermsV1,
+    terms: &'a WorkTerms,
     checkout: Checkout<'a>,
     packet: Packet,
 }
 
 /// The report that a run has failed. The reason replaces the debrief's outcome.
-fn failed(Fault(end, reason): Fault, debrief: DebriefV1) -> RunActV1 {
+fn failed(Fault(end, reason): Fault, debrief: Debrief) -> RunAct {
     tracing::warn!(%end, reason, "a run has failed");
     let outcome = LongText::lossy(&reason.chars().take(2_000).collect::<String>());
-    RunActV1::Fail(end, DebriefV1 { outcome, ..debrief })
+    RunAct::Fail(end, Debrief { outcome, ..debrief })
 }
 
 impl Agent {
     /// Executes a run, and reports its commit or its failure.
     pub(super) async fn execute(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
-        let fail = |end, reason: &str| assignment.report(failed(Fault(end, reason.to_owned()), DebriefV1::default()));
+        let fail = |end, reason: &str| assignment.report(failed(Fault(end, reason.to_owned()), Debrief::default()));
         // The run has started before, but this service is not executing it any more. A run never starts twice.
         if assignment.run()?.phase != RunPhase::Dispatching {
             self.check_acknowledged(assignment)?;
@@ -58,7 +58,7 @@ impl Agent {
         }
         self.client.check_may_work().await?;
         let contract = assignment.contract().await?;
-        let terms = contract.terms.work_optional.as_deref().ok_or_else(|| failure("the contract has no work"))?;
+        let terms = contract.terms.work.as_deref().ok_or_else(|| failure("the contract has no work"))?;
         let unready = |failure: Failure| {
             // This counts as an immediate failure, so the next run waits.
             let failed_after = Some(Duration::ZERO);
@@ -94,14 +94,14 @@ impl Agent {
         let Some(act) = execution.finish(&log, output, permit).await? else {
             return Ok(());
         };
-        let failed_after = matches!(act, RunActV1::Fail(..)).then(|| begun.elapsed());
+        let failed_after = matches!(act, RunAct::Fail(..)).then(|| begun.elapsed());
         provider.count_run(failed_after);
         assignment.report(act).await
     }
 
     /// The brain for the base commit, or `None` if the brain's executable is not installed. Its snapshots are stored
     /// outside the checkout, so that later runs can reuse them.
-    fn brain(&self, contract: &ContractV1, checkout: &Checkout<'_>) -> Option<Brain> {
+    fn brain(&self, contract: &Contract, checkout: &Checkout<'_>) -> Option<Brain> {
         let cache = format!("brain-{}", Digest::of(contract.place.as_str().as_bytes()));
         let brain = Brain::of_clone(checkout.tree()).ok()?;
         let brain = brain.option("--at", hex::encode(checkout.base().0));
@@ -112,8 +112,8 @@ impl Agent {
     async fn prepare<'a>(
         &self,
         assignment: &'a Arc<Assignment>,
-        contract: &ContractV1,
-        terms: &WorkTermsV1,
+        contract: &Contract,
+        terms: &WorkTerms,
     ) -> Result<(Permit, Checkout<'a>), Failure> {
         let is_delegated = !assignment.facts.brief.steps.contains(contract);
         let permit = self.permit(assignment, &contract.terms.access)?;
@@ -125,7 +125,7 @@ impl Agent {
     async fn acknowledge(
         &self,
         assignment: &Assignment,
-        contract: &ContractV1,
+        contract: &Contract,
         checkout: &Checkout<'_>,
     ) -> Result<Packet, Failure> {
         let entry = self.entry(assignment);
@@ -164,7 +164,7 @@ impl Agent {
         if let Some(leftover) = self.provider.sandbox().leftover(&id)? {
             return Err(failure(format!("the checkout {} still exists", leftover.display())));
         }
-        assignment.report(RunActV1::Clean).await
+        assignment.report(RunAct::Clean).await
     }
 }
 
@@ -176,16 +176,16 @@ impl Execution<'_> {
         log: &[u8],
         output: Result<Output, Fault>,
         permit: Permit,
-    ) -> Result<Option<RunActV1>, Failure> {
+    ) -> Result<Option<RunAct>, Failure> {
         let pushed = self.checkout.push_log(log).await;
-        let mut debrief = DebriefV1 {
-            log_optional: pushed.inspect_err(|failure| tracing::warn!(%failure, "cannot store a log")).ok(),
-            ..DebriefV1::default()
+        let mut debrief = Debrief {
+            log: pushed.inspect_err(|failure| tracing::warn!(%failure, "cannot store a log")).ok(),
+            ..Debrief::default()
         };
         // If the budget or the token limit has ended the program, `settle` reports that and returns an error. That
         // report has no debrief, so add notes to the mission that tell the founder where the log and the change are.
         if permit.shortage().is_some() {
-            if let Some(log) = debrief.log_optional {
+            if let Some(log) = debrief.log {
                 self.assignment
                     .act(&Act::Note(format!("redlatch check log {log}")))
                     .await
@@ -201,7 +201,7 @@ impl Execution<'_> {
         }
         permit.settle(self.assignment).await?;
         Ok(match self.result(output, &mut debrief).await {
-            Ok(commit) => commit.map(|it| RunActV1::Deliver(it, debrief)),
+            Ok(commit) => commit.map(|it| RunAct::Deliver(it, debrief)),
             Err(fault) => Some(failed(fault, debrief)),
         })
     }
@@ -212,14 +212,14 @@ impl Execution<'_> {
         if output.patch.is_empty() {
             return Ok(());
         }
-        let (commit, _) = self.commit(output, &DebriefV1::default()).await?;
+        let (commit, _) = self.commit(output, &Debrief::default()).await?;
         self.checkout.push_lfs(&commit, &output.lfs_contents).await?;
         self.checkout.push_commit(&commit).await?;
         self.assignment.note_unfinished(&commit).await
     }
 
     /// Commits the patch in the checkout. Refuses a change that contains one of the provider's keys.
-    async fn commit(&self, output: &Output, debrief: &DebriefV1) -> Result<(Bytes, Change), Failure> {
+    async fn commit(&self, output: &Output, debrief: &Debrief) -> Result<(Bytes, Change), Failure> {
         let commit = self.checkout.commit(&output.patch, &self.message(debrief))?;
         let change = self.checkout.change(&commit).await?;
         let has_key = |it: &[u8]| output.masker.masked(it) != it;
@@ -231,11 +231,11 @@ impl Execution<'_> {
 
     /// Commits and checks the program's change, pushes it to the git gate, and returns the commit's id. Returns `None`
     /// if the program has delegated a part, which ends this run.
-    async fn result(&self, output: Result<Output, Fault>, debrief: &mut DebriefV1) -> Result<Option<Bytes>, Fault> {
+    async fn result(&self, output: Result<Output, Fault>, debrief: &mut Debrief) -> Result<Option<Bytes>, Fault> {
         let output = output?;
         let checkout = &self.checkout;
         if let Some(delegation) = WorkReply::read(&output.reply).fill(debrief) {
-            let log = debrief.log_optional.map(|it| format!("redlatch check log {it}"));
+            let log = debrief.log.map(|it| format!("redlatch check log {it}"));
             let notes: Vec<String> = debrief.notes.iter().map(ToString::to_string).chain(log).collect();
             self.assignment.act(&Act::Note(notes.join("; "))).await?;
             self.assignment.act(&Act::Delegate(delegation)).await?;
@@ -271,7 +271,7 @@ impl Execution<'_> {
 
     /// The commit message. It includes the run's id, which makes each commit unique. So a check or review of an earlier
     /// attempt never applies to this commit.
-    fn message(&self, debrief: &DebriefV1) -> String {
+    fn message(&self, debrief: &Debrief) -> String {
         let sentence = self.packet.task.split(". ").next().unwrap_or_default();
         let subject: String = sentence.trim_end_matches('.').chars().take(SUBJECT_CHARS_MAX).collect();
         let trailers =

@@ -11,7 +11,7 @@ use redlatch_base::file::{self, Access, FileError};
 use redlatch_client::client::random;
 use redlatch_client::duty::Assignment;
 use redlatch_client::{ExitCode, Failure, escape};
-use redlatch_types::records::{AccessV1, LongText, ReviewV1, ReviewVerdict, RunActV1, RunChange, Text};
+use redlatch_types::records::{LongText, ReviewAnswer, ReviewVerdict, RunAct, RunChange, StepAccess, Text};
 use redlatch_types::{Canonical, Digest};
 
 use super::prompt::{Prompt, Role};
@@ -19,24 +19,24 @@ use super::{Agent, failure};
 
 /// A rejection that needs no question to the program. It is for a commit that no honest worker would deliver, such as
 /// one that changes a forbidden path.
-pub(super) fn rejection(reason: &str) -> ReviewV1 {
-    ReviewV1 {
+pub(super) fn rejection(reason: &str) -> ReviewAnswer {
+    ReviewAnswer {
         verdict: ReviewVerdict::Reject,
         summary: LongText::lossy(&reason.chars().take(2_000).collect::<String>()),
         findings: Vec::new(),
-        release_optional: None,
+        release: None,
     }
 }
 
 /// Reads a verdict and the salt of its seal from a file in the inbox.
-pub(super) fn sealed(entry: &Path) -> Result<(ReviewV1, Digest), Failure> {
+pub(super) fn sealed(entry: &Path) -> Result<(ReviewAnswer, Digest), Failure> {
     Canonical::from_canonical(&file::read_file(entry)?).map_err(|_| failure(format!("{} is damaged", entry.display())))
 }
 
 /// Tells the journal that an attempt has produced no verdict. A failure is only logged, because the journal refuses the
 /// report if the duty has ended meanwhile.
 pub(super) async fn report_no_verdict(assignment: &Assignment, reason: &str) {
-    if let Err(failure) = assignment.report(RunActV1::NoVerdict(Text::lossy(reason))).await {
+    if let Err(failure) = assignment.report(RunAct::NoVerdict(Text::lossy(reason))).await {
         tracing::info!(%failure, "a failed try is not recorded");
     }
 }
@@ -46,7 +46,7 @@ impl Agent {
     /// base, not of that commit. So the change cannot supply settings or hooks for its own reviewer.
     pub(super) async fn review(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
         let contract = assignment.contract().await?;
-        let terms = contract.terms.work_optional.as_deref().filter(|it| it.reviewers.contains(assignment.subject()));
+        let terms = contract.terms.work.as_deref().filter(|it| it.reviewers.contains(assignment.subject()));
         let terms = terms.ok_or_else(|| failure("the contract does not name this reviewer"))?;
         self.provider.check_reviewer()?;
         self.provider.check_hosts(&terms.hosts)?;
@@ -78,7 +78,7 @@ impl Agent {
             }
         };
         drop(checkout);
-        assignment.report(RunActV1::Review(commit, packet.digest, review)).await
+        assignment.report(RunAct::Review(commit, packet.digest, review)).await
     }
 
     /// Answers as a panel member, and reports the seal. Stores the answer first, so that it can still be revealed after
@@ -90,7 +90,7 @@ impl Agent {
             file::create_file(&entry, &(answer, random()).to_canonical(), Access::Private)?;
         }
         let (answer, salt) = sealed(&entry)?;
-        assignment.report(RunActV1::Seal(answer.seal(&assignment.id, assignment.subject(), &salt))).await
+        assignment.report(RunAct::Seal(answer.seal(&assignment.id, assignment.subject(), &salt))).await
     }
 
     /// Reports the sealed answer. The answer leaves this host only after a receipt proves that no other member can
@@ -98,7 +98,7 @@ impl Agent {
     pub(super) async fn reveal(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
         assignment.proven_change(|it| (*it == RunChange::SealsClosed).then_some(())).await?;
         let (answer, salt) = sealed(&self.entry(assignment))?;
-        assignment.report(RunActV1::Reveal(answer, salt)).await?;
+        assignment.report(RunAct::Reveal(answer, salt)).await?;
         let entry = self.entry(assignment);
         Ok(std::fs::remove_file(&entry).map_err(FileError::io("remove", &entry))?)
     }
@@ -106,14 +106,13 @@ impl Agent {
     /// Answers as the chair of a panel.
     pub(super) async fn choose(&self, assignment: &Arc<Assignment>) -> Result<(), Failure> {
         let answer = self.answer(assignment, Role::Chair).await?;
-        assignment.report(RunActV1::Choose(answer)).await
+        assignment.report(RunAct::Choose(answer)).await
     }
 
-    async fn answer(&self, assignment: &Arc<Assignment>, role: Role) -> Result<ReviewV1, Failure> {
+    async fn answer(&self, assignment: &Arc<Assignment>, role: Role) -> Result<ReviewAnswer, Failure> {
         let contract = assignment.contract().await?;
         let subject = assignment.subject();
-        let terms =
-            contract.terms.panel_optional.as_deref().filter(|it| it.chair == *subject || it.members.contains(subject));
+        let terms = contract.terms.panel.as_deref().filter(|it| it.chair == *subject || it.members.contains(subject));
         let terms = terms.ok_or_else(|| failure("the contract has no panel with this agent"))?;
         self.provider.check_hosts(&terms.hosts)?;
         let packet = assignment.packet(&contract).await?;
@@ -129,11 +128,11 @@ impl Agent {
     async fn ask(
         &self,
         assignment: &Arc<Assignment>,
-        access: &AccessV1,
+        access: &StepAccess,
         tree: &Path,
         prompt: &Prompt<'_>,
         seconds: u64,
-    ) -> Result<ReviewV1, Failure> {
+    ) -> Result<ReviewAnswer, Failure> {
         let permit = self.permit(assignment, access)?;
         let verdict = self.provider.ask(assignment.id, tree, prompt, seconds, &permit).await;
         permit.settle(assignment).await.and(verdict)

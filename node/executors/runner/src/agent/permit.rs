@@ -9,21 +9,21 @@ use std::sync::Arc;
 use futures::FutureExt;
 use redlatch_client::Failure;
 use redlatch_client::duty::Assignment;
-use redlatch_types::records::{AccessV1, RunActV1};
+use redlatch_types::records::{RunAct, StepAccess};
 
 use crate::proxy::{Allowance, Ledger, Meter, Shortage};
 
 /// The access that persons have confirmed, and the meter. Dropping the permit settles the meter, so even a cancelled
 /// job reports its cost.
 pub(super) struct Permit {
-    pub(super) access: AccessV1,
+    pub(super) access: StepAccess,
     pub(super) meter: Arc<Meter>,
     /// Whether the journal calls a founder when a limit ends the program. Otherwise the program just fails.
     calls_founder: bool,
 }
 
 impl Permit {
-    pub(super) fn new(assignment: &Arc<Assignment>, access: &AccessV1, allowance: Option<Allowance>) -> Permit {
+    pub(super) fn new(assignment: &Arc<Assignment>, access: &StepAccess, allowance: Option<Allowance>) -> Permit {
         let shared_assignment = Arc::clone(assignment);
         let ledger: Ledger = Arc::new(move |act| {
             let assignment = Arc::clone(&shared_assignment);
@@ -35,7 +35,7 @@ impl Permit {
     /// The permit for work outside missions, which the operator has configured. It allows only the provider's hosts,
     /// and no mission's budget applies.
     pub(super) fn of_operator(allowance: Option<Allowance>) -> Permit {
-        Permit { access: AccessV1::default(), meter: Meter::within(None, allowance), calls_founder: false }
+        Permit { access: StepAccess::default(), meter: Meter::within(None, allowance), calls_founder: false }
     }
 
     /// The limit that has ended the program. `None` if no limit was reached, or if the journal would not call a founder
@@ -50,7 +50,7 @@ impl Permit {
         let limit = match self.shortage() {
             None => return Ok(()),
             Some(Shortage::Budget(needed)) => {
-                assignment.report(RunActV1::OverBudget(needed)).await?;
+                assignment.report(RunAct::OverBudget(needed)).await?;
                 "the mission's budget"
             }
             Some(Shortage::Tokens) => {

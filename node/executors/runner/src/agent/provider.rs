@@ -27,7 +27,7 @@ use redlatch_proto::v1;
 use redlatch_service::diagnostics::Condition;
 use redlatch_types::endpoint::as_typed;
 use redlatch_types::limits::VERDICT_TRIES_MAX;
-use redlatch_types::records::{AccessV1, ReviewV1, RunEnd, Text, WorkTermsV1};
+use redlatch_types::records::{ReviewAnswer, RunEnd, StepAccess, Text, WorkTerms};
 use redlatch_types::{Digest, MissionNumber, Name};
 
 use super::failure;
@@ -240,7 +240,7 @@ impl Provider {
     pub(super) fn permit(
         &self,
         assignment: &Arc<Assignment>,
-        access: &AccessV1,
+        access: &StepAccess,
         allowance: Option<Allowance>,
     ) -> Result<Permit, Failure> {
         let subject = assignment.subject();
@@ -283,7 +283,7 @@ impl Provider {
     }
 
     /// Refuses work that the configuration does not fit.
-    fn check_work(&self, terms: &WorkTermsV1, is_delegated: bool) -> Result<(), Failure> {
+    fn check_work(&self, terms: &WorkTerms, is_delegated: bool) -> Result<(), Failure> {
         let config = &self.setup.config;
         if self.setup.role != Role::Worker {
             return Err(failure("this service is no worker"));
@@ -317,7 +317,7 @@ impl Provider {
     }
 
     /// Checks that this host can do the work now.
-    pub(super) async fn admit_work(&self, terms: &WorkTermsV1, is_delegated: bool) -> Result<(), Failure> {
+    pub(super) async fn admit_work(&self, terms: &WorkTerms, is_delegated: bool) -> Result<(), Failure> {
         self.check_work(terms, is_delegated)?;
         let pause = |_: &Failure| self.state().paused_until = Some(Monotonic::now().plus(FAILURE_PAUSE));
         self.check_ready().await.inspect_err(pause)
@@ -475,7 +475,7 @@ impl Provider {
         prompt: &Prompt<'_>,
         seconds: u64,
         permit: &Permit,
-    ) -> Result<ReviewV1, Failure> {
+    ) -> Result<ReviewAnswer, Failure> {
         self.check_capabilities(&prompt.packet.seat.capabilities)?;
         self.check_tries(id)?;
         // Pause longer with each failed try. Subtract one try, because the job loop has already paused after the last
@@ -492,7 +492,7 @@ impl Provider {
             reply::review(&output.map_err(|Fault(_, reason)| failure(reason))?.reply, &log)?
         };
         if prompt.threats.is_empty() {
-            review.release_optional = None;
+            review.release = None;
         }
         Ok(review)
     }

@@ -6,7 +6,7 @@ use redlatch_client::Failure;
 use redlatch_client::mission::Delegation;
 use redlatch_types::SubjectId;
 use redlatch_types::limits::THREATS_MAX;
-use redlatch_types::records::{BoundedText, DebriefV1, LongText, ReleaseReviewV1, ReviewV1, Text};
+use redlatch_types::records::{BoundedText, Debrief, LongText, ReleaseReview, ReviewAnswer, Text};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Map, Value};
@@ -85,7 +85,7 @@ impl WorkReply {
     }
 
     /// Puts the texts into the debrief. Returns the part that the program wants to delegate.
-    pub(super) fn fill(self, debrief: &mut DebriefV1) -> Option<Delegation> {
+    pub(super) fn fill(self, debrief: &mut Debrief) -> Option<Delegation> {
         debrief.outcome = summary(&self.outcome);
         debrief.deviations = texts(&self.deviations, NOTES_MAX);
         debrief.notes = texts(&self.notes, NOTES_MAX);
@@ -99,7 +99,7 @@ impl WorkReply {
 
 /// Parses the verdict from `result`, the content of the program's result file. If that is empty, the verdict must be at
 /// the very end of `output`, the text that the program has printed.
-pub(super) fn review(result: &[u8], output: &[u8]) -> Result<ReviewV1, Failure> {
+pub(super) fn review(result: &[u8], output: &[u8]) -> Result<ReviewAnswer, Failure> {
     let json = match result.trim_ascii() {
         [] => last_object(output).ok_or_else(|| failure("the program has not ended with a verdict"))?,
         // `parse` refuses this as too long.
@@ -111,11 +111,11 @@ pub(super) fn review(result: &[u8], output: &[u8]) -> Result<ReviewV1, Failure> 
         .threats
         .as_array()
         .map(|all| Vec::from_iter(all.iter().take(THREATS_MAX).map(|it| Text::lossy(it.as_str().unwrap_or_default()))));
-    let review = ReviewV1 {
+    let review = ReviewAnswer {
         verdict: answer.verdict.to_uppercase().parse().map_err(|error| failure(format!("verdict: {error}")))?,
         summary: summary(&answer.summary),
         findings: texts(&answer.findings.unwrap_or_default(), FINDINGS_MAX),
-        release_optional: answers.map(|answers| Box::new(ReleaseReviewV1 { answers, ..ReleaseReviewV1::default() })),
+        release: answers.map(|answers| Box::new(ReleaseReview { answers, ..ReleaseReview::default() })),
     };
     match review.summary.as_str() {
         "" => Err(failure("the verdict has no summary")),
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn the_longest_debrief_fits_into_one_command() {
-        let (list, mut debrief) = (vec!["x".repeat(2_000); 100], DebriefV1::default());
+        let (list, mut debrief) = (vec!["x".repeat(2_000); 100], Debrief::default());
         let reply = WorkReply {
             outcome: list.concat(),
             deviations: list.clone(),

@@ -16,7 +16,7 @@ use redlatch_base::file::FileError;
 use redlatch_client::Failure;
 use redlatch_client::client::random;
 use redlatch_types::endpoint::Endpoint;
-use redlatch_types::records::{MeterV1, RunActV1, Text, TrafficV1, UsageV1};
+use redlatch_types::records::{HostTraffic, ModelUsage, ProgramUsage, RunAct, Text};
 use redlatch_types::{Digest, Name, Refusal};
 use tokio::sync::{Mutex, watch};
 
@@ -31,7 +31,7 @@ const UNIT: u64 = 1_000_000;
 const NOTES_MAX: usize = 32;
 
 /// A callback that records a reservation or a settlement in the journal.
-pub(crate) type Ledger = Arc<dyn Fn(RunActV1) -> BoxFuture<'static, Result<(), Failure>> + Send + Sync>;
+pub(crate) type Ledger = Arc<dyn Fn(RunAct) -> BoxFuture<'static, Result<(), Failure>> + Send + Sync>;
 
 /// The count for one program.
 pub(crate) struct Meter {
@@ -62,7 +62,7 @@ struct Totals {
     /// The tokens that count against the token limit. Unlike `usage`, this includes the maximum of each unmeasured
     /// call.
     tokens: u64,
-    usage: UsageV1,
+    usage: ModelUsage,
     open_calls: usize,
     shortage: Option<Shortage>,
     /// Whether a permitted host has not answered, or has broken a connection.
@@ -101,7 +101,7 @@ impl Meter {
         Arc::new(Meter { ledger, allowance, program: random(), totals, reservation: Mutex::default() })
     }
 
-    pub(super) fn traffic(&self) -> TrafficV1 {
+    pub(super) fn traffic(&self) -> HostTraffic {
         self.totals.borrow().usage.traffic.clone()
     }
 
@@ -154,15 +154,15 @@ impl Meter {
         self.totals.subscribe().wait_for(|it| it.shortage.is_some()).await.ignore("a dropped sender ends the wait too");
     }
 
-    fn report(&self, cost: u64) -> MeterV1 {
-        MeterV1 { program: self.program, cost, usage: self.totals.borrow().usage.clone() }
+    fn report(&self, cost: u64) -> ProgramUsage {
+        ProgramUsage { program: self.program, cost, usage: self.totals.borrow().usage.clone() }
     }
 
     /// Sends `report` to the journal, and reserves its cost.
     ///
     /// The cost is first raised to the amount that was sent before. So a report with a cost of 0 updates the usage, and
     /// leaves the reservation as it is.
-    async fn send(&self, reservation: &mut Reservation, mut report: MeterV1) -> Result<(), Denial> {
+    async fn send(&self, reservation: &mut Reservation, mut report: ProgramUsage) -> Result<(), Denial> {
         let before = reservation.sent;
         let cost = report.cost.max(before.unwrap_or(0));
         if reservation.is_settled {
@@ -171,7 +171,7 @@ impl Meter {
         reservation.sent = Some(cost);
         report.cost = cost;
         if let Some(ledger) = &self.ledger
-            && let Err(failure) = ledger(RunActV1::Reserve(report)).await
+            && let Err(failure) = ledger(RunAct::Reserve(report)).await
         {
             if failure.refusal != Some(Refusal::BudgetExceeded) {
                 return Err(Denial::Journal(failure.text));
@@ -197,7 +197,7 @@ impl Meter {
         let mut reservation = self.reservation.lock().await;
         // Another connection may have recorded the host during the wait for the lock.
         if !is_recorded() {
-            let traffic = TrafficV1 { contacted: host.iter().cloned().collect(), ..TrafficV1::default() };
+            let traffic = HostTraffic { contacted: host.iter().cloned().collect(), ..HostTraffic::default() };
             let mut report = self.report(0);
             report.usage.traffic.add(&traffic);
             self.send(&mut reservation, report).await?;
@@ -209,8 +209,11 @@ impl Meter {
     /// Records a refused host. If `target` is not a valid host, the list of hosts is only marked as incomplete.
     pub(super) async fn refuse(&self, target: &str) {
         let entries = target.parse().map(|it: Endpoint| it.entries()).unwrap_or_default();
-        let traffic =
-            TrafficV1 { is_cut: entries.is_empty(), refused: entries.into_iter().collect(), ..TrafficV1::default() };
+        let traffic = HostTraffic {
+            is_cut: entries.is_empty(),
+            refused: entries.into_iter().collect(),
+            ..HostTraffic::default()
+        };
         let before = self.traffic();
         self.totals.send_modify(|it| it.usage.traffic.add(&traffic));
         if self.traffic() != before {
@@ -321,7 +324,7 @@ impl Meter {
         reservation.is_settled = true;
         let cost = self.totals.borrow().cost.div_ceil(UNIT);
         if let Some(ledger) = self.ledger.as_ref().filter(|_| reservation.sent.is_some())
-            && let Err(failure) = ledger(RunActV1::Settle(self.report(cost))).await
+            && let Err(failure) = ledger(RunAct::Settle(self.report(cost))).await
         {
             tracing::warn!(%failure, "cannot report the cost of a program, so its reservation stays spent");
         }
@@ -338,9 +341,9 @@ impl Charge {
         self.measured.unwrap_or(self.maximum).total()
     }
 
-    fn usage(&self) -> UsageV1 {
+    fn usage(&self) -> ModelUsage {
         let tokens = self.measured.unwrap_or_default();
-        UsageV1 { input_tokens: tokens.input, output_tokens: tokens.output, ..UsageV1::default() }
+        ModelUsage { input_tokens: tokens.input, output_tokens: tokens.output, ..ModelUsage::default() }
     }
 
     /// Sets the call's maximum and measured tokens, and moves the meter's totals by the difference.

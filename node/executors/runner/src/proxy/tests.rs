@@ -10,7 +10,7 @@ use redlatch_base::file::{self, Access};
 use redlatch_client::{ExitCode, Failure};
 use redlatch_fakes::model;
 use redlatch_types::Refusal;
-use redlatch_types::records::RunActV1;
+use redlatch_types::records::RunAct;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -23,7 +23,7 @@ const KEY: &str = "sk-0123456789";
 const PRICE: Price =
     Price { input: 0, output: 1_000_000, cache_read: None, cache_write: None, exact: None, long: None };
 
-type Acts = Arc<Mutex<Vec<RunActV1>>>;
+type Acts = Arc<Mutex<Vec<RunAct>>>;
 
 struct Served {
     proxy: Arc<Proxy>,
@@ -52,7 +52,7 @@ fn meter(budget: u64) -> (Arc<Meter>, Acts) {
     let acts = Acts::default();
     let accepted = Arc::clone(&acts);
     let ledger = move |act| {
-        if matches!(&act, RunActV1::Reserve(it) if it.cost > budget) {
+        if matches!(&act, RunAct::Reserve(it) if it.cost > budget) {
             let refused = Failure { refusal: Some(Refusal::BudgetExceeded), ..Failure::new(ExitCode::Error, "no") };
             return std::future::ready(Err(refused)).boxed();
         }
@@ -172,7 +172,7 @@ async fn connects_only_to_a_listed_port_at_a_permitted_address() {
     stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nhi").await.unwrap();
     assert!(rest(program).await.ends_with("hi"));
     let [contacted, refused] = [host, other].map(|it| it.parse::<Endpoint>().unwrap().entries().into_iter().collect());
-    assert_eq!(served.proxy.traffic(), TrafficV1 { contacted, refused, is_cut: false });
+    assert_eq!(served.proxy.traffic(), HostTraffic { contacted, refused, is_cut: false });
 }
 
 #[tokio::test]
@@ -246,7 +246,7 @@ async fn adds_the_key_and_forwards_no_call_whose_maximum_is_over_the_budget() {
     assert_eq!(meter.models(), ["m"]);
     meter.settle().await;
     let last = acts.lock().unwrap().pop();
-    assert!(matches!(&last, Some(RunActV1::Settle(it)) if (it.cost, it.usage.output_tokens) == (53, 3)), "{last:?}");
+    assert!(matches!(&last, Some(RunAct::Settle(it)) if (it.cost, it.usage.output_tokens) == (53, 3)), "{last:?}");
 }
 
 #[tokio::test]
@@ -255,14 +255,14 @@ async fn streams_an_answer_and_charges_its_maximum_if_the_job_ends_first() {
     let served = Served::with_provider(format!("http://{host}"), Arc::clone(&meter), folder.path()).await;
     let mut program = served.call(60).await;
     let (mut stream, _) = provider.accept().await.unwrap();
-    assert!(matches!(acts.lock().unwrap().last(), Some(RunActV1::Reserve(it)) if it.cost == 60));
+    assert!(matches!(acts.lock().unwrap().last(), Some(RunAct::Reserve(it)) if it.cost == 60));
     read_until(&mut stream, "}").await;
     stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\n\r\ndata: {}\n\n").await.unwrap();
     read_until(&mut program, "data: {}\n\n").await;
     served.task.abort();
     assert_eq!(rest(stream).await, "");
     meter.settle().await;
-    assert!(matches!(acts.lock().unwrap().last(), Some(RunActV1::Settle(it)) if it.cost == 60));
+    assert!(matches!(acts.lock().unwrap().last(), Some(RunAct::Settle(it)) if it.cost == 60));
     assert!(meter.reserve(Tokens::default(), PRICE).await.is_err());
 }
 
@@ -284,7 +284,7 @@ async fn a_refusal_inside_a_stream_costs_nothing_unless_output_follows() {
         rest(program).await;
     }
     meter.settle().await;
-    assert!(matches!(acts.lock().unwrap().last(), Some(RunActV1::Settle(it)) if it.cost == 60));
+    assert!(matches!(acts.lock().unwrap().last(), Some(RunAct::Settle(it)) if it.cost == 60));
 }
 
 #[tokio::test]

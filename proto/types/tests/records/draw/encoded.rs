@@ -8,7 +8,7 @@
 
 use redlatch_types::command::{Authorization, HumanAuthorization, PolicyAuthorization, RawCommand};
 use redlatch_types::event::{
-    Accepted, Authorized, Basis, ChainPlace, Event, Ground, GroundCause, Origination, QuorumBasis, Reply, StateRootV1,
+    Accepted, Authorized, Basis, ChainPlace, Event, Ground, GroundCause, Origination, QuorumBasis, Reply, StateRoot,
 };
 use redlatch_types::mandate::{Mandate, NegativeVerb};
 
@@ -67,50 +67,50 @@ macro_rules! words {
 }
 
 structs! {
-    AdmissionV1 { tls_key, expires_at, enrolment, address, peer_address }
-    JoiningV1 { replaces_optional }
-    RepositoryV1 { name, url }
-    CheckV1 { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths, options, terms }
-    CheckTermsV1 {
-        setup_optional, dependency_paths, test_paths, old_tests_may_change, needs_lfs, ci_optional, hosts, setup_hosts,
+    TlsAdmission { tls_key, expires_at, enrolment, address, peer_address }
+    NodeJoining { replaces }
+    AddedRepository { name, url }
+    CheckRule { repository, name, ref_prefixes, command, time_limit_seconds, runners, defining_paths, options, terms }
+    CheckTerms {
+        setup, dependency_paths, test_paths, old_tests_may_change, needs_lfs, ci, hosts, setup_hosts,
         exempt_paths, cannot_fail
     }
-    BaseV1 { reference, head }
-    ContentsV1 { tree, listing_optional, rebased_from_optional }
-    ChangedLinesV1 { files }
-    FileLinesV1 { path, added, removed }
-    ParentV1 { request_id, commit, landed_as_optional }
-    DeclinerV1 { person, intent_digest }
-    EarlierDeclineV1 { relation, decliner_optional }
-    CheckRequestV1 { land, base_optional, definition_digest, pull_request_optional }
-    ProtectionV1 { repository, ref_prefixes, allows_submodules }
-    PullRequestV1 { number, head }
-    GateReportV1 { repository, previous_digest, is_relay, moved, weakness, unknown }
-    CheckJobV1 { request, check, url_optional, blocks, requested_optional }
-    LandingRequestV1 {
-        land, method, executor_subject_id, expires_at, ingress, asks_persons, mission_id_optional, evidence,
-        waived_checks, base_optional, pull_request_optional, asker_optional
+    BaseBranch { reference, head }
+    LandingContents { tree, listing, rebased_from }
+    ChangedLines { files }
+    FileLines { path, added, removed }
+    ParentRequest { request_id, commit, landed_as }
+    LandingDecline { person, intent_digest }
+    EarlierDecline { relation, decliner }
+    CheckRequest { land, base, definition_digest, pull_request }
+    RefProtection { repository, ref_prefixes, allows_submodules }
+    PullRequestLink { number, head }
+    GateReport { repository, previous_digest, is_relay, moved, weakness, unknown }
+    CheckAssignment { request, check, url, blocks, requested }
+    LandingRequest {
+        land, method, executor_subject_id, expires_at, ingress, asks_persons, mission_id, evidence,
+        waived_checks, base, pull_request, asker
     }
-    RequestedV1 { request_id, method, base, head, requested_at, pull_request_optional, asker_optional }
-    AskerV1 { account_id, account, message_optional, subject_id, is_mapped, asked_at, order_id }
-    ForgeRulesV1 { repository, accounts, others_optional, approvals }
-    OnForgeV1 { opened_optional, is_ready }
-    BuildV1 { onto, result }
-    ReviewedV1 { intent_digest, land }
-    ChangeConfirmationV1 { intent_digest }
-    RequestEndV1 { cause, refusal_optional, remarks, receipt_optional, intent_optional }
-    QueueEventV1 { request_id, change, ended_intents }
-    CheckedV1 { definition_digest, base_commit, is_redefined, request_id, blocks, old_tests_optional, traffic_optional, notes_optional }
-    CheckNotesV1 { redefinition_optional, weakenings, untested_optional, guarded_optional, is_flaky }
-    UntestedV1 { cause, paths, has_more }
-    LandingNote { kind, text, log_optional }
+    RequestedLanding { request_id, method, base, head, requested_at, pull_request, asker }
+    ForgeRequester { account_id, account, message, subject_id, is_mapped, asked_at, order_id }
+    PullRequestRules { repository, accounts, others, approvals }
+    ForgeObservation { opened, is_ready }
+    CandidateBuild { onto, result }
+    ReviewedCommits { intent_digest, land }
+    ChangeConfirmation { intent_digest }
+    EndedRequest { cause, refusal, remarks, receipt, intent }
+    QueueEvent { request_id, change, ended_intents }
+    CheckReport { definition_digest, base_commit, is_redefined, request_id, blocks, old_tests, traffic, notes }
+    CheckNotes { redefinition, weakenings, untested, guarded, is_flaky }
+    UntestedFiles { cause, paths, has_more }
+    LandingNote { kind, text, log }
     OwnerRule { realm, owned, owners }
     Owners { approvals, persons }
-    OldTestsV1 { paths_digest, log_digest_optional, failure_optional, change_optional }
-    AdmitPayload { subject, human_keys, grant_optional }
-    RepositoryPayload { repository, gate, subjects, constitution_optional }
+    OldTests { paths_digest, log_digest, failure, change }
+    AdmitPayload { subject, human_keys, grant }
+    RepositoryPayload { repository, gate, subjects, constitution }
     RenewalPayload {
-        grant_id, subject_id, budget, daily_budget_optional, expires_at, dataset_digest,
+        grant_id, subject_id, budget, daily_budget, expires_at, dataset_digest,
         rollback_digest
     }
     RestorationPayload { grants, dataset_digest, rollback_digest }
@@ -119,107 +119,107 @@ structs! {
     SwapPayload { resource, old, new }
     AmendPayload { constitution }
     ModePayload { mode, activates_at, gate_receipts_digest, rollback_plan_digest }
-    PromotionPayload { grant, replaces_optional, dataset_digest, rollback_digest }
+    PromotionPayload { grant, replaces, dataset_digest, rollback_digest }
     ResetPayload { grounds, cause }
     ResolvePayload { transaction_id, outcome, observed_head }
     GitRef { repository, reference }
     ExternalResource { realm, path }
-    VoteV1 {
+    VerifierVote {
         intent_digest, verifier_id, verdict, findings_digest, salt, roster_epoch, quorum_key_epoch
     }
-    SealedVoteV1 { scope, key, verifier_id, seal, signature }
+    SealedVote { scope, key, verifier_id, seal, signature }
     SealLine { verifier_id, seal }
-    SealSheetV1 { intent_digest, seals }
+    SealList { intent_digest, seals }
     CountedVote { verifier_id, verdict, findings_digest, failure_domain, vote_digest }
-    KeyConfirmationV1 {
+    KeyConfirmation {
         verifier_id, quorum_key_epoch, roster_epoch, transcript_digest, group_key,
         public_key_package_digest
     }
-    SentinelBeatV1 { sequence, writer_generation, outbox_epoch, outbox_root_digest }
-    PermitBeatV1 { nonce, held, sentinel, seen_outbox_epoch }
-    HeadsContradictV1 { first, second }
-    TestPulseV1 { state_time }
-    PulseHeardV1 { pulse_digest }
+    SentinelBeat { sequence, writer_generation, outbox_epoch, outbox_root_digest }
+    PermitBeat { nonce, held, sentinel, seen_outbox_epoch }
+    ForkReport { first, second }
+    TestPulse { state_time }
+    PulseHeard { pulse_digest }
     CommonBindingSet {
         intent_digest, intent_core_ref, intent_canonicalization_version, issuer_subject_id,
-        decision_subject_id, caller_subject_id, proposer_subject_id, executor_subject_id_optional,
-        delegation_grant_digest_optional, required_authority_variant,
+        decision_subject_id, caller_subject_id, proposer_subject_id, executor_subject_id,
+        delegation_grant_digest, required_authority_variant,
         action_policy_registry_digest, classifier_decision_digest, active_mode,
-        autonomy_activation_receipt_id, risk_scope_digest, candidate_digest_optional,
+        autonomy_activation_receipt_id, risk_scope_digest, candidate_digest,
         constitution_digest, constitution_epoch, autonomy_epoch, expected_store_epoch,
         expected_store_version, expected_boundary_version, expected_contract_version
     }
-    PolicyClauseV1 {
+    PolicyClause {
         clause_id, action_classes, risk_domains, resource_environment_scope, required_gates,
         runners
     }
-    PolicyDecisionV1 {
+    PolicyDecision {
         binding, policy_digest, matched_clauses_digest, matched_clauses, risk_budget_scope_digest,
-        proof_receipts_digest, sentinel_verdict_digest_optional,
+        proof_receipts_digest, sentinel_verdict_digest,
         metric_evidence_rollout_rollback_digest, expires_at
     }
-    CausalEnvelopeV1 {
-        event_id, actor_id, actor_kind, issuer, mission_id_optional, store_version_optional,
-        target_digest_optional, causation_id_optional, correlation_id, payload_digest, issued_at,
-        expires_at, capability_id_optional, mission_head_id_optional, delegation_id_optional,
-        block_id_optional, receipt_id_optional, presence_id_optional
+    CommandHeader {
+        event_id, actor_id, actor_kind, issuer, mission_id, store_version,
+        target_digest, causation_id, correlation_id, payload_digest, issued_at,
+        expires_at, capability_id, mission_head_id, delegation_id,
+        block_id, receipt_id, presence_id
     }
-    ProposalV1 {
-        audience, payload, applicable_grant_id, executor_subject_id_optional,
-        delegation_grant_digest_optional, promotion_target_subject_id_optional,
+    ActionProposal {
+        audience, payload, applicable_grant_id, executor_subject_id,
+        delegation_grant_digest, promotion_target_subject_id,
         expected_store_version, expected_boundary_version, expected_contract_version, evidence,
-        rollback, expires_at, effect_deadline_ms, mission_id_optional, ingress,
-        asks_persons_optional, base_optional, waived_checks, pull_request_optional, contents_optional
+        rollback, expires_at, effect_deadline_ms, mission_id, ingress,
+        asks_persons, base, waived_checks, pull_request, contents
     }
-    VoidReceiptsV1 { signer, reset_at_optional }
-    WithdrawalV1 { intent_digest, reason }
-    AgentQuorumDecisionV1 {
+    VoidReceipts { signer, reset_at }
+    Withdrawal { intent_digest, reason }
+    QuorumDecision {
         binding, executor_subject_id, four_verifier_principals, signed_votes_dissents,
         sentinel_verdict_digest, evidence_rollout_rollback_digest, quorum_threshold,
         minimum_failure_domains, quorum_policy_digest, independence_spec_digest,
         applicable_grant_id, applicable_grant_digest, seal_sheet_digest, roster_epoch,
         quorum_key_epoch, expires_at, signers, unopened_seals
     }
-    AuthorityDecisionV1 {
-        binding, authority_kind, decision_digest, grant_id_optional, effective_tier_optional,
-        promotion_subject_optional, sentinel_verdict_digest_optional,
+    AuthorityDecision {
+        binding, authority_kind, decision_digest, grant_id, effective_tier,
+        promotion_subject, sentinel_verdict_digest,
         metric_evidence_rollout_rollback_digest, label, expires_at
     }
-    AutonomyCapabilityV1 {
+    AutonomyCapability {
         binding, authority_decision_digest, decision_policy_digest, effective_tier,
-        promotion_target_subject_id_optional, audience, action, applicable_grant_id,
-        applicable_grant_digest, sentinel_verdict_digest_optional, nonce, issued_at, expires_at,
+        promotion_target_subject_id, audience, action, applicable_grant_id,
+        applicable_grant_digest, sentinel_verdict_digest, nonce, issued_at, expires_at,
         budget, idempotency_key, capability_kind
     }
-    EffectClaimV1 { transaction_id, marker, resource_id, effect_key }
-    EffectOutcomeV1 { transaction_id, marker, claim_digest, outcome, observed_head, detail, result_optional }
-    CallV1 { action, definition_digest, arguments, inputs, repeat_rule, is_again }
-    CallArgumentV1 { name, value }
-    CallInputV1 { name, digest, bytes }
+    EffectClaim { transaction_id, marker, resource_id, effect_key }
+    EffectOutcome { transaction_id, marker, claim_digest, outcome, observed_head, detail, result }
+    GuardedCall { action, definition_digest, arguments, inputs, repeat_rule, is_again }
+    CallArgument { name, value }
+    CallInput { name, digest, bytes }
     CallPayload { swap, call }
-    CallResultV1 { exit_code_optional, output_digest }
-    FindingV1 { evaluator, verdict, sentences, is_only_too_large }
-    FindingsV1 { intent_digest, verifier_id, findings }
-    BootClaimV1 { verifier_id, generation, boot, key_epoch }
-    GateFindingsV1 {
-        verdict, exit_code_optional, started_at_clock, ended_at_clock, log_digest, log_bytes,
-        findings, metric_optional
+    CallExit { exit_code, output_digest }
+    EvaluatorFinding { evaluator, verdict, sentences, is_only_too_large }
+    EvaluatorFindings { intent_digest, verifier_id, findings }
+    BootClaim { verifier_id, generation, boot, key_epoch }
+    GateFindings {
+        verdict, exit_code, started_at_clock, ended_at_clock, log_digest, log_bytes,
+        findings, metric
     }
-    GateReceiptV1 {
+    GateReceipt {
         gate_id, spec_version, harness_fixture_digest, environment_digest, command,
         verdict_and_findings, provider_key_version, receipt_id, release_candidate_digest,
-        artifact_digests, generated_at_clock, evidence_refs, check_optional
+        artifact_digests, generated_at_clock, evidence_refs, check
     }
-    CandidatePushV1 { repository, object }
-    ClientIdentityV1 {
+    CandidatePush { repository, object }
+    ClientIdentity {
         subject_id, actor_kind, public_key, app_host_identity, enrollment_evidence, scopes,
-        issuer, created_at, revoked_at_optional, person_optional, admission_optional
+        issuer, created_at, revoked_at, person, admission
     }
-    GenesisV1 {
+    Genesis {
         organism_name, kind, created_at, nonce, kernel, constitution, roster, subjects, grants,
         activations, human_keys, feature_level
     }
-    SafetyKernelV1 {
+    SafetyKernel {
         kernel_id, verifier_binary_digest, canonicalization_version, pinned_external_root_key,
         verified_boot_policy_digest, immutable_invariants_digest, minimum_verifier_seats,
         minimum_quorum_threshold, minimum_failure_domains, proposer_executor_nonvoting,
@@ -228,243 +228,243 @@ structs! {
         safety_actuator_identity_binary_policy_digest, required_sentinel_unavailable_fail_closed,
         human_attestation_classes, evidence_rule_required
     }
-    ConstitutionV1 {
-        constitution_epoch, previous_constitution_digest, effective_at, expires_at_optional,
+    Constitution {
+        constitution_epoch, previous_constitution_digest, effective_at, expires_at,
         allowed_autonomy_modes, objectives_non_goals, budgets_risk_actions_digest,
         independence_spec, amendment_rules, old_runtime_approval_digest, safety_kernel_digest,
         quorum_signature_required, policy, human_approvals_required, webauthn_rp_id,
         webauthn_origins, relying_parties, mission_refs, checks, protections, reserved_resources, blocks,
-        evidence_optional, served_paths, change_approvals, forges
+        evidence, served_paths, change_approvals, forges
     }
-    ServedPathsV1 { repository, paths }
-    RelyingPartyV1 { rp_id, origins }
-    IndependenceSpecV1 {
+    ServedFiles { repository, paths }
+    PasskeySite { rp_id, origins }
+    IndependenceRule {
         four_voting_verifier_principals, quorum_threshold, minimum_failure_domains,
         blind_isolation_policy_digest, nonvoting_sentinel_id, proposer_executor_nonvoting
     }
     VerifierSeat { verifier_id, failure_domain }
-    AutonomyEpochV1 {
+    EpochRecord {
         autonomy_epoch, active_mode, activation_receipt_id, grants_digest, issuance_frozen,
         constitution_epoch, quorum_key_epoch, constitution_digest, effective_at, safety_state
     }
-    AutonomyGrantV1 {
+    AutonomyGrant {
         subject_id, role_id, mode, max_tier, action_classes, risk_domains,
         resource_environment_scope, budget, promotion_receipt_id, issued_at, expires_at,
-        constitution_epoch, autonomy_epoch, delegate_subject_ids, daily_budget_optional,
-        restorable_tier_optional
+        constitution_epoch, autonomy_epoch, delegate_subject_ids, daily_budget,
+        restorable_tier
     }
     ResourceScope { repository, ref_prefix }
-    AutonomyActivationReceiptV1 {
+    AutonomyActivationReceipt {
         previous_mode_epoch_digest, previous_constitution_epoch, previous_autonomy_epoch,
         target_constitution_digest, activated_autonomy_epoch, activated_mode,
         gate_receipts_digest, rollback_plan_digest, activates_at, authority_decision_digest,
         grants_digest, safety_kernel_digest, previous_constitution_digest, quorum_policy_digest,
         issued_at
     }
-    HumanKeyV1 {
+    EnrolledKey {
         subject_id, credential_id, public_key, platform, attestation_class, app_host_identity,
-        enrollment_evidence, scopes, created_at, rotated_at_optional, revoked_at_optional,
-        counter, backup_eligible, relying_party_optional
+        enrollment_evidence, scopes, created_at, rotated_at, revoked_at,
+        counter, backup_eligible, relying_party
     }
-    ChallengeRequestV1 { intent_digest, approver_subject_id, nonce }
-    OwnerChallengeV1 {
+    ChallengeRequest { intent_digest, approver_subject_id, nonce }
+    ApprovalChallenge {
         binding, audience, action, payload_digest, idempotency_key, safety_kernel_digest,
         approver_subject_id, canonical_summary, nonce, issued_at, expires_at
     }
-    HumanApprovalV1 {
+    HumanApproval {
         challenge_id, key_id, authenticator_data, client_data_json, signature, public_key,
         user_presence_flags, counter
     }
-    HumanDeclineV1 { assertion, reason }
-    HumanDecisionV1 {
+    HumanDecline { assertion, reason }
+    HumanDecision {
         binding, challenge_ids, human_approval_digests, approvers, issued_at, expires_at
     }
-    SovereignActionIntentV1 {
+    Intent {
         intent_canonicalization_version, issuer_subject_id, decision_subject_id,
-        caller_subject_id, proposer_subject_id, executor_subject_id_optional,
-        delegation_grant_digest_optional, promotion_target_subject_id_optional, audience, action,
+        caller_subject_id, proposer_subject_id, executor_subject_id,
+        delegation_grant_digest, promotion_target_subject_id, audience, action,
         payload, action_payload_digest, required_authority_variant, action_policy_registry_digest,
         classifier_decision_digest, active_mode, autonomy_activation_receipt_id,
         applicable_grant_id, applicable_grant_digest, tier, risk, risk_scope_digest,
-        candidate_digest_optional, constitution_digest, constitution_epoch, autonomy_epoch,
+        candidate_digest, constitution_digest, constitution_epoch, autonomy_epoch,
         safety_kernel_digest, quorum_policy_digest, independence_spec_digest,
         expected_store_epoch, expected_store_version, expected_boundary_version,
         expected_contract_version, organism_repo_brain_digest,
         mission_head_block_candidate_promotion_digest, mode_grant_tier_risk_scope_budget_digest,
-        metric_evidence_rollout_rollback_digest, evidence, rollback, mission_id_optional,
+        metric_evidence_rollout_rollback_digest, evidence, rollback, mission_id,
         idempotency_key, nonce, expires_at, effect_deadline_ms, ingress, effects,
-        base_optional, waived_checks, redefined_checks, marked_notes, typed_notes, feature_level_optional, void_receipts,
-        pull_request_optional, blocks, measured_optional,
-        request_optional, change_optional,
-        contents_optional, declined_optional
+        base, waived_checks, redefined_checks, marked_notes, typed_notes, feature_level, void_receipts,
+        pull_request, blocks, measured,
+        request, change,
+        contents, declined
     }
-    SentinelRedOutboxV1 {
-        outbox_epoch, previous_outbox_root_digest, red_verdict, source_intent_digest_optional,
+    RedRecord {
+        outbox_epoch, previous_outbox_root_digest, red_verdict, source_intent_digest,
         signed_outbox_root_digest, protected_latest_outbox_epoch
     }
-    RedVerdictV1 {
+    RedVerdict {
         verdict_id, scope_kind, scope_value, negative_verbs,
-        rollback_candidate_plan_digest_optional, reason, issued_at
+        rollback_candidate_plan_digest, reason, issued_at
     }
-    OutboxAckV1 { latch, outbox_epoch, sentinel_key }
-    RaiseOrderV1 { order_id, scope, verbs, rollback_candidate_plan_digest_optional, reason }
-    RootActV1 {
-        number, previous_kernel_digest, kernel, roster, old_outbox_root_optional, reason,
-        persons_optional, added_builds, added_policies, recovery_optional
+    OutboxAck { latch, outbox_epoch, sentinel_key }
+    RaiseOrder { order_id, scope, verbs, rollback_candidate_plan_digest, reason }
+    RootAct {
+        number, previous_kernel_digest, kernel, roster, old_outbox_root, reason,
+        persons, added_builds, added_policies, recovery
     }
-    JournalHeadV1 { size, root }
-    RecoveryV1 {
+    JournalHead { size, root }
+    JournalRecovery {
         history, kept, last_seen, last_number, outbox_epoch, outbox_root, root_acts, earlier_acts,
         subjects, revoked_keys
     }
-    AddedPinV1 { party, earlier, later }
-    ReplacementV1 { roster_epoch, kept, parties, sentinel_optional, actuator_optional }
-    ReplacedPartyV1 { role, name, old_keys, new_keys }
-    ReplacedPersonsV1 { subjects, human_keys }
-    FeatureSupportV1 { node_id, roster_epoch, feature_level }
-    BundleV1 { genesis, plan, authority, certificates }
+    AddedPin { party, earlier, later }
+    Replacement { roster_epoch, kept, parties, sentinel, actuator }
+    ReplacedParty { role, name, old_keys, new_keys }
+    ReplacedPersons { subjects, human_keys }
+    FeatureSupport { node_id, roster_epoch, feature_level }
+    FoundingBundle { genesis, plan, authority, certificates }
     PartyCertificate { party, certificate }
-    FoundingWordV1 { bundle_digest, party, is_empty, signed_at }
-    RejoinV1 { node_id, roster_epoch, incarnation, record_key }
+    FoundingConsent { bundle_digest, party, is_empty, signed_at }
+    Rejoin { node_id, roster_epoch, incarnation, record_key }
     RosterNode {
-        node_id, name, seat, log_key, cosigner_key, record_key, admission_optional, joining_optional
+        node_id, name, seat, log_key, cosigner_key, record_key, admission, joining
     }
     RosterVerifier {
         verifier_id, identifier, failure_domain, vote_key, witness_key, builds_digest,
-        policy_digest, admission_optional
+        policy_digest, admission
     }
     PinnedParty { name, key, builds_digest, policy_digest, added_builds, added_policies, replacement }
-    RosterV1 { roster_epoch, nodes, verifiers, sentinel, actuator, builds }
-    RedLatchReceiptV1 {
+    Roster { roster_epoch, nodes, verifiers, sentinel, actuator, builds }
+    RedLatchReceipt {
         latch_epoch, sentinel_outbox_epoch, sentinel_outbox_root_digest, red_verdict_digest,
-        source_intent_digest_optional, mandate, latched_at, tick, constitution_epoch,
+        source_intent_digest, mandate, latched_at, tick, constitution_epoch,
         autonomy_epoch
     }
-    SafetyActionIntentV1 {
+    SafetyActionIntent {
         safety_intent_canonicalization_version, attempt_sequence,
-        rebased_from_attempt_digest_optional, source_intent_core_ref_optional,
+        rebased_from_attempt_digest, source_intent_core_ref,
         sentinel_red_verdict_digest, red_latch_receipt_digest, latch_epoch,
         actuator_identity_key_binary_policy_digest, expected_constitution_epoch,
         expected_autonomy_epoch, affected_grants_scope_digest, allowed_negative_actions_digest,
-        rollback_candidate_plan_digest_optional, immutable_negative_mandate_digest,
+        rollback_candidate_plan_digest, immutable_negative_mandate_digest,
         attempt_idempotency_key, nonce, valid_while_latch_pending
     }
-    SafetyCapabilityV1 {
+    SafetyCapability {
         safety_intent_digest, safety_intent_core_ref, attempt_sequence, red_latch_receipt_digest,
         latch_epoch, immutable_negative_mandate_digest,
         actuator_identity_key_binary_policy_digest, expected_autonomy_epoch,
         attempt_idempotency_key, nonce, safety_intent_canonicalization_version,
         sentinel_red_verdict_digest, expected_constitution_epoch, affected_grants_scope_digest,
-        allowed_negative_actions_digest, rollback_candidate_plan_digest_optional
+        allowed_negative_actions_digest, rollback_candidate_plan_digest
     }
-    SafetyMarkerV1 {
+    SafetyMarker {
         marker, transaction_id, latch_epoch, safety_intent_digest, old_autonomy_epoch,
         new_autonomy_epoch, committed_at, mandate, compensates, transaction_variant,
         positive_authority_decision_forbidden, safety_capability_id, authorization_snapshot
     }
-    RollbackOrderV1 {
+    RollbackOrder {
         transaction_id, marker, latch_epoch, compensates, compensated_marker, intent_digest,
         executor_subject_id, plan, resource, old, new
     }
-    StatusV1 {
-        node_id, nonce, intent_digest_optional, scope, effect, marker, active_mode,
+    NodeStatement {
+        node_id, nonce, intent_digest, scope, effect, marker, active_mode,
         autonomy_epoch, constitution_epoch, roster_epoch, quorum_key_epoch, latch_epoch, history,
         tree_size, tick, state_time
     }
-    ClockReadingV1 { node_id, roster_epoch, previous_tick, clock_ms }
-    GrievanceV1 { node_id, leader, term, cause, log_term, log_index }
-    PositiveAuthorityTransactionV1 {
+    ClockReading { node_id, roster_epoch, previous_tick, clock_ms }
+    Grievance { node_id, leader, term, cause, log_term, log_index }
+    PositiveTransaction {
         binding, transaction_variant, capability_kind, capability_id, authority_decision_digest,
-        applicable_grant_id, sentinel_verdict_digest_optional,
-        promotion_target_subject_id_optional, expected_active_mode,
+        applicable_grant_id, sentinel_verdict_digest,
+        promotion_target_subject_id, expected_active_mode,
         expected_activation_receipt_id, identity_role_binding_digest,
         expected_pending_red_set_digest, expected_red_latch_epoch, tick, prepared_at, expires_at,
-        decision_digest, effective_tier_optional, idempotency_key, nonce, rollback_plan_digest
+        decision_digest, effective_tier, idempotency_key, nonce, rollback_plan_digest
     }
-    AuthorizationSnapshotV1 {
+    AuthorizationSnapshot {
         active_mode, activation_receipt_id, constitution_epoch, autonomy_epoch, grants_digest,
         latch_epoch, tick, state_time
     }
-    CommitMarkerV1 {
+    CommitMarker {
         marker, transaction_id, intent_digest, transaction_digest, committed_at,
         authorization_snapshot, effect_deadline, blocks
     }
-    SentinelVerdictV1 {
+    SentinelVerdict {
         verdict_id, sentinel_identity_key_binary_policy_digest, metric_evidence_rollback_digest,
         verdict, intent_digest, intent_core_ref, intent_canonicalization_version,
-        constitution_epoch, autonomy_epoch, risk_scope_digest, candidate_digest_optional, nonce,
-        issued_at, expires_at, reason_optional
+        constitution_epoch, autonomy_epoch, risk_scope_digest, candidate_digest, nonce,
+        issued_at, expires_at, reason
     }
-    ContractV1 { phase, claim, method, place, target, expected, verifiers, task_optional, terms }
-    BriefV1 { goal, steps, agent, contacts, budget, places, supersedes_optional }
-    ReadinessV1 { tools, access, cost, fallbacks, consents, expires_at }
-    ClaimV1 { value, note, used }
-    BranchV1 { kind, is_blocking, cause, contract, amount }
-    MissionCommandV1 { mission, head, act }
-    ReadbackV1 {
+    Contract { phase, claim, method, place, target, expected, verifiers, task, terms }
+    MissionBrief { goal, steps, agent, contacts, budget, places, supersedes }
+    MissionReadiness { tools, access, cost, fallbacks, consents, expires_at }
+    StepClaim { value, note, used }
+    MissionBranch { kind, is_blocking, cause, contract, amount }
+    MissionCommand { mission, head, act }
+    Readback {
         mission, head, scope_digest, contract_digest, resolved_place, resolved_target, result,
         content_digest, read_at_clock
     }
-    MissionReadingV1 { mission, head, contract, evidence }
-    MissionAnswerV1 { mission, head, question, decision, reason, assertion }
-    FrozenContractV1 { digest, phase, method, landing_optional, terms }
-    MissionScopeV1 {
-        scope_digest, steps, first_agent, contacts, budget, places, supersedes_optional
+    ContractEvidence { mission, head, contract, evidence }
+    MissionAnswer { mission, head, question, decision, reason, assertion }
+    FrozenContract { digest, phase, method, landing, terms }
+    MissionScope {
+        scope_digest, steps, first_agent, contacts, budget, places, supersedes
     }
-    OpenBranchV1 { number, kind, is_blocking, cause, contract, amount }
-    ClosePacketV1 {
+    OpenBranch { number, kind, is_blocking, cause, contract, amount }
+    MissionEnd {
         disposition, scope_digest, proofs, ended_branches, open_branches, ended_intents, spent,
-        used, carry_forward, end_number, ended_at, usage, waived_optional
+        used, carry_forward, end_number, ended_at, usage, waived
     }
-    CleanupV1 { steps, workers }
-    MissionEventV1 { mission, head, change, basis }
-    StepTermsV1 {
-        work_optional, panel_optional, deadline_seconds_optional, release_optional, access, seats, required_workers,
-        setup_optional
+    Cleanup { steps, workers }
+    MissionEventRecord { mission, head, change, basis }
+    StepTerms {
+        work, panel, deadline_seconds, release, access, seats, required_workers,
+        setup
     }
-    SeatTermsV1 { role, member_optional, capabilities, instruction }
-    AccessV1 { hosts, has_fetch_tools, confined, priced }
-    TrafficV1 { contacted, refused, is_cut }
-    UsageV1 { input_tokens, output_tokens, traffic }
-    MeterV1 { program, cost, usage }
-    WorkTermsV1 {
+    SeatTerms { role, member, capabilities, instruction }
+    StepAccess { hosts, has_fetch_tools, confined, priced }
+    HostTraffic { contacted, refused, is_cut }
+    ModelUsage { input_tokens, output_tokens, traffic }
+    ProgramUsage { program, cost, usage }
+    WorkTerms {
         branch, workers, reviewers, checks, paths, attempts, cost, time_limit_seconds, capabilities, hosts
     }
-    PanelTermsV1 { members, chair, time_limit_seconds, hosts, repository }
-    ReviewV1 { verdict, summary, findings, release_optional }
-    DebriefV1 { outcome, deviations, notes, carry_forward, log_optional }
-    DispatchV1 { worker, attempt, cost }
-    PacketV1 { scope_digest, contract_digest, base, sources, block_versions_optional }
-    BlockV1 { name, branch, paths, checks, boundary_version, contract_version, risk_optional }
-    BlockScopeV1 { name, boundary_version, contract_version, resolution_hash, is_touched }
-    BlockReceiptV1 { scope, checks }
-    MetricSpecV1 { cases_min, approvals_min, high_risk_min, error_ppm_max, reversal_seconds, valid_seconds }
-    EvidenceRuleV1 {
+    PanelTerms { members, chair, time_limit_seconds, hosts, repository }
+    ReviewAnswer { verdict, summary, findings, release }
+    Debrief { outcome, deviations, notes, carry_forward, log }
+    RunOrder { worker, attempt, cost }
+    TaskPacket { scope_digest, contract_digest, base, sources, block_versions }
+    RepositoryBlock { name, branch, paths, checks, boundary_version, contract_version, risk }
+    BlockScope { name, boundary_version, contract_version, resolution_hash, is_touched }
+    BlockReceipt { scope, checks }
+    RequiredMetrics { cases_min, approvals_min, high_risk_min, error_ppm_max, reversal_seconds, valid_seconds }
+    EvidenceRequirements {
         runners, agent_spec, reviewer_spec, reviewers, hides_verdicts, canary_actions, canary_seconds,
-        mode_delay_seconds, mode_release_optional, releases
+        mode_delay_seconds, mode_release, releases
     }
-    CohortV1 { subject_id, role, action_classes, risk_domains, resources }
-    CaseCountsV1 { cases, approvals, errors, high_risk, pending, recent, recent_errors }
-    MeasurementV1 { cohort, spec_digest, request_id, first_leaf, end, counts, expires_at }
-    MeasuredV1 { has_rule, measurements, manifest_optional }
-    ReleaseGateV1 { name, about, command_optional, metric_optional }
-    GateMetricV1 { name, min_optional, max_optional }
-    ReleaseBuildV1 { command, artifacts, sbom, rollback_plan, builders }
-    BuildOrderV1 { terms, version, commit, definition_digest, created_at }
-    ReleaseReviewV1 { provider, model, answers }
-    ReleaseTermsV1 {
+    Cohort { subject_id, role, action_classes, risk_domains, resources }
+    CaseCounts { cases, approvals, errors, high_risk, pending, recent, recent_errors }
+    CohortMeasurement { cohort, spec_digest, request_id, first_leaf, end, counts, expires_at }
+    FrozenEvidence { has_rule, measurements, manifest }
+    ReleaseTest { name, about, command, metric }
+    TestMetric { name, min, max }
+    BuildRecipe { command, artifacts, sbom, rollback_plan, builders }
+    BuildOrder { terms, version, commit, definition_digest, created_at }
+    ReleaseReview { provider, model, answers }
+    ReleaseTerms {
         name, branch, realm, gates, rehearsal, final_gate, time_limit_seconds, runners, reviewers, hosts,
-        build_optional, threats
+        build, threats
     }
-    ReleaseFileV1 { name, digest, bytes }
-    ManifestV1 {
+    ManifestFile { name, digest, bytes }
+    CandidateManifest {
         terms, version, commit, artifacts, sbom, provenance, rollback_plan, definition_digest, created_at
     }
-    BuildsV1 { nodes, verifiers, services }
+    AllowedBuilds { nodes, verifiers, services }
     Mandate { scopes, verbs, rollback_candidate_plan_digest }
     Origination { subject_id, event_id, payload_digest, expires_at, envelope, payload }
     Ground { number, scopes, cause }
-    StateRootV1 { authority_digest, term, index, roster_epoch, size }
+    StateRoot { authority_digest, term, index, roster_epoch, size }
     Authorized { decision, capability, capability_id, verdict_expires_at, green, basis, confirmations }
     QuorumBasis { votes, sheet, decision }
     HumanAuthorization { intent_digest, green, approvals, confirmations }
@@ -475,7 +475,7 @@ structs! {
 }
 
 enums! {
-    NoteV1 { Remark(name, note), Owners(rule), OldTests(check, statement), }
+    IntentNote { Remark(name, note), Owners(rule), OldTests(check, statement), }
     Owned { Realm, Resources(prefix), Paths(pattern), }
     ActionPayload {
         Land(_), ReleasePromote(_), ConstitutionAmend(_), ModeActivate(_), GrantChange(_),
@@ -511,10 +511,10 @@ enums! {
         Voided(_, _), RepositoryAdded(_), CheckRequested(_, _), CheckReported(_, _, _),
         GateReported(_, _), HeadAdopted(_), Evidence(_, _), Queue(_, _),
     }
-    ForgeCiV1 { GiteaStatus(_, _), GithubStatus(_, _), GithubCheckRun(_, _), GithubWorkflow(_), }
+    ForgeCi { GiteaStatus(_, _), GithubStatus(_, _), GithubCheckRun(_, _), GithubWorkflow(_), }
     BuildResult { Commit(_, _, _), Conflict(_), Empty, }
-    ChangeApprovalV1 { Review(_, _), Approved(_, _), }
-    QueueActV1 {
+    ChangeApproval { Review(_, _), Approved(_, _), }
+    QueueAct {
         Request(_), Build(_, _), Advance(_), Retry(_, _), End(_, _, _, _), Forge(_, _), List(_, _, _), Front(_),
         TooLarge(_, _, _),
     }
@@ -523,16 +523,16 @@ enums! {
         MovedToFront, TooLarge(_, _),
     }
     Basis { Quorum(_), Human(_, _), Policy(_, _), }
-    MissionActV1 {
+    MissionAct {
         New(_), Ready(_), Claim(_), Branch(_), Enter(_), Park(_), Spend(_, _), Assign(_),
         Complete(_), Cancel, Record(_), GiveUp(_), Run(_, _), Note(_),
     }
     BlockPayload { Ratify(_), Archive(_, _), }
-    EvidenceActV1 {
+    EvidenceAct {
         Request(_), Measure(_), MarkWrong(_, _, _), Seal(_, _), Reveal(_, _, _), Gate(_, _), Review(_, _, _),
         OrderBuild(_), Build(_), FailBuild(_, _, _),
     }
-    RunActV1 {
+    RunAct {
         Start(_), Deliver(_, _), Fail(_, _), Review(_, _, _), TakeOver(_), Clean, Seal(_),
         Reveal(_, _), Choose(_), Reserve(_), Settle(_), OverBudget(_), NoVerdict(_), Ready, Unready(_),
     }

@@ -23,8 +23,8 @@ impl Draw for RepeatRule {
 
 impl Draw for Listing {
     fn draw(g: &mut Gen) -> Listing {
-        let lines: Option<ChangedLinesV1> = g.draw();
-        Listing { ancestors: g.draw(), touched_rules_optional: g.draw(), lines_optional: lines.map(Ok) }
+        let lines: Option<ChangedLines> = g.draw();
+        Listing { ancestors: g.draw(), touched_rules: g.draw(), lines: lines.map(Ok) }
     }
 }
 
@@ -36,7 +36,7 @@ impl Draw for PolicyEntry {
 
 impl Draw for ReplacementStatement {
     fn draw(g: &mut Gen) -> ReplacementStatement {
-        g.draw::<Option<ReplacementV1>>().as_ref().map(ReplacementStatement::new).unwrap_or_default()
+        g.draw::<Option<Replacement>>().as_ref().map(ReplacementStatement::new).unwrap_or_default()
     }
 }
 
@@ -48,12 +48,12 @@ impl Draw for KernelName {
 
 impl Draw for MarkedNotes {
     fn draw(g: &mut Gen) -> MarkedNotes {
-        MarkedNotes::from_canonical(&g.draw::<Vec<(Name, OldTestsV1)>>().to_canonical()).unwrap()
+        MarkedNotes::from_canonical(&g.draw::<Vec<(Name, OldTests)>>().to_canonical()).unwrap()
     }
 }
 
-impl Draw for IntentNotesV1 {
-    fn draw(g: &mut Gen) -> IntentNotesV1 {
-        IntentNotesV1::from_canonical(&g.draw::<Vec<NoteV1>>().to_canonical()).unwrap()
+impl Draw for IntentNotes {
+    fn draw(g: &mut Gen) -> IntentNotes {
+        IntentNotes::from_canonical(&g.draw::<Vec<IntentNote>>().to_canonical()).unwrap()
     }
 }

@@ -1,7 +1,7 @@
 //! The evaluator `evidence` computes the blocks of a landing again.
 
 use redlatch_kit::journal::unit_check;
-use redlatch_types::records::{BlockReceiptV1, BlockScopeV1, BlockV1, CheckV1};
+use redlatch_types::records::{BlockReceipt, BlockScope, CheckRule, RepositoryBlock};
 
 use super::*;
 
@@ -12,38 +12,38 @@ async fn rejects_a_hidden_block_and_a_wrong_resolution_hash() {
     let new = world.commit(&[("a", b"1")], &[&old]);
     world.offer(&new);
     let [from, to] = [&old, &new].map(|it| hex::decode(it).expect("hex"));
-    let checks = [unit_check(), CheckV1 { name: "audit".parse().expect("a name"), ..unit_check() }];
+    let checks = [unit_check(), CheckRule { name: "audit".parse().expect("a name"), ..unit_check() }];
     let landing = land_case(&from, &to, Vec::new());
-    let judge = async |path: &str, receipts: usize, lie: fn(&mut BlockScopeV1)| {
-        let block = BlockV1 {
+    let judge = async |path: &str, receipts: usize, lie: fn(&mut BlockScope)| {
+        let block = RepositoryBlock {
             name: "pay".parse().expect("a name"),
             branch: landing.intent().payload.land().expect("a landing").resource.clone(),
             paths: vec![Text::lossy(path)],
             checks: checks[1..].to_vec(),
             boundary_version: 1,
             contract_version: 1,
-            risk_optional: None,
+            risk: None,
         };
         let mut scope = block.resolve(&["pay".to_owned()], "");
         lie(&mut scope);
         let evidence = checks[..receipts].iter().map(|check| {
-            let checked = CheckedV1 {
+            let checked = CheckReport {
                 definition_digest: check.digest(),
-                notes_optional: None,
+                notes: None,
                 base_commit: Bytes(from.clone()),
                 is_redefined: false,
-                traffic_optional: None,
-                old_tests_optional: None,
+                traffic: None,
+                old_tests: None,
                 request_id: EventId(Digest::ZERO),
                 blocks: vec![scope.clone()],
             };
-            let file = receipt(&new, &key(7), |it| it.check_optional = Some(checked));
+            let file = receipt(&new, &key(7), |it| it.check = Some(checked));
             attach(&world, &file);
             Digest::of(&file)
         });
         let mut case = changed_case(&from, &to, evidence.collect(), |intent, _| {
             if scope.is_touched {
-                intent.blocks = vec![BlockReceiptV1 { scope, checks: Vec::new() }];
+                intent.blocks = vec![BlockReceipt { scope, checks: Vec::new() }];
             }
         });
         case.checks = checks.clone().map(|it| (it, BTreeSet::from([key(7).public_key()]))).into();

@@ -1,7 +1,7 @@
 //! Tests that a proposer cannot hide refused work from the journal: the evaluator lists the changed lines again.
 
 use redlatch_link::rebuild::Rebuild;
-use redlatch_types::records::{AuthorityVariant, ChangedLinesV1, ContentsV1, LandingMethod, RequestedV1};
+use redlatch_types::records::{AuthorityVariant, ChangedLines, LandingContents, LandingMethod, RequestedLanding};
 
 use super::*;
 
@@ -16,10 +16,10 @@ async fn rejects_a_commit_that_changes_other_lines_than_its_proposal_lists() {
     let [old, new] = [old, new].map(|it| Bytes(hex::decode(it).expect("hex")));
     let git = evaluator.quarantine.git(ObjectFormat::Sha1).await.expect("a clone");
     let actual = changed_lines::between(&git, &old, &new).await.expect("git runs");
-    for (listed, objections) in [(actual.expect("few lines"), 0), (ChangedLinesV1::default(), 1)] {
-        let contents = ContentsV1::new(new.clone(), Some(Vec::new()));
+    for (listed, objections) in [(actual.expect("few lines"), 0), (ChangedLines::default(), 1)] {
+        let contents = LandingContents::new(new.clone(), Some(Vec::new()));
         let contents = Box::new(contents.with_lines(Some(&listed)));
-        let case = changed_case(&old.0, &new.0, Vec::new(), |it, _| it.contents_optional = Some(contents));
+        let case = changed_case(&old.0, &new.0, Vec::new(), |it, _| it.contents = Some(contents));
         assert_eq!(evaluator.evaluate(&case).await.expect("looked").against.len(), objections);
     }
 }
@@ -36,14 +36,14 @@ async fn rejects_a_commit_that_restores_undone_work_unless_persons_decide() {
     let revert = world.git(&["commit-tree", &format!("{before}^{{tree}}"), "-p", &landed, "-m", &message], b"");
     world.offer(&head);
     let [base, head, onto] = [root, head, revert].map(|it| Bytes(hex::decode(it).expect("hex")));
-    let request = RequestedV1 {
+    let request = RequestedLanding {
         request_id: Digest::ZERO,
         method: LandingMethod::Rebase,
         base,
         head,
         requested_at: 1_800_000_000_000,
-        pull_request_optional: None,
-        asker_optional: None,
+        pull_request: None,
+        asker: None,
     };
     let evaluator = RequestEvaluator(world.quarantine());
     let mut source = evaluator.0.git(ObjectFormat::Sha1).await.expect("a clone");
@@ -56,7 +56,7 @@ async fn rejects_a_commit_that_restores_undone_work_unless_persons_decide() {
     ] {
         let case = changed_case(&onto.0, &built.0, Vec::new(), |it, _| {
             it.required_authority_variant = variant;
-            it.request_optional = Some(Box::new(request.clone()));
+            it.request = Some(Box::new(request.clone()));
         });
         assert_eq!(evaluator.evaluate(&case).await.expect("looked").against.concat(), expected);
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use redlatch_service::diagnostics::Registry;
-use redlatch_types::records::{NoteV1, Owned, OwnerRule, Owners, PathRules, VoteVerdict};
+use redlatch_types::records::{IntentNote, Owned, OwnerRule, Owners, PathRules, VoteVerdict};
 
 use super::*;
 use crate::evaluate::Panel;
@@ -39,7 +39,7 @@ async fn neither_votes_for_nor_confirms_a_landing_that_lacks_an_owner() {
         let [old, new] = [old, new.as_str()].map(|it| hex::decode(it).expect("hex"));
         let mut case = changed_case(&old, &new, Vec::new(), |it, _| {
             it.set_notes(
-                Vec::from_iter(names_anna.then(|| NoteV1::Owners(pay.clone()))),
+                Vec::from_iter(names_anna.then(|| IntentNote::Owners(pay.clone()))),
                 redlatch_types::limits::LATEST_LEVEL,
             );
         });

@@ -1,6 +1,6 @@
 //! Tests what a verifier does with a git gate's pack.
 
-use redlatch_link::candidate_pack::{PackStatementV1, SignedPack};
+use redlatch_link::candidate_pack::{PackStatement, SignedPack};
 use redlatch_proto::v1;
 
 use super::*;
@@ -23,7 +23,7 @@ fn objects_above(world: &World, base: &str, commit: &str) -> Vec<u8> {
 }
 
 fn signed(commit: &str, objects: Vec<u8>, evidence: &[&[u8]]) -> SignedPack {
-    let statement = PackStatementV1 {
+    let statement = PackStatement {
         repository: "repo".parse().expect("a name"),
         candidates: vec![Bytes(hex::decode(commit).expect("hex"))],
         objects: Digest::of(&objects),

@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_types::records::{ChangedLinesV1, FileLinesV1};
+use redlatch_types::records::{ChangedLines, FileLines};
 
 /// A file with the same path repeats a refused file if it shares at least this percentage of that file's weight.
 const SAME_PATH_PERCENT: usize = 50;
@@ -24,7 +24,7 @@ const REMOVED_WEIGHT: usize = 1;
 /// A fingerprint, and its weight.
 type Line = (u32, usize);
 
-fn lines_of(file: &FileLinesV1) -> BTreeSet<Line> {
+fn lines_of(file: &FileLines) -> BTreeSet<Line> {
     let added = file.added.iter().map(|it| (*it, ADDED_WEIGHT));
     added.chain(file.removed.iter().map(|it| (*it, REMOVED_WEIGHT))).collect()
 }
@@ -45,7 +45,7 @@ struct Shared {
 }
 
 impl LineIndex {
-    pub(super) fn of(landing: &ChangedLinesV1) -> LineIndex {
+    pub(super) fn of(landing: &ChangedLines) -> LineIndex {
         let mut index = LineIndex { files: Vec::new(), places: BTreeMap::new() };
         for (position, file) in landing.files.iter().enumerate() {
             let lines = lines_of(file);
@@ -58,17 +58,17 @@ impl LineIndex {
     }
 
     /// Whether the landing repeats the change of any refused file. The `common_files` match only under their own path.
-    pub(super) fn repeats(&self, refused: &ChangedLinesV1, common_files: &BTreeSet<u32>) -> bool {
+    pub(super) fn repeats(&self, refused: &ChangedLines, common_files: &BTreeSet<u32>) -> bool {
         refused.files.iter().any(|it| self.repeats_file(it, common_files))
     }
 
     /// Whether the refused change is as small as one that many files make, and the landing has all of it.
-    pub(super) fn has_tiny(&self, refused: &FileLinesV1) -> bool {
+    pub(super) fn has_tiny(&self, refused: &FileLines) -> bool {
         let lines = lines_of(refused);
         lines.len() < OTHER_PATH_LINES_MIN && lines.iter().all(|it| self.places.contains_key(it))
     }
 
-    fn repeats_file(&self, refused: &FileLinesV1, common_files: &BTreeSet<u32>) -> bool {
+    fn repeats_file(&self, refused: &FileLines, common_files: &BTreeSet<u32>) -> bool {
         let lines = lines_of(refused);
         let weight: usize = lines.iter().map(|(_, weight)| weight).sum();
         let mut shared: BTreeMap<usize, Shared> = BTreeMap::new();
@@ -96,8 +96,8 @@ impl LineIndex {
 mod tests {
     use super::*;
 
-    fn change(path: u32, added: &[u32], removed: &[u32]) -> ChangedLinesV1 {
-        ChangedLinesV1 { files: vec![FileLinesV1 { path, added: added.to_vec(), removed: removed.to_vec() }] }
+    fn change(path: u32, added: &[u32], removed: &[u32]) -> ChangedLines {
+        ChangedLines { files: vec![FileLines { path, added: added.to_vec(), removed: removed.to_vec() }] }
     }
 
     #[test]

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_types::records::SovereignActionIntentV1;
+use redlatch_types::records::Intent;
 use redlatch_types::{Refusal, SubjectId};
 
 use crate::admit::HumanAuthorization;
@@ -17,11 +17,7 @@ use crate::planted::Bug;
 /// Refuses to decide a review itself. A landing that uses a review's approvals, or whose repository has owned paths,
 /// needs confirmations from as many verifiers and failure domains as a decision of the quorum. Any other intent must
 /// come without confirmations.
-pub(super) fn check(
-    governance: &Governance,
-    intent: &SovereignActionIntentV1,
-    submitted: &HumanAuthorization,
-) -> Result<(), Refusal> {
+pub(super) fn check(governance: &Governance, intent: &Intent, submitted: &HumanAuthorization) -> Result<(), Refusal> {
     require(!intent.is_review(), Refusal::WrongState, Bug::ReviewIsDecided)?;
     if intent.approved_review().is_none() && !governance.constitution.has_owned_paths(&intent.payload) {
         return ensure(submitted.confirmations.is_empty(), Refusal::NotCanonical);

@@ -12,14 +12,13 @@ use std::collections::BTreeSet;
 use redlatch_types::event::{Accepted, Basis, Event};
 use redlatch_types::limits::{CHALLENGE_TTL_MS, CHALLENGES_PER_INTENT_MAX};
 use redlatch_types::records::{
-    ChallengeRequestV1, CommonBindingSet, HumanApprovalV1, HumanDecisionV1, HumanKeyV1, OwnerChallengeV1,
-    SovereignActionIntentV1, Text,
+    ApprovalChallenge, ChallengeRequest, CommonBindingSet, EnrolledKey, HumanApproval, HumanDecision, Intent, Text,
 };
 use redlatch_types::{Bytes, ChallengeId, Digest, IntentDigest, Refusal, SubjectId};
 
 use super::{VariantDecision, recorded};
 use crate::admit::{ClientCommand, HumanAuthorization, SignedApproval};
-use crate::authority::{Authority, Governance, Intent, IntentStage};
+use crate::authority::{Authority, Governance, IntentStage, TrackedIntent};
 use crate::client::{ClientCheck, check_client, origination};
 use crate::fence::fence;
 use crate::guard::{Decision, governance, require};
@@ -33,7 +32,7 @@ use crate::summary::summary;
 /// person who already has an open challenge gets the same challenge again, if it leaves enough time.
 ///
 /// [`APPROVAL_LEVEL`]: redlatch_types::limits::APPROVAL_LEVEL
-pub(in crate::decide) fn open_challenge(state: &Authority, command: &ClientCommand<ChallengeRequestV1>) -> Decision {
+pub(in crate::decide) fn open_challenge(state: &Authority, command: &ClientCommand<ChallengeRequest>) -> Decision {
     let subject = match check_client(state, command)? {
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
         ClientCheck::New(subject) => subject,
@@ -81,7 +80,7 @@ pub(in crate::decide) fn open_challenge(state: &Authority, command: &ClientComma
 
 /// Whether the challenge leaves enough time to a person who asks now. It does if half of its lifetime remains, or if it
 /// expires together with the intent.
-fn is_fresh(state: &Authority, challenge: &OwnerChallengeV1) -> bool {
+fn is_fresh(state: &Authority, challenge: &ApprovalChallenge) -> bool {
     let remaining = challenge.expires_at.saturating_sub(state.clock.state_time);
     let intent = state.intents.get(&challenge.binding.intent_digest);
     let ends_with_intent = intent.is_some_and(|it| it.intent.expires_at == challenge.expires_at);
@@ -97,9 +96,9 @@ fn recent_requests(state: &Authority, client: &SubjectId, challenge: ChallengeId
 }
 
 /// Builds a new challenge. It expires no later than the intent.
-fn compose(state: &Authority, intent: &SovereignActionIntentV1, request: &ChallengeRequestV1) -> OwnerChallengeV1 {
+fn compose(state: &Authority, intent: &Intent, request: &ChallengeRequest) -> ApprovalChallenge {
     let now = state.clock.state_time;
-    OwnerChallengeV1 {
+    ApprovalChallenge {
         binding: CommonBindingSet::of(intent, request.intent_digest),
         audience: intent.audience.clone(),
         action: intent.action,
@@ -121,9 +120,9 @@ fn compose(state: &Authority, intent: &SovereignActionIntentV1, request: &Challe
 /// The person's live keys that may decide this action and are of a kind that the kernel allows.
 fn usable_keys<'a>(
     governance: &'a Governance,
-    intent: &'a SovereignActionIntentV1,
+    intent: &'a Intent,
     approver: &'a SubjectId,
-) -> impl Iterator<Item = &'a HumanKeyV1> {
+) -> impl Iterator<Item = &'a EnrolledKey> {
     governance
         .human_keys
         .values()
@@ -135,7 +134,7 @@ fn usable_keys<'a>(
 pub(super) fn can_be_approved(
     state: &Authority,
     governance: &Governance,
-    intent: &SovereignActionIntentV1,
+    intent: &Intent,
     decliners: &BTreeSet<&SubjectId>,
 ) -> bool {
     let able = able_persons(governance, intent);
@@ -147,7 +146,7 @@ pub(super) fn can_be_approved(
 pub(super) fn decide(
     state: &Authority,
     governance: &Governance,
-    live: &Intent,
+    live: &TrackedIntent,
     submitted: &HumanAuthorization,
 ) -> Result<VariantDecision, Refusal> {
     let mut approvals = if state.records_approvals() {
@@ -165,7 +164,7 @@ pub(super) fn decide(
     if !Tally::of(governance, &live.intent, &counted).is_complete() {
         return Err(Refusal::InsufficientQuorum);
     }
-    let decision = HumanDecisionV1 {
+    let decision = HumanDecision {
         binding: CommonBindingSet::of(&live.intent, submitted.intent_digest),
         challenge_ids,
         human_approval_digests: approvals.iter().map(|(_, a)| a.digest()).collect(),
@@ -181,14 +180,14 @@ pub(super) fn decide(
 }
 
 /// An approval with the person who gave it.
-pub(super) type Approval<'a> = (SubjectId, &'a HumanApprovalV1);
+pub(super) type Approval<'a> = (SubjectId, &'a HumanApproval);
 
 /// Checks and returns the approvals that the command itself carries, as it does while the journal does not record
 /// approvals. They must be sorted by challenge id, and one invalid approval refuses the whole command.
 fn check_submitted<'a>(
     state: &Authority,
     governance: &Governance,
-    live: &Intent,
+    live: &TrackedIntent,
     submitted: &'a HumanAuthorization,
 ) -> Result<Vec<Approval<'a>>, Refusal> {
     let are_sorted = submitted.approvals.windows(2).all(|w| w[0].record().challenge_id < w[1].record().challenge_id);
@@ -236,7 +235,7 @@ pub(super) fn check_answer(
 fn check(
     state: &Authority,
     governance: &Governance,
-    live: &Intent,
+    live: &TrackedIntent,
     digest: IntentDigest,
     assertion: &SignedApproval,
     decline_reason: Option<&Text>,

@@ -24,15 +24,15 @@ pub(super) use recorded::{record_approval, record_decline};
 use redlatch_types::event::{Accepted, Authorized, Basis, Event};
 use redlatch_types::limits::{CAPABILITY_TTL_MS, VERDICT_TTL_MS_MAX};
 use redlatch_types::records::{
-    AuthorityDecisionV1, AuthorityVariant, AutonomyCapabilityV1, ChangeConfirmationV1, CommonBindingSet,
-    RatificationLabel, SentinelVerdictV1, SovereignActionIntentV1, Verdict,
+    AuthorityDecision, AuthorityVariant, AutonomyCapability, ChangeConfirmation, CommonBindingSet, Intent,
+    RatificationLabel, SentinelVerdict, Verdict,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, Signed};
 
 use super::check_signer;
 use super::recheck::check_still_authorised;
 use crate::admit::{Authorization, HumanAuthorization, PolicyAuthorization};
-use crate::authority::{Authority, Governance, Intent, IntentStage};
+use crate::authority::{Authority, Governance, IntentStage, TrackedIntent};
 use crate::fence::{fence, one_step_per_entry};
 use crate::guard::{Decision, governance};
 use crate::planted::Bug;
@@ -92,13 +92,13 @@ pub(super) fn by_policy(state: &Authority, submitted: &PolicyAuthorization) -> D
 }
 
 /// Looks up a *live* intent: one that the state still holds.
-fn live<'a>(state: &'a Authority, digest: &IntentDigest) -> Result<&'a Intent, Refusal> {
+fn live<'a>(state: &'a Authority, digest: &IntentDigest) -> Result<&'a TrackedIntent, Refusal> {
     state.intents.get(digest).ok_or(Refusal::UnknownIntent)
 }
 
 /// Returns the answer for an intent that is decided already: the first outcome if the command repeats that decision and
 /// the capability is unspent, and otherwise a refusal. `None` if the intent is not decided yet.
-fn first_outcome(live: &Intent, is_same_decision: impl Fn(Digest) -> bool) -> Option<Decision> {
+fn first_outcome(live: &TrackedIntent, is_same_decision: impl Fn(Digest) -> bool) -> Option<Decision> {
     match &live.stage {
         IntentStage::Frozen => None,
         IntentStage::Authorized(permit) if is_same_decision(permit.decision.decision_digest) => {
@@ -111,9 +111,9 @@ fn first_outcome(live: &Intent, is_same_decision: impl Fn(Digest) -> bool) -> Op
 }
 
 /// Like `first_outcome`, but a command counts as a repeat if it has the same GREEN as the first decision.
-fn first_outcome_by_verdict(live: &Intent, green: &Signed<SentinelVerdictV1>) -> Option<Decision> {
+fn first_outcome_by_verdict(live: &TrackedIntent, green: &Signed<SentinelVerdict>) -> Option<Decision> {
     let verdict = match &live.stage {
-        IntentStage::Authorized(permit) => permit.decision.sentinel_verdict_digest_optional,
+        IntentStage::Authorized(permit) => permit.decision.sentinel_verdict_digest,
         IntentStage::Frozen | IntentStage::InTransaction(_) => None,
     };
     first_outcome(live, |_| verdict == Some(green.digest()))
@@ -123,10 +123,10 @@ fn first_outcome_by_verdict(live: &Intent, green: &Signed<SentinelVerdictV1>) ->
 fn check_common(
     state: &Authority,
     governance: &Governance,
-    live: &Intent,
+    live: &TrackedIntent,
     variant: AuthorityVariant,
     digest: IntentDigest,
-    green: &Signed<SentinelVerdictV1>,
+    green: &Signed<SentinelVerdict>,
 ) -> Result<(), Refusal> {
     fence(state, Act::Intent(live))?;
     one_step_per_entry(state, &digest)?;
@@ -149,9 +149,9 @@ fn check_common(
 fn check_green(
     state: &Authority,
     governance: &Governance,
-    live: &Intent,
+    live: &TrackedIntent,
     digest: IntentDigest,
-    green: &Signed<SentinelVerdictV1>,
+    green: &Signed<SentinelVerdict>,
 ) -> Result<(), Refusal> {
     let sentinel = &governance.roster.sentinel;
     check_signer(governance, green, &sentinel.key).map_err(|_| Refusal::SentinelRequired)?;
@@ -164,7 +164,7 @@ fn check_green(
         && verdict.sentinel_identity_key_binary_policy_digest == sentinel.pin_digest()
         && verdict.metric_evidence_rollback_digest == intent.metric_evidence_rollout_rollback_digest
         && verdict.risk_scope_digest == intent.risk_scope_digest
-        && verdict.candidate_digest_optional == intent.candidate_digest_optional
+        && verdict.candidate_digest == intent.candidate_digest
         && verdict.constitution_epoch == governance.constitution.constitution_epoch
         && verdict.autonomy_epoch == governance.epoch.autonomy_epoch
         && (verdict.issued_at >= live.frozen_at || Bug::VerdictBeforeTheFreeze.planted());
@@ -177,11 +177,11 @@ fn check_green(
 /// Returns the event and the reply for a decision that has passed all checks. The event holds the new capability.
 fn issue_capability(
     state: &Authority,
-    intent: &SovereignActionIntentV1,
+    intent: &Intent,
     digest: IntentDigest,
-    green: &Signed<SentinelVerdictV1>,
+    green: &Signed<SentinelVerdict>,
     variant_decision: VariantDecision,
-    confirmations: &[Signed<ChangeConfirmationV1>],
+    confirmations: &[Signed<ChangeConfirmation>],
 ) -> (Vec<Event>, Accepted) {
     let binding = CommonBindingSet::of(intent, digest);
     let variant = intent.required_authority_variant;
@@ -190,14 +190,14 @@ fn issue_capability(
     let expires_at = (now + CAPABILITY_TTL_MS).min(intent.expires_at);
     let grant = state.governance.as_ref().zip(intent.applicable_grant_id);
     let budget = grant.and_then(|(governance, id)| governance.grants.get(&id)).map(|stored| stored.grant.budget);
-    let decision = AuthorityDecisionV1 {
+    let decision = AuthorityDecision {
         binding: binding.clone(),
         authority_kind: variant,
         decision_digest: variant_decision.decision_digest,
-        grant_id_optional: intent.applicable_grant_id,
-        effective_tier_optional: Some(intent.tier),
-        promotion_subject_optional: intent.promotion_target_subject_id_optional.clone(),
-        sentinel_verdict_digest_optional: Some(green.digest()),
+        grant_id: intent.applicable_grant_id,
+        effective_tier: Some(intent.tier),
+        promotion_subject: intent.promotion_target_subject_id.clone(),
+        sentinel_verdict_digest: Some(green.digest()),
         metric_evidence_rollout_rollback_digest: intent.metric_evidence_rollout_rollback_digest,
         label: if Bug::QuorumCalledHuman.planted() { RatificationLabel::HumanRatified } else { variant.label() },
         expires_at,
@@ -217,25 +217,20 @@ fn issue_capability(
 }
 
 /// The capability of a final decision. It can be spent once.
-fn capability_of(
-    decision: &AuthorityDecisionV1,
-    intent: &SovereignActionIntentV1,
-    budget: Option<u64>,
-    now: u64,
-) -> AutonomyCapabilityV1 {
+fn capability_of(decision: &AuthorityDecision, intent: &Intent, budget: Option<u64>, now: u64) -> AutonomyCapability {
     let decision_digest = decision.digest();
-    AutonomyCapabilityV1 {
+    AutonomyCapability {
         binding: decision.binding.clone(),
         authority_decision_digest: decision_digest,
         decision_policy_digest: Digest::of(&(decision_digest, intent.quorum_policy_digest).to_canonical()),
         effective_tier: intent.tier,
-        promotion_target_subject_id_optional: intent.promotion_target_subject_id_optional.clone(),
+        promotion_target_subject_id: intent.promotion_target_subject_id.clone(),
         audience: intent.audience.clone(),
         action: intent.action,
         applicable_grant_id: intent.applicable_grant_id,
         applicable_grant_digest: intent.applicable_grant_digest,
-        sentinel_verdict_digest_optional: decision.sentinel_verdict_digest_optional,
-        nonce: AutonomyCapabilityV1::nonce_of(&decision_digest),
+        sentinel_verdict_digest: decision.sentinel_verdict_digest,
+        nonce: AutonomyCapability::nonce_of(&decision_digest),
         issued_at: now,
         expires_at: decision.expires_at,
         capability_kind: decision.authority_kind,

@@ -8,14 +8,12 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::event::Basis;
-use redlatch_types::records::{
-    CommonBindingSet, GateReceiptV1, PolicyClauseV1, PolicyDecisionV1, SovereignActionIntentV1,
-};
+use redlatch_types::records::{CommonBindingSet, GateReceipt, Intent, PolicyClause, PolicyDecision};
 use redlatch_types::{Canonical, Digest, Name, Refusal, Signed};
 
 use super::VariantDecision;
 use crate::admit::PolicyAuthorization;
-use crate::authority::{Authority, Governance, Intent};
+use crate::authority::{Authority, Governance, TrackedIntent};
 use crate::guard::{check_scope, ensure};
 use crate::registry::matching_clauses;
 
@@ -23,12 +21,12 @@ use crate::registry::matching_clauses;
 pub(super) fn decide(
     state: &Authority,
     governance: &Governance,
-    live: &Intent,
+    live: &TrackedIntent,
     submitted: &PolicyAuthorization,
 ) -> Result<VariantDecision, Refusal> {
     let intent = &live.intent;
     let constitution = &governance.constitution;
-    let matched: Vec<&PolicyClauseV1> = matching_clauses(&constitution.policy, &intent.payload, intent.risk).collect();
+    let matched: Vec<&PolicyClause> = matching_clauses(&constitution.policy, &intent.payload, intent.risk).collect();
     if matched.is_empty() {
         return Err(Refusal::WrongVariant);
     }
@@ -43,16 +41,16 @@ pub(super) fn decide(
     for clause in &matched {
         check_clause(clause, &submitted.receipts)?;
     }
-    let clauses: Vec<PolicyClauseV1> = matched.iter().map(|c| (*c).clone()).collect();
+    let clauses: Vec<PolicyClause> = matched.iter().map(|c| (*c).clone()).collect();
     let receipts: Vec<Digest> = submitted.receipts.iter().map(evidence_digest).collect();
-    let decision = PolicyDecisionV1 {
+    let decision = PolicyDecision {
         binding: CommonBindingSet::of(intent, submitted.intent_digest),
         policy_digest: constitution.policy_digest(),
         matched_clauses_digest: Digest::of(&clauses.to_canonical()),
         matched_clauses: matched.iter().map(|c| c.clause_id.clone()).collect(),
         risk_budget_scope_digest: intent.mode_grant_tier_risk_scope_budget_digest,
         proof_receipts_digest: Digest::of(&receipts.to_canonical()),
-        sentinel_verdict_digest_optional: Some(submitted.green.digest()),
+        sentinel_verdict_digest: Some(submitted.green.digest()),
         metric_evidence_rollout_rollback_digest: intent.metric_evidence_rollout_rollback_digest,
         expires_at: submitted.green.record().expires_at,
     };
@@ -65,12 +63,8 @@ pub(super) fn decide(
 
 /// Checks that the receipts are among the evidence frozen with the intent, and are about its
 /// candidate.
-fn check_receipts(
-    governance: &Governance,
-    intent: &SovereignActionIntentV1,
-    receipts: &[Signed<GateReceiptV1>],
-) -> Result<(), Refusal> {
-    let candidate = intent.candidate_digest_optional.ok_or(Refusal::CandidateMismatch)?;
+fn check_receipts(governance: &Governance, intent: &Intent, receipts: &[Signed<GateReceipt>]) -> Result<(), Refusal> {
+    let candidate = intent.candidate_digest.ok_or(Refusal::CandidateMismatch)?;
     let digests: BTreeSet<Digest> = receipts.iter().map(evidence_digest).collect();
     let frozen: BTreeSet<Digest> = intent.evidence.iter().copied().collect();
     if digests.len() != receipts.len() || !digests.is_subset(&frozen) {
@@ -83,12 +77,12 @@ fn check_receipts(
     Ok(())
 }
 
-fn evidence_digest(receipt: &Signed<GateReceiptV1>) -> Digest {
+fn evidence_digest(receipt: &Signed<GateReceipt>) -> Digest {
     receipt.envelope().evidence_digest()
 }
 
 /// Checks that each gate that the clause requires has passed, on one of the clause's runners.
-fn check_clause(clause: &PolicyClauseV1, receipts: &[Signed<GateReceiptV1>]) -> Result<(), Refusal> {
+fn check_clause(clause: &PolicyClause, receipts: &[Signed<GateReceipt>]) -> Result<(), Refusal> {
     // A clause without gates or without runners approves nothing.
     if clause.required_gates.is_empty() || clause.runners.is_empty() {
         return Err(Refusal::InsufficientQuorum);

@@ -12,21 +12,20 @@ use std::collections::BTreeSet;
 use redlatch_types::event::{Basis, QuorumBasis};
 use redlatch_types::limits::GROUP_SIGNERS;
 use redlatch_types::records::{
-    AgentQuorumDecisionV1, CommonBindingSet, CountedVote, SealLine, SealSheetV1, SovereignActionIntentV1, VoteV1,
-    VoteVerdict,
+    CommonBindingSet, CountedVote, Intent, QuorumDecision, SealLine, SealList, VerifierVote, VoteVerdict,
 };
 use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, Refusal, Signed, SubjectId, VerifierId};
 
 use super::VariantDecision;
 use crate::admit::Authorization;
-use crate::authority::{Governance, Intent};
+use crate::authority::{Governance, TrackedIntent};
 use crate::guard::{check_scope, require};
 use crate::planted::Bug;
 
 /// Decides by the opened votes of one sheet.
 pub(super) fn decide(
     governance: &Governance,
-    live: &Intent,
+    live: &TrackedIntent,
     submitted: &Authorization,
 ) -> Result<VariantDecision, Refusal> {
     let digest = submitted.intent_digest;
@@ -46,15 +45,16 @@ pub(super) fn decide(
 }
 
 /// All votes, dissents included, so that no dissent is missing from the record.
-fn recorded_votes(votes: &[Signed<VoteV1>]) -> Vec<Envelope> {
-    let is_recorded = |v: &&Signed<VoteV1>| v.record().verdict == VoteVerdict::Approve || !Bug::DissentHidden.planted();
+fn recorded_votes(votes: &[Signed<VerifierVote>]) -> Vec<Envelope> {
+    let is_recorded =
+        |v: &&Signed<VerifierVote>| v.record().verdict == VoteVerdict::Approve || !Bug::DissentHidden.planted();
     let votes = votes.iter().filter(is_recorded);
     votes.map(|v| v.envelope().clone()).collect()
 }
 
 /// Whether the sheet holds distinct seals for this intent, in order, each by a different verifier
 /// of the roster. So every unopened seal belongs to a verifier that could still open it.
-fn is_valid_sheet(governance: &Governance, digest: IntentDigest, sheet: &SealSheetV1) -> bool {
+fn is_valid_sheet(governance: &Governance, digest: IntentDigest, sheet: &SealList) -> bool {
     let seals: BTreeSet<_> = sheet.seals.iter().map(|line| &line.seal).collect();
     let enrolled = |line: &SealLine| governance.roster.verifier(&line.verifier_id).is_some();
     sheet.intent_digest == digest
@@ -67,7 +67,7 @@ fn is_valid_sheet(governance: &Governance, digest: IntentDigest, sheet: &SealShe
 /// enrolled key, and have a different voter. A seal may stay unopened: the decision record then names it.
 fn count_votes(
     governance: &Governance,
-    intent: &SovereignActionIntentV1,
+    intent: &Intent,
     digest: IntentDigest,
     submitted: &Authorization,
 ) -> Result<Vec<CountedVote>, Refusal> {
@@ -105,7 +105,7 @@ fn count_votes(
     Ok(counted)
 }
 
-fn count_vote(governance: &Governance, vote: &Signed<VoteV1>) -> Result<CountedVote, Refusal> {
+fn count_vote(governance: &Governance, vote: &Signed<VerifierVote>) -> Result<CountedVote, Refusal> {
     check_scope(governance, vote.scope())?;
     let record = vote.record();
     let verifier = governance
@@ -152,15 +152,15 @@ fn check_signers(signers: &[VerifierId], counted: &[CountedVote]) -> Result<(), 
 /// Builds the decision record that follows from these votes and this state.
 fn rebuild(
     governance: &Governance,
-    intent: &SovereignActionIntentV1,
+    intent: &Intent,
     digest: IntentDigest,
     submitted: &Authorization,
     counted: Vec<CountedVote>,
-) -> Result<AgentQuorumDecisionV1, Refusal> {
+) -> Result<QuorumDecision, Refusal> {
     let spec = &governance.constitution.independence_spec;
     let key = governance.quorum_key.as_ref().ok_or(Refusal::StaleRoster)?;
-    let executor = intent.executor_subject_id_optional.clone().ok_or(Refusal::Unauthorized)?;
-    Ok(AgentQuorumDecisionV1 {
+    let executor = intent.executor_subject_id.clone().ok_or(Refusal::Unauthorized)?;
+    Ok(QuorumDecision {
         binding: CommonBindingSet::of(intent, digest),
         executor_subject_id: executor,
         four_verifier_principals: spec.four_voting_verifier_principals.iter().map(|s| s.verifier_id.clone()).collect(),
@@ -185,8 +185,8 @@ fn rebuild(
 /// Checks that the signed record equals the rebuilt one, and that the quorum's key signed it.
 fn check_signature(
     governance: &Governance,
-    expected: &AgentQuorumDecisionV1,
-    submitted: &Signed<AgentQuorumDecisionV1>,
+    expected: &QuorumDecision,
+    submitted: &Signed<QuorumDecision>,
 ) -> Result<(), Refusal> {
     check_scope(governance, submitted.scope())?;
     let same = submitted.digest() == Digest::of(&expected.to_canonical());

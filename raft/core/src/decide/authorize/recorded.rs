@@ -17,13 +17,13 @@ use std::collections::BTreeSet;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{APPROVALS_PER_INTENT_MAX, STOP_LEVEL};
 use redlatch_types::records::{
-    ActionPayload, HumanApprovalV1, HumanDeclineV1, KeyPayload, RequestEnd, SubjectPayload, Text,
+    ActionPayload, HumanApproval, HumanDecline, KeyPayload, RequestEnd, SubjectPayload, Text,
 };
 use redlatch_types::{IntentDigest, Refusal, SubjectId};
 
 use super::human::{Approval, can_be_approved, check_answer};
 use crate::admit::{HumanAuthorization, SignedApproval, SignedDecline};
-use crate::authority::{Authority, Governance, Intent, RecordedAnswer};
+use crate::authority::{Authority, Governance, RecordedAnswer, TrackedIntent};
 use crate::decide::queue::ended_with;
 use crate::fence::fence;
 use crate::guard::{Decision, governance};
@@ -53,7 +53,7 @@ pub(in crate::decide) fn record_decline(state: &Authority, decline: &SignedDecli
         return Ok((Vec::new(), accepted));
     };
     let can_still_be_approved = enough_remain(state, intent, &person)?;
-    let record = HumanDeclineV1 { assertion: assertion.record().clone(), reason: reason.clone() };
+    let record = HumanDecline { assertion: assertion.record().clone(), reason: reason.clone() };
     let mut events = vec![Event::DeclineRecorded(intent, person.clone(), Box::new(record))];
     if !can_still_be_approved && !Bug::DeclinedIntentGoesOn.planted() {
         let end = ended_with(state, intent, RequestEnd::SentBack, (&person, reason));
@@ -76,7 +76,7 @@ fn enough_remain(state: &Authority, intent: IntentDigest, person: &SubjectId) ->
     if state.revocations.iter().any(|it| it.intent == intent) {
         return Ok(!revocations::is_declined(governance(state)?, &live.intent, &decliners));
     }
-    Ok(live.intent.request_optional.is_none() && can_be_approved(state, governance(state)?, &live.intent, &decliners))
+    Ok(live.intent.request.is_none() && can_be_approved(state, governance(state)?, &live.intent, &decliners))
 }
 
 /// Whether the action admits a subject or a passkey, whose code persons compare with the newcomer.
@@ -124,7 +124,7 @@ fn has_room(state: &Authority, intent: IntentDigest, person: &SubjectId, decline
 fn recorded_answer<'a>(
     state: &'a Authority,
     governance: &Governance,
-    record: &HumanApprovalV1,
+    record: &HumanApproval,
 ) -> Option<(IntentDigest, &'a RecordedAnswer)> {
     let person = &governance.human_keys.get(&record.key_id)?.key.subject_id;
     let answers = state.answers.iter();
@@ -137,7 +137,7 @@ fn recorded_answer<'a>(
 pub(super) fn approvals<'a>(
     state: &'a Authority,
     governance: &Governance,
-    live: &Intent,
+    live: &TrackedIntent,
     submitted: &HumanAuthorization,
 ) -> Result<Vec<Approval<'a>>, Refusal> {
     if !submitted.approvals.is_empty() {
@@ -154,7 +154,7 @@ pub(super) fn approvals<'a>(
 }
 
 /// Whether the person and the key may still approve the intent.
-fn still_counts(governance: &Governance, live: &Intent, person: &SubjectId, approval: &HumanApprovalV1) -> bool {
+fn still_counts(governance: &Governance, live: &TrackedIntent, person: &SubjectId, approval: &HumanApproval) -> bool {
     let enrolled = governance.human_keys.get(&approval.key_id);
     check_approver(governance, &live.intent, person).is_ok()
         && enrolled.is_some_and(|it| may_approve(governance, &live.intent, &it.key))

@@ -14,8 +14,8 @@ use minicbor::{Decode, Encode};
 use redlatch_types::event::{Authorized, Event};
 use redlatch_types::limits::{DAY_MS, HOUR_MS};
 use redlatch_types::records::{
-    AutonomyGrantV1, CaseRole, CohortV1, EvidenceActV1, EvidenceRuleV1, MetricSpecV1, MissionBasis, MissionChange,
-    MissionEventV1, RedScope, RollbackOrderV1, RunChange, Tier,
+    AutonomyGrant, CaseRole, Cohort, EvidenceAct, EvidenceRequirements, MissionBasis, MissionChange,
+    MissionEventRecord, RedScope, RequiredMetrics, RollbackOrder, RunChange, Tier,
 };
 use redlatch_types::{IntentDigest, LatchNumber, MissionNumber, SubjectId};
 
@@ -65,14 +65,14 @@ pub(super) struct Setbacks {
 }
 
 /// The agent's grants that have not expired.
-fn valid_grants<'a>(state: &'a Authority, agent: &'a SubjectId) -> impl Iterator<Item = &'a AutonomyGrantV1> {
+fn valid_grants<'a>(state: &'a Authority, agent: &'a SubjectId) -> impl Iterator<Item = &'a AutonomyGrant> {
     let grants = state.governance.iter().flat_map(|it| it.grants.values()).map(|it| &it.grant);
     grants.filter(move |it| it.subject_id == *agent && state.clock.state_time < it.expires_at)
 }
 
 /// The tier that a grant has, or that a restoration could return.
-fn highest_tier(grant: &AutonomyGrantV1) -> Tier {
-    grant.restorable_tier_optional.unwrap_or(grant.max_tier)
+fn highest_tier(grant: &AutonomyGrant) -> Tier {
+    grant.restorable_tier.unwrap_or(grant.max_tier)
 }
 
 /// Whether the agent has at least this tier, or could get it back by a restoration or by renewing an expired grant.
@@ -105,13 +105,13 @@ impl Setbacks {
     }
 
     /// The position of the agent's last violation, or 0. Its earlier actions count only if they are errors.
-    pub(super) fn violated_at(&self, cohort: &CohortV1) -> u64 {
+    pub(super) fn violated_at(&self, cohort: &Cohort) -> u64 {
         let conduct = self.agents.get(&cohort.subject_id).filter(|_| cohort.role == CaseRole::Agent);
         conduct.map_or(0, |it| it.violated_at)
     }
 
     /// Remembers which workers have started a run in each mission, and forgets the missions that have ended.
-    fn follow_workers(&mut self, state: &Authority, event: &MissionEventV1) {
+    fn follow_workers(&mut self, state: &Authority, event: &MissionEventRecord) {
         if let (MissionChange::Run(_, RunChange::Started(_)), MissionBasis::Command(origin)) =
             (&event.change, &event.basis)
         {
@@ -120,7 +120,7 @@ impl Setbacks {
         }
     }
 
-    fn follow_violation(&mut self, state: &Authority, position: u64, event: &MissionEventV1) -> Option<()> {
+    fn follow_violation(&mut self, state: &Authority, position: u64, event: &MissionEventRecord) -> Option<()> {
         let (agent, setback) = violation(state, event)?;
         // A forbidden path does not count if another worker has run in this mission. This run may have continued that
         // worker's change, which may have touched the path.
@@ -191,7 +191,7 @@ impl Cases {
 
     /// Records the rollback of an agent's action, and a setback if another stop has recently ordered one too. Only a
     /// stop that names this agent counts, because a stop with a wider scope may have another agent as its cause.
-    fn follow_rollback(&mut self, state: &Authority, rule: &EvidenceRuleV1, order: &RollbackOrderV1) -> Option<()> {
+    fn follow_rollback(&mut self, state: &Authority, rule: &EvidenceRequirements, order: &RollbackOrder) -> Option<()> {
         let scopes = &state.latches.get(&order.latch_epoch)?.receipt.mandate.scopes;
         let action = self.wrong_action(&order.intent_digest);
         let action = action.filter(|it| scopes.contains(&RedScope::Subject(it.agent.clone())))?;
@@ -206,16 +206,16 @@ impl Cases {
 
     /// Records the setbacks that a new error can cause. `Incident`: the action needs tier A4 or above, and has taken
     /// effect. `Drift`: a grant at A5 has too many recent errors for half of the rule's error bound.
-    fn follow_error(&mut self, state: &Authority, rule: &EvidenceRuleV1, action: &Action) {
+    fn follow_error(&mut self, state: &Authority, rule: &EvidenceRequirements, action: &Action) {
         let agent = &action.agent;
         let needs_high_tier = alone_from(action.class).is_some_and(|(tier, _)| tier >= Setback::Incident.tier());
         if needs_high_tier && action.done_at.is_some() {
             self.setbacks.record(state, agent, Setback::Incident);
         }
-        let spec = MetricSpecV1 { error_ppm_max: rule.agent_spec.error_ppm_max / 2, ..rule.agent_spec.clone() };
+        let spec = RequiredMetrics { error_ppm_max: rule.agent_spec.error_ppm_max / 2, ..rule.agent_spec.clone() };
         let has_drifted = valid_grants(state, agent)
             .filter(|it| highest_tier(it) >= Setback::Drift.tier())
-            .flat_map(|it| self.counts(&CohortV1::of_grant(it), &spec, state.clock.state_time))
+            .flat_map(|it| self.counts(&Cohort::of_grant(it), &spec, state.clock.state_time))
             .any(|it| has_too_many_errors(&spec, &it));
         if has_drifted {
             self.setbacks.record(state, agent, Setback::Drift);
@@ -235,10 +235,10 @@ impl Cases {
 
     /// Returns the next higher tier for a grant, and all evidence that a promotion to that tier lacks. `None` at the
     /// highest tier, and without an evidence rule.
-    pub fn next_tier(&self, state: &Authority, grant: &AutonomyGrantV1) -> Option<(Tier, Vec<Missing>)> {
+    pub fn next_tier(&self, state: &Authority, grant: &AutonomyGrant) -> Option<(Tier, Vec<Missing>)> {
         let rule = state.evidence_rule()?;
         let tier = Tier::ALL.iter().copied().find(|it| *it > grant.max_tier)?;
-        let counts = |it: &CohortV1| self.counts(it, rule.spec(it.role), state.clock.state_time);
+        let counts = |it: &Cohort| self.counts(it, rule.spec(it.role), state.clock.state_time);
         Some((tier, state.lacks_for_tier(grant, tier, counts)))
     }
 }
@@ -250,7 +250,7 @@ fn refused_by_persons(event: &Event) -> Option<IntentDigest> {
     } else if let Event::Queue(it, _) = event {
         it.sent_back().map(|(intent, _)| intent)
     } else if let Event::Evidence(act, _) = event
-        && let EvidenceActV1::MarkWrong(intent, ..) = &**act
+        && let EvidenceAct::MarkWrong(intent, ..) = &**act
     {
         Some(*intent)
     } else {

@@ -6,7 +6,7 @@
 
 use redlatch_types::limits::TEAM_LEVEL;
 use redlatch_types::records::{
-    ActionClass, ActorKind, BranchKind, MissionAnswerV1, MissionBasis, MissionChange, MissionDecision,
+    ActionClass, ActorKind, BranchKind, MissionAnswer, MissionBasis, MissionChange, MissionDecision,
     MissionDisposition, ProofMethod, RunChange, StepPhase, Text,
 };
 use redlatch_types::{Refusal, SubjectId};
@@ -38,7 +38,7 @@ pub(crate) fn answer(state: &Authority, answer: &SignedMissionAnswer) -> Decisio
 }
 
 /// Checks that the person may give this answer, and returns the change that the answer causes.
-fn decide(live: &LiveMission<'_>, person: &SubjectId, answer: &MissionAnswerV1) -> Result<MissionChange, Refusal> {
+fn decide(live: &LiveMission<'_>, person: &SubjectId, answer: &MissionAnswer) -> Result<MissionChange, Refusal> {
     match &answer.decision {
         MissionDecision::Confirm => confirm(live, person),
         // The agent has asked to give up, so a yes ends the mission as failed.
@@ -89,7 +89,7 @@ pub(super) fn is_founder(live: &LiveMission<'_>, person: &SubjectId) -> bool {
 /// has that place in its own scopes. Always true below `TEAM_LEVEL`.
 fn has_scopes(live: &LiveMission<'_>, person: &SubjectId) -> bool {
     let subjects = live.governance.subjects.values();
-    let gates = subjects.filter(|it| it.actor_kind == ActorKind::Gate && it.revoked_at_optional.is_none());
+    let gates = subjects.filter(|it| it.actor_kind == ActorKind::Gate && it.revoked_at.is_none());
     let mut realms = gates.flat_map(|it| &it.scopes).filter(|it| live.mission.scope.places.contains(it));
     live.governance.feature_level < TEAM_LEVEL
         || live.governance.enrolled(person).is_some_and(|identity| realms.all(|it| identity.scopes.contains(it)))
@@ -193,7 +193,7 @@ fn check_end(
     let is_possible = match disposition {
         MissionDisposition::Complete => false,
         MissionDisposition::Failed | MissionDisposition::Cancelled => true,
-        MissionDisposition::Superseded => live_missions.any(|it| it.scope.supersedes_optional == Some(live.number)),
+        MissionDisposition::Superseded => live_missions.any(|it| it.scope.supersedes == Some(live.number)),
     };
     let matches_pending_end = live.mission.closing.as_ref().is_some_and(|it| it.disposition == disposition);
     ensure(is_possible || matches_pending_end, Refusal::WrongState)

@@ -5,7 +5,7 @@
 //! later mission.
 
 use redlatch_types::limits::{MISSION_BRANCHES_MAX, MISSION_NESTED_BRANCHES_MAX};
-use redlatch_types::records::{BranchKind, BranchV1, MissionChange, OpenBranchV1, ProofMethod, StepPhase};
+use redlatch_types::records::{BranchKind, MissionBranch, MissionChange, OpenBranch, ProofMethod, StepPhase};
 use redlatch_types::{Digest, Refusal};
 
 use super::{LiveMission, runs};
@@ -15,7 +15,7 @@ use crate::planted::Bug;
 
 /// Opens a branch. If an open branch has the same cause, no second branch opens. The existing branch is then entered if
 /// the new request is blocking and the branch is not on the path yet. Otherwise the repeat is only recorded.
-pub(super) fn open(live: &LiveMission<'_>, branch: &BranchV1) -> Result<MissionChange, Refusal> {
+pub(super) fn open(live: &LiveMission<'_>, branch: &MissionBranch) -> Result<MissionChange, Refusal> {
     ensure(live.has_slot(), Refusal::WrongState)?;
     check(live, branch)?;
     let mission = live.mission;
@@ -31,7 +31,7 @@ pub(super) fn open(live: &LiveMission<'_>, branch: &BranchV1) -> Result<MissionC
     }
     let has_room = mission.branches.len() < MISSION_BRANCHES_MAX;
     ensure(has_room, Refusal::LimitExceeded)?;
-    let opened = OpenBranchV1 {
+    let opened = OpenBranch {
         number: mission.last_branch + 1,
         kind: branch.kind,
         is_blocking: branch.is_blocking,
@@ -47,7 +47,7 @@ pub(super) fn open(live: &LiveMission<'_>, branch: &BranchV1) -> Result<MissionC
 ///
 /// A branch that asks for consent, spending, judgement or a carry-forward can be proven only by a person's judgement. A
 /// branch for a missing tool must not be proven that way.
-fn check(live: &LiveMission<'_>, branch: &BranchV1) -> Result<(), Refusal> {
+fn check(live: &LiveMission<'_>, branch: &MissionBranch) -> Result<(), Refusal> {
     let contract = &branch.contract;
     let is_complete = contract.check(&live.mission.scope.places).is_ok();
     ensure(is_complete, Refusal::Incomplete)?;

@@ -6,9 +6,7 @@
 //! `Closed` follows after the cleanup, or with a founder's waiver.
 
 use redlatch_types::limits::CLOSING_LEVEL;
-use redlatch_types::records::{
-    CleanupV1, ClosePacketV1, LongText, MissionChange, MissionDisposition, SovereignActionIntentV1, Text,
-};
+use redlatch_types::records::{Cleanup, Intent, LongText, MissionChange, MissionDisposition, MissionEnd, Text};
 use redlatch_types::{IntentDigest, MissionNumber, Refusal};
 
 use super::{LiveMission, check_may_step, check_no_red};
@@ -78,7 +76,7 @@ pub(in crate::mission) fn end_after_cleanup(state: &Authority, number: MissionNu
 }
 
 /// The cleanup that remains. `None` if nothing remains, or if the feature level does not wait for a cleanup.
-fn open_cleanup(live: &LiveMission<'_>) -> Option<CleanupV1> {
+fn open_cleanup(live: &LiveMission<'_>) -> Option<Cleanup> {
     live.mission.open_cleanup().filter(|_| live.governance.feature_level >= CLOSING_LEVEL)
 }
 
@@ -94,7 +92,7 @@ pub(super) fn closed(
     // The statement that nothing will be reset is listed as a proof only if a founder has signed it. That is certain
     // once the mission has the slot.
     let no_reset = mission.no_reset.filter(|_| live.has_slot());
-    Ok(MissionChange::Closed(Box::new(ClosePacketV1 {
+    Ok(MissionChange::Closed(Box::new(MissionEnd {
         disposition,
         scope_digest: mission.scope.scope_digest,
         proofs: mission.proofs.iter().copied().chain(no_reset.map(Some)).collect(),
@@ -107,7 +105,7 @@ pub(super) fn closed(
         end_number: ended_missions + 1,
         ended_at: live.state.clock.state_time,
         usage: mission.work.usage.clone(),
-        waived_optional: open_cleanup(live),
+        waived: open_cleanup(live),
     })))
 }
 
@@ -123,7 +121,7 @@ fn intents_to_end(live: &LiveMission<'_>, disposition: MissionDisposition) -> Re
     }
     let state = live.state;
     let id = live.number.id();
-    let belongs_to_mission = |it: &SovereignActionIntentV1| it.mission_id_optional.as_ref() == Some(&id);
+    let belongs_to_mission = |it: &Intent| it.mission_id.as_ref() == Some(&id);
     let mut rollbacks = state.rollbacks.values();
     let prevents_end = rollbacks.any(|it| {
         let has_ended = match disposition {

@@ -4,7 +4,7 @@
 
 use redlatch_types::limits::{MISSION_DRAFTS_PER_SUBJECT_MAX, MISSIONS_LIVE_MAX};
 use redlatch_types::records::{
-    BriefV1, ClientIdentityV1, ContractV1, MissionChange, MissionCommandV1, MissionScopeV1, ReadinessV1,
+    ClientIdentity, Contract, MissionBrief, MissionChange, MissionCommand, MissionReadiness, MissionScope,
 };
 use redlatch_types::{Canonical, Digest, MissionNumber, Refusal, SubjectId};
 
@@ -17,9 +17,9 @@ use crate::mission::Missions;
 /// Accepts a complete brief, and creates a draft with the next mission number.
 pub(super) fn draft(
     state: &Authority,
-    request: &MissionCommandV1,
-    brief: &BriefV1,
-    proposer: &ClientIdentityV1,
+    request: &MissionCommand,
+    brief: &MissionBrief,
+    proposer: &ClientIdentity,
 ) -> Result<MissionChange, Refusal> {
     let governance = state.governance.as_ref().ok_or(Refusal::NoGenesis)?;
     let missions = state.missions.as_ref();
@@ -44,17 +44,17 @@ pub(super) fn draft(
     let mut contacts = brief.contacts.iter();
     let can_confirm = contacts.all(|it| governance.enrolled(it).is_some());
     ensure(can_confirm, Refusal::ApproverExcluded)?;
-    let replaced = brief.supersedes_optional;
+    let replaced = brief.supersedes;
     let replaces_live = replaced.is_none_or(|it| state.mission(it).is_some());
     ensure(replaces_live, Refusal::UnknownMission)?;
-    Ok(MissionChange::Drafted(Box::new(MissionScopeV1 {
+    Ok(MissionChange::Drafted(Box::new(MissionScope {
         scope_digest: brief.digest(),
-        steps: brief.steps.iter().map(ContractV1::frozen).collect(),
+        steps: brief.steps.iter().map(Contract::frozen).collect(),
         first_agent: brief.agent.clone(),
         contacts: brief.contacts.clone(),
         budget: brief.budget,
         places: brief.places.clone(),
-        supersedes_optional: replaced,
+        supersedes: replaced,
     })))
 }
 
@@ -68,7 +68,7 @@ fn drafts_of(missions: &Missions, proposer: &SubjectId) -> usize {
 
 /// Stores a readiness record. Persons must confirm the mission after it, so a new record takes the
 /// mission out of the queue.
-pub(super) fn ready(live: &LiveMission<'_>, readiness: &ReadinessV1) -> Result<MissionChange, Refusal> {
+pub(super) fn ready(live: &LiveMission<'_>, readiness: &MissionReadiness) -> Result<MissionChange, Refusal> {
     ensure(!live.has_slot(), Refusal::WrongState)?;
     let now = live.state.clock.state_time;
     readiness.check().map_err(|_| Refusal::Incomplete)?;

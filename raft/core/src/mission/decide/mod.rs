@@ -27,8 +27,8 @@ pub(crate) use proof::verify;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{CHECK_LEVEL, MISSION_BYTES_MAX, MISSION_EVENTS_MAX, MISSION_LEVEL};
 use redlatch_types::records::{
-    ActionPayload, ActorKind, BranchKind, ClientIdentityV1, FrozenContractV1, MissionActV1, MissionBasis,
-    MissionChange, MissionCommandV1, MissionEventV1, ProposalV1, SovereignActionIntentV1,
+    ActionPayload, ActionProposal, ActorKind, BranchKind, ClientIdentity, FrozenContract, Intent, MissionAct,
+    MissionBasis, MissionChange, MissionCommand, MissionEventRecord,
 };
 use redlatch_types::{Canonical, Digest, MissionNumber, Name, Refusal, SubjectId};
 
@@ -74,7 +74,7 @@ impl<'a> LiveMission<'a> {
     /// Returns the current position and its contract. Refuses if the mission has nothing to prove, or if the position
     /// is already proven, is stalled, or waits for its panel. Before the mission opens, only a readiness step can be
     /// current.
-    fn current(&self) -> Result<(&'a Position, &'a FrozenContractV1), Refusal> {
+    fn current(&self) -> Result<(&'a Position, &'a FrozenContract), Refusal> {
         let is_stalled = self.mission.current_progress().is_some_and(|it| it.stall.is_some());
         let position = self.mission.path.last().filter(|_| !is_stalled);
         let position = position.filter(|it| it.proof.is_none() && self.mission.awaited_panel().is_none());
@@ -104,18 +104,18 @@ impl<'a> LiveMission<'a> {
     /// The person behind a subject. This also finds the person behind a revoked subject.
     fn person_of<'b>(&'b self, subject: &'b SubjectId) -> &'b SubjectId {
         let identity = self.governance.subjects.get(subject);
-        identity.map_or(subject, ClientIdentityV1::person)
+        identity.map_or(subject, ClientIdentity::person)
     }
 }
 
-impl EnvelopeFields for MissionCommandV1 {
+impl EnvelopeFields for MissionCommand {
     fn target(&self) -> Digest {
         Digest::of(&self.to_canonical())
     }
 }
 
 /// Decides a command of an agent.
-pub(crate) fn command(state: &Authority, command: &ClientCommand<MissionCommandV1>) -> Decision {
+pub(crate) fn command(state: &Authority, command: &ClientCommand<MissionCommand>) -> Decision {
     let subject = match check_client(state, command)? {
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
         ClientCheck::New(subject) => subject,
@@ -126,19 +126,19 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<MissionCommandV
     let basis = || MissionBasis::Command(origination(command, &subject.subject_id));
     let live = || live_for(state, request, subject);
     let change = match &request.act {
-        MissionActV1::New(brief) => intake::draft(state, request, brief, subject)?,
-        MissionActV1::Ready(readiness) => intake::ready(&live()?, readiness)?,
-        MissionActV1::Claim(claim) => proof::claim(&live()?, claim)?,
-        MissionActV1::Branch(branch) => branches::open(&live()?, branch)?,
-        MissionActV1::Enter(branch) => branches::enter(&live()?, *branch)?,
-        MissionActV1::Park(branch) => branches::park(&live()?, *branch)?,
-        MissionActV1::Spend(amount, _) => spend(&live()?, *amount)?,
-        MissionActV1::Assign(agent) => assign(&live()?, agent, subject)?,
-        MissionActV1::Complete(carry_forward) => close::complete(&live()?, carry_forward)?,
-        MissionActV1::Cancel => close::cancel(&live()?)?,
-        MissionActV1::GiveUp(reason) => close::give_up(&live()?, reason)?,
-        MissionActV1::Note(_) => live().map(|_| MissionChange::Noted)?,
-        MissionActV1::Run(id, act) => {
+        MissionAct::New(brief) => intake::draft(state, request, brief, subject)?,
+        MissionAct::Ready(readiness) => intake::ready(&live()?, readiness)?,
+        MissionAct::Claim(claim) => proof::claim(&live()?, claim)?,
+        MissionAct::Branch(branch) => branches::open(&live()?, branch)?,
+        MissionAct::Enter(branch) => branches::enter(&live()?, *branch)?,
+        MissionAct::Park(branch) => branches::park(&live()?, *branch)?,
+        MissionAct::Spend(amount, _) => spend(&live()?, *amount)?,
+        MissionAct::Assign(agent) => assign(&live()?, agent, subject)?,
+        MissionAct::Complete(carry_forward) => close::complete(&live()?, carry_forward)?,
+        MissionAct::Cancel => close::cancel(&live()?)?,
+        MissionAct::GiveUp(reason) => close::give_up(&live()?, reason)?,
+        MissionAct::Note(_) => live().map(|_| MissionChange::Noted)?,
+        MissionAct::Run(id, act) => {
             // `id` already identifies the run or panel. So the command must have the head 0, and applies at the
             // mission's current head.
             ensure(request.head == 0, Refusal::NotCanonical)?;
@@ -147,7 +147,7 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<MissionCommandV
             let change = runs::act(&live, &subject.subject_id, id, act)?;
             return Ok(recorded(request.mission, head, change, basis()));
         }
-        MissionActV1::Record(count) => return records::confirm(state, command, subject, *count),
+        MissionAct::Record(count) => return records::confirm(state, command, subject, *count),
     };
     Ok(recorded(request.mission, request.head, change, basis()))
 }
@@ -159,39 +159,37 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<MissionCommandV
 /// propose a carry-forward and give up.
 fn live_for<'a>(
     state: &'a Authority,
-    request: &MissionCommandV1,
-    subject: &ClientIdentityV1,
+    request: &MissionCommand,
+    subject: &ClientIdentity,
 ) -> Result<LiveMission<'a>, Refusal> {
     let live = LiveMission::at(state, request.mission, request.head)?;
     let is_principal = live.mission.work.principal.as_ref() == Some(&subject.subject_id);
     let may_act = live.mission.agent == subject.subject_id
         || match &request.act {
-            MissionActV1::Assign(_) => {
+            MissionAct::Assign(_) => {
                 subject.actor_kind == ActorKind::Operator
                     || (subject.actor_kind == ActorKind::Human && answers::is_founder(&live, subject.person()))
             }
-            MissionActV1::Cancel => live.mission.proposer == subject.subject_id,
-            MissionActV1::Note(_) | MissionActV1::GiveUp(_) => is_principal,
-            MissionActV1::Branch(branch) => {
+            MissionAct::Cancel => live.mission.proposer == subject.subject_id,
+            MissionAct::Note(_) | MissionAct::GiveUp(_) => is_principal,
+            MissionAct::Branch(branch) => {
                 is_principal && matches!(branch.kind, BranchKind::Delegation | BranchKind::CarryForward)
             }
-            MissionActV1::New(..)
-            | MissionActV1::Ready(..)
-            | MissionActV1::Claim(..)
-            | MissionActV1::Enter(..)
-            | MissionActV1::Park(..)
-            | MissionActV1::Spend(..)
-            | MissionActV1::Complete(..)
-            | MissionActV1::Run(..)
-            | MissionActV1::Record(..) => false,
+            MissionAct::New(..)
+            | MissionAct::Ready(..)
+            | MissionAct::Claim(..)
+            | MissionAct::Enter(..)
+            | MissionAct::Park(..)
+            | MissionAct::Spend(..)
+            | MissionAct::Complete(..)
+            | MissionAct::Run(..)
+            | MissionAct::Record(..) => false,
         };
     require(may_act, Refusal::Unauthorized, Bug::MissionOfAnybody)?;
-    let is_for_cleanup =
-        matches!(request.act, MissionActV1::Claim(_) | MissionActV1::Note(_) | MissionActV1::Assign(_));
+    let is_for_cleanup = matches!(request.act, MissionAct::Claim(_) | MissionAct::Note(_) | MissionAct::Assign(_));
     require(is_for_cleanup || live.mission.closing.is_none(), Refusal::WrongState, Bug::ClosingMissionWorks)?;
     // A mission that has reached its limit of events must still be able to end.
-    let ends_mission =
-        matches!(request.act, MissionActV1::Complete(_) | MissionActV1::Cancel | MissionActV1::GiveUp(_));
+    let ends_mission = matches!(request.act, MissionAct::Complete(_) | MissionAct::Cancel | MissionAct::GiveUp(_));
     let has_room = ends_mission || live.mission.head < MISSION_EVENTS_MAX;
     ensure(has_room, Refusal::LimitExceeded)?;
     Ok(live)
@@ -200,7 +198,7 @@ fn live_for<'a>(
 /// The event that records a command, and its reply.
 fn recorded(mission: MissionNumber, head: u64, change: MissionChange, basis: MissionBasis) -> (Vec<Event>, Accepted) {
     let head = head + 1;
-    let event = MissionEventV1 { mission, head, change, basis };
+    let event = MissionEventRecord { mission, head, change, basis };
     let events = vec![Event::Mission(Box::new(event))];
     (events, Accepted::Mission(mission, head))
 }
@@ -219,7 +217,7 @@ fn spend(live: &LiveMission<'_>, amount: u64) -> Result<MissionChange, Refusal> 
 
 /// Gives the work to another agent. The position stays. An agent that a RED stops cannot pass the
 /// work on, because the RED would then no longer stop the mission.
-fn assign(live: &LiveMission<'_>, agent: &SubjectId, caller: &ClientIdentityV1) -> Result<MissionChange, Refusal> {
+fn assign(live: &LiveMission<'_>, agent: &SubjectId, caller: &ClientIdentity) -> Result<MissionChange, Refusal> {
     if live.mission.agent == caller.subject_id {
         check_no_red(live)?;
     }
@@ -258,7 +256,7 @@ fn check_missions_of(state: &Authority, proposer: &SubjectId, payload: &ActionPa
         let mut agents = mission.work.principal.iter().chain([&mission.agent]);
         if live.governance.feature_level >= CHECK_LEVEL
             && agents.any(|it| live.person_of(it) == live.person_of(proposer))
-            && contracts.any(|it| it.landing_optional == Some(land.resource.id()))
+            && contracts.any(|it| it.landing == Some(land.resource.id()))
         {
             check_no_red(&live)?;
         }
@@ -304,15 +302,15 @@ pub(crate) fn check_money(governance: &Governance, payload: &ActionPayload) -> R
 /// or branch. A landing that names no mission is refused on the refs that the constitution reserves for missions.
 pub(crate) fn check_proposal(
     state: &Authority,
-    caller: &ClientIdentityV1,
-    proposal: &ProposalV1,
+    caller: &ClientIdentity,
+    proposal: &ActionProposal,
 ) -> Result<(), Refusal> {
     let governance = state.governance.as_ref().ok_or(Refusal::NoGenesis)?;
     if governance.feature_level < MISSION_LEVEL {
         return Ok(());
     }
     let resource = proposal.payload.resource();
-    let Some(id) = &proposal.mission_id_optional else {
+    let Some(id) = &proposal.mission_id else {
         check_missions_of(state, &caller.subject_id, &proposal.payload)?;
         if let Some(land) = proposal.payload.land() {
             runs::check_no_worker(state, &caller.subject_id, land)?;
@@ -329,7 +327,7 @@ pub(crate) fn check_proposal(
     // Before a mission has the slot, it may only prove its readiness, and may not propose actions.
     ensure(live.has_slot(), Refusal::WrongState)?;
     let (position, contract) = live.current()?;
-    let is_for_current_contract = contract.landing_optional == Some(resource.id());
+    let is_for_current_contract = contract.landing == Some(resource.id());
     if let Some(land) = proposal.payload.land() {
         ensure(is_for_current_contract, Refusal::StaleScope)?;
         runs::check_landing(mission, land, &proposal.waived_checks)?;
@@ -346,7 +344,7 @@ pub(crate) fn check_proposal(
 
 /// Refuses a landing or a release's promotion whose step or branch is no longer the mission's current position. The
 /// agent can propose the action again once the work has returned to that position.
-pub(crate) fn check_intent_step(state: &Authority, intent: &SovereignActionIntentV1) -> Result<(), Refusal> {
+pub(crate) fn check_intent_step(state: &Authority, intent: &Intent) -> Result<(), Refusal> {
     check_missions_of(state, &intent.caller_subject_id, &intent.payload)?;
     // Only the mission in the slot has intents. An intent from before `MISSION_LEVEL` can carry the id of another live
     // mission, but does not belong to that mission.

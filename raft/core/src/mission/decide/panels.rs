@@ -4,7 +4,7 @@
 //! sealing has closed, so the journal shows no answer while a member can still seal. Finally the chair gives the
 //! panel's verdict.
 
-use redlatch_types::records::{PanelTermsV1, ReviewV1, RunChange};
+use redlatch_types::records::{PanelTerms, ReviewAnswer, RunChange};
 use redlatch_types::{Digest, Refusal, SubjectId};
 
 use super::runs::check_summary;
@@ -15,7 +15,7 @@ use crate::planted::Bug;
 
 /// Returns the terms and the state of the panel with this id. Refuses unless the current position waits for that panel,
 /// and the panel was opened in the current organism epoch.
-fn open_panel<'a>(live: &LiveMission<'a>, id: &Digest) -> Result<(&'a PanelTermsV1, &'a Panel), Refusal> {
+fn open_panel<'a>(live: &LiveMission<'a>, id: &Digest) -> Result<(&'a PanelTerms, &'a Panel), Refusal> {
     let panel = live.mission.current_progress().and_then(|it| it.panel.as_ref());
     let panel = panel.filter(|it| it.id == *id && it.epoch == live.governance.organism_epoch);
     live.mission.awaited_panel().zip(panel).ok_or(Refusal::StaleScope)
@@ -40,7 +40,7 @@ pub(super) fn reveal(
     live: &LiveMission<'_>,
     id: &Digest,
     member: &SubjectId,
-    answer: &ReviewV1,
+    answer: &ReviewAnswer,
     salt: &Digest,
 ) -> Result<RunChange, Refusal> {
     let (_, panel) = open_panel(live, id)?;
@@ -56,7 +56,7 @@ pub(super) fn choose(
     live: &LiveMission<'_>,
     id: &Digest,
     chair: &SubjectId,
-    answer: &ReviewV1,
+    answer: &ReviewAnswer,
 ) -> Result<RunChange, Refusal> {
     let (terms, panel) = open_panel(live, id)?;
     ensure(terms.chair == *chair, Refusal::Unauthorized)?;

@@ -8,7 +8,7 @@
 //! the service crashes in between, the reservation stays spent.
 
 use redlatch_types::limits::{MISSION_EVENTS_MAX, TEAM_LEVEL};
-use redlatch_types::records::{DutyKind, MeterV1, RunChange};
+use redlatch_types::records::{DutyKind, ProgramUsage, RunChange};
 use redlatch_types::{Digest, Refusal, SubjectId};
 
 use super::LiveMission;
@@ -39,11 +39,11 @@ fn check_duty(live: &LiveMission<'_>, service: &SubjectId, id: &Digest) -> Resul
 }
 
 /// What the program has reserved so far. `None` before its first report, and after its last one.
-fn reserved(live: &LiveMission<'_>, service: &SubjectId, meter: &MeterV1) -> Option<u64> {
+fn reserved(live: &LiveMission<'_>, service: &SubjectId, meter: &ProgramUsage) -> Option<u64> {
     live.mission.work.meters.get(service).filter(|it| it.program == meter.program).map(|it| it.cost)
 }
 
-fn check_traffic(live: &LiveMission<'_>, meter: &MeterV1) -> Result<(), Refusal> {
+fn check_traffic(live: &LiveMission<'_>, meter: &ProgramUsage) -> Result<(), Refusal> {
     ensure(meter.usage.traffic.is_bounded(), Refusal::LimitExceeded)?;
     live.check_places(&Vec::from_iter(meter.usage.traffic.contacted.iter().cloned()))
 }
@@ -53,7 +53,7 @@ pub(super) fn reserve(
     live: &LiveMission<'_>,
     service: &SubjectId,
     id: &Digest,
-    meter: &MeterV1,
+    meter: &ProgramUsage,
 ) -> Result<RunChange, Refusal> {
     check_duty(live, service, id)?;
     check_traffic(live, meter)?;
@@ -66,7 +66,7 @@ pub(super) fn reserve(
 
 /// Replaces the reservation of an ended program by its measured cost. This only records what has happened. So the
 /// service needs no duty, no RED refuses the report, and the cost can exceed the budget.
-pub(super) fn settle(live: &LiveMission<'_>, service: &SubjectId, meter: &MeterV1) -> Result<RunChange, Refusal> {
+pub(super) fn settle(live: &LiveMission<'_>, service: &SubjectId, meter: &ProgramUsage) -> Result<RunChange, Refusal> {
     ensure(reserved(live, service, meter).is_some(), Refusal::WrongState)?;
     check_traffic(live, meter)?;
     Ok(RunChange::Settled(service.clone(), meter.clone()))

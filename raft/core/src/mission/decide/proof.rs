@@ -7,8 +7,8 @@
 
 use redlatch_types::limits::{CHECK_RECEIPT_BYTES_MAX, MISSION_EVENTS_MAX};
 use redlatch_types::records::{
-    ActorKind, ClaimV1, ContractV1, GateReceiptV1, MissionBasis, MissionChange, NoEvidence, ProofMethod, ReadbackV1,
-    RunnerEvidence,
+    ActorKind, Contract, GateReceipt, MissionBasis, MissionChange, NoEvidence, ProofMethod, Readback, RunnerEvidence,
+    StepClaim,
 };
 use redlatch_types::{Digest, Refusal, Signed};
 
@@ -20,7 +20,7 @@ use crate::planted::Bug;
 
 /// Records what the agent claims about the current contract. The journal itself sees landings, so
 /// they need no claim.
-pub(super) fn claim(live: &LiveMission<'_>, claim: &ClaimV1) -> Result<MissionChange, Refusal> {
+pub(super) fn claim(live: &LiveMission<'_>, claim: &StepClaim) -> Result<MissionChange, Refusal> {
     let (_, contract) = live.current()?;
     let needs_claim = contract.method != ProofMethod::Landing;
     ensure(needs_claim, Refusal::WrongState)?;
@@ -71,9 +71,9 @@ pub(crate) fn verify(state: &Authority, reading: &MissionReading) -> Decision {
 /// contract, which names the repository.
 fn check_receipt(
     live: &LiveMission<'_>,
-    contract: &ContractV1,
+    contract: &Contract,
     claimed: &Digest,
-    receipt: &GateReceiptV1,
+    receipt: &GateReceipt,
 ) -> Result<(), Refusal> {
     let is_same_command = contract.method == ProofMethod::Command && receipt.command == contract.target;
     ensure(is_same_command, Refusal::StaleScope)?;
@@ -90,9 +90,9 @@ fn check_receipt(
 /// claimed and what the contract expects.
 fn check_readback(
     live: &LiveMission<'_>,
-    contract: &ContractV1,
+    contract: &Contract,
     claimed: &Digest,
-    readback: &ReadbackV1,
+    readback: &Readback,
 ) -> Result<(), Refusal> {
     let is_for_this_contract = contract.method == ProofMethod::Readback
         && readback.scope_digest == live.mission.scope.scope_digest
@@ -109,7 +109,7 @@ fn check_readback(
 }
 
 /// Checks that the receipt refutes the claim: it is for this attempt and the claimed candidate, and shows no pass.
-fn check_failure(live: &LiveMission<'_>, claimed: &Digest, signed: &Signed<GateReceiptV1>) -> Result<(), Refusal> {
+fn check_failure(live: &LiveMission<'_>, claimed: &Digest, signed: &Signed<GateReceipt>) -> Result<(), Refusal> {
     let receipt = signed.record();
     let has_room = live.mission.head < MISSION_EVENTS_MAX && signed.envelope().body.0.len() <= CHECK_RECEIPT_BYTES_MAX;
     ensure(has_room, Refusal::LimitExceeded)?;

@@ -5,7 +5,7 @@
 //! missions, and the next export can continue from there at any later time.
 
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::records::{ActorKind, ClientIdentityV1, MissionCommandV1};
+use redlatch_types::records::{ActorKind, ClientIdentity, MissionCommand};
 use redlatch_types::{MissionNumber, Refusal};
 
 use crate::admit::ClientCommand;
@@ -17,8 +17,8 @@ use crate::planted::Bug;
 /// Confirms that people can read the records of the first `count` missions that ended.
 pub(super) fn confirm(
     state: &Authority,
-    command: &ClientCommand<MissionCommandV1>,
-    subject: &ClientIdentityV1,
+    command: &ClientCommand<MissionCommand>,
+    subject: &ClientIdentity,
     count: u64,
 ) -> Decision {
     let is_operator = subject.actor_kind == ActorKind::Operator;

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 
 use redlatch_types::limits::MISSION_EVENTS_MAX;
 use redlatch_types::records::{
-    ActorKind, BranchKind, BranchV1, ClientIdentityV1, LandPayload, MissionChange, PacketV1, ProofMethod, ReviewV1,
-    ReviewVerdict, RunActV1, RunChange, RunEnd, RunPhase, StepTermsV1,
+    ActorKind, BranchKind, ClientIdentity, LandPayload, MissionBranch, MissionChange, ProofMethod, ReviewAnswer,
+    ReviewVerdict, RunAct, RunChange, RunEnd, RunPhase, StepTerms, TaskPacket,
 };
 use redlatch_types::{Bytes, Digest, Name, Refusal, SubjectId};
 
@@ -24,7 +24,7 @@ pub(super) fn act(
     live: &LiveMission<'_>,
     caller: &SubjectId,
     id: &Digest,
-    act: &RunActV1,
+    act: &RunAct,
 ) -> Result<MissionChange, Refusal> {
     let run = || {
         let run = live.mission.work.run.as_ref().ok_or(Refusal::WrongState)?;
@@ -36,29 +36,29 @@ pub(super) fn act(
         ensure(live.mission.agent == *caller, Refusal::Unauthorized).map(|()| run)
     };
     let change = match act {
-        RunActV1::Start(base) => start(live, own_run()?, base)?,
-        RunActV1::Deliver(commit, _) => deliver(own_run()?, commit)?,
-        RunActV1::Fail(end, _) => fail(live, own_run()?, *end)?,
-        RunActV1::Review(commit, packet, answer) => review(live, run()?, caller, commit, packet, answer)?,
-        RunActV1::TakeOver(silent) => return take_over(live, run()?, caller, silent),
-        RunActV1::Clean => {
+        RunAct::Start(base) => start(live, own_run()?, base)?,
+        RunAct::Deliver(commit, _) => deliver(own_run()?, commit)?,
+        RunAct::Fail(end, _) => fail(live, own_run()?, *end)?,
+        RunAct::Review(commit, packet, answer) => review(live, run()?, caller, commit, packet, answer)?,
+        RunAct::TakeOver(silent) => return take_over(live, run()?, caller, silent),
+        RunAct::Clean => {
             let worker = live.mission.work.uncleaned.get(id).ok_or(Refusal::WrongState)?;
             ensure(worker == caller, Refusal::Unauthorized)?;
             ensure(!run().is_ok_and(|it| it.phase == RunPhase::Executing), Refusal::WrongState)?;
             RunChange::Cleaned
         }
-        RunActV1::Seal(seal) => panels::seal(live, id, caller, seal)?,
-        RunActV1::Reveal(answer, salt) => panels::reveal(live, id, caller, answer, salt)?,
-        RunActV1::Choose(answer) => panels::choose(live, id, caller, answer)?,
-        RunActV1::Reserve(meter) => programs::reserve(live, caller, id, meter)?,
-        RunActV1::Settle(meter) => programs::settle(live, caller, meter)?,
-        RunActV1::OverBudget(needed) => programs::over_budget(live, caller, id, *needed)?,
-        RunActV1::NoVerdict(_) => programs::no_verdict(live, caller, id)?,
-        RunActV1::Ready => {
+        RunAct::Seal(seal) => panels::seal(live, id, caller, seal)?,
+        RunAct::Reveal(answer, salt) => panels::reveal(live, id, caller, answer, salt)?,
+        RunAct::Choose(answer) => panels::choose(live, id, caller, answer)?,
+        RunAct::Reserve(meter) => programs::reserve(live, caller, id, meter)?,
+        RunAct::Settle(meter) => programs::settle(live, caller, meter)?,
+        RunAct::OverBudget(needed) => programs::over_budget(live, caller, id, *needed)?,
+        RunAct::NoVerdict(_) => programs::no_verdict(live, caller, id)?,
+        RunAct::Ready => {
             programs::check_prepares(live, caller, id)?;
             RunChange::Ready(caller.clone())
         }
-        RunActV1::Unready(_) => {
+        RunAct::Unready(_) => {
             programs::check_prepares(live, caller, id)?;
             RunChange::Unready(caller.clone())
         }
@@ -77,7 +77,7 @@ fn start(live: &LiveMission<'_>, run: &Run, base: &Bytes) -> Result<RunChange, R
     ensure(head.is_none_or(|it| it == base), Refusal::StaleHead)?;
     let packet = live.mission.packet(live.number, base.clone());
     let versions = live.governance.constitution.block_versions(&run.terms.branch.repository);
-    Ok(RunChange::Started(PacketV1 { block_versions_optional: Some(versions), ..packet.ok_or(Refusal::WrongState)? }))
+    Ok(RunChange::Started(TaskPacket { block_versions: Some(versions), ..packet.ok_or(Refusal::WrongState)? }))
 }
 
 /// Records the commit that the worker has made. It must differ from the base, and have an id of the same length.
@@ -124,7 +124,7 @@ fn review(
     reviewer: &SubjectId,
     commit: &Bytes,
     packet: &Digest,
-    answer: &ReviewV1,
+    answer: &ReviewAnswer,
 ) -> Result<RunChange, Refusal> {
     let shares_person_with_worker = run.terms.workers.iter().any(|it| live.person_of(it) == live.person_of(reviewer));
     require(!shares_person_with_worker, Refusal::SelfAuthorization, Bug::AnybodyReviews)?;
@@ -143,7 +143,7 @@ fn review(
     })
 }
 
-pub(super) fn check_summary(answer: &ReviewV1) -> Result<(), Refusal> {
+pub(super) fn check_summary(answer: &ReviewAnswer) -> Result<(), Refusal> {
     ensure(!answer.summary.as_str().trim().is_empty(), Refusal::Incomplete)
 }
 
@@ -175,19 +175,19 @@ fn take_over(
 /// Checks the terms of a step. Each party must be an enrolled agent with the repository in its scopes. No person may be
 /// behind both a worker and a reviewer, or behind both a panel's member and its chair. The constitution must require
 /// each named check.
-pub(super) fn check_terms(governance: &Governance, terms: &StepTermsV1) -> Result<(), Refusal> {
+pub(super) fn check_terms(governance: &Governance, terms: &StepTerms) -> Result<(), Refusal> {
     let persons = |agents: &[SubjectId], repository: &Name| -> Result<BTreeSet<SubjectId>, Refusal> {
-        let is_agent = |it: &&ClientIdentityV1| it.actor_kind == ActorKind::Agent && it.scopes.contains(repository);
+        let is_agent = |it: &&ClientIdentity| it.actor_kind == ActorKind::Agent && it.scopes.contains(repository);
         let persons = agents.iter().map(|it| Some(governance.enrolled(it).filter(is_agent)?.person().clone()));
         persons.collect::<Option<_>>().ok_or(Refusal::Unauthorized)
     };
-    if let Some(work) = &terms.work_optional {
+    if let Some(work) = &terms.work {
         let repository = &work.branch.repository;
         let are_apart = persons(&work.workers, repository)?.is_disjoint(&persons(&work.reviewers, repository)?);
         ensure(are_apart, Refusal::SelfAuthorization)?;
         ensure(has_checks(governance, work), Refusal::CheckMissing)?;
     }
-    if let Some(panel) = &terms.panel_optional {
+    if let Some(panel) = &terms.panel {
         let chair = persons(std::slice::from_ref(&panel.chair), &panel.repository)?;
         ensure(persons(&panel.members, &panel.repository)?.is_disjoint(&chair), Refusal::SelfAuthorization)?;
     }
@@ -198,7 +198,7 @@ pub(super) fn check_terms(governance: &Governance, terms: &StepTermsV1) -> Resul
 ///
 /// Only a delegation may have terms, and they must be narrower than the terms of the work that it interrupts. No other
 /// branch may land on a ref where the mission's work needs a review, or land at all while a worker is the agent.
-pub(super) fn check_branch(live: &LiveMission<'_>, branch: &BranchV1) -> Result<(), Refusal> {
+pub(super) fn check_branch(live: &LiveMission<'_>, branch: &MissionBranch) -> Result<(), Refusal> {
     let mission = live.mission;
     let contract = &branch.contract;
     ensure(branch.is_blocking || !branch.kind.is_of_runs(), Refusal::Incomplete)?;
@@ -206,20 +206,20 @@ pub(super) fn check_branch(live: &LiveMission<'_>, branch: &BranchV1) -> Result<
         check_no_red(live)?;
         let (_, current) = live.current()?;
         let whole = mission.current_work().ok_or(Refusal::WrongState)?;
-        let part = contract.terms.work_optional.as_ref().ok_or(Refusal::Incomplete)?;
+        let part = contract.terms.work.as_ref().ok_or(Refusal::Incomplete)?;
         // A delegation needs an open run of the whole work, and interrupts that run. So each delegation uses up an
         // attempt, which limits the number of delegations.
         ensure(mission.open_run().is_some(), Refusal::WrongState)?;
         let is_part = whole.includes(part)
             && !part.workers.contains(&mission.agent)
-            && contract.terms.panel_optional.is_none()
+            && contract.terms.panel.is_none()
             && contract.terms.seats == current.terms.work_seats()
-            && contract.terms.setup_optional == current.terms.setup_optional
+            && contract.terms.setup == current.terms.setup
             && contract.terms.access == current.terms.access;
         return require(is_part, Refusal::Unauthorized, Bug::DelegationWidens);
     }
     if branch.kind == BranchKind::CarryForward {
-        ensure(contract.task_optional.is_some(), Refusal::Incomplete)?;
+        ensure(contract.task.is_some(), Refusal::Incomplete)?;
         ensure(mission.branches.values().all(|it| it.kind != branch.kind), Refusal::WrongState)?;
     }
     ensure(contract.terms.is_empty(), Refusal::Unauthorized)?;

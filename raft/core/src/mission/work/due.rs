@@ -7,8 +7,8 @@
 
 use redlatch_types::limits::{CLOSING_LEVEL, RUN_GRACE_SECONDS, RUN_MERGE_WAIT_SECONDS};
 use redlatch_types::records::{
-    BranchKind, DispatchV1, FrozenContractV1, MissionChange, OpenBranchV1, PanelTermsV1, ProofMethod, RunChange,
-    RunEnd, RunPhase, Stall, StepPhase, StepTermsV1, WorkTermsV1,
+    BranchKind, FrozenContract, MissionChange, OpenBranch, PanelTerms, ProofMethod, RunChange, RunEnd, RunOrder,
+    RunPhase, Stall, StepPhase, StepTerms, WorkTerms,
 };
 use redlatch_types::{Bytes, Canonical, Digest, MissionNumber, Name, SubjectId};
 
@@ -85,7 +85,7 @@ fn after(since: u64, seconds: u64) -> u64 {
     since.saturating_add(seconds.saturating_mul(1_000))
 }
 
-fn panel_deadline(panel: &Panel, terms: &PanelTermsV1) -> u64 {
+fn panel_deadline(panel: &Panel, terms: &PanelTerms) -> u64 {
     after(panel.since, terms.time_limit_seconds + RUN_GRACE_SECONDS)
 }
 
@@ -113,7 +113,7 @@ impl<'a> Context<'a> {
         let mission = self.mission;
         mission.path.iter().filter(|it| it.proof.is_none()).filter_map(move |it| {
             let since = mission.work.progress.get(&mission.id_of(it)?)?.since?;
-            Some(after(since, mission.contract_at(it)?.terms.deadline_seconds_optional?))
+            Some(after(since, mission.contract_at(it)?.terms.deadline_seconds?))
         })
     }
 
@@ -276,17 +276,17 @@ impl<'a> Context<'a> {
 
     /// Returns the change that opens a blocking branch, in which a founder decides about the stall.
     fn call_founder(&self, stall: Stall) -> Option<MissionChange> {
-        let branch = OpenBranchV1 {
+        let branch = OpenBranch {
             number: self.mission.last_branch + 1,
             kind: BranchKind::Stalled,
             is_blocking: true,
             cause: Name::new(stall.word()).ok()?,
-            contract: FrozenContractV1 {
+            contract: FrozenContract {
                 digest: stall.digest(),
                 phase: StepPhase::Work,
                 method: ProofMethod::Judgement,
-                landing_optional: None,
-                terms: StepTermsV1::default(),
+                landing: None,
+                terms: StepTerms::default(),
             },
             amount: self.amount(stall),
         };
@@ -295,7 +295,7 @@ impl<'a> Context<'a> {
 
     /// Returns the change that opens the panel, ends its current stage, or calls a founder if the panel cannot finish.
     /// `None` while the panel waits. A stage normally needs all members, but after the time limit two are enough.
-    fn panel(&self, terms: &PanelTermsV1, progress: &Progress) -> Option<MissionChange> {
+    fn panel(&self, terms: &PanelTerms, progress: &Progress) -> Option<MissionChange> {
         if self.is_stopped(&terms.repository, &terms.chair) {
             return None;
         }
@@ -325,7 +325,7 @@ impl<'a> Context<'a> {
     /// Returns the next change towards a new run. A first event makes the chosen worker the mission's agent, and a
     /// second event dispatches the run to that worker. Calls a founder instead if the terms cannot be met, or if the
     /// attempts or the budget are used up.
-    fn dispatch(&self, terms: &WorkTermsV1, progress: &Progress) -> Option<MissionChange> {
+    fn dispatch(&self, terms: &WorkTerms, progress: &Progress) -> Option<MissionChange> {
         let mission = self.mission;
         let preferred = progress.worker.as_ref().unwrap_or(&mission.agent);
         let workers = [preferred].into_iter().filter(|it| terms.workers.contains(it));
@@ -358,7 +358,7 @@ impl<'a> Context<'a> {
         if worker != mission.agent {
             return Some(MissionChange::Assigned(worker));
         }
-        let dispatch = DispatchV1 { worker, attempt: mission.path.last()?.attempt, cost: terms.cost };
+        let dispatch = RunOrder { worker, attempt: mission.path.last()?.attempt, cost: terms.cost };
         Some(MissionChange::Run(self.next_id(), RunChange::Dispatched(dispatch)))
     }
 

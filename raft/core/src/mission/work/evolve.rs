@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 
 use redlatch_types::limits::{RUN_FAILURES_MAX, RUN_FINDINGS_MAX};
 use redlatch_types::records::{
-    BranchKind, DispatchV1, MeterV1, MissionBasis, MissionChange, MissionEventV1, OpenBranchV1, ReviewVerdict,
-    RunChange, RunEnd, RunPhase, Stall,
+    BranchKind, MissionBasis, MissionChange, MissionEventRecord, OpenBranch, ProgramUsage, ReviewVerdict, RunChange,
+    RunEnd, RunOrder, RunPhase, Stall,
 };
 use redlatch_types::{Digest, MissionNumber, SubjectId};
 
@@ -22,13 +22,13 @@ use crate::mission::{Mission, Position};
 /// One event, and the mission as it is before that event.
 struct Update<'a> {
     mission: &'a mut Mission,
-    event: &'a MissionEventV1,
+    event: &'a MissionEventRecord,
     now: u64,
     epoch: u64,
 }
 
 /// Updates the work of a mission, before the event changes anything else.
-pub(in crate::mission) fn follow(state: &mut Authority, event: &MissionEventV1) -> Option<()> {
+pub(in crate::mission) fn follow(state: &mut Authority, event: &MissionEventRecord) -> Option<()> {
     let missions = state.missions.as_mut()?;
     let mut update = Update {
         mission: missions.live.get_mut(&event.mission)?,
@@ -180,7 +180,7 @@ impl Update<'_> {
 
     /// Counts a program's cost and usage in the mission's totals, in place of that program's earlier report. What an
     /// earlier program of the same service has reserved stays spent.
-    fn apply_meter(&mut self, service: &SubjectId, meter: &MeterV1) {
+    fn apply_meter(&mut self, service: &SubjectId, meter: &ProgramUsage) {
         let earlier = self.mission.work.meters.remove(service).filter(|it| it.program == meter.program);
         let (cost, usage) = earlier.map(|it| (it.cost, it.usage)).unwrap_or_default();
         self.mission.spent = self.mission.spent.saturating_sub(cost).saturating_add(meter.cost);
@@ -222,7 +222,7 @@ impl Update<'_> {
         Some(())
     }
 
-    fn dispatched(&mut self, id: &Digest, dispatch: &DispatchV1) -> Option<()> {
+    fn dispatched(&mut self, id: &Digest, dispatch: &RunOrder) -> Option<()> {
         self.mission.spent = self.mission.spent.saturating_add(dispatch.cost);
         self.mission.work.run = Some(Run {
             id: *id,
@@ -304,7 +304,7 @@ impl Update<'_> {
     /// Stores a proposed carry-forward, or resets the position that a stall interrupts. After the founder's answer,
     /// that position then has all its attempts and its whole time again. The agent's own request to give up resets
     /// nothing.
-    fn branch_opened(&mut self, branch: &OpenBranchV1) -> Option<()> {
+    fn branch_opened(&mut self, branch: &OpenBranch) -> Option<()> {
         if branch.kind == BranchKind::CarryForward {
             self.mission.work.carry_forward = Some((self.event.head, false)); // Not approved yet.
         } else if branch.kind == BranchKind::Stalled && branch.contract.digest != Stall::GiveUp.digest() {

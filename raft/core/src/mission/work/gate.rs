@@ -2,14 +2,14 @@
 //!
 //! This phase is unrelated to the git gate. `due` asks this module for the phase's time limit and outcome.
 
-use redlatch_types::records::{CheckV1, RunChange, RunEnd, WorkTermsV1};
+use redlatch_types::records::{CheckRule, RunChange, RunEnd, WorkTerms};
 
 use super::Run;
 use crate::authority::{Authority, Governance};
 use crate::checks::CheckJob;
 
 /// Whether the constitution still requires each confirmed check.
-pub(in crate::mission) fn has_checks(governance: &Governance, terms: &WorkTermsV1) -> bool {
+pub(in crate::mission) fn has_checks(governance: &Governance, terms: &WorkTerms) -> bool {
     let required = || governance.constitution.checks_of(&terms.branch);
     terms.checks.iter().all(|name| required().any(|it| it.name == *name))
 }
@@ -18,7 +18,7 @@ pub(in crate::mission) fn has_checks(governance: &Governance, terms: &WorkTermsV
 /// blocks have new versions.
 pub(super) fn is_scope_stale(governance: &Governance, run: &Run) -> bool {
     let versions = governance.constitution.block_versions(&run.terms.branch.repository);
-    !has_checks(governance, &run.terms) || run.packet.iter().any(|it| it.block_versions_optional != Some(versions))
+    !has_checks(governance, &run.terms) || run.packet.iter().any(|it| it.block_versions != Some(versions))
 }
 
 /// How long all checks of the repository may take if they run one after the other, in seconds.
@@ -29,12 +29,12 @@ pub(super) fn is_scope_stale(governance: &Governance, run: &Run) -> bool {
 pub(super) fn time_limit_seconds(governance: &Governance, run: &Run) -> u64 {
     let checks = governance.constitution.all_checks();
     let repository_checks = checks.filter(|it| it.repository == run.terms.branch.repository);
-    let runs = |it: &CheckV1| match it.terms.setup_optional {
+    let runs = |it: &CheckRule| match it.terms.setup {
         Some(_) => 6_u64,
         None if it.terms.is_empty() => 1,
         None => 2,
     };
-    let base_runs = |it: &CheckV1| -> u64 { if it.reads_sources() { 2 } else { 0 } };
+    let base_runs = |it: &CheckRule| -> u64 { if it.reads_sources() { 2 } else { 0 } };
     repository_checks.map(|it| (runs(it) + base_runs(it)) * it.time_limit_seconds).sum()
 }
 
@@ -45,11 +45,11 @@ pub(super) fn outcome(state: &Authority, run: &Run) -> Option<RunChange> {
     let land = run.landing()?;
     let constitution = &governance.constitution;
     let branch = &land.resource;
-    let job = |check: &CheckV1| state.check_job(&land, None, check);
+    let job = |check: &CheckRule| state.check_job(&land, None, check);
     // The commit can contain changes of every worker, so a result counts only if its runner may check each of them.
     let is_independent = |job: &&CheckJob| run.terms.workers.iter().all(|it| state.passed_check(job, it).is_some());
     // Returns the results of the checks, or `None` unless all of them have passed.
-    let passed = |checks: &[&CheckV1]| -> Option<Vec<_>> {
+    let passed = |checks: &[&CheckRule]| -> Option<Vec<_>> {
         checks.iter().map(|it| state.passed_check(job(it).filter(is_independent)?, &run.worker)).collect()
     };
     let mut checks = Vec::from_iter(constitution.checks_of(branch));

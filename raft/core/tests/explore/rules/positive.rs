@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use redlatch_types::IntentDigest;
 use redlatch_types::event::{Authorized, Basis};
 use redlatch_types::records::{
-    AbortReason, AuthorityVariant, SentinelVerdictV1, TransactionVariant, Verdict, VoteV1, VoteVerdict,
+    AbortReason, AuthorityVariant, SentinelVerdict, TransactionVariant, Verdict, VerifierVote, VoteVerdict,
 };
 
 use super::*;
@@ -97,7 +97,7 @@ impl AcceptedStep<'_> {
     /// Three different verifiers approved the quorum's decision.
     fn check_votes(&self, votes: &[redlatch_types::Envelope], broken: &mut Broken) {
         let approving = votes.iter().filter_map(|vote| {
-            let record = VoteV1::from_canonical(&vote.body.0).ok()?;
+            let record = VerifierVote::from_canonical(&vote.body.0).ok()?;
             (record.verdict == VoteVerdict::Approve).then_some(vote.key)
         });
         let keys: std::collections::BTreeSet<_> = approving.collect();
@@ -132,7 +132,7 @@ impl AcceptedStep<'_> {
         broken.unless(variants.iter().all(|k| *k == frozen), Rule::I25);
 
         let sentinel = self.before.governance.as_ref().map(|g| g.roster.sentinel.key);
-        let green = SentinelVerdictV1::from_canonical(&body.green.body.0);
+        let green = SentinelVerdict::from_canonical(&body.green.body.0);
         let valid = green.is_ok_and(|green| {
             green.verdict == Verdict::Green
                 && green.intent_digest == digest
@@ -160,7 +160,7 @@ impl AcceptedStep<'_> {
         if let Event::EffectClaimed(_, _, _, envelope) = event {
             let governance = self.before.governance.as_ref();
             let signer = governance.and_then(|g| g.subject_by_key(&envelope.key));
-            let executor = intent.intent.executor_subject_id_optional.as_ref();
+            let executor = intent.intent.executor_subject_id.as_ref();
             let is_executor = signer.is_some_and(|s| Some(&s.subject_id) == executor);
             broken.unless(is_executor, Rule::Executor);
         }
@@ -246,7 +246,7 @@ impl AcceptedStep<'_> {
 }
 
 /// Whether the resource has the version and the head that the intent expects.
-fn resource_is_unchanged(state: &Authority, intent: &Intent) -> bool {
+fn resource_is_unchanged(state: &Authority, intent: &TrackedIntent) -> bool {
     let resource = state.resources.get(&intent.intent.payload.resource().id());
     let version = resource.map_or(0, |r| r.store_version);
     version == intent.intent.expected_store_version

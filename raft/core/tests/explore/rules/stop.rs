@@ -2,7 +2,7 @@
 
 use redlatch_journal::Command;
 use redlatch_types::limits::SAFETY_ATTEMPT_TTL_MS;
-use redlatch_types::records::{Rebase, SafetyActionIntentV1, SafetyMarkerV1, TransactionVariant};
+use redlatch_types::records::{Rebase, SafetyActionIntent, SafetyMarker, TransactionVariant};
 use redlatch_types::{Envelope, LatchNumber};
 
 use super::super::past::red_index;
@@ -60,7 +60,7 @@ impl AcceptedStep<'_> {
 
     /// The stored attempt equals the proposed one and follows from latch and mandate. It does not
     /// reuse a nonce or an idempotency key of an earlier attempt.
-    fn check_attempt(&self, attempt: &SafetyActionIntentV1, broken: &mut Broken) {
+    fn check_attempt(&self, attempt: &SafetyActionIntent, broken: &mut Broken) {
         let equals_proposed = match self.command {
             Command::StoreSafetyIntent(proposed) => **proposed == *attempt,
             _ => false,
@@ -80,7 +80,7 @@ impl AcceptedStep<'_> {
                 attempt_idempotency_key: attempt.attempt_idempotency_key,
                 nonce: attempt.nonce,
             };
-            SafetyActionIntentV1::derive(&latch.receipt, pin, rebase)
+            SafetyActionIntent::derive(&latch.receipt, pin, rebase)
         });
         let mut earlier = self.past.reds.iter().flat_map(|r| &r.attempts);
         let fresh =
@@ -117,7 +117,7 @@ impl AcceptedStep<'_> {
         broken.unless(ordered, Rule::I36);
     }
 
-    fn check_marker(&self, marker: &SafetyMarkerV1, broken: &mut Broken) {
+    fn check_marker(&self, marker: &SafetyMarker, broken: &mut Broken) {
         let alone = marker.transaction_variant == TransactionVariant::SafetyKernel
             && marker.positive_authority_decision_forbidden
             && !self.events.iter().any(|e| matches!(e, Event::Committed(_) | Event::Prepared(..)));

@@ -2,7 +2,7 @@
 
 use std::panic::catch_unwind;
 
-use redlatch_types::records::{JournalHeadV1, RecoveryV1};
+use redlatch_types::records::{JournalHead, JournalRecovery};
 use redlatch_types::{GroundNumber, NodeId, OrganismId, OutboxEpoch, Scope, SigningKey};
 
 use super::*;
@@ -59,9 +59,9 @@ fn close_all(outbox: &mut Outbox) {
 
 /// Enters history 1. `known` is the last RED that its act names.
 fn enter(outbox: &mut Outbox, known: Head) {
-    let kept = JournalHeadV1 { size: ACT, root: Digest::ZERO };
-    let start = HistoryStartV1 {
-        recovery: RecoveryV1 {
+    let kept = JournalHead { size: ACT, root: Digest::ZERO };
+    let start = HistoryStart {
+        recovery: JournalRecovery {
             history: 1,
             kept,
             last_seen: kept,

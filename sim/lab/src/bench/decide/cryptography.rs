@@ -16,8 +16,8 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha20Rng;
 use redlatch_ballot::coordinator::Deadlines;
-use redlatch_ballot::messages::{CeremonyId, PublicKeyPackageV1};
-use redlatch_ballot::records::BootRecordV1;
+use redlatch_ballot::messages::{CeremonyId, GroupKeyPackage};
+use redlatch_ballot::records::BootRecord;
 use redlatch_ballot::verifier::{CommitmentRequest, Evaluation, Stored};
 use redlatch_ballot::{
     Answer, Ceremony, CeremonyEffect, Coordinator, FreezeProof, FrozenIntent, InactiveShare, Next, OwnSeat, QuorumKey,
@@ -28,9 +28,9 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::client::random;
 use redlatch_types::event::Event;
-use redlatch_types::in_force::InForceV1;
+use redlatch_types::in_force::GovernanceInForce;
 use redlatch_types::limits::MINUTE_MS;
-use redlatch_types::records::{KeyConfirmationV1, SentinelVerdictV1, Verdict, VoteVerdict};
+use redlatch_types::records::{KeyConfirmation, SentinelVerdict, Verdict, VoteVerdict};
 use redlatch_types::{Canonical, Digest, Envelope, KeyEpoch, SigningKey, VerifierId};
 
 /// The time that these ballots give the coordinator. It never advances, so no deadline passes.
@@ -40,7 +40,7 @@ const DEADLINES: Deadlines = Deadlines { seal_by: 1_000, decide_by: 10_000, shar
 /// What is needed to start one verifier: its seat in the roster, its boot record, and its share of the quorum key.
 struct Seat {
     own: OwnSeat,
-    boot: BootRecordV1,
+    boot: BootRecord,
     share: InactiveShare,
 }
 
@@ -49,7 +49,7 @@ pub(super) struct TrialBallot {
     terms: Terms,
     key: QuorumKey,
     seats: Vec<Seat>,
-    public: PublicKeyPackageV1,
+    public: GroupKeyPackage,
     frozen: FrozenIntent,
     green: Envelope,
     rng: ChaCha20Rng,
@@ -61,7 +61,7 @@ impl TrialBallot {
     ///
     /// # Errors
     /// [`Failure`] if the leaf is not a freeze, or if the rules do not have four verifiers.
-    pub(super) fn new(mut in_force: InForceV1, leaf: &[u8]) -> Result<TrialBallot, Failure> {
+    pub(super) fn new(mut in_force: GovernanceInForce, leaf: &[u8]) -> Result<TrialBallot, Failure> {
         let new_key = || SigningKey::from_seed(random().0);
         let sentinel = new_key();
         in_force.roster.sentinel.key = sentinel.public_key();
@@ -213,7 +213,7 @@ fn frozen_intent(leaf: &[u8]) -> Result<FrozenIntent, Failure> {
 fn green(terms: &Terms, key: &SigningKey, frozen: &FrozenIntent) -> Envelope {
     let intent = frozen.intent();
     let digest = frozen.digest();
-    let verdict = SentinelVerdictV1 {
+    let verdict = SentinelVerdict {
         verdict_id: random(),
         sentinel_identity_key_binary_policy_digest: terms.roster().sentinel.pin_digest(),
         metric_evidence_rollback_digest: intent.metric_evidence_rollout_rollback_digest,
@@ -224,11 +224,11 @@ fn green(terms: &Terms, key: &SigningKey, frozen: &FrozenIntent) -> Envelope {
         constitution_epoch: intent.constitution_epoch,
         autonomy_epoch: intent.autonomy_epoch,
         risk_scope_digest: intent.risk_scope_digest,
-        candidate_digest_optional: intent.candidate_digest_optional,
+        candidate_digest: intent.candidate_digest,
         nonce: random(),
         issued_at: frozen.state_time(),
         expires_at: frozen.state_time() + MINUTE_MS,
-        reason_optional: None,
+        reason: None,
     };
     Envelope::seal(terms.scope(), key, &verdict)
 }
@@ -237,7 +237,7 @@ fn green(terms: &Terms, key: &SigningKey, frozen: &FrozenIntent) -> Envelope {
 struct Participant {
     own: OwnSeat,
     ceremony: Ceremony,
-    boot: Option<BootRecordV1>,
+    boot: Option<BootRecord>,
     share: Option<InactiveShare>,
 }
 
@@ -287,7 +287,7 @@ fn create_quorum_key(
         participants.push(Participant { own, ceremony, boot: None, share: None });
     }
     let confirmation = exchange(terms, &mut participants, &round1)?;
-    let confirmed = confirmation.open::<KeyConfirmationV1>().map_err(broken)?;
+    let confirmed = confirmation.open::<KeyConfirmation>().map_err(broken)?;
     let seats = participants.into_iter().map(|it| Some(Seat { own: it.own, boot: it.boot?, share: it.share? }));
     let seats: Option<Vec<Seat>> = seats.collect();
     let seats = seats.ok_or_else(|| broken("a verifier has no share of the key"))?;
@@ -338,27 +338,27 @@ mod tests {
     use redlatch_journal::{EntryId, State};
     use redlatch_types::command::RawCommand;
     use redlatch_types::records::{
-        ActionPayload, ActorKind, CausalEnvelopeV1, GenesisV1, GitRef, LandPayload, ProposalV1, RollbackPlan, Text,
+        ActionPayload, ActionProposal, ActorKind, CommandHeader, Genesis, GitRef, LandPayload, RollbackPlan, Text,
     };
     use redlatch_types::{Bytes, EventId, SubjectId};
 
     use super::*;
     use redlatch_admin::found::init;
 
-    fn proposal(genesis: &GenesisV1, now: u64) -> ProposalV1 {
+    fn proposal(genesis: &Genesis, now: u64) -> ActionProposal {
         let resource =
             GitRef { repository: "demo".parse().expect("a name"), reference: Text::lossy("refs/heads/main") };
         let audience = resource.repository.clone();
         let payload = ActionPayload::Land(LandPayload { resource, old: Bytes::default(), new: Bytes(vec![1; 20]) });
-        ProposalV1 {
+        ActionProposal {
             applicable_grant_id: genesis.grants.first().map(|grant| grant.id()),
-            executor_subject_id_optional: Some("gate".parse().expect("a name")),
-            ..ProposalV1::new(audience, payload, RollbackPlan::MoveRefBack, now + MINUTE_MS, MINUTE_MS)
+            executor_subject_id: Some("gate".parse().expect("a name")),
+            ..ActionProposal::new(audience, payload, RollbackPlan::MoveRefBack, now + MINUTE_MS, MINUTE_MS)
         }
     }
 
     /// Creates an organism, and freezes a landing in a journal in memory. Returns the leaf.
-    fn freeze(folder: &Path) -> (GenesisV1, Vec<u8>) {
+    fn freeze(folder: &Path) -> (Genesis, Vec<u8>) {
         let genesis = init::make(folder, &init::Shape::default()).expect("made");
         let mut state = State::new();
         let root = load_key(&folder.join("authority/root.key")).expect("a key");
@@ -368,7 +368,7 @@ mod tests {
         let payload = proposal(&genesis, now).to_canonical();
         let agent: SubjectId = "agent".parse().expect("a name");
         let (event, expires_at) = (EventId(random()), now + MINUTE_MS);
-        let record = CausalEnvelopeV1::new(event, agent, ActorKind::Agent, &payload, now, expires_at);
+        let record = CommandHeader::new(event, agent, ActorKind::Agent, &payload, now, expires_at);
         let key = load_key(&folder.join("clients/agent/signing.key")).expect("a key");
         let envelope = Envelope::seal(genesis.scope(), &key, &record);
         let freeze = RawCommand::FreezeIntent(envelope, Bytes(payload));
@@ -384,7 +384,7 @@ mod tests {
     fn decides_the_same_intent_repeatedly() {
         let folder = tempfile::tempdir().expect("a folder");
         let (genesis, leaf) = freeze(&folder.path().join("organism"));
-        let known = InForceV1::of_genesis(&genesis);
+        let known = GovernanceInForce::of_genesis(&genesis);
         let mut ballot = TrialBallot::new(known, &leaf).expect("a ballot");
         for _ in 0..2 {
             ballot.decide().expect("a decision");
@@ -395,7 +395,7 @@ mod tests {
     fn refuses_a_leaf_that_is_no_freeze() {
         let folder = tempfile::tempdir().expect("a folder");
         let genesis = init::make(&folder.path().join("organism"), &init::Shape::default()).expect("made");
-        let known = InForceV1::of_genesis(&genesis);
+        let known = GovernanceInForce::of_genesis(&genesis);
         assert!(TrialBallot::new(known, b"no leaf").is_err());
     }
 }

@@ -16,7 +16,7 @@ use redlatch_proto::v1::leaf_at::At;
 use redlatch_service::store::{DataFolder, RedbStore};
 use redlatch_terminal::Common;
 use redlatch_types::IntentDigest;
-use redlatch_types::in_force::InForceV1;
+use redlatch_types::in_force::GovernanceInForce;
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::{Receipt, verify_for};
 
@@ -82,12 +82,12 @@ impl Parts {
 async fn ballot(client: &Client, intent: IntentDigest) -> Result<Duration, Failure> {
     let (_, leaf) = client.leaf(&IndexKey::Frozen(intent)).await?;
     let in_force = client.in_force().await?;
-    let rules = InForceV1 {
+    let rules = GovernanceInForce {
         scope: client.rosters().scope(),
         roster: in_force.roster,
         kernel: in_force.kernel,
         constitution: in_force.constitution,
-        ..InForceV1::of_genesis(&client.genesis)
+        ..GovernanceInForce::of_genesis(&client.genesis)
     };
     let mut ballot = TrialBallot::new(rules, &leaf)?;
     let times: Result<_, Failure> = (0..ROUNDS).map(|_| ballot.decide()).collect();

@@ -17,7 +17,7 @@ use redlatch_client::git::Git;
 use redlatch_client::{Client, Failure};
 use redlatch_gate::push::{CANDIDATES, EVIDENCE, LOGS};
 use redlatch_terminal::Common;
-use redlatch_types::records::{CheckOptions, CheckV1, GateReceiptV1, Text, candidate_digest};
+use redlatch_types::records::{CheckOptions, CheckRule, GateReceipt, Text, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Envelope, Name};
 use tokio::process::{Child, Command};
 
@@ -66,7 +66,7 @@ pub(super) struct Project {
     runner: Client,
     /// The gate receipt of one real check. `land` signs a copy of it for each commit, because running a check each time
     /// would take longer than the landing.
-    receipt: GateReceiptV1,
+    receipt: GateReceipt,
     /// The input for `git update-ref --stdin` that deletes the evidence of the previous simulated day.
     old_evidence: Vec<u8>,
 }
@@ -91,7 +91,7 @@ impl Project {
         let envelope = Envelope::from_canonical(&file::read_file(&folder.join("receipt"))?).map_err(failed)?;
         Ok(Project {
             service: watch(folder, &gated(folder)).await?,
-            receipt: GateReceiptV1::from_canonical(&envelope.body.0).map_err(failed)?,
+            receipt: GateReceipt::from_canonical(&envelope.body.0).map_err(failed)?,
             runner: organism.common(common).current_client("runner").await?,
             old_evidence: Vec::new(),
             organism,
@@ -297,8 +297,8 @@ fn long_branch(commits: u32) -> String {
 
 /// Defines the empty check, which only prints `ok`. The check allows an overlay, as it would after
 /// `redlatch propose check --try`.
-fn empty_check() -> Result<CheckV1, Failure> {
-    Ok(CheckV1 {
+fn empty_check() -> Result<CheckRule, Failure> {
+    Ok(CheckRule {
         repository: name(REPOSITORY)?,
         name: name("empty")?,
         ref_prefixes: vec![Text::lossy(CHECKED_BRANCH)],
@@ -307,7 +307,7 @@ fn empty_check() -> Result<CheckV1, Failure> {
         runners: vec!["runner".parse().map_err(failed)?],
         defining_paths: Vec::new(),
         options: CheckOptions::NONE.with_overlay(true),
-        terms: redlatch_types::records::CheckTermsV1::default(),
+        terms: redlatch_types::records::CheckTerms::default(),
     })
 }
 

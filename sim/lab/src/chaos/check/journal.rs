@@ -10,7 +10,7 @@ use redlatch_promises::acts::Acts;
 use redlatch_promises::facts::{Fact, Step, fact_of_event};
 use redlatch_promises::steps::IntentStep;
 use redlatch_types::event::Event;
-use redlatch_types::records::{OutcomeKind, QueueChange, QueueEventV1, RedScope, RequestEnd};
+use redlatch_types::records::{OutcomeKind, QueueChange, QueueEvent, RedScope, RequestEnd};
 use redlatch_types::{Digest, IntentDigest, TransactionId};
 
 use crate::chaos::effects::CALL_ID;
@@ -125,7 +125,7 @@ impl<'a> Journal<'a> {
                     old: hex::encode(&old.0),
                     new: call_id.map_or_else(|| hex::encode(&new.0), str::to_owned),
                     scopes: scopes.clone(),
-                    request: intent.request_optional.as_ref().map(|it| it.request_id),
+                    request: intent.request.as_ref().map(|it| it.request_id),
                     ..Landing::default()
                 };
                 self.landings.insert(*digest, landing);
@@ -176,7 +176,7 @@ impl<'a> Journal<'a> {
         }
     }
 
-    fn follow_request(&mut self, position: u64, event: &QueueEventV1) {
+    fn follow_request(&mut self, position: u64, event: &QueueEvent) {
         let request = self.requests.entry(event.request_id);
         if let QueueChange::Requested(_) = event.change {
             request.or_default().submitted = position;

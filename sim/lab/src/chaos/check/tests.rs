@@ -3,8 +3,8 @@
 use redlatch_kit::journal::{MAIN, NO_COMMIT, Outbox, World};
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    ActionClass, LandingMethod, LandingRequestV1, QueueChange, QueueEventV1, RedScope, RequestEnd, RequestEndV1,
-    RequestedV1,
+    ActionClass, EndedRequest, LandingMethod, LandingRequest, QueueChange, QueueEvent, RedScope, RequestEnd,
+    RequestedLanding,
 };
 use redlatch_types::{Digest, OutboxEpoch};
 
@@ -182,7 +182,7 @@ fn finds_a_permission_that_is_used_twice() {
 }
 
 fn queue_event(change: QueueChange) -> Event {
-    Event::Queue(Box::new(QueueEventV1 { request_id: Digest::ZERO, change, ended_intents: Vec::new() }), None)
+    Event::Queue(Box::new(QueueEvent { request_id: Digest::ZERO, change, ended_intents: Vec::new() }), None)
 }
 
 /// A history with this many landings, which all name one request. The request does not end.
@@ -196,17 +196,10 @@ fn history_of_request(landings: u8) -> Vec<Event> {
         let Event::Frozen(_, _, intent, _) = event else { continue };
         let land = intent.payload.land().cloned().expect("a landing");
         let (request_id, base, head) = (Digest::ZERO, land.old.clone(), land.new.clone());
-        let requested = RequestedV1 {
-            request_id,
-            method,
-            base,
-            head,
-            requested_at: 0,
-            pull_request_optional: None,
-            asker_optional: None,
-        };
-        intent.request_optional = Some(Box::new(requested));
-        request = Some(Box::new(LandingRequestV1::new(land, method, "gate".parse().expect("a name"), 0)));
+        let requested =
+            RequestedLanding { request_id, method, base, head, requested_at: 0, pull_request: None, asker: None };
+        intent.request = Some(Box::new(requested));
+        request = Some(Box::new(LandingRequest::new(land, method, "gate".parse().expect("a name"), 0)));
     }
     world.events.insert(start, queue_event(QueueChange::Requested(request.expect("a landing"))));
     world.events
@@ -214,12 +207,12 @@ fn history_of_request(landings: u8) -> Vec<Event> {
 
 #[test]
 fn finds_a_request_that_stays_open_or_lands_twice() {
-    let end = [queue_event(QueueChange::Ended(Box::new(RequestEndV1 {
+    let end = [queue_event(QueueChange::Ended(Box::new(EndedRequest {
         cause: RequestEnd::Landed,
-        refusal_optional: None,
+        refusal: None,
         remarks: Vec::new(),
-        receipt_optional: None,
-        intent_optional: None,
+        receipt: None,
+        intent: None,
     })))];
     let (once, twice) = (history_of_request(1), history_of_request(2));
     let (size, (unclaimed, claim)) = (once.len() as u64, once.split_at(position(&once, is_claim)));

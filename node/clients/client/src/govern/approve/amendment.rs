@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use redlatch_journal::summary::{summary, terms_of};
 use redlatch_types::Digest;
-use redlatch_types::records::{ActionPayload, AmendPayload, ConstitutionV1, SovereignActionIntentV1, Text};
+use redlatch_types::records::{ActionPayload, AmendPayload, Constitution, Intent, Text};
 
 /// Says how to read the differences.
 const LEGEND: &str = "changes: + is added, - is removed, all other rules stay\n";
@@ -26,18 +26,18 @@ type Term = (&'static str, String);
 ///
 /// Returns `None` if the person must read the whole summary. That is the case if the intent does not amend exactly
 /// `in_force`, if it changes the order of rules, or if no term differs.
-pub fn short_summary(intent: &SovereignActionIntentV1, in_force: &ConstitutionV1) -> Option<String> {
+pub fn short_summary(intent: &Intent, in_force: &Constitution) -> Option<String> {
     let ActionPayload::ConstitutionAmend(amendment) = &intent.payload else {
         return None;
     };
-    let changes = changes(in_force, &amendment.constitution, intent.feature_level_optional)?;
+    let changes = changes(in_force, &amendment.constitution, intent.feature_level)?;
     let whole = summary(intent, &intent.digest());
-    let start = whole.strip_suffix(lines("", &terms_of(&intent.payload, intent.feature_level_optional)).as_str())?;
+    let start = whole.strip_suffix(lines("", &terms_of(&intent.payload, intent.feature_level)).as_str())?;
     Some(format!("{start}{LEGEND}{changes}"))
 }
 
 /// The lines that show how `next` differs from `in_force`. `None` in the same cases as for `short_summary`.
-fn changes(in_force: &ConstitutionV1, next: &ConstitutionV1, level: Option<u64>) -> Option<String> {
+fn changes(in_force: &Constitution, next: &Constitution, level: Option<u64>) -> Option<String> {
     if in_force.digest() != next.previous_constitution_digest {
         return None;
     }
@@ -45,7 +45,7 @@ fn changes(in_force: &ConstitutionV1, next: &ConstitutionV1, level: Option<u64>)
         |constitution| terms_of(&ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution })), level);
     // These fields differ in every amendment, so keep them out of the comparison. The summary's line `what` already
     // shows the new version, and when it takes effect.
-    let old = terms(ConstitutionV1 {
+    let old = terms(Constitution {
         constitution_epoch: next.constitution_epoch,
         effective_at: next.effective_at,
         previous_constitution_digest: next.previous_constitution_digest,
@@ -63,7 +63,7 @@ fn changes(in_force: &ConstitutionV1, next: &ConstitutionV1, level: Option<u64>)
 
 /// The list entries that contain ", ", with which the summary separates entries. One entry "a, b" prints like the two
 /// entries "a" and "b", so a change of such an entry may not show in the terms.
-fn ambiguous_entries(rules: &ConstitutionV1) -> BTreeSet<&Text> {
+fn ambiguous_entries(rules: &Constitution) -> BTreeSet<&Text> {
     let mut lists = vec![&rules.webauthn_origins];
     lists.extend(rules.relying_parties.iter().map(|it| &it.origins));
     lists.extend(rules.protections.iter().map(|it| &it.ref_prefixes));
@@ -114,7 +114,7 @@ fn lines(sign: &str, terms: &[Term]) -> String {
 #[cfg(test)]
 mod tests {
     use redlatch_kit::{MAIN, World, development_genesis, id, unit_check};
-    use redlatch_types::records::{CheckV1, Owned, OwnerRule, Owners};
+    use redlatch_types::records::{CheckRule, Owned, OwnerRule, Owners};
 
     use super::*;
 
@@ -123,14 +123,14 @@ mod tests {
         OwnerRule { realm: id("repo"), owned: Owned::Paths(Text::lossy(path)), owners }
     }
 
-    fn in_force() -> ConstitutionV1 {
+    fn in_force() -> Constitution {
         let mut constitution = development_genesis().constitution;
         constitution.checks = vec![unit_check()];
         constitution.set_owner_rules(&["a", "b"].map(owner_rule));
         constitution
     }
 
-    fn amended(edit: impl FnOnce(&mut ConstitutionV1)) -> ConstitutionV1 {
+    fn amended(edit: impl FnOnce(&mut Constitution)) -> Constitution {
         let mut next = in_force();
         next.previous_constitution_digest = next.digest();
         next.constitution_epoch = next.constitution_epoch.next();
@@ -144,7 +144,7 @@ mod tests {
         let mut world = World::new();
         let landing = world.freeze_landing(MAIN, 0, 1);
         let payload = ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution }));
-        let intent = SovereignActionIntentV1 { payload, ..world.intent(landing) };
+        let intent = Intent { payload, ..world.intent(landing) };
         let text = short_summary(&intent, &in_force()).expect("a difference");
         let changes = "check: unit in repo\n-   command: make test\n+   command: true\n";
         assert!(text.ends_with(&format!("intent: {}\n{LEGEND}{changes}", intent.digest())), "{text}");
@@ -167,11 +167,11 @@ mod tests {
     #[test]
     fn shows_a_part_that_moves_to_another_check() {
         let with_seconds = |unit, lint| {
-            let check = |name, time_limit_seconds| CheckV1 { name: id(name), time_limit_seconds, ..unit_check() };
+            let check = |name, time_limit_seconds| CheckRule { name: id(name), time_limit_seconds, ..unit_check() };
             amended(|it| it.checks = vec![check("unit", unit), check("lint", lint)])
         };
         let old = with_seconds(1, 2);
-        let next = ConstitutionV1 { previous_constitution_digest: old.digest(), ..with_seconds(2, 1) };
+        let next = Constitution { previous_constitution_digest: old.digest(), ..with_seconds(2, 1) };
         let expected = "check: unit in repo\n-   seconds: 1\n+   seconds: 2\n\
             check: lint in repo\n-   seconds: 2\n+   seconds: 1\n";
         assert_eq!(changes(&old, &next, None).as_deref(), Some(expected));
@@ -180,7 +180,7 @@ mod tests {
     #[test]
     fn warns_if_two_entries_become_one_with_the_same_text() {
         let old = amended(|it| it.checks[0].defining_paths = vec![Text::lossy("a"), Text::lossy("b")]);
-        let mut next = ConstitutionV1 { previous_constitution_digest: old.digest(), ..old.clone() };
+        let mut next = Constitution { previous_constitution_digest: old.digest(), ..old.clone() };
         next.checks[0].defining_paths = vec![Text::lossy("a, b")];
         assert_eq!(changes(&old, &next, None), Some(format!("{AMBIGUOUS}: a, b\n")));
     }

@@ -23,8 +23,8 @@ use redlatch_proto::v1::leaf_at::At;
 use redlatch_proto::v1::support_request::Support;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    ActionClass, ChallengeRequestV1, CommonBindingSet, HumanApprovalV1, HumanDeclineV1, HumanKeyV1, OwnerChallengeV1,
-    SovereignActionIntentV1, Text,
+    ActionClass, ApprovalChallenge, ChallengeRequest, CommonBindingSet, EnrolledKey, HumanApproval, HumanDecline,
+    Intent, Text,
 };
 use redlatch_types::{Bytes, Canonical, ChallengeId, Digest, EventId, IntentDigest, Scope, SubjectId};
 
@@ -51,9 +51,9 @@ pub struct Question {
     /// Digest of the intent.
     pub digest: IntentDigest,
     /// The intent, from its proven freeze.
-    pub intent: SovereignActionIntentV1,
+    pub intent: Intent,
     /// The text that the person signs, with its nonce.
-    pub challenge: OwnerChallengeV1,
+    pub challenge: ApprovalChallenge,
     /// For an amendment, the text with only its changes: see [`amendment::short_summary`].
     pub short_summary: Option<String>,
     scope: Scope,
@@ -106,15 +106,15 @@ impl<'a> Person<'a> {
     }
 
     /// The person's keys that may decide this action.
-    pub fn keys(&self, action: ActionClass) -> Vec<&HumanKeyV1> {
+    pub fn keys(&self, action: ActionClass) -> Vec<&EnrolledKey> {
         let mut keys = self.usable_keys();
         keys.retain(|key| self.in_force.may_decide(key, action));
         keys
     }
 
     /// The person's keys that are valid now, whatever actions they may decide.
-    pub fn usable_keys(&self) -> Vec<&HumanKeyV1> {
-        let is_own = |key: &&HumanKeyV1| key.subject_id == *self.name();
+    pub fn usable_keys(&self) -> Vec<&EnrolledKey> {
+        let is_own = |key: &&EnrolledKey| key.subject_id == *self.name();
         let keys = self.in_force.human_keys.iter().filter(is_own);
         keys.filter(|key| self.in_force.is_usable(key)).collect()
     }
@@ -152,7 +152,7 @@ impl<'a> Person<'a> {
     /// Asks the journal for a challenge for this person.
     async fn open_challenge(&self, intent: IntentDigest, request: &Request) -> Result<(), Failure> {
         let question =
-            ChallengeRequestV1 { intent_digest: intent, approver_subject_id: self.name().clone(), nonce: random() };
+            ChallengeRequest { intent_digest: intent, approver_subject_id: self.name().clone(), nonce: random() };
         let open = |stamp: &Stamp| self.signer.challenge(stamp, request, &question);
         let client = self.client;
         let submitted = client.submit_stamped(&self.signer, request, REQUEST_TTL_MS, open);
@@ -165,7 +165,7 @@ impl<'a> Person<'a> {
     async fn opened_question(
         &self,
         digest: IntentDigest,
-        intent: SovereignActionIntentV1,
+        intent: Intent,
         request: &Request,
     ) -> Result<Question, Failure> {
         let origin = IndexKey::Origin(self.signer.subject.subject_id.clone(), request.event);
@@ -194,7 +194,7 @@ impl<'a> Person<'a> {
         &self,
         question: &Question,
         answer: &Answer,
-        key: &HumanKeyV1,
+        key: &EnrolledKey,
         assertion: SoftAssertion,
         until: Monotonic,
     ) -> Result<Recorded, Failure> {
@@ -267,24 +267,24 @@ impl Question {
     }
 
     /// The signed answer, as the leader expects it.
-    pub(super) fn support(&self, answer: &Answer, key: &HumanKeyV1, assertion: SoftAssertion) -> Support {
+    pub(super) fn support(&self, answer: &Answer, key: &EnrolledKey, assertion: SoftAssertion) -> Support {
         let assertion = record(self.challenge.id(), key, assertion);
         match answer {
             Answer::Approve => Support::Approval(assertion.to_canonical()),
             Answer::Decline(reason) => {
                 let reason = reason.clone();
-                Support::Decline(HumanDeclineV1 { assertion, reason }.to_canonical())
+                Support::Decline(HumanDecline { assertion, reason }.to_canonical())
             }
         }
     }
 }
 
 /// The record of an authenticator's answer to a challenge.
-pub fn record(challenge_id: ChallengeId, key: &HumanKeyV1, assertion: SoftAssertion) -> HumanApprovalV1 {
+pub fn record(challenge_id: ChallengeId, key: &EnrolledKey, assertion: SoftAssertion) -> HumanApproval {
     let data = &assertion.authenticator_data;
     // WebAuthn's layout: 32 bytes of the relying party's hash, one byte of flags, four bytes of counter.
     let counter = data.get(33..37).and_then(|it| it.try_into().ok());
-    HumanApprovalV1 {
+    HumanApproval {
         challenge_id,
         key_id: key.id(),
         user_presence_flags: data.get(32).copied().unwrap_or_default(),
@@ -297,12 +297,7 @@ pub fn record(challenge_id: ChallengeId, key: &HumanKeyV1, assertion: SoftAssert
 }
 
 /// Whether the challenge is for this intent and this person, and contains the summary that this client renders.
-fn is_about(
-    digest: &IntentDigest,
-    intent: &SovereignActionIntentV1,
-    person: &SubjectId,
-    challenge: &OwnerChallengeV1,
-) -> bool {
+fn is_about(digest: &IntentDigest, intent: &Intent, person: &SubjectId, challenge: &ApprovalChallenge) -> bool {
     challenge.binding == CommonBindingSet::of(intent, *digest)
         && challenge.approver_subject_id == *person
         && challenge.canonical_summary.0 == summary(intent, digest).into_bytes()

@@ -10,7 +10,7 @@ use redlatch_journal::{IndexKey, summary};
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
-use redlatch_types::records::{EvidenceActV1, OutcomeKind, Text};
+use redlatch_types::records::{EvidenceAct, OutcomeKind, Text};
 use redlatch_types::{Canonical, IntentDigest, Refusal};
 
 use super::Ledger;
@@ -98,10 +98,10 @@ impl Client {
         let agent = intent.measured_subject();
         let is_repeat = matches!(
             client.indexed(IndexKey::MarkedWrong(digest)).await?,
-            Some(Event::Evidence(act, _)) if matches!(&*act, EvidenceActV1::MarkWrong(_, it, _) if it == agent)
+            Some(Event::Evidence(act, _)) if matches!(&*act, EvidenceAct::MarkWrong(_, it, _) if it == agent)
         );
         if !is_repeat {
-            let act = EvidenceActV1::MarkWrong(digest, agent.clone(), reason);
+            let act = EvidenceAct::MarkWrong(digest, agent.clone(), reason);
             client.record_evidence(&act).await.map_err(|it| match it.refusal {
                 Some(Refusal::Unauthorized) => it.hint("only a person or an operator marks an action as wrong"),
                 _ => it,

@@ -9,7 +9,7 @@ use redlatch_journal::evidence::{self, Ledger, percent};
 use redlatch_journal::registry::alone_from;
 use redlatch_model::view;
 use redlatch_types::reach::Reach;
-use redlatch_types::records::{ActionPayload, CaseRole, EvidenceRuleV1, MetricSpecV1, Mode, Tier};
+use redlatch_types::records::{ActionPayload, CaseRole, EvidenceRequirements, Mode, RequiredMetrics, Tier};
 use redlatch_types::time::rfc3339;
 
 use crate::answer::{Autonomy, EvidenceRule, MetricSpec, Standing};
@@ -103,7 +103,7 @@ fn demotion_hints(ledger: &Ledger) -> Vec<String> {
 struct Context<'a> {
     ledger: &'a Ledger,
     rules: &'a InForce,
-    rule: &'a EvidenceRuleV1,
+    rule: &'a EvidenceRequirements,
     rows: &'a [evidence::Standing],
     now: u64,
     /// Whether to suggest a next command. False during a stop. Also false while a change of the mode waits for its
@@ -173,7 +173,7 @@ impl Context<'_> {
             ..Reach::default()
         };
         let is_stopped = self.rules.grounds.iter().any(|it| reach.meets(&it.scopes));
-        let canary = stored.canary_optional.filter(|it| !it.has_ended(self.now));
+        let canary = stored.canary.filter(|it| !it.has_ended(self.now));
         if is_stopped {
             Err("a stop covers it".to_owned())
         } else if self.rules.missing_allowance().is_some() {
@@ -242,10 +242,10 @@ impl Context<'_> {
             1 => grant.subject_id.to_string(),
             _ => grant.id().to_string(),
         };
-        let restorable = grant.restorable_tier_optional.filter(|it| *it > grant.max_tier);
+        let restorable = grant.restorable_tier.filter(|it| *it > grant.max_tier);
         let has_ended = self.now >= grant.expires_at
             || stored.committed >= grant.budget
-            || stored.canary_optional.is_some_and(|it| it.has_failed());
+            || stored.canary.is_some_and(|it| it.has_failed());
         // A tier below A3 can be restored without proven numbers.
         if restorable.is_some_and(|it| is_proven || it < Tier::A3) {
             Some(format!("redlatch propose grant restore {name}"))
@@ -271,7 +271,7 @@ impl Context<'_> {
     }
 }
 
-fn rule_answer(rule: &EvidenceRuleV1) -> EvidenceRule {
+fn rule_answer(rule: &EvidenceRequirements) -> EvidenceRule {
     EvidenceRule {
         runners: rule.runners.iter().map(ToString::to_string).collect(),
         reviewers: rule.reviewers.iter().map(ToString::to_string).collect(),
@@ -281,12 +281,12 @@ fn rule_answer(rule: &EvidenceRuleV1) -> EvidenceRule {
         canary_actions: rule.canary_actions.into(),
         canary_seconds: rule.canary_seconds.into(),
         mode_delay_seconds: rule.mode_delay_seconds.into(),
-        mode_release: rule.mode_release_optional.as_ref().map(ToString::to_string),
+        mode_release: rule.mode_release.as_ref().map(ToString::to_string),
         releases: rule.releases.iter().map(|it| it.name.to_string()).collect(),
     }
 }
 
-fn spec_answer(spec: &MetricSpecV1) -> MetricSpec {
+fn spec_answer(spec: &RequiredMetrics) -> MetricSpec {
     let cases = spec.cases_min;
     let approvals = spec.approvals_min;
     let high_risk = spec.high_risk_min;

@@ -6,7 +6,7 @@
 use redlatch_base::exit::ExitCode;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
-use redlatch_types::records::FeatureSupportV1;
+use redlatch_types::records::FeatureSupport;
 use redlatch_types::{Envelope, Refusal};
 
 use super::{scopes, upgrade};
@@ -27,7 +27,7 @@ impl Client {
         for node in &in_force.roster.nodes {
             let name = node.name.as_str();
             let envelope: Envelope = client.ask(async |left| client.nodes.feature(name, left).await).await?;
-            let support = envelope.open::<FeatureSupportV1>().map_err(|error| {
+            let support = envelope.open::<FeatureSupport>().map_err(|error| {
                 Failure::new(ExitCode::Error, format!("{name} did not sign its feature level: {error}"))
             })?;
             levels.push(support.record().feature_level);

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use redlatch_types::Name;
 use redlatch_types::limits::{ADMISSION_LEVEL, TEAM_LEVEL};
-use redlatch_types::records::{ActionClass, ClientIdentityV1, HumanKeyV1, ORGANISM_REALM};
+use redlatch_types::records::{ActionClass, ClientIdentity, EnrolledKey, ORGANISM_REALM};
 
 use crate::in_force::InForce;
 
@@ -60,17 +60,17 @@ pub(super) fn suggestions(rules: &InForce) -> Vec<String> {
 }
 
 /// The enrolled persons who have a usable key.
-fn key_holders(rules: &InForce) -> impl Iterator<Item = &ClientIdentityV1> {
+fn key_holders(rules: &InForce) -> impl Iterator<Item = &ClientIdentity> {
     let holders =
         BTreeSet::from_iter(rules.human_keys.iter().filter(|it| rules.is_usable(it)).map(|it| &it.subject_id));
-    let enrolled = rules.subjects.iter().filter(|it| it.revoked_at_optional.is_none());
+    let enrolled = rules.subjects.iter().filter(|it| it.revoked_at.is_none());
     enrolled.filter(move |it| *it.person() == it.subject_id && holders.contains(&it.subject_id))
 }
 
 /// Whether the person has a key that may approve a reset at this feature level.
-fn has_governing_key(rules: &InForce, person: &ClientIdentityV1, level: u64) -> bool {
+fn has_governing_key(rules: &InForce, person: &ClientIdentity, level: u64) -> bool {
     let may_reset =
-        |key: &HumanKeyV1| rules.constitution.lets_decide(key, ActionClass::ResetFrozen, &rules.kernel, level);
+        |key: &EnrolledKey| rules.constitution.lets_decide(key, ActionClass::ResetFrozen, &rules.kernel, level);
     rules.human_keys.iter().any(|it| it.subject_id == person.subject_id && rules.is_usable(it) && may_reset(it))
 }
 

@@ -13,7 +13,7 @@ use redlatch_base::world;
 use redlatch_proto::v1;
 use redlatch_proto::v1::verifier_client::VerifierClient;
 use redlatch_types::limits::LATEST_LEVEL;
-use redlatch_types::records::{BuildsV1, CheckV1, PinnedParty, RosterNode, TestProtection};
+use redlatch_types::records::{AllowedBuilds, CheckRule, PinnedParty, RosterNode, TestProtection};
 
 use super::scopes;
 use crate::answer::{PartyBuild, ReleasedBuilds, Upgrade};
@@ -72,10 +72,10 @@ fn has_faulty_party(upgrade: &Upgrade) -> bool {
 
 /// Suggests how to let a check read a test report. `None` if the check already reads a report, or if it takes its
 /// result from the forge's CI.
-fn report_suggestion(check: &CheckV1) -> Option<String> {
-    let CheckV1 { name, repository, terms, .. } = check;
+fn report_suggestion(check: &CheckRule) -> Option<String> {
+    let CheckRule { name, repository, terms, .. } = check;
     let command = format!("redlatch propose check {name} --repository {repository} --report");
-    let can_add_report = check.options.protection != TestProtection::Report && terms.ci_optional.is_none();
+    let can_add_report = check.options.protection != TestProtection::Report && terms.ci.is_none();
     can_add_report.then(|| format!("check {name} reads no test report; if it runs tests, switch that on: {command}"))
 }
 
@@ -140,7 +140,7 @@ pub(super) fn behind(parties: &[PartyBuild], level: u64) -> impl Iterator<Item =
 }
 
 /// Derives the obstacles and the next step from the parties' answers. `listed` has the roster's approved builds.
-fn judge(feature_level: u64, listed: &BuildsV1, parties: Vec<PartyBuild>) -> Upgrade {
+fn judge(feature_level: u64, listed: &AllowedBuilds, parties: Vec<PartyBuild>) -> Upgrade {
     let troubled: Vec<&PartyBuild> = parties.iter().filter(|it| !it.note.is_empty()).collect();
     let outdated: Vec<&PartyBuild> = behind(&parties, LATEST_LEVEL).collect();
     let next = match (troubled.first(), outdated.first()) {
@@ -235,7 +235,8 @@ mod tests {
                 differing_packages: Some(differing.iter().map(ToString::to_string).collect()),
                 ..ReleasedBuilds::default()
             };
-            let listed = BuildsV1 { nodes: vec![redlatch_types::Digest([listed; 32])], ..BuildsV1::default() };
+            let listed =
+                AllowedBuilds { nodes: vec![redlatch_types::Digest([listed; 32])], ..AllowedBuilds::default() };
             compare(judge(LATEST_LEVEL, &listed, vec![party]), release)
         };
         // A released program does not count for another role.
@@ -254,7 +255,7 @@ mod tests {
     #[test]
     fn a_stop_and_missing_scopes_come_after_a_repair_and_before_any_installation() {
         let check = |rules: &InForce, party| {
-            with_raise_obstacles(judge(rules.feature_level, &BuildsV1::default(), vec![party]), rules)
+            with_raise_obstacles(judge(rules.feature_level, &AllowedBuilds::default(), vec![party]), rules)
         };
         let mut rules = scopes::tests::with_ops(10, &["gate"]);
         let upgrade = check(&rules, running("node/n1", 10));
@@ -274,7 +275,7 @@ mod tests {
 
     #[test]
     fn names_one_step_after_the_other() {
-        let next = |level, parties| judge(level, &BuildsV1::default(), parties).next;
+        let next = |level, parties| judge(level, &AllowedBuilds::default(), parties).next;
         let (new, old) = (LATEST_LEVEL, 0);
         let silent = party("node/n3".to_owned(), Err("refused".to_owned()));
         assert!(next(8, vec![running("node/n1", old), silent]).ends_with("doctor on the host of node/n3"));

@@ -5,7 +5,7 @@
 
 use redlatch_link::spelling::ref_name_flaw;
 use redlatch_types::Name;
-use redlatch_types::records::{ActionPayload, BlockPayload, BlockV1, GitRef, RiskClass};
+use redlatch_types::records::{ActionPayload, BlockPayload, GitRef, RepositoryBlock, RiskClass};
 
 use super::check::{Check, check_usable, completed};
 use super::{parse, text};
@@ -68,14 +68,14 @@ impl Block {
         });
         let current_block = in_force.constitution.block(&branch.repository, &self.name);
         // `with_next_versions` replaces the two versions of 0.
-        let block = in_force.constitution.with_next_versions(BlockV1 {
+        let block = in_force.constitution.with_next_versions(RepositoryBlock {
             name: self.name.clone(),
             paths,
             checks: checks.collect::<Result<_, _>>()?,
             branch,
             boundary_version: 0,
             contract_version: 0,
-            risk_optional: self.risk.or(current_block.and_then(|it| it.risk_optional)),
+            risk: self.risk.or(current_block.and_then(|it| it.risk)),
         });
         validated_action(BlockPayload::Ratify(block), &self.name, in_force)
     }

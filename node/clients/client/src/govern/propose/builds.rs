@@ -13,7 +13,7 @@ use redlatch_base::text::pasted_id;
 use redlatch_types::Digest;
 use redlatch_types::builds::{BUILDS_MAX, BootPolicy};
 use redlatch_types::limits::SERVICE_BUILDS_LEVEL;
-use redlatch_types::records::{ActionPayload, BuildsV1, RosterPayload};
+use redlatch_types::records::{ActionPayload, AllowedBuilds, RosterPayload};
 
 use crate::answer::{PartyBuild, ReleasedBuilds};
 use crate::client::Client;
@@ -115,7 +115,7 @@ impl Builds {
     /// user.
     ///
     /// Without a list these builds are allowed, and the first list should not take that away.
-    fn add_running(&mut self, listed: &BuildsV1, parties: &[PartyBuild]) -> Vec<String> {
+    fn add_running(&mut self, listed: &AllowedBuilds, parties: &[PartyBuild]) -> Vec<String> {
         let mut notices = Vec::new();
         for PartyBuild { party, build_id, .. } in parties {
             let builds_of_role = match party.split_once('/') {
@@ -173,8 +173,8 @@ impl Builds {
         Ok(self)
     }
 
-    fn payload(&self, listed: &BuildsV1) -> Result<ActionPayload, Failure> {
-        let next = BuildsV1 {
+    fn payload(&self, listed: &AllowedBuilds) -> Result<ActionPayload, Failure> {
+        let next = AllowedBuilds {
             nodes: self.next_list(&listed.nodes, &self.nodes)?,
             verifiers: self.next_list(&listed.verifiers, &self.verifiers)?,
             services: self.next_list(&listed.services, &self.services)?,
@@ -218,7 +218,8 @@ mod tests {
         };
         let parties = [("node/n1", "aa"), ("node/n2", "aa"), ("node/n3", ""), ("verifier/v1", "bb")].map(running);
         let mut builds = Builds::default();
-        let notices = builds.add_running(&BuildsV1 { verifiers: vec![Digest::ZERO], ..BuildsV1::default() }, &parties);
+        let notices =
+            builds.add_running(&AllowedBuilds { verifiers: vec![Digest::ZERO], ..AllowedBuilds::default() }, &parties);
         assert_eq!(builds.nodes, [Build::Known(Digest([0xaa; 32]))]);
         assert!(builds.verifiers.is_empty() && notices.len() == 2, "{notices:?}");
     }
@@ -242,7 +243,7 @@ mod tests {
     #[test]
     fn adds_to_replaces_or_removes_only_the_list_of_the_named_role() {
         let (old, new) = (Digest([0xbb; 32]), Digest([0xaa; 32]));
-        let lists = |nodes| BuildsV1 { nodes, verifiers: vec![old], services: vec![old] };
+        let lists = |nodes| AllowedBuilds { nodes, verifiers: vec![old], services: vec![old] };
         let propose = |words: &str, only| {
             let nodes = words.split(' ').map(|it| it.parse().unwrap()).collect();
             let builds = Builds { nodes, only, ..Builds::default() };

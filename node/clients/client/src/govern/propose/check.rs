@@ -1,6 +1,6 @@
 //! A named check, as people write it in the file of the constitution.
 //!
-//! This module fills in a check's defaults, validates the check, and converts it to and from its record, `CheckV1`.
+//! This module fills in a check's defaults, validates the check, and converts it to and from its record, `CheckRule`.
 //!
 //! A check has three lists of paths: its defining paths (the field `paths`), its dependency paths and its test paths.
 //! The field `paths` also stores the check's *options* (test protection, tries, overlay), as marked entries at its end.
@@ -9,7 +9,7 @@ use redlatch_types::Digest;
 use redlatch_types::endpoint::{self, as_typed};
 use redlatch_types::limits::{CHECK_LISTED_MAX, CHECKS_PER_REPOSITORY_MAX, COVERAGE_LEVEL, STOP_LEVEL};
 
-use redlatch_types::records::{ActorKind, CheckOptions, CheckTermsV1, CheckV1, ConstitutionV1, TestProtection, Text};
+use redlatch_types::records::{ActorKind, CheckOptions, CheckRule, CheckTerms, Constitution, TestProtection, Text};
 use serde::{Deserialize, Serialize};
 
 use super::test_paths::usual_test_paths;
@@ -107,7 +107,7 @@ pub enum Protects {
 
 impl Check {
     /// Converts a record of the constitution into the form that people write.
-    pub fn of(check: &CheckV1) -> Check {
+    pub fn of(check: &CheckRule) -> Check {
         let texts = |list: &[Text]| list.iter().map(Text::to_string).collect();
         let terms = &check.terms;
         let plain = Check {
@@ -118,7 +118,7 @@ impl Check {
             time_limit: check.time_limit_seconds,
             runners: check.runners.iter().map(ToString::to_string).collect(),
             paths: texts(&check.defining_paths),
-            setup: terms.setup_optional.as_ref().map(Text::to_string).unwrap_or_default(),
+            setup: terms.setup.as_ref().map(Text::to_string).unwrap_or_default(),
             hosts: as_typed(&terms.hosts),
             setup_hosts: as_typed(&terms.setup_hosts),
             dependency_paths: texts(&terms.dependency_paths),
@@ -129,7 +129,7 @@ impl Check {
             keeps_paths: false,
             old_tests_may_change: terms.old_tests_may_change,
             lfs: terms.needs_lfs,
-            ci: terms.ci_optional.as_deref().map(Ci::of),
+            ci: terms.ci.as_deref().map(Ci::of),
             protection: None,
             tries: None,
             overlay: false,
@@ -141,7 +141,7 @@ impl Check {
     ///
     /// # Errors
     /// A sentence that names the check and the invalid value.
-    pub fn record(&self) -> Result<CheckV1, String> {
+    pub fn record(&self) -> Result<CheckRule, String> {
         let with_check_name = |fault: &dyn std::fmt::Display| format!("check {}: {fault}", self.name);
         let text = |it: &str| Text::new(it).map_err(|fault| with_check_name(&fault));
         let all_branches = ["refs/heads/".to_owned()];
@@ -149,7 +149,7 @@ impl Check {
         let paths = |list: &[String]| parse::patterns(list).map_err(|flaw| with_check_name(&flaw));
         let hosts = |list: &[String]| endpoint::parse_all(list).map_err(|fault| with_check_name(&fault));
         let runners = self.runners.iter().map(|it| it.parse().map_err(|fault| with_check_name(&fault)));
-        let check = CheckV1 {
+        let check = CheckRule {
             repository: self.repository.parse().map_err(|fault| with_check_name(&fault))?,
             name: self.name.parse().map_err(|fault| with_check_name(&fault))?,
             ref_prefixes: parse::ref_prefixes(refs).map_err(|flaw| with_check_name(&flaw))?,
@@ -158,8 +158,8 @@ impl Check {
             runners: runners.collect::<Result<_, _>>()?,
             defining_paths: paths(&self.patterns())?,
             options: self.options(),
-            terms: CheckTermsV1 {
-                setup_optional: (!self.setup.is_empty()).then(|| text(&self.setup)).transpose()?,
+            terms: CheckTerms {
+                setup: (!self.setup.is_empty()).then(|| text(&self.setup)).transpose()?,
                 dependency_paths: paths(&self.dependency_paths)?,
                 test_paths: paths(&self.test_paths)?,
                 exempt_paths: paths(&self.exempt_paths)?,
@@ -168,13 +168,7 @@ impl Check {
                 needs_lfs: self.lfs,
                 hosts: hosts(&self.hosts)?,
                 setup_hosts: hosts(&self.setup_hosts)?,
-                ci_optional: self
-                    .ci
-                    .as_ref()
-                    .map(Ci::record)
-                    .transpose()
-                    .map_err(|it| with_check_name(&it))?
-                    .map(Box::new),
+                ci: self.ci.as_ref().map(Ci::record).transpose().map_err(|it| with_check_name(&it))?.map(Box::new),
             },
         };
         check.validate().map_err(|fault| with_check_name(&fault))?;
@@ -217,7 +211,7 @@ impl Check {
     }
 
     /// The check in force, for a proposal that changes none of its paths.
-    pub fn with_same_paths(check: &CheckV1) -> Check {
+    pub fn with_same_paths(check: &CheckRule) -> Check {
         Check { no_test_paths: true, keeps_paths: true, ..Check::of(check) }
     }
 
@@ -302,16 +296,16 @@ impl Check {
 }
 
 /// Whether the check has a setup, but lists no hosts for it. Such a setup has no network until a trial learns them.
-pub fn lacks_setup_hosts(check: &CheckV1) -> bool {
-    check.terms.setup_optional.is_some() && check.terms.setup_hosts.is_empty()
+pub fn lacks_setup_hosts(check: &CheckRule) -> bool {
+    check.terms.setup.is_some() && check.terms.setup_hosts.is_empty()
 }
 
 /// Returns the next constitution, in which `check` is added or replaces the check of the same name.
 ///
 /// If `check` has no command and no `ci`, the check of that name is removed instead.
-pub(super) fn amended(check: &Check, in_force: &InForce, now: u64) -> Result<ConstitutionV1, Failure> {
+pub(super) fn amended(check: &Check, in_force: &InForce, now: u64) -> Result<Constitution, Failure> {
     let check = Check { repository: in_force.named_repository(&check.repository)?, ..check.clone() };
-    let mut next = ConstitutionV1 {
+    let mut next = Constitution {
         old_runtime_approval_digest: Digest::ZERO,
         effective_at: now,
         ..in_force.constitution.successor()
@@ -330,7 +324,7 @@ pub(super) fn amended(check: &Check, in_force: &InForce, now: u64) -> Result<Con
 }
 
 /// The record of a proposed check, with the default runners, defining paths, test paths and protection.
-pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1, Failure> {
+pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckRule, Failure> {
     // A trial may follow, so refuse before it and not only with the proposal.
     in_force.check_not_held()?;
     if check.runners.is_empty() {
@@ -356,21 +350,20 @@ pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckV1,
 
 /// The enrolled runners of a repository.
 pub(super) fn runners(in_force: &InForce, repository: &str) -> Vec<String> {
-    let enrolled =
-        in_force.subjects.iter().filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at_optional.is_none());
+    let enrolled = in_force.subjects.iter().filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at.is_none());
     let of_repository = enrolled.filter(|runner| runner.scopes.iter().any(|scope| scope.as_str() == repository));
     of_repository.map(|it| it.subject_id.to_string()).collect()
 }
 
 /// Fails if a new or changed check in `next` could never pass, or if the journal would refuse it. The journal's own
 /// refusal would not name the check.
-pub(super) fn check_usable(next: &ConstitutionV1, in_force: &InForce) -> Result<(), String> {
-    let is_new = |check: &&CheckV1| in_force.constitution.all_checks().all(|it| it != *check);
+pub(super) fn check_usable(next: &Constitution, in_force: &InForce) -> Result<(), String> {
+    let is_new = |check: &&CheckRule| in_force.constitution.all_checks().all(|it| it != *check);
     for check in next.all_checks().filter(is_new) {
         let name = &check.name;
         let repository = &check.repository;
         let siblings = || next.all_checks().filter(|it| it.repository == *repository);
-        if check.terms.ci_optional.is_some() && next.protection_of(repository).covers(ci::BRANCHES) {
+        if check.terms.ci.is_some() && next.protection_of(repository).covers(ci::BRANCHES) {
             return Err(format!(
                 "check {name}: runners must push to {}: protect fewer refs, as with redlatch propose protect main",
                 ci::BRANCHES

@@ -3,7 +3,7 @@
 //! The check keeps every setting that the edit does not name. Only what belongs to a replaced command or setup goes
 //! with it: the default paths, and what a trial has found.
 
-use redlatch_types::records::{CheckV1, ForgeCiV1};
+use redlatch_types::records::{CheckRule, ForgeCi};
 
 use super::check::{CHECK_SECONDS, Check, Protects, amended, lacks_setup_hosts, runners};
 use super::{Ci, dependency_paths};
@@ -72,7 +72,7 @@ impl CheckEdit {
     ///
     /// # Errors
     /// [`Failure`] if the edit names no repository of the organism.
-    pub fn current<'a>(&self, in_force: &'a InForce) -> Result<Option<&'a CheckV1>, Failure> {
+    pub fn current<'a>(&self, in_force: &'a InForce) -> Result<Option<&'a CheckRule>, Failure> {
         let repository = in_force.named_repository(&self.repository)?;
         let mut checks = in_force.constitution.checks.iter();
         Ok(checks.find(|it| it.repository.as_str() == repository && it.name.as_str() == self.name))
@@ -80,15 +80,15 @@ impl CheckEdit {
 
     /// The resulting check, if it needs a trial: its command, setup or hosts are new, or its setup has no hosts. `None`
     /// also for an invalid edit, because the proposal reports that fault.
-    pub fn check_to_try(&self, in_force: &InForce) -> Option<CheckV1> {
+    pub fn check_to_try(&self, in_force: &InForce) -> Option<CheckRule> {
         let any_time = 0;
         // `amended` puts the edited check last.
         let new = amended(&self.applied(in_force).ok()?, in_force, any_time).ok()?.checks.pop()?;
         let is_unchanged = self.current(in_force).ok()?.is_some_and(|old| {
-            (&old.command, &old.terms.setup_optional) == (&new.command, &new.terms.setup_optional)
+            (&old.command, &old.terms.setup) == (&new.command, &new.terms.setup)
                 && (&old.terms.hosts, &old.terms.setup_hosts) == (&new.terms.hosts, &new.terms.setup_hosts)
         });
-        (new.terms.ci_optional.is_none() && (!is_unchanged || lacks_setup_hosts(&new))).then_some(new)
+        (new.terms.ci.is_none() && (!is_unchanged || lacks_setup_hosts(&new))).then_some(new)
     }
 
     /// This edit with what the trial has found: the hosts of the setup, and whether the check can fail.
@@ -159,7 +159,7 @@ impl CheckEdit {
         let mut check = old.clone();
         if self.ci.is_some() {
             check = Check {
-                command: ForgeCiV1::COMMAND.to_owned(),
+                command: ForgeCi::COMMAND.to_owned(),
                 ci: self.ci.clone(),
                 setup: String::new(),
                 hosts: Vec::new(),

@@ -1,8 +1,8 @@
 //! Names the CI result that decides a check, if a forge's CI runs the check in place of a command.
 //!
-//! `Ci` is the form that people write. This module converts it to and from the constitution's record, `ForgeCiV1`.
+//! `Ci` is the form that people write. This module converts it to and from the constitution's record, `ForgeCi`.
 
-use redlatch_types::records::{ForgeCiV1, Text};
+use redlatch_types::records::{ForgeCi, Text};
 use serde::{Deserialize, Serialize};
 
 /// Names one result of a forge's CI: a workflow, a status or a check run.
@@ -21,23 +21,23 @@ pub struct Ci {
 }
 
 impl Ci {
-    pub(super) fn of(record: &ForgeCiV1) -> Ci {
+    pub(super) fn of(record: &ForgeCi) -> Ci {
         let (forge, kind, name, from) = match record {
-            ForgeCiV1::GiteaStatus(name, id) => ("gitea", "status", name, Some(*id)),
-            ForgeCiV1::GithubStatus(name, id) => ("github", "status", name, Some(*id)),
-            ForgeCiV1::GithubCheckRun(name, id) => ("github", "check_run", name, Some(*id)),
-            ForgeCiV1::GithubWorkflow(name) => ("github", "workflow", name, None),
+            ForgeCi::GiteaStatus(name, id) => ("gitea", "status", name, Some(*id)),
+            ForgeCi::GithubStatus(name, id) => ("github", "status", name, Some(*id)),
+            ForgeCi::GithubCheckRun(name, id) => ("github", "check_run", name, Some(*id)),
+            ForgeCi::GithubWorkflow(name) => ("github", "workflow", name, None),
         };
         Ci { forge: forge.to_owned(), kind: kind.to_owned(), name: name.to_string(), from }
     }
 
-    pub(super) fn record(&self) -> Result<ForgeCiV1, String> {
+    pub(super) fn record(&self) -> Result<ForgeCi, String> {
         let name = Text::new(&self.name).map_err(|it| it.to_string())?;
         let record = match (self.forge.as_str(), self.kind.as_str(), self.from) {
-            ("gitea", "status", Some(id)) => Ok(ForgeCiV1::GiteaStatus(name, id)),
-            ("github", "status", Some(id)) => Ok(ForgeCiV1::GithubStatus(name, id)),
-            ("github", "check_run", Some(id)) => Ok(ForgeCiV1::GithubCheckRun(name, id)),
-            ("github", "workflow", None) => Ok(ForgeCiV1::GithubWorkflow(name)),
+            ("gitea", "status", Some(id)) => Ok(ForgeCi::GiteaStatus(name, id)),
+            ("github", "status", Some(id)) => Ok(ForgeCi::GithubStatus(name, id)),
+            ("github", "check_run", Some(id)) => Ok(ForgeCi::GithubCheckRun(name, id)),
+            ("github", "workflow", None) => Ok(ForgeCi::GithubWorkflow(name)),
             ("gitea", ..) => Err("a status of Gitea's Actions proves no workflow: pin the account of a separate CI"),
             ("gitlab", ..) => Err("a status on GitLab proves no pipeline's definition: give the check a command"),
             _ => Err("name a workflow on github, or a status or check run with the id of its writer"),

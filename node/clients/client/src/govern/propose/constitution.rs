@@ -10,7 +10,7 @@ use redlatch_base::config::{self, Sources};
 use redlatch_base::text::pasted_id;
 use redlatch_link::spelling::pattern_flaw;
 use redlatch_types::records::{
-    ActionClass, CALLS, ConstitutionV1, Mode, PolicyClauseV1, RelyingPartyV1, ResourceScope, RiskClass, Text,
+    ActionClass, CALLS, Constitution, Mode, PasskeySite, PolicyClause, ResourceScope, RiskClass, Text,
 };
 use redlatch_types::{Digest, Name, PublicKey};
 use serde::{Deserialize, Serialize};
@@ -120,12 +120,7 @@ impl Client {
 }
 
 /// Reads an edited file and returns the successor of the current constitution.
-pub(super) fn edited(
-    path: &Path,
-    in_force: &InForce,
-    now: u64,
-    reporter: &Reporter,
-) -> Result<ConstitutionV1, Failure> {
+pub(super) fn edited(path: &Path, in_force: &InForce, now: u64, reporter: &Reporter) -> Result<Constitution, Failure> {
     let current = &in_force.constitution;
     let invalid = |what: String| Failure::usage(format!("{}: {what}", path.display()));
     let edited: Edited = config::load(&Sources::none().file(path))?;
@@ -169,7 +164,7 @@ pub(super) fn edited(
 
 /// Returns a sentence for each flaw of a constitution: a prefix or pattern that can never match, or another reason why
 /// a definition could not be proposed.
-fn flaws(constitution: &ConstitutionV1) -> Vec<String> {
+fn flaws(constitution: &Constitution) -> Vec<String> {
     let mission_refs = &constitution.mission_refs;
     let clauses = Vec::from_iter(constitution.policy_clauses());
     let known_scopes = || clauses.iter().flat_map(|it| &it.resource_environment_scope).chain(mission_refs);
@@ -193,10 +188,10 @@ fn flaws(constitution: &ConstitutionV1) -> Vec<String> {
 }
 
 impl Edited {
-    fn of(constitution: &ConstitutionV1) -> Edited {
+    fn of(constitution: &Constitution) -> Edited {
         let spec = &constitution.independence_spec;
         Edited {
-            expires_at: constitution.expires_at_optional,
+            expires_at: constitution.expires_at,
             allowed_autonomy_modes: texts_of(&constitution.allowed_autonomy_modes),
             human_approvals_required: constitution.human_approvals_required,
             quorum_threshold: spec.quorum_threshold,
@@ -219,13 +214,13 @@ impl Edited {
     }
 
     /// Returns the successor of `current`, with the values of this file.
-    fn apply(&self, current: &ConstitutionV1, now: u64) -> Result<ConstitutionV1, String> {
+    fn apply(&self, current: &Constitution, now: u64) -> Result<Constitution, String> {
         let mut next = current.clone();
         next.constitution_epoch = current.constitution_epoch.next();
         next.previous_constitution_digest = current.digest();
         next.old_runtime_approval_digest = Digest::ZERO;
         next.effective_at = now;
-        next.expires_at_optional = self.expires_at;
+        next.expires_at = self.expires_at;
         next.allowed_autonomy_modes = read::<Mode>(&self.allowed_autonomy_modes)?;
         next.human_approvals_required = self.human_approvals_required;
         next.independence_spec.quorum_threshold = self.quorum_threshold;
@@ -256,7 +251,7 @@ impl Edited {
 }
 
 impl Clause {
-    fn of(clause: &PolicyClauseV1) -> Clause {
+    fn of(clause: &PolicyClause) -> Clause {
         Clause {
             name: clause.clause_id.to_string(),
             actions: texts_of(&clause.action_classes),
@@ -267,10 +262,10 @@ impl Clause {
         }
     }
 
-    fn read(&self) -> Result<PolicyClauseV1, String> {
+    fn read(&self) -> Result<PolicyClause, String> {
         let scopes = self.resources.iter().map(|it| parse::scope(it));
         let runners = self.runners.iter().map(|it| public_key(it));
-        Ok(PolicyClauseV1 {
+        Ok(PolicyClause {
             clause_id: self.name.parse().map_err(|error| invalid_value(&self.name, &error))?,
             action_classes: read::<ActionClass>(&self.actions)?,
             risk_domains: read::<RiskClass>(&self.risks)?,
@@ -282,12 +277,12 @@ impl Clause {
 }
 
 impl RelyingParty {
-    fn of(party: &RelyingPartyV1) -> RelyingParty {
+    fn of(party: &PasskeySite) -> RelyingParty {
         RelyingParty { rp_id: party.rp_id.to_string(), origins: texts_of(&party.origins) }
     }
 
-    fn read(&self) -> Result<RelyingPartyV1, String> {
-        Ok(RelyingPartyV1 { rp_id: text(&self.rp_id)?, origins: texts(&self.origins)? })
+    fn read(&self) -> Result<PasskeySite, String> {
+        Ok(PasskeySite { rp_id: text(&self.rp_id)?, origins: texts(&self.origins)? })
     }
 }
 
@@ -328,16 +323,16 @@ fn public_key(text: &str) -> Result<PublicKey, String> {
 #[cfg(test)]
 mod tests {
     use redlatch_base::file::{self, Access};
-    use redlatch_types::records::{CheckTermsV1, CheckV1, Owned, OwnerRule, Owners, ProtectionV1, ServedPathsV1};
+    use redlatch_types::records::{CheckRule, CheckTerms, Owned, OwnerRule, Owners, RefProtection, ServedFiles};
 
     use super::*;
 
-    fn in_force(constitution: &ConstitutionV1) -> InForce {
+    fn in_force(constitution: &Constitution) -> InForce {
         let first = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         InForce { constitution: constitution.clone(), ..first }
     }
 
-    fn current() -> ConstitutionV1 {
+    fn current() -> Constitution {
         let made = redlatch_kit::genesis_of_init();
         made.constitution
     }
@@ -418,13 +413,13 @@ mod tests {
     fn keeps_an_old_definition_that_matches_nothing_and_refuses_it_as_a_new_one() {
         let (sound, mut flawed) = (current(), current());
         let (repository, listed) = (Name::new("demo").expect("a name"), |it| vec![Text::lossy(it)]);
-        flawed.protections.push(ProtectionV1 {
+        flawed.protections.push(RefProtection {
             repository: repository.clone(),
             ref_prefixes: listed("refs/heads/{a,b}"),
             allows_submodules: false,
         });
-        flawed.served_paths.push(ServedPathsV1 { repository: repository.clone(), paths: listed("src\\a") });
-        flawed.checks.push(CheckV1 {
+        flawed.served_paths.push(ServedFiles { repository: repository.clone(), paths: listed("src\\a") });
+        flawed.checks.push(CheckRule {
             repository,
             name: "test".parse().expect("a name"),
             ref_prefixes: listed("refs/heads/release/*"),
@@ -433,7 +428,7 @@ mod tests {
             runners: vec!["runner".parse().expect("a name")],
             defining_paths: Vec::new(),
             options: redlatch_types::records::CheckOptions::NONE,
-            terms: CheckTermsV1::default(),
+            terms: CheckTerms::default(),
         });
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("constitution.toml");

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use redlatch_journal::evidence::{Shortfall, percent, shortfall, upper_bound_ppm};
 use redlatch_types::limits::RUN_PARTIES_MAX;
 use redlatch_types::records::{
-    ActionPayload, ActorKind, BadRule, CaseCountsV1, CaseRole, EvidenceRuleV1, MetricSpecV1, ReleaseTermsV1, Tier,
+    ActionPayload, ActorKind, BadRule, CaseCounts, CaseRole, EvidenceRequirements, ReleaseTerms, RequiredMetrics, Tier,
 };
 use redlatch_types::{Name, Refusal, SubjectId};
 
@@ -109,8 +109,8 @@ impl Evidence {
 
     /// Applies these changes, and returns the validated rule. `releases` has the terms from the briefs in
     /// `self.releases`.
-    fn rule(&self, in_force: &InForce, releases: Vec<ReleaseTermsV1>) -> Result<EvidenceRuleV1, Failure> {
-        let mut rule = in_force.evidence_rule().cloned().unwrap_or_else(|| EvidenceRuleV1::new(Vec::new()));
+    fn rule(&self, in_force: &InForce, releases: Vec<ReleaseTerms>) -> Result<EvidenceRequirements, Failure> {
+        let mut rule = in_force.evidence_rule().cloned().unwrap_or_else(|| EvidenceRequirements::new(Vec::new()));
         let [runners, agents] = [ActorKind::Runner, ActorKind::Agent].map(|it| enrolled(in_force, it));
         // Drop the runners and reviewers that are not enrolled any more. A reviewer is enrolled as an agent.
         rule.runners.retain(|it| runners.contains(it));
@@ -126,7 +126,7 @@ impl Evidence {
         rule.canary_actions = self.canary.unwrap_or(rule.canary_actions);
         rule.canary_seconds = self.canary_wait.unwrap_or(rule.canary_seconds);
         rule.mode_delay_seconds = self.mode_delay.unwrap_or(rule.mode_delay_seconds);
-        rule.mode_release_optional = self.mode_release.clone().unwrap_or(rule.mode_release_optional);
+        rule.mode_release = self.mode_release.clone().unwrap_or(rule.mode_release);
         if let Some(name) = self.dropped_releases.iter().find(|name| rule.releases.iter().all(|it| it.name != **name)) {
             return Err(Failure::usage(format!("the evidence rule has no release {name}"))
                 .hint("redlatch autonomy shows the rule"));
@@ -140,12 +140,12 @@ impl Evidence {
 }
 
 impl Spec {
-    fn apply(&self, rule: &mut EvidenceRuleV1) {
+    fn apply(&self, rule: &mut EvidenceRequirements) {
         let (spec, approvals) = match self.role {
             Some(CaseRole::Reviewer) => (&mut rule.reviewer_spec, self.approvals),
             _ => (&mut rule.agent_spec, self.approvals.or(self.cases)),
         };
-        *spec = MetricSpecV1 {
+        *spec = RequiredMetrics {
             cases_min: self.cases.unwrap_or(spec.cases_min),
             approvals_min: approvals.unwrap_or(spec.approvals_min),
             high_risk_min: self.high_risk.unwrap_or(spec.high_risk_min),
@@ -170,13 +170,13 @@ pub(super) fn removal(in_force: &InForce) -> Result<ActionPayload, Failure> {
 }
 
 fn enrolled(in_force: &InForce, kind: ActorKind) -> BTreeSet<SubjectId> {
-    let subjects = in_force.subjects.iter().filter(|it| it.actor_kind == kind && it.revoked_at_optional.is_none());
+    let subjects = in_force.subjects.iter().filter(|it| it.actor_kind == kind && it.revoked_at.is_none());
     subjects.map(|it| it.subject_id.clone()).collect()
 }
 
 /// Fails with a reason if the journal would refuse the rule, because the journal's own refusal names no reason.
 /// Also fails if the rule hides verdicts but lists no reviewer, or if it is in force already.
-fn check(rule: &EvidenceRuleV1, in_force: &InForce) -> Result<(), Failure> {
+fn check(rule: &EvidenceRequirements, in_force: &InForce) -> Result<(), Failure> {
     rule.validate().map_err(|fault| {
         Failure::usage(format!("invalid evidence rule: {fault}")).hint(match fault {
             BadRule::Counts => "check --cases, --approvals and --high-risk together",
@@ -210,7 +210,7 @@ fn check(rule: &EvidenceRuleV1, in_force: &InForce) -> Result<(), Failure> {
 }
 
 /// The consequences of a rule that its proposer may not expect.
-fn warnings(in_force: &InForce, rule: &EvidenceRuleV1) -> Vec<String> {
+fn warnings(in_force: &InForce, rule: &EvidenceRequirements) -> Vec<String> {
     let mut texts = Vec::from_iter(lack_of_runners(in_force, rule));
     let runners = enrolled(in_force, ActorKind::Runner).len();
     if rule.runners.len() == RUN_PARTIES_MAX && runners > RUN_PARTIES_MAX {
@@ -228,11 +228,11 @@ fn warnings(in_force: &InForce, rule: &EvidenceRuleV1) -> Vec<String> {
             texts.push(format!("the cases of every {role} begin again, because their numbers change"));
         }
         // Warn if a subject that has exactly the minimum counts, and no error, would still miss the error bound.
-        let fewest = CaseCountsV1 {
+        let fewest = CaseCounts {
             cases: spec.cases_min,
             approvals: spec.approvals_min,
             high_risk: spec.high_risk_min,
-            ..CaseCountsV1::default()
+            ..CaseCounts::default()
         };
         if let [Shortfall::Cases(more) | Shortfall::Approvals(more)] = shortfall(spec, role, &fewest)[..] {
             let trials = fewest.trials(role);
@@ -255,21 +255,21 @@ fn warnings(in_force: &InForce, rule: &EvidenceRuleV1) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use redlatch_kit::{genesis_of_init, id, new_subject};
-    use redlatch_types::records::ClientIdentityV1;
+    use redlatch_types::records::ClientIdentity;
 
     use super::*;
 
-    fn with_runners(names: &[&str], rule: Option<&EvidenceRuleV1>) -> InForce {
+    fn with_runners(names: &[&str], rule: Option<&EvidenceRequirements>) -> InForce {
         let mut rules = InForce::of_genesis(genesis_of_init()).expect("a mode");
         rules.subjects.retain(|it| it.actor_kind != ActorKind::Runner);
         rules
             .subjects
-            .extend(names.iter().map(|it| ClientIdentityV1 { actor_kind: ActorKind::Runner, ..new_subject(it, 90) }));
-        rules.constitution.evidence_optional = rule.cloned().map(Box::new);
+            .extend(names.iter().map(|it| ClientIdentity { actor_kind: ActorKind::Runner, ..new_subject(it, 90) }));
+        rules.constitution.evidence = rule.cloned().map(Box::new);
         rules
     }
 
-    fn changed(rules: &InForce, change: impl FnOnce(&mut Evidence)) -> Result<EvidenceRuleV1, String> {
+    fn changed(rules: &InForce, change: impl FnOnce(&mut Evidence)) -> Result<EvidenceRequirements, String> {
         let mut evidence = Evidence::default();
         change(&mut evidence);
         evidence.rule(rules, Vec::new()).map_err(|it| it.text)
@@ -279,13 +279,13 @@ mod tests {
     fn takes_new_runners_only_while_the_rule_lacks_runners() {
         let rules = with_runners(&["r1"], None);
         let first = changed(&rules, |_| {}).expect("valid");
-        assert_eq!(first, EvidenceRuleV1::new(vec![id("r1")]));
+        assert_eq!(first, EvidenceRequirements::new(vec![id("r1")]));
         assert!(warnings(&rules, &first)[0].contains("two runners"));
         let second = changed(&with_runners(&["r1", "r2"], Some(&first)), |_| {}).expect("valid");
         assert_eq!(second.runners, [id("r1"), id("r2")]);
         let rules = with_runners(&["r1", "r2", "r3"], Some(&second));
         let third = changed(&rules, |it| it.canary = Some(9)).expect("valid");
-        assert_eq!(third, EvidenceRuleV1 { canary_actions: 9, ..second });
+        assert_eq!(third, EvidenceRequirements { canary_actions: 9, ..second });
         assert_eq!(warnings(&rules, &third), [""; 0]);
     }
 
@@ -299,9 +299,9 @@ mod tests {
 
     #[test]
     fn warns_that_new_numbers_restart_the_cases_and_that_the_bound_needs_more() {
-        let rules = with_runners(&["r1", "r2"], Some(&EvidenceRuleV1::new(Vec::new())));
+        let rules = with_runners(&["r1", "r2"], Some(&EvidenceRequirements::new(Vec::new())));
         let rule = changed(&rules, |it| it.spec.cases = Some(5)).expect("valid");
-        assert_eq!((rule.agent_spec.approvals_min, &rule.reviewer_spec), (5, &MetricSpecV1::REVIEWER));
+        assert_eq!((rule.agent_spec.approvals_min, &rule.reviewer_spec), (5, &RequiredMetrics::REVIEWER));
         let warnings = warnings(&rules, &rule).join("\n");
         for part in ["every agent begin again", "needs 59 approvals", "5 reach only 45.072%", "keeps A3 without cases"]
         {
@@ -311,7 +311,7 @@ mod tests {
 
     #[test]
     fn names_what_is_wrong_with_a_rule() {
-        let rules = with_runners(&["r1"], Some(&EvidenceRuleV1::new(vec![id("r1")])));
+        let rules = with_runners(&["r1"], Some(&EvidenceRequirements::new(vec![id("r1")])));
         let fault = |change: fn(&mut Evidence)| changed(&rules, change).expect_err("invalid");
         assert!(fault(|_| {}).contains("in force already"));
         assert!(fault(|it| it.spec.approvals = Some(0)).contains("at least 1 approval"));

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use redlatch_types::limits::{FORGE_ACCOUNTS_MAX, FORGE_APPROVALS_MAX};
-use redlatch_types::records::{ActorKind, ConstitutionV1, ForgeRulesV1};
+use redlatch_types::records::{ActorKind, Constitution, PullRequestRules};
 use redlatch_types::{Digest, Name, SubjectId};
 use serde::{Deserialize, Serialize};
 
@@ -31,11 +31,11 @@ pub struct ForgeRules {
 }
 
 impl ForgeRules {
-    pub(super) fn of(it: &ForgeRulesV1) -> ForgeRules {
+    pub(super) fn of(it: &PullRequestRules) -> ForgeRules {
         ForgeRules {
             repository: it.repository.to_string(),
             accounts: it.accounts.iter().map(|(id, subject)| format!("{id}={subject}")).collect(),
-            others: it.others_optional.as_ref().map(SubjectId::to_string),
+            others: it.others.as_ref().map(SubjectId::to_string),
             approvals: Some(it.approvals),
         }
     }
@@ -49,7 +49,7 @@ impl ForgeRules {
     }
 
     /// Changes the repository's rules in a constitution.
-    pub(super) fn apply(&self, constitution: &mut ConstitutionV1) -> Result<(), String> {
+    pub(super) fn apply(&self, constitution: &mut Constitution) -> Result<(), String> {
         let repository: Name = self.repository.parse().map_err(|fault| format!("repository: {fault}"))?;
         let mut rules = constitution.forge_rules_of(&repository);
         let mut accounts = BTreeMap::from_iter(rules.accounts);
@@ -63,7 +63,7 @@ impl ForgeRules {
         }
         rules.accounts = Vec::from_iter(accounts);
         if let Some(name) = &self.others {
-            rules.others_optional = subject(name)?;
+            rules.others = subject(name)?;
         }
         rules.approvals = self.approvals.unwrap_or(rules.approvals);
         if !rules.is_valid() {
@@ -76,8 +76,8 @@ impl ForgeRules {
     }
 
     /// The next constitution, with these rules.
-    pub(super) fn amended(&self, in_force: &InForce, now: u64) -> Result<ConstitutionV1, Failure> {
-        let mut next = ConstitutionV1 {
+    pub(super) fn amended(&self, in_force: &InForce, now: u64) -> Result<Constitution, Failure> {
+        let mut next = Constitution {
             old_runtime_approval_digest: Digest::ZERO,
             effective_at: now,
             ..in_force.constitution.successor()
@@ -98,10 +98,10 @@ fn subject(name: &str) -> Result<Option<SubjectId>, String> {
 
 /// Fails if new or changed forge rules in `next` would have no effect: the feature level is too low, the repository has
 /// no relay, or a newly mapped subject may not act on the repository.
-pub(super) fn check_new_rules(in_force: &InForce, next: &ConstitutionV1) -> Result<(), Failure> {
-    let subjects = |rules: ForgeRulesV1| {
+pub(super) fn check_new_rules(in_force: &InForce, next: &Constitution) -> Result<(), Failure> {
+    let subjects = |rules: PullRequestRules| {
         let of_accounts = rules.accounts.into_iter().map(|(_, subject_id)| subject_id);
-        Vec::from_iter(of_accounts.chain(rules.others_optional))
+        Vec::from_iter(of_accounts.chain(rules.others))
     };
     for rules in next.forges.iter().filter(|it| !in_force.constitution.forges.contains(it)) {
         let repository = &rules.repository;
@@ -110,7 +110,7 @@ pub(super) fn check_new_rules(in_force: &InForce, next: &ConstitutionV1) -> Resu
         }
         let may_act = in_force.subjects.iter().filter(|it| {
             matches!(it.actor_kind, ActorKind::Agent | ActorKind::Human | ActorKind::Operator)
-                && it.revoked_at_optional.is_none()
+                && it.revoked_at.is_none()
                 && it.scopes.contains(repository)
         });
         // A subject that the rules in force already map may stay, even if it cannot act any more.

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use redlatch_base::file;
 use redlatch_base::short_id::{LookupError, ShortId};
-use redlatch_types::records::{AutonomyGrantV1, RenewalPayload, RestorationPayload, RestoredGrant, Tier};
+use redlatch_types::records::{AutonomyGrant, RenewalPayload, RestorationPayload, RestoredGrant, Tier};
 use redlatch_types::{Digest, GrantId};
 
 use crate::client::request::Content;
@@ -105,7 +105,7 @@ impl Renewal {
             grant_id: grant.id(),
             subject_id: grant.subject_id.clone(),
             budget: self.budget,
-            daily_budget_optional: self.daily_budget.or(grant.daily_budget_optional).filter(|it| *it > 0),
+            daily_budget: self.daily_budget.or(grant.daily_budget).filter(|it| *it > 0),
             expires_at: now.saturating_add(self.life.saturating_mul(1_000)),
             dataset_digest,
             rollback_digest,
@@ -142,11 +142,11 @@ impl Restoration {
     /// grant. `name` is only for that error message.
     fn restored<'a>(
         &self,
-        grants: impl Iterator<Item = &'a AutonomyGrantV1>,
+        grants: impl Iterator<Item = &'a AutonomyGrant>,
         name: &str,
     ) -> Result<Vec<RestoredGrant>, Failure> {
-        let restored = |it: &AutonomyGrantV1| {
-            let highest = it.restorable_tier_optional?;
+        let restored = |it: &AutonomyGrant| {
+            let highest = it.restorable_tier?;
             let tier = self.tier.map_or(highest, |limit| limit.min(highest));
             (tier > it.max_tier).then(|| RestoredGrant { grant_id: it.id(), subject_id: it.subject_id.clone(), tier })
         };
@@ -173,12 +173,12 @@ fn earlier_evidence(in_force: &InForce, restored: &[RestoredGrant]) -> Digest {
 
 /// The id of the grant that `name` identifies. A whole id needs no lookup: the journal refuses an unknown one.
 pub(super) fn id_of(in_force: &InForce, name: &str) -> Result<GrantId, Failure> {
-    name.parse().or_else(|_| only(in_force, name).map(AutonomyGrantV1::id))
+    name.parse().or_else(|_| only(in_force, name).map(AutonomyGrant::id))
 }
 
 /// Returns the one grant that `name` identifies: `name` is the start of the grant's id, or a subject with only this
 /// grant.
-pub(super) fn only<'a>(in_force: &'a InForce, name: &str) -> Result<&'a AutonomyGrantV1, Failure> {
+pub(super) fn only<'a>(in_force: &'a InForce, name: &str) -> Result<&'a AutonomyGrant, Failure> {
     match named(in_force, name)?[..] {
         [grant] => Ok(grant),
         ref several => {
@@ -191,7 +191,7 @@ pub(super) fn only<'a>(in_force: &'a InForce, name: &str) -> Result<&'a Autonomy
 /// Returns the grant whose id starts with `name`, or all grants of the subject `name`. Fails if no grant matches.
 ///
 /// A name such as `cafe` can be both a subject and the start of an id. Then both meanings must give the same grants.
-fn named<'a>(in_force: &'a InForce, name: &str) -> Result<Vec<&'a AutonomyGrantV1>, Failure> {
+fn named<'a>(in_force: &'a InForce, name: &str) -> Result<Vec<&'a AutonomyGrant>, Failure> {
     let grants = || in_force.grants.iter().map(|(it, _)| it);
     let of_subject = Vec::from_iter(grants().filter(|it| it.subject_id.as_str() == name));
     let short_id = name.parse::<ShortId>().ok();
@@ -219,7 +219,7 @@ fn named<'a>(in_force: &'a InForce, name: &str) -> Result<Vec<&'a AutonomyGrantV
 }
 
 /// The id of a grant, and a few words that tell it from other grants.
-fn described(grant: &AutonomyGrantV1) -> (GrantId, String) {
+fn described(grant: &AutonomyGrant) -> (GrantId, String) {
     let resources = Vec::from_iter(grant.resource_environment_scope.iter().map(|it| it.repository.as_str()));
     (grant.id(), format!("of {}, {} in {}", grant.subject_id, grant.max_tier, resources.join(", ")))
 }
@@ -241,7 +241,7 @@ mod tests {
 
     fn lower(rules: &mut InForce) {
         let grant = &mut rules.grants[0].0;
-        (grant.max_tier, grant.restorable_tier_optional) = (Tier::A0, Some(Tier::A3));
+        (grant.max_tier, grant.restorable_tier) = (Tier::A0, Some(Tier::A3));
     }
 
     #[test]

@@ -5,7 +5,7 @@
 //! it has passed a trial in an overlay.
 
 use redlatch_journal::summary::TrialVerdict;
-use redlatch_types::records::CheckV1;
+use redlatch_types::records::CheckRule;
 
 use super::CheckEdit;
 use super::check::completed;
@@ -25,7 +25,7 @@ impl Client {
     pub async fn choose_checkout(
         &self,
         edit: &CheckEdit,
-        trial: impl AsyncFn(&CheckV1) -> Result<Trial, Failure>,
+        trial: impl AsyncFn(&CheckRule) -> Result<Trial, Failure>,
     ) -> Result<(CheckEdit, Trial), Failure> {
         let in_force = self.for_call().await?.in_force().await?;
         let with_overlay = |allows_overlay| CheckEdit { overlay: Some(allows_overlay), ..edit.clone() };

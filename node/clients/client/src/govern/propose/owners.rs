@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use redlatch_base::file;
-use redlatch_types::records::{ActorKind, CALLS, ConstitutionV1, Owned, OwnerRule, Owners, PathRules, RELEASES, Text};
+use redlatch_types::records::{ActorKind, CALLS, Constitution, Owned, OwnerRule, Owners, PathRules, RELEASES, Text};
 use redlatch_types::{Digest, Name, SubjectId};
 
 use super::parse;
@@ -85,7 +85,7 @@ impl Ownership {
     }
 
     /// The next constitution, with these owners. Tells the user of each rule that is added or removed.
-    pub(super) fn amended(&self, in_force: &InForce, now: u64, reporter: &Reporter) -> Result<ConstitutionV1, Failure> {
+    pub(super) fn amended(&self, in_force: &InForce, now: u64, reporter: &Reporter) -> Result<Constitution, Failure> {
         let current = in_force.constitution.owner_rules();
         let rules = self.edited(in_force, reporter)?;
         if rules == current {
@@ -108,7 +108,7 @@ impl Ownership {
             let folder = path.parent().filter(|it| it.is_dir()).unwrap_or(Path::new("."));
             unmatched_in(folder, &added).iter().for_each(|it| reporter.notice(format!("note: {it}")));
         }
-        let mut next = ConstitutionV1 {
+        let mut next = Constitution {
             old_runtime_approval_digest: Digest::ZERO,
             effective_at: now,
             ..in_force.constitution.successor()
@@ -199,7 +199,7 @@ fn addresses(file: &Path, realm: &Name, in_force: &InForce) -> Vec<String> {
 
 /// The enrolled persons. A subject that is only an additional client of a person is left out.
 fn persons(in_force: &InForce) -> Vec<SubjectId> {
-    let enrolled = in_force.subjects.iter().filter(|it| it.revoked_at_optional.is_none());
+    let enrolled = in_force.subjects.iter().filter(|it| it.revoked_at.is_none());
     let persons = enrolled.filter(|it| it.actor_kind == ActorKind::Human && *it.person() == it.subject_id);
     persons.map(|it| it.subject_id.clone()).collect()
 }
@@ -267,7 +267,7 @@ fn check_prefix(prefix: &Text, realm: &Name, in_force: &InForce) -> Result<(), S
 #[cfg(test)]
 mod tests {
     use redlatch_kit::id;
-    use redlatch_types::records::{EFFECTOR_SCHEME, RepositoryV1};
+    use redlatch_types::records::{AddedRepository, EFFECTOR_SCHEME};
 
     use super::*;
 
@@ -316,7 +316,7 @@ mod tests {
     fn refuses_a_rule_that_covers_nothing_or_that_its_owner_cannot_approve() {
         let mut rules = organism();
         let url = Text::lossy(&format!("{EFFECTOR_SCHEME}ops.example:7810"));
-        rules.repositories.push(RepositoryV1 { name: id("ops"), url });
+        rules.repositories.push(AddedRepository { name: id("ops"), url });
         rules.subjects.iter_mut().find(|it| it.actor_kind == ActorKind::Gate).expect("a gate").scopes.push(id("ops"));
         let resources = |prefix: &str| Owned::Resources(Text::lossy(prefix));
         for (realm, owned, person, cause) in [

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use redlatch_base::text::cut_list;
 use redlatch_link::spelling::ref_name_flaw;
-use redlatch_types::records::{ConstitutionV1, GitRef, LandPayload, ProtectionV1, TAGS, Text};
+use redlatch_types::records::{Constitution, GitRef, LandPayload, RefProtection, TAGS, Text};
 use redlatch_types::{Bytes, Digest, Name};
 use serde::{Deserialize, Serialize};
 
@@ -39,7 +39,7 @@ pub struct Protection {
 }
 
 impl Protection {
-    pub(super) fn of(it: &ProtectionV1) -> Protection {
+    pub(super) fn of(it: &RefProtection) -> Protection {
         Protection {
             repository: it.repository.to_string(),
             refs: it.ref_prefixes.iter().map(Text::to_string).collect(),
@@ -48,8 +48,8 @@ impl Protection {
     }
 
     /// The record for the constitution.
-    pub fn record(&self) -> Result<ProtectionV1, String> {
-        let record = ProtectionV1 {
+    pub fn record(&self) -> Result<RefProtection, String> {
+        let record = RefProtection {
             repository: self.repository.parse().map_err(|fault| format!("repository: {fault}"))?,
             ref_prefixes: parse::ref_prefixes(&self.refs)?,
             allows_submodules: self.submodules,
@@ -111,7 +111,7 @@ impl Protection {
         in_force: &InForce,
         now: u64,
         client: &Client,
-    ) -> Result<ConstitutionV1, Failure> {
+    ) -> Result<Constitution, Failure> {
         let repository = in_force.named_repository(&self.repository)?;
         if in_force.relayed.contains(&repository) {
             client
@@ -124,7 +124,7 @@ impl Protection {
         if in_force.constitution.protection_of(&record.repository).ref_prefixes.is_empty() {
             check_default_branch(client, in_force, &record, free)?;
         }
-        let mut next = ConstitutionV1 {
+        let mut next = Constitution {
             old_runtime_approval_digest: Digest::ZERO,
             effective_at: now,
             ..in_force.constitution.successor()
@@ -137,7 +137,12 @@ impl Protection {
 }
 
 /// Refuses the first list of a repository if it leaves out the default branch, and `free` does not name that branch.
-fn check_default_branch(client: &Client, rules: &InForce, list: &ProtectionV1, free: &[String]) -> Result<(), Failure> {
+fn check_default_branch(
+    client: &Client,
+    rules: &InForce,
+    list: &RefProtection,
+    free: &[String],
+) -> Result<(), Failure> {
     if list.ref_prefixes.is_empty() {
         return Ok(());
     }

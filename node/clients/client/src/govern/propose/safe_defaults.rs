@@ -1,7 +1,7 @@
 //! Prepares the one amendment that replaces the unsafe defaults of earlier releases in a constitution.
 
 use redlatch_types::Digest;
-use redlatch_types::records::{CheckOptions, ConstitutionV1, TestProtection};
+use redlatch_types::records::{CheckOptions, Constitution, TestProtection};
 
 use super::{Check, Protection};
 use crate::failure::Failure;
@@ -9,8 +9,8 @@ use crate::in_force::InForce;
 use crate::progress::Reporter;
 
 /// The next constitution, in which every check protects its scripts and tests, and every repository its tags.
-pub(super) fn amended(in_force: &InForce, now: u64, reporter: &Reporter) -> Result<ConstitutionV1, Failure> {
-    let successor = ConstitutionV1 {
+pub(super) fn amended(in_force: &InForce, now: u64, reporter: &Reporter) -> Result<Constitution, Failure> {
+    let successor = Constitution {
         old_runtime_approval_digest: Digest::ZERO,
         effective_at: now,
         ..in_force.constitution.successor()

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use redlatch_types::Digest;
-use redlatch_types::records::{ConstitutionV1, ServedPathsV1, Text};
+use redlatch_types::records::{Constitution, ServedFiles, Text};
 use serde::{Deserialize, Serialize};
 
 use super::parse;
@@ -22,7 +22,7 @@ pub struct ServedPaths {
 }
 
 impl ServedPaths {
-    pub(super) fn of(it: &ServedPathsV1) -> ServedPaths {
+    pub(super) fn of(it: &ServedFiles) -> ServedPaths {
         ServedPaths { repository: it.repository.to_string(), paths: it.paths.iter().map(Text::to_string).collect() }
     }
 
@@ -31,23 +31,23 @@ impl ServedPaths {
     }
 
     /// Replaces the served paths of all repositories in `next` with `all`. A repository without paths gets no record.
-    pub(super) fn replace(all: &[ServedPaths], next: &mut ConstitutionV1) -> Result<(), String> {
+    pub(super) fn replace(all: &[ServedPaths], next: &mut Constitution) -> Result<(), String> {
         let records = all.iter().filter(|it| !it.paths.is_empty());
         next.served_paths = parse::records(records, &next.served_paths, ServedPaths::of, ServedPaths::record)?;
         next.served_paths.sort_by_key(|it| it.repository.clone());
         next.check_served_paths().map_err(|it| it.to_string())
     }
 
-    pub(super) fn record(&self) -> Result<ServedPathsV1, String> {
+    pub(super) fn record(&self) -> Result<ServedFiles, String> {
         let mut paths = parse::patterns(&self.paths)?;
         let mut seen = BTreeSet::new();
         paths.retain(|it| seen.insert(it.to_string()));
         let repository = self.repository.parse();
-        Ok(ServedPathsV1 { repository: repository.map_err(|fault| format!("repository: {fault}"))?, paths })
+        Ok(ServedFiles { repository: repository.map_err(|fault| format!("repository: {fault}"))?, paths })
     }
 
     /// The next constitution, with these paths in place of the repository's present ones.
-    pub(super) fn amended(&self, in_force: &InForce, now: u64) -> Result<ConstitutionV1, Failure> {
+    pub(super) fn amended(&self, in_force: &InForce, now: u64) -> Result<Constitution, Failure> {
         let current = &in_force.constitution;
         let mut all = Vec::from_iter(current.served_paths.iter().map(ServedPaths::of));
         // A repository that already has served paths needs no git gate here, because its paths can outlive that gate.
@@ -60,7 +60,7 @@ impl ServedPaths {
         all.retain(|it| it.repository != repository);
         all.push(ServedPaths { repository, paths: self.paths.clone() });
         let mut next =
-            ConstitutionV1 { old_runtime_approval_digest: Digest::ZERO, effective_at: now, ..current.successor() };
+            Constitution { old_runtime_approval_digest: Digest::ZERO, effective_at: now, ..current.successor() };
         ServedPaths::replace(&all, &mut next).map_err(Failure::usage)?;
         if next.served_paths == current.served_paths {
             Err(Failure::usage(unchanged_message).hint("redlatch constitution lists them"))
@@ -74,7 +74,7 @@ impl ServedPaths {
 mod tests {
     use super::*;
 
-    fn amended(in_force: &InForce, paths: &[&str]) -> Result<ConstitutionV1, Failure> {
+    fn amended(in_force: &InForce, paths: &[&str]) -> Result<Constitution, Failure> {
         let served = ServedPaths { repository: String::new(), paths: paths.iter().map(ToString::to_string).collect() };
         served.amended(in_force, 0)
     }

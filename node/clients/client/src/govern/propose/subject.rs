@@ -1,6 +1,6 @@
 //! Describes a subject for a proposal that enrols it, or that gives it a new key (a *rotation*).
 
-use redlatch_types::records::{ActorKind, ClientIdentityV1, Text};
+use redlatch_types::records::{ActorKind, ClientIdentity, Text};
 use redlatch_types::{Digest, Name, PublicKey, SubjectId};
 
 use crate::client::request::Content;
@@ -33,8 +33,8 @@ impl Subject {
 
     /// Builds the subject's record. For a rotation, `current` is the record in force. The new record then keeps the
     /// kind and the person of `current`, and also its realms if `scopes` is empty.
-    pub fn record(&self, current: Option<&ClientIdentityV1>, now: u64) -> ClientIdentityV1 {
-        let mut record = ClientIdentityV1 {
+    pub fn record(&self, current: Option<&ClientIdentity>, now: u64) -> ClientIdentity {
+        let mut record = ClientIdentity {
             subject_id: self.subject.clone(),
             actor_kind: self.kind,
             public_key: self.key,
@@ -43,13 +43,13 @@ impl Subject {
             scopes: self.scopes.clone(),
             issuer: self.subject.clone(),
             created_at: now,
-            revoked_at_optional: None,
-            person_optional: self.person.clone(),
-            admission_optional: None,
+            revoked_at: None,
+            person: self.person.clone(),
+            admission: None,
         };
         if let Some(current) = current {
             record.actor_kind = current.actor_kind;
-            record.person_optional.clone_from(&current.person_optional);
+            record.person.clone_from(&current.person);
             if self.scopes.is_empty() {
                 record.scopes.clone_from(&current.scopes);
             }

@@ -4,7 +4,7 @@
 //! prefixes that the user has typed for one rule, such as a check or a block.
 
 use redlatch_types::Name;
-use redlatch_types::records::{ActionPayload, ConstitutionV1, Text};
+use redlatch_types::records::{ActionPayload, Constitution, Text};
 
 use super::change::Change;
 use super::check::Check;
@@ -50,7 +50,7 @@ pub(super) fn guards(client: &Client, change: &Change, payload: &ActionPayload, 
 }
 
 /// The patterns and prefixes that `next` adds.
-fn added(current: &ConstitutionV1, next: &ConstitutionV1) -> Vec<Definition> {
+fn added(current: &Constitution, next: &Constitution) -> Vec<Definition> {
     let current_definitions = definitions(current);
     let mut all = definitions(next);
     all.retain(|it| !current_definitions.contains(it));
@@ -68,7 +68,7 @@ fn added(current: &ConstitutionV1, next: &ConstitutionV1) -> Vec<Definition> {
 }
 
 /// The definitions of a constitution's checks, protections, served paths, mission refs and policy clauses.
-fn definitions(constitution: &ConstitutionV1) -> Vec<Definition> {
+fn definitions(constitution: &Constitution) -> Vec<Definition> {
     let texts = |list: &[Text]| list.iter().map(Text::to_string).collect();
     let checks = constitution.checks.iter().map(|it| Check::of(it).definition());
     let protections = constitution.protections.iter().map(|it| Definition {

@@ -41,7 +41,7 @@ pub(super) fn replaced(mut verifiers: Vec<RosterVerifier>, replace: &Replace) ->
     seat.vote_key = replace.vote_key;
     seat.witness_key = replace.witness_key;
     // Drop the seat's admission, because it was given for the old keys.
-    seat.admission_optional = None;
+    seat.admission = None;
     if let Some(name) = &replace.name {
         seat.verifier_id = name.clone();
     }
@@ -71,7 +71,7 @@ mod tests {
             witness_key: key(10 + n),
             builds_digest: Digest::ZERO,
             policy_digest: Digest::ZERO,
-            admission_optional: None,
+            admission: None,
         };
         (1..=4).map(verifier).collect()
     }

@@ -14,8 +14,7 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::hold_line_client::HoldLineClient;
 use redlatch_types::event::{Event, GroundCause};
 use redlatch_types::records::{
-    EffectOutcomeV1, OutcomeKind, PermitBeatV1, RedScope, RedVerdictV1, ResetPayload, RollbackOrderV1,
-    SentinelRedOutboxV1,
+    EffectOutcome, OutcomeKind, PermitBeat, RedRecord, RedScope, RedVerdict, ResetPayload, RollbackOrder,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Envelope, IntentDigest, LatchNumber, SubjectId, TransactionId};
@@ -129,9 +128,9 @@ fn late_failure(late: &world::DeadlinePassed) -> Failure {
 }
 
 /// Number and verdict in a signed outbox entry, if this build can read them.
-pub fn verdict_of(envelope: &Envelope) -> Option<(u64, RedVerdictV1)> {
-    let record = SentinelRedOutboxV1::from_canonical(&envelope.body.0).ok()?;
-    let verdict = RedVerdictV1::from_canonical(&record.red_verdict.0).ok()?;
+pub fn verdict_of(envelope: &Envelope) -> Option<(u64, RedVerdict)> {
+    let record = RedRecord::from_canonical(&envelope.body.0).ok()?;
+    let verdict = RedVerdict::from_canonical(&record.red_verdict.0).ok()?;
     Some((record.outbox_epoch.0, verdict))
 }
 
@@ -229,7 +228,7 @@ impl Latches {
                 }
             }
             Event::Frozen(digest, _, intent, _) => {
-                let undone = intent.declined_optional.as_ref().and_then(|it| it.closed_rollback());
+                let undone = intent.declined.as_ref().and_then(|it| it.closed_rollback());
                 self.closed_by_intent.extend(undone.map(|it| (*digest, it)));
             }
             Event::Committed(marker) => {
@@ -238,7 +237,7 @@ impl Latches {
             }
             Event::RollbackOrdered(order) => self.add_rollback(at, order),
             Event::EffectReported(id, outcome, _, envelope) => {
-                let report = EffectOutcomeV1::from_canonical(&envelope.body.0);
+                let report = EffectOutcome::from_canonical(&envelope.body.0);
                 let detail = report.map_or_else(|_| String::new(), |it| it.detail.to_string());
                 self.set_rollback_outcome(at, id, *outcome, detail);
             }
@@ -249,7 +248,7 @@ impl Latches {
         }
     }
 
-    fn add_rollback(&mut self, at: Decimal, order: &RollbackOrderV1) {
+    fn add_rollback(&mut self, at: Decimal, order: &RollbackOrder) {
         let Some(latch) = self.latches.get_mut(&order.latch_epoch) else {
             return;
         };
@@ -307,7 +306,7 @@ pub async fn hold(client: &Client) -> Result<Hold, Failure> {
     };
     let beat = Envelope::from_canonical(&answer.permit_beat).ok();
     let beat = beat.filter(|beat| beat.key == client.rosters().roster().actuator.key);
-    let beat = beat.and_then(|beat| beat.open::<PermitBeatV1>().ok());
+    let beat = beat.and_then(|beat| beat.open::<PermitBeat>().ok());
     let beat = beat.map(|signed| signed.record().clone());
     let beat = beat.filter(|beat| beat.nonce == nonce).ok_or_else(|| {
         let text = "the answer was not signed by the pinned actuator for this request";

@@ -16,7 +16,7 @@ use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
-use redlatch_types::records::{QueueChange, RedScope, SovereignActionIntentV1};
+use redlatch_types::records::{Intent, QueueChange, RedScope};
 use redlatch_types::{Canonical, IntentDigest, SubjectId};
 
 use crate::client::Client;
@@ -36,7 +36,7 @@ const FIRST_AGENT: &str = "agent";
 pub(super) struct Target {
     pub(super) scope: RedScope,
     /// The intent that the name means. If the journal has dropped it, `scope` is its proposer.
-    pub(super) intent: Option<SovereignActionIntentV1>,
+    pub(super) intent: Option<Intent>,
 }
 
 /// Why a name stops everything.
@@ -149,7 +149,7 @@ async fn of_id(client: &Client, typed: &ShortId) -> Result<Target, Doubt> {
         },
     };
     // Persons have read a review, but a later intent lands its change.
-    let review_of = intent.request_optional.as_ref().filter(|_| intent.is_review());
+    let review_of = intent.request.as_ref().filter(|_| intent.is_review());
     let last = OptionFuture::from(review_of.map(|it| client.last_intent_of(it.request_id))).await.flatten();
     let intent = match last {
         Some(landing) => frozen(client, landing).await?.unwrap_or(intent),
@@ -161,7 +161,7 @@ async fn of_id(client: &Client, typed: &ShortId) -> Result<Target, Doubt> {
     Ok(Target { scope, intent: Some(intent) })
 }
 
-async fn frozen(client: &Client, digest: IntentDigest) -> Result<Option<SovereignActionIntentV1>, Doubt> {
+async fn frozen(client: &Client, digest: IntentDigest) -> Result<Option<Intent>, Doubt> {
     let at = At::IndexKey(IndexKey::Frozen(digest).to_bytes());
     match client.ask(async |left| client.nodes.leaf(at, left).await).await {
         Ok((_, leaf)) => match Event::from_canonical(&leaf) {
@@ -209,9 +209,7 @@ fn ids_in(event: &Event) -> Vec<Found> {
         Event::Frozen(digest, _, intent, _) => {
             let mut ids = vec![digest.to_string(), intent.idempotency_key.to_string()];
             ids.extend(intent.payload.swap().map(|(_, new)| hex::encode(&new.0)));
-            ids.extend(
-                intent.request_optional.iter().flat_map(|it| [it.request_id.to_string(), hex::encode(&it.head.0)]),
-            );
+            ids.extend(intent.request.iter().flat_map(|it| [it.request_id.to_string(), hex::encode(&it.head.0)]));
             all(ids, Owner::Intent(*digest), &intent.proposer_subject_id)
         }
         Event::Prepared(id, it) => {

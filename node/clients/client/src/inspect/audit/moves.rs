@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use redlatch_types::checkpoint::Origin;
 use redlatch_types::event::{Authorized, Basis, Event};
 use redlatch_types::records::{
-    ActionPayload, AgentQuorumDecisionV1, CommitMarkerV1, EffectOutcomeV1, GitRef, LandPayload, NoteKind,
-    OrganismClass, OutcomeKind, QueueChange, RollbackOrderV1, RollbackPlan, SovereignActionIntentV1, VoteVerdict,
+    ActionPayload, CommitMarker, EffectOutcome, GitRef, Intent, LandPayload, NoteKind, OrganismClass, OutcomeKind,
+    QueueChange, QuorumDecision, RollbackOrder, RollbackPlan, VoteVerdict,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, Name, TransactionId};
@@ -32,10 +32,10 @@ struct Outcome {
 /// The proven leaves of a repository. The keys of `markers` and `orders` are positions in the journal.
 #[derive(Default)]
 pub(super) struct Leaves {
-    intents: BTreeMap<IntentDigest, Box<SovereignActionIntentV1>>,
+    intents: BTreeMap<IntentDigest, Box<Intent>>,
     decisions: BTreeMap<IntentDigest, Box<Authorized>>,
-    markers: BTreeMap<u64, Box<CommitMarkerV1>>,
-    orders: BTreeMap<u64, Box<RollbackOrderV1>>,
+    markers: BTreeMap<u64, Box<CommitMarker>>,
+    orders: BTreeMap<u64, Box<RollbackOrder>>,
     outcomes: BTreeMap<TransactionId, Outcome>,
     checks: BTreeMap<Digest, AuditedCheck>,
     /// For the id of each landing request, the evidence that the agent itself has attached.
@@ -43,7 +43,7 @@ pub(super) struct Leaves {
 }
 
 /// The move that a landing or an adoption asks for.
-pub(super) fn move_of(intent: &SovereignActionIntentV1) -> Option<&LandPayload> {
+pub(super) fn move_of(intent: &Intent) -> Option<&LandPayload> {
     match &intent.payload {
         ActionPayload::AdoptHead(moved) => Some(moved),
         other => other.land(),
@@ -62,7 +62,7 @@ impl Leaves {
         };
         match event {
             Event::EffectReported(id, kind, head, signed) => {
-                let report = EffectOutcomeV1::from_canonical(&signed.body.0);
+                let report = EffectOutcome::from_canonical(&signed.body.0);
                 add_outcome(id, kind, head, Some(report.map_or(Digest::ZERO, |it| it.claim_digest)));
             }
             Event::EffectResolved(id, kind, head) => add_outcome(id, kind, head, None),
@@ -132,7 +132,7 @@ impl Leaves {
                     counted += missing;
                 }
                 moves.insert(outcome.position, moved);
-                let closed = intent.declined_optional.as_ref().and_then(|it| it.closed_rollback());
+                let closed = intent.declined.as_ref().and_then(|it| it.closed_rollback());
                 closers.extend(closed.map(|it| (it.to_string(), marker.intent_digest.to_string())));
             }
             counted += 1;
@@ -145,7 +145,7 @@ impl Leaves {
 
     /// Returns the move for the rollback order at `position`, and the position by which that move is sorted. That is
     /// the position of the outcome, or of the order itself if the rollback is not done.
-    fn rollback(&self, position: u64, order: &RollbackOrderV1, origin: &Origin) -> (u64, Move) {
+    fn rollback(&self, position: u64, order: &RollbackOrder, origin: &Origin) -> (u64, Move) {
         let one_server = origin.class_at(position) == OrganismClass::OneServer;
         // The receipt of an order has only the signatures of nodes, but that of an outcome is witnessed. So a gate's
         // report counts only if it names the digest of this order.
@@ -172,14 +172,8 @@ impl Leaves {
     }
 
     /// Returns the move for a landing or an adoption that is done.
-    fn decided(
-        &self,
-        marker: &CommitMarkerV1,
-        intent: &SovereignActionIntentV1,
-        land: &LandPayload,
-        decision: &Authorized,
-    ) -> Move {
-        let request = intent.request_optional.as_ref();
+    fn decided(&self, marker: &CommitMarker, intent: &Intent, land: &LandPayload, decision: &Authorized) -> Move {
+        let request = intent.request.as_ref();
         let (decided_by, deciders, dissenters) = deciders(decision);
         let other_evidence = Vec::from_iter(intent.evidence.iter().filter(|it| !self.checks.contains_key(it)));
         // A landing from the queue needs the receipt of its request. Any evidence that the agent has not attached to
@@ -196,8 +190,8 @@ impl Leaves {
             intent: marker.intent_digest.to_string(),
             committed_at: Some(rfc3339(marker.committed_at)),
             proposer: Some(intent.proposer_subject_id.to_string()),
-            asker: request.and_then(|it| it.asker_optional.as_ref()).map(ToString::to_string),
-            pull_request: intent.pull_request_optional.as_ref().map(|it| it.number.into()),
+            asker: request.and_then(|it| it.asker.as_ref()).map(ToString::to_string),
+            pull_request: intent.pull_request.as_ref().map(|it| it.number.into()),
             decided_by: decided_by.to_owned(),
             deciders,
             dissenters,
@@ -208,19 +202,19 @@ impl Leaves {
             other_evidence: texts(other_evidence),
             ..AuditedMove::default()
         };
-        let base = hex::encode(&land.base_commit(intent.base_optional.as_ref()).0);
+        let base = hex::encode(&land.base_commit(intent.base.as_ref()).0);
         let kind = if intent.payload.land().is_some() { Kind::Landing { base } } else { Kind::Adoption };
         let problem = missing.map(|it| format!("marker {} lacks the receipt of {it}", marker.marker));
         Move { kind, view, problems: Vec::from_iter(problem) }
     }
 
-    fn checks_of(&self, intent: &SovereignActionIntentV1) -> Vec<AuditedCheck> {
+    fn checks_of(&self, intent: &Intent) -> Vec<AuditedCheck> {
         let failed_tries = |check: &str| {
             let notes = intent
                 .notes()
                 .into_iter()
                 .filter(|(name, it)| name.as_str() == check && it.kind == NoteKind::FailedTry);
-            notes.filter_map(|(_, it)| Some(it.log_optional?.to_string())).collect()
+            notes.filter_map(|(_, it)| Some(it.log?.to_string())).collect()
         };
         let reported = intent.evidence.iter().filter_map(|it| self.checks.get(it)).map(|check| AuditedCheck {
             redefined: intent.redefined_checks.iter().any(|it| it.as_str() == check.name),
@@ -240,7 +234,7 @@ fn deciders(decision: &Authorized) -> (&'static str, Vec<String>, Vec<String>) {
         Basis::Human(it, _) => ("persons", texts(&it.approvers), Vec::new()),
         Basis::Policy(it, _) => ("policy", texts(&it.matched_clauses), Vec::new()),
         Basis::Quorum(it) => {
-            let signed = AgentQuorumDecisionV1::from_canonical(&it.decision.body.0);
+            let signed = QuorumDecision::from_canonical(&it.decision.body.0);
             let voters = |approves| {
                 let votes = signed.iter().flat_map(|it| &it.signed_votes_dissents);
                 texts(votes.filter(|it| (it.verdict == VoteVerdict::Approve) == approves).map(|it| &it.verifier_id))

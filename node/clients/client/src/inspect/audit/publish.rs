@@ -178,7 +178,7 @@ impl Publisher {
         let results = results.iter().filter_map(|it| Envelope::from_canonical(&it.receipt).ok());
         let checks = results.filter(|it| intent.evidence.contains(&it.evidence_digest()));
         let mut keys = Vec::from_iter(checks.map(|it| IndexKey::CheckResult(candidate, it.digest())));
-        keys.extend(intent.request_optional.iter().map(|it| IndexKey::Requested(it.request_id)));
+        keys.extend(intent.request.iter().map(|it| IndexKey::Requested(it.request_id)));
         keys.push(IndexKey::Authorized(digest));
         let mut positions = vec![frozen, committed];
         for key in keys {

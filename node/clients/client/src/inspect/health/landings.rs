@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use redlatch_gate::push::BRANCHES;
 use redlatch_types::Name;
-use redlatch_types::records::{ActorKind, ClientIdentityV1, Mode};
+use redlatch_types::records::{ActorKind, ClientIdentity, Mode};
 
 use super::parties::{Party, is_down};
 use super::{Observed, START, faults};
@@ -29,9 +29,9 @@ pub(super) fn problems(status: &Status, rules: &InForce, observed: &Observed, pa
         let serving = |kind| {
             rules.subjects.iter().filter(move |subject| {
                 subject.actor_kind == kind
-                    && subject.revoked_at_optional.is_none()
+                    && subject.revoked_at.is_none()
                     && subject.scopes.contains(repository)
-                    && subject.admission_optional.iter().all(|it| status.state_time() < it.expires_at)
+                    && subject.admission.iter().all(|it| status.state_time() < it.expires_at)
             })
         };
         let gates = Vec::from_iter(serving(ActorKind::Gate));
@@ -54,7 +54,7 @@ pub(super) fn problems(status: &Status, rules: &InForce, observed: &Observed, pa
             Problem::unavailable(format!("in {repository}, {}", it.text), next).at(repository.as_str())
         }));
         for check in checks.iter().filter(|it| it.repository == *repository) {
-            let listed = |it: &&ClientIdentityV1| check.runners.contains(&it.subject_id);
+            let listed = |it: &&ClientIdentity| check.runners.contains(&it.subject_id);
             let runners = Vec::from_iter(serving(ActorKind::Runner).filter(listed));
             let task = format!(" for the check {}", check.name);
             lacks.extend(missing("runner", &task, &runners, parties, observed, repository));
@@ -81,7 +81,7 @@ pub(super) fn problems(status: &Status, rules: &InForce, observed: &Observed, pa
 fn missing(
     role: &str,
     task: &str,
-    subjects: &[&ClientIdentityV1],
+    subjects: &[&ClientIdentity],
     parties: &[Party],
     observed: &Observed,
     repository: &Name,

@@ -4,7 +4,7 @@
 //! Persons and agents may ask only the nodes, and not the other services. So a service counts as running if it has
 //! called a node recently.
 
-use redlatch_types::records::{ActorKind, ClientIdentityV1, SentinelLine};
+use redlatch_types::records::{ActorKind, ClientIdentity, SentinelLine};
 
 use super::Observed;
 use crate::answer::{Node, Status, View};
@@ -87,7 +87,7 @@ pub fn parties(status: &Status, rules: Option<&InForce>, observed: &Observed) ->
         }));
         parties.extend(stop_path(status, rules, observed));
         let enrolled = rules.subjects.iter();
-        let enrolled = enrolled.filter(|it| it.revoked_at_optional.is_none());
+        let enrolled = enrolled.filter(|it| it.revoked_at.is_none());
         parties.extend(enrolled.filter_map(|it| subject(it, rules, observed)));
     }
     for party in &mut parties {
@@ -144,7 +144,7 @@ fn stop_path(status: &Status, rules: &InForce, observed: &Observed) -> [Party; 2
 ///
 /// Relays, effectors and the runners that the constitution names must call the nodes regularly. Git hooks and other
 /// runners call only when they are used.
-fn subject(subject: &ClientIdentityV1, rules: &InForce, observed: &Observed) -> Option<Party> {
+fn subject(subject: &ClientIdentity, rules: &InForce, observed: &Observed) -> Option<Party> {
     let id = &subject.subject_id;
     let scopes = &subject.scopes;
     let must_call = match subject.actor_kind {

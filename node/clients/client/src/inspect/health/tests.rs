@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use redlatch_kit::id;
 use redlatch_types::Digest;
-use redlatch_types::records::{CheckV1, Mode, Text};
+use redlatch_types::records::{CheckRule, Mode, Text};
 
 use super::*;
 use crate::answer::{OutboxEntry, PendingRollback, UnlistedBuild};
@@ -21,7 +21,7 @@ impl Facts {
     fn healthy() -> Facts {
         let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).unwrap();
         rules.relayed.insert("demo".to_owned());
-        rules.constitution.checks.push(CheckV1 {
+        rules.constitution.checks.push(CheckRule {
             repository: id("demo"),
             name: id("test"),
             ref_prefixes: vec![Text::lossy("refs/heads/")],
@@ -30,7 +30,7 @@ impl Facts {
             runners: vec![id("runner")],
             defining_paths: Vec::new(),
             options: redlatch_types::records::CheckOptions::NONE,
-            terms: redlatch_types::records::CheckTermsV1::default(),
+            terms: redlatch_types::records::CheckTerms::default(),
         });
         let node =
             |role: &str| Node { name: role.to_owned(), role: role.to_owned(), clock_fit: true, ..Node::default() };
@@ -89,7 +89,7 @@ impl Facts {
     fn revoke(&mut self, name: &str) {
         let mut subjects = self.rules.subjects.iter_mut();
         let subject = subjects.find(|it| it.subject_id.as_str() == name);
-        subject.unwrap().revoked_at_optional = Some(1);
+        subject.unwrap().revoked_at = Some(1);
     }
 }
 
@@ -207,7 +207,7 @@ fn a_repository_needs_its_gate_and_a_runner_for_each_check() {
     unavailable("no gate is enrolled", |it| it.revoke("gate"));
     unavailable("its admission has ended", |it| {
         let gate = it.rules.subjects.iter_mut().find(|it| it.subject_id == id("gate"));
-        gate.unwrap().admission_optional = Some(redlatch_kit::journal::admission("gate", "gate", &[], 0));
+        gate.unwrap().admission = Some(redlatch_kit::journal::admission("gate", "gate", &[], 0));
     });
     unavailable("cannot read it", |it| it.drift("unknown", RELAY_UNREACHED));
     let runner = "the runner runner for the check test is silent";
@@ -263,7 +263,7 @@ fn believes_the_nodes_about_what_keeps_landings_back() {
     unavailable("is full", |it| it.status.nodes[0].disk = "disk full".into());
     unavailable("stop path", |it| it.status.stop_path_proven = false);
     unavailable("constitution has expired", |it| {
-        it.rules.constitution.expires_at_optional = Some(0);
+        it.rules.constitution.expires_at = Some(0);
     });
     let all = |facts: &mut Facts, change: fn(&mut Node)| facts.status.nodes.iter_mut().for_each(change);
     unavailable("witness", |it| all(it, |node| node.witnesses_missing = true));

@@ -28,12 +28,12 @@ pub(super) fn hints(rules: &InForce, now: u64) -> Vec<String> {
         (it.expires_at, hint)
     });
     let mut hints = earliest(renewals);
-    let is_lowered = rules.grants.iter().any(|(it, _)| it.restorable_tier_optional.is_some());
+    let is_lowered = rules.grants.iter().any(|(it, _)| it.restorable_tier.is_some());
     if is_lowered && rules.grounds.is_empty() {
         hints.push("since a stop, agents may do less alone. To undo that: redlatch propose grant restore".to_owned());
     }
     hints.extend(earliest(admissions(rules, now)));
-    let learners = rules.roster.nodes.iter().filter(|it| it.joining_optional.is_some() && it.seat == Seat::Learner);
+    let learners = rules.roster.nodes.iter().filter(|it| it.joining.is_some() && it.seat == Seat::Learner);
     hints.extend(learners.map(|it| {
         format!(
             "{0} becomes a voter once it runs and has caught up. If it never comes: redlatch node remove {0}",
@@ -52,10 +52,10 @@ fn earliest(hints: impl Iterator<Item = (u64, String)>) -> Vec<String> {
 
 /// The expiry time and a hint for each admission that ends soon or has ended.
 fn admissions(rules: &InForce, now: u64) -> impl Iterator<Item = (u64, String)> {
-    let subjects = rules.subjects.iter().filter(|it| it.revoked_at_optional.is_none());
-    let subjects = subjects.map(|it| (it.subject_id.as_str(), &it.admission_optional));
-    let nodes = rules.roster.nodes.iter().map(|it| (it.name.as_str(), &it.admission_optional));
-    let verifiers = rules.roster.verifiers.iter().map(|it| (it.verifier_id.as_str(), &it.admission_optional));
+    let subjects = rules.subjects.iter().filter(|it| it.revoked_at.is_none());
+    let subjects = subjects.map(|it| (it.subject_id.as_str(), &it.admission));
+    let nodes = rules.roster.nodes.iter().map(|it| (it.name.as_str(), &it.admission));
+    let verifiers = rules.roster.verifiers.iter().map(|it| (it.verifier_id.as_str(), &it.admission));
     let parties = nodes.chain(verifiers).chain(subjects);
     parties.filter_map(move |(name, admission)| {
         let end = admission.as_ref()?.expires_at;

@@ -15,7 +15,7 @@ pub(super) fn hints(rules: &InForce) -> Vec<String> {
                     require the rule: redlatch root draft --require-evidence-rule true";
         hints.push(text.to_owned());
     }
-    let built_by_agents = rule.releases.iter().filter(|it| it.build_optional.is_none());
+    let built_by_agents = rule.releases.iter().filter(|it| it.build.is_none());
     hints.extend(built_by_agents.map(|it| {
         format!(
             "agents build the release {} themselves. Add builders = 1 to its brief, and run redlatch propose \
@@ -28,7 +28,7 @@ pub(super) fn hints(rules: &InForce) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::records::EvidenceRuleV1;
+    use redlatch_types::records::EvidenceRequirements;
 
     use super::*;
 
@@ -37,11 +37,11 @@ mod tests {
         let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         let says = |rules: &InForce, text: &str| hints(rules).concat().contains(text);
         assert!(says(&rules, "any file justifies"));
-        rules.constitution.evidence_optional = Some(Box::new(EvidenceRuleV1::new(Vec::new())));
+        rules.constitution.evidence = Some(Box::new(EvidenceRequirements::new(Vec::new())));
         assert!(says(&rules, "redlatch root draft"));
         rules.kernel.evidence_rule_required = true;
         assert!(says(&rules, "two runners") && !says(&rules, "root draft"));
-        rules.constitution.evidence_optional = Some(Box::new(redlatch_kit::small_rule()));
+        rules.constitution.evidence = Some(Box::new(redlatch_kit::small_rule()));
         assert!(says(&rules, "agents build the release app"));
     }
 }

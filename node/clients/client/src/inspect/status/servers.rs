@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use redlatch_types::records::{AdmissionV1, RosterV1};
+use redlatch_types::records::{Roster, TlsAdmission};
 
 use crate::config::ClientConfig;
 
@@ -13,20 +13,20 @@ use crate::config::ClientConfig;
 ///
 /// The address in a seat's admission overrides the address in the client's configuration, because a seat can move to
 /// another host.
-pub(super) fn shared(config: &ClientConfig, roster: &RosterV1) -> BTreeMap<String, Vec<String>> {
+pub(super) fn shared(config: &ClientConfig, roster: &Roster) -> BTreeMap<String, Vec<String>> {
     let mut servers: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    let mut add = |party: String, admission: Option<&AdmissionV1>, configured: Option<&String>| {
+    let mut add = |party: String, admission: Option<&TlsAdmission>, configured: Option<&String>| {
         let address = admission.map(|it| it.address.as_str()).or(configured.map(String::as_str));
         if let Some((host, _)) = address.and_then(|it| it.rsplit_once(':')) {
             servers.entry(host.to_owned()).or_default().push(party);
         }
     };
     for it in &roster.nodes {
-        add(format!("node/{}", it.name), it.admission_optional.as_deref(), config.nodes.get(it.name.as_str()));
+        add(format!("node/{}", it.name), it.admission.as_deref(), config.nodes.get(it.name.as_str()));
     }
     for it in &roster.verifiers {
         let name = it.verifier_id.as_str();
-        add(format!("verifier/{name}"), it.admission_optional.as_deref(), config.verifiers.get(name));
+        add(format!("verifier/{name}"), it.admission.as_deref(), config.verifiers.get(name));
     }
     add(format!("sentinel/{}", roster.sentinel.name), roster.sentinel_admission().as_ref(), Some(&config.sentinel));
     add(format!("actuator/{}", roster.actuator.name), roster.actuator_admission().as_ref(), Some(&config.actuator));
@@ -47,7 +47,7 @@ mod tests {
         let nodes = [(roster.nodes[0].name.to_string(), "a:7401".to_owned())].into();
         let config = ClientConfig { nodes, sentinel: "a:7600".to_owned(), ..ClientConfig::default() };
         assert_eq!(shared(&config, &roster)["a"].len(), 2);
-        roster.nodes[0].admission_optional = Some(Box::new(AdmissionV1 {
+        roster.nodes[0].admission = Some(Box::new(TlsAdmission {
             tls_key: Bytes(Vec::new()),
             expires_at: 0,
             enrolment: Bytes(Vec::new()),

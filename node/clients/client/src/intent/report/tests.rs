@@ -144,16 +144,19 @@ fn shows_expired_and_lapsed_intents() {
 fn shows_only_findings_that_match_the_vote() {
     let mut world = World::new();
     let digest = world.freeze_landing(MAIN, NO_HEAD, NEW_HEAD);
-    let finding = |sentence: &str| FindingV1 {
+    let finding = |sentence: &str| EvaluatorFinding {
         is_only_too_large: false,
         evaluator: id("git"),
         verdict: VoteVerdict::Reject,
         sentences: vec![Text::lossy(sentence)],
     };
-    let record =
-        FindingsV1 { intent_digest: digest, verifier_id: id(VERIFIERS[3].0), findings: vec![finding("too large")] };
-    let mut votes: Vec<VoteV1> = [0, 1, 2].map(|it| world.vote(digest, it, VoteVerdict::Approve)).into();
-    votes.push(VoteV1 { findings_digest: record.digest(), ..world.vote(digest, 3, VoteVerdict::Reject) });
+    let record = EvaluatorFindings {
+        intent_digest: digest,
+        verifier_id: id(VERIFIERS[3].0),
+        findings: vec![finding("too large")],
+    };
+    let mut votes: Vec<VerifierVote> = [0, 1, 2].map(|it| world.vote(digest, it, VoteVerdict::Approve)).into();
+    votes.push(VerifierVote { findings_digest: record.digest(), ..world.vote(digest, 3, VoteVerdict::Reject) });
     let green = world.green_record(digest);
     let authorization = world.authorization_with_votes(digest, green, votes);
     world.ok(RawCommand::Authorize(Box::new(authorization)));
@@ -215,7 +218,7 @@ fn shows_what_a_decision_needs_and_the_next_step() {
 
     // The intent was withdrawn. The journal has the proposer's reason.
     let reason = "refused: insufficient_quorum: Fewer than three of the four verifiers approve.";
-    let withdrawal = WithdrawalV1 { intent_digest: digest, reason: Text::lossy(reason) };
+    let withdrawal = Withdrawal { intent_digest: digest, reason: Text::lossy(reason) };
     let payload = withdrawal.to_canonical();
     let envelope = world.envelope_record("agent", &payload);
     let sealed = Envelope::seal(world.scope(), &key(AGENT), &envelope);

@@ -14,7 +14,7 @@ use futures::future::BoxFuture;
 use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_types::records::ForgeCiV1;
+use redlatch_types::records::ForgeCi;
 use redlatch_types::{Canonical, Digest};
 
 use super::{Attest, CommandEnd, Run};
@@ -42,7 +42,7 @@ pub trait CiReader: std::fmt::Debug + Send + Sync {
     /// workflow is accepted only if a push to `branch` has started it.
     fn newest<'a>(
         &'a self,
-        source: &'a ForgeCiV1,
+        source: &'a ForgeCi,
         commit: &'a str,
         branch: &'a str,
     ) -> BoxFuture<'a, Result<Option<CiResult>, Failure>>;
@@ -96,7 +96,7 @@ impl Drop for Branch<'_> {
 /// # Errors
 /// [`Failure`] if the forge refuses the push or the token, or does not answer. That says nothing about the commit.
 pub(super) async fn run(
-    (reader, source): (&dyn CiReader, &ForgeCiV1),
+    (reader, source): (&dyn CiReader, &ForgeCi),
     git: &Git,
     attest: &Attest,
     commit: &ObjectId,

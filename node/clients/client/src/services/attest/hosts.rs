@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use redlatch_types::Name;
 use redlatch_types::endpoint::as_typed;
 use redlatch_types::limits::CHECK_HOSTS_MAX;
-use redlatch_types::records::{CheckTermsV1, Text, TrafficV1};
+use redlatch_types::records::{CheckTerms, HostTraffic, Text};
 
 /// Most bytes of the finding about refused hosts, unless a single name is longer.
 const FINDING_BYTES_MAX: usize = 400;
@@ -32,21 +32,21 @@ pub struct Hosts {
     /// The hosts that persons have listed.
     pub listed: Vec<Name>,
     part: Part,
-    traffic: Arc<Mutex<TrafficV1>>,
+    traffic: Arc<Mutex<HostTraffic>>,
     is_cut_off: Arc<AtomicBool>,
 }
 
 impl Hosts {
-    pub(super) fn of_check(terms: &CheckTermsV1) -> Hosts {
+    pub(super) fn of_check(terms: &CheckTerms) -> Hosts {
         Hosts { listed: terms.hosts.clone(), ..Hosts::default() }
     }
 
     /// The hosts of the setup in these terms.
-    pub fn of_setup(terms: &CheckTermsV1) -> Hosts {
+    pub fn of_setup(terms: &CheckTerms) -> Hosts {
         Hosts { listed: terms.setup_hosts.clone(), part: Part::Setup, ..Hosts::default() }
     }
 
-    pub(super) fn learned(terms: &CheckTermsV1) -> Hosts {
+    pub(super) fn learned(terms: &CheckTerms) -> Hosts {
         Hosts { part: Part::LearnedSetup, ..Hosts::of_setup(terms) }
     }
 
@@ -67,7 +67,7 @@ impl Hosts {
     }
 
     /// Adds what a proxy has permitted and refused.
-    pub fn record(&self, traffic: &TrafficV1) {
+    pub fn record(&self, traffic: &HostTraffic) {
         self.traffic.lock().unwrap_or_else(PoisonError::into_inner).add(traffic);
     }
 
@@ -81,7 +81,7 @@ impl Hosts {
     }
 
     /// The recorded traffic, cut to the size that the journal accepts in a result.
-    pub(crate) fn traffic(&self) -> TrafficV1 {
+    pub(crate) fn traffic(&self) -> HostTraffic {
         let mut traffic = self.traffic.lock().unwrap_or_else(PoisonError::into_inner).clone();
         traffic.is_cut |= traffic.refused.len() > CHECK_HOSTS_MAX;
         traffic.refused = traffic.refused.into_iter().take(CHECK_HOSTS_MAX).collect();
@@ -123,7 +123,7 @@ impl Hosts {
     /// The lines for the end of the log, which say which hosts were contacted and which were refused. If the run has
     /// failed, they also say how to permit the refused hosts for the check with this name.
     pub fn log_lines(&self, check: Option<&Name>, has_failed: bool) -> String {
-        let TrafficV1 { contacted, is_cut, .. } = self.traffic();
+        let HostTraffic { contacted, is_cut, .. } = self.traffic();
         let (private, unlisted) = self.refused();
         let part = self.part_name();
         let line = |what: &str, hosts: &BTreeSet<Name>, remedy: &str| {
@@ -153,9 +153,9 @@ mod tests {
 
     #[test]
     fn cuts_the_refused_hosts_and_names_the_option_only_after_a_failure() {
-        let hosts = Hosts::of_setup(&CheckTermsV1::default());
+        let hosts = Hosts::of_setup(&CheckTerms::default());
         let refused = (0..=CHECK_HOSTS_MAX).map(|it| Name::new(&format!("host{it}")).expect("a name")).collect();
-        hosts.record(&TrafficV1 { refused, ..TrafficV1::default() });
+        hosts.record(&HostTraffic { refused, ..HostTraffic::default() });
         assert_eq!(hosts.traffic().refused.len(), CHECK_HOSTS_MAX);
         for has_failed in [false, true] {
             let lines = hosts.log_lines(None, has_failed);
@@ -166,8 +166,8 @@ mod tests {
 
     #[test]
     fn learned_hosts_name_no_command_of_an_organism() {
-        let hosts = Hosts::learned(&CheckTermsV1::default());
-        hosts.record(&TrafficV1 { refused: [Name::new("new.example").unwrap()].into(), ..TrafficV1::default() });
+        let hosts = Hosts::learned(&CheckTerms::default());
+        hosts.record(&HostTraffic { refused: [Name::new("new.example").unwrap()].into(), ..HostTraffic::default() });
         for text in [hosts.log_lines(None, true), hosts.finding(None).unwrap().as_str().to_owned()] {
             assert!(text.contains("new.example; it gets only the hosts") && !text.contains("propose"), "{text}");
         }
@@ -176,10 +176,10 @@ mod tests {
     #[test]
     fn the_command_for_a_refused_host_keeps_the_listed_hosts() {
         let names = |host: &str| parse_all(&[host.to_owned()]).unwrap();
-        let hosts = Hosts::of_setup(&CheckTermsV1 { setup_hosts: names("old.example"), ..CheckTermsV1::default() });
+        let hosts = Hosts::of_setup(&CheckTerms { setup_hosts: names("old.example"), ..CheckTerms::default() });
         let check = Name::new("test").unwrap();
         assert_eq!(hosts.finding(Some(&check)), None);
-        hosts.record(&TrafficV1 { refused: BTreeSet::from_iter(names("new.example:80")), ..TrafficV1::default() });
+        hosts.record(&HostTraffic { refused: BTreeSet::from_iter(names("new.example:80")), ..HostTraffic::default() });
         let command = "redlatch propose check test --setup-host old.example --setup-host new.example:80";
         assert!(hosts.log_lines(Some(&check), true).contains(command));
         assert!(hosts.finding(Some(&check)).unwrap().as_str().ends_with(command));

@@ -19,7 +19,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::world;
 use redlatch_gate::push::{EVIDENCE, LOGS};
 use redlatch_types::records::{
-    BlockScopeV1, BlockV1, CheckTermsV1, CheckV1, GateReceiptV1, GateVerdict, ProtectionV1, TestProtection, Text,
+    BlockScope, CheckRule, CheckTerms, GateReceipt, GateVerdict, RefProtection, RepositoryBlock, TestProtection, Text,
     candidate_digest,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name};
@@ -152,7 +152,7 @@ pub struct TaskEnd {
 /// One run of a command in a clone.
 pub(crate) struct Ran {
     /// The receipt, which is not signed yet.
-    pub(crate) receipt: GateReceiptV1,
+    pub(crate) receipt: GateReceipt,
     pub(crate) log: Vec<u8>,
     pub(crate) seen: Seen,
 }
@@ -177,7 +177,7 @@ pub(crate) struct Workspace<'a> {
     /// The release that the command builds.
     pub(crate) build: Option<BuildOutput>,
     /// What the command needs besides the files of the commit.
-    pub(crate) terms: CheckTermsV1,
+    pub(crate) terms: CheckTerms,
     /// The named check that has these terms. `None` for a command that borrows them.
     check_name: Option<Name>,
     /// Whether the hosts of the setup come from a run on the base, and not from persons.
@@ -190,7 +190,7 @@ pub(crate) struct Workspace<'a> {
     /// an overlay records reads only of copied files.
     pub(crate) is_watched: FileFilter,
     /// Says which tags are protected. The checkout gets only those tags, and so no tag if this is `None`.
-    pub(crate) protection: Option<ProtectionV1>,
+    pub(crate) protection: Option<RefProtection>,
     /// A digest that separates this setup's cache from other caches (its owner), and the protected head that may fill
     /// the cache. If this is `None`, each run performs the setup itself.
     pub(crate) setup_cache: Option<(Digest, Bytes)>,
@@ -217,7 +217,7 @@ impl<'a> Workspace<'a> {
 
     /// Like [`Workspace::fetch`], with the terms of a named check, and with an overlay if the check allows one.
     pub(crate) fn for_check(
-        check: &CheckV1,
+        check: &CheckRule,
         sandbox: &'a dyn Sandbox,
         attest: &'a Attest,
     ) -> Result<Workspace<'a>, Failure> {
@@ -257,7 +257,7 @@ impl<'a> Workspace<'a> {
             unfetched: unfetched.map(|it| it.text),
             artifacts: None,
             build: None,
-            terms: CheckTermsV1::default(),
+            terms: CheckTerms::default(),
             check_name: None,
             has_learned_hosts: false,
             test_protection: TestProtection::Paths,
@@ -352,7 +352,11 @@ impl<'a> Workspace<'a> {
     ///
     /// # Errors
     /// [`Failure`] if git does not list the files.
-    pub(crate) async fn resolve(&self, blocks: &[BlockV1], changed: &[String]) -> Result<Vec<BlockScopeV1>, Failure> {
+    pub(crate) async fn resolve(
+        &self,
+        blocks: &[RepositoryBlock],
+        changed: &[String],
+    ) -> Result<Vec<BlockScope>, Failure> {
         if blocks.is_empty() {
             return Ok(Vec::new());
         }
@@ -434,7 +438,7 @@ impl<'a> Workspace<'a> {
     /// If the setup's cache is empty or outdated, and the protected head has the same dependency files as the commit,
     /// this first runs the setup on that head to fill the cache.
     async fn prepare_setup(&self, id: &ObjectId, hosts: &Hosts) -> Result<Option<(&dyn Setups, Setup)>, Failure> {
-        if self.terms.setup_optional.is_none() {
+        if self.terms.setup.is_none() {
             return Ok(None);
         }
         let (Some(setups), Some(mut setup)) = (self.sandbox.setups(), self.setup_of(id).await?) else {
@@ -479,7 +483,7 @@ impl<'a> Workspace<'a> {
         landed: Option<&Bytes>,
         obstacle: Option<Failure>,
         cache: Cache,
-    ) -> Result<(GateReceiptV1, Vec<u8>), Failure> {
+    ) -> Result<(GateReceipt, Vec<u8>), Failure> {
         let ran = self.run_on(self.commit(), landed, obstacle, cache).await?;
         Ok((ran.receipt, ran.log))
     }
@@ -517,7 +521,7 @@ impl<'a> Workspace<'a> {
         let command = Text::lossy(&attest.command);
         if obstacle.is_none()
             && let Some(reader) = self.ci.as_deref()
-            && let Some(terms) = self.terms.ci_optional.as_deref()
+            && let Some(terms) = self.terms.ci.as_deref()
         {
             let run = match ci::run((reader, terms), &self.git, attest, id).await {
                 Err(failure) if failure.culprit() == Culprit::Change => Run::prevented(failure.text),

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::BoxFuture;
 use redlatch_test_reports::{Outcome, Report, Unreadable};
-use redlatch_types::records::{GateFindingsV1, GateVerdict, Text};
+use redlatch_types::records::{GateFindings, GateVerdict, Text};
 
 use super::{Hosts, Setup, SetupEnd, Task, TaskEnd};
 use crate::escape;
@@ -104,7 +104,7 @@ impl Seen {
 
     /// Adds the report's counts of tests to the findings. A reported failure fails the check, whatever its exit code.
     /// A [retried](Report::retried) test is no failure.
-    pub(super) fn add_to(&self, run_findings: &mut GateFindingsV1) {
+    pub(super) fn add_to(&self, run_findings: &mut GateFindings) {
         let report = self.report.as_ref().ok().filter(|it| !it.is_empty());
         run_findings.findings.extend(report.map(|it| Text::lossy(&it.summary())));
         if let Some(names) = self.failed_tests()

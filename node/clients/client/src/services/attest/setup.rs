@@ -10,7 +10,7 @@
 //! ```
 
 use futures::future::BoxFuture;
-use redlatch_types::records::{CheckTermsV1, CheckV1, Text, path_matcher};
+use redlatch_types::records::{CheckRule, CheckTerms, Text, path_matcher};
 use redlatch_types::{Bytes, Canonical, Digest, Name, SubjectId};
 
 use super::{Hosts, Task, TaskEnd};
@@ -120,8 +120,8 @@ impl Setup {
 
     /// The setup for a commit, or `None` if the terms have no setup. `listing` is the commit's output of
     /// `git ls-tree -r -z`. `owner` is part of the cache key, so different owners share no cached result.
-    pub(super) fn of(terms: &CheckTermsV1, owner: Digest, listing: &str) -> Option<Setup> {
-        let command = terms.setup_optional.as_ref()?;
+    pub(super) fn of(terms: &CheckTerms, owner: Digest, listing: &str) -> Option<Setup> {
+        let command = terms.setup.as_ref()?;
         let is_dependency = path_matcher(&terms.dependency_paths);
         let entries = listing.split_terminator('\0').filter_map(|it| it.split_once('\t'));
         let entries = Vec::from_iter(entries.filter(|(_, path)| is_dependency(path)));
@@ -145,11 +145,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if no majority answers with the same terms.
-    pub(crate) async fn repository_terms(
-        &self,
-        repository: &Name,
-        runner: &SubjectId,
-    ) -> Result<CheckTermsV1, Failure> {
+    pub(crate) async fn repository_terms(&self, repository: &Name, runner: &SubjectId) -> Result<CheckTerms, Failure> {
         self.terms_with_setup(repository, |it| it.runners.contains(runner)).await
     }
 
@@ -159,9 +155,9 @@ impl Client {
     pub(crate) async fn terms_with_setup(
         &self,
         repository: &Name,
-        fits: impl Fn(&CheckV1) -> bool,
-    ) -> Result<CheckTermsV1, Failure> {
-        let is_usable = |it: &&CheckV1| it.repository == *repository && it.terms.setup_optional.is_some() && fits(it);
+        fits: impl Fn(&CheckRule) -> bool,
+    ) -> Result<CheckTerms, Failure> {
+        let is_usable = |it: &&CheckRule| it.repository == *repository && it.terms.setup.is_some() && fits(it);
         let client = self.for_call().await?;
         let mut reported_terms = Vec::new();
         let asked = client.nodes.members().map(|it| client.nodes.governance_of(&it.name, client.left()));
@@ -176,7 +172,7 @@ impl Client {
             reported_terms.push(terms.clone());
             if reported_terms.iter().filter(|it| **it == terms).count() >= majority {
                 // Drop the hosts. Persons have permitted them only for the check's own command.
-                return Ok(CheckTermsV1 { hosts: Vec::new(), ..terms });
+                return Ok(CheckTerms { hosts: Vec::new(), ..terms });
             }
         }
         let text = format!("no majority of the nodes shows the same setup for {repository}");
@@ -190,10 +186,10 @@ mod tests {
 
     #[test]
     fn only_the_dependency_files_the_hosts_and_the_owner_change_the_key() {
-        let terms = CheckTermsV1 {
-            setup_optional: Some(Text::lossy("npm ci")),
+        let terms = CheckTerms {
+            setup: Some(Text::lossy("npm ci")),
             dependency_paths: vec![Text::lossy("**/package.json")],
-            ..CheckTermsV1::default()
+            ..CheckTerms::default()
         };
         let setup = |owner: &[u8], package: &str, source: &str| {
             let listing = format!("100644 blob {package}\tweb/package.json\x00100644 blob {source}\tweb/a.js\0");
@@ -204,7 +200,7 @@ mod tests {
         assert_eq!(first.key, setup(b"main", "aa", "cc").key);
         assert_ne!(first.key, setup(b"main", "cc", "bb").key);
         assert_ne!(first.key, setup(b"other", "aa", "bb").key);
-        let confined = CheckTermsV1 { setup_hosts: vec![Name::new("example.org").expect("a name")], ..terms.clone() };
+        let confined = CheckTerms { setup_hosts: vec![Name::new("example.org").expect("a name")], ..terms.clone() };
         let [open, confined] = [&terms, &confined].map(|it| Setup::of(it, Digest::ZERO, "").expect("a setup").key);
         assert_ne!(open, confined);
     }

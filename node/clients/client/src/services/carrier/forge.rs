@@ -9,7 +9,7 @@ use redlatch_gate::push::{EVIDENCE, LOG_BYTES_MAX, LOGS};
 use redlatch_journal::queue::{Entry, Step};
 use redlatch_types::limits::REQUEST_TTL_MS_MAX;
 use redlatch_types::records::{
-    AskerV1, ConstitutionV1, GitRef, LandPayload, LandingMethod, LandingRequestV1, PullRequestV1, QueueActV1,
+    Constitution, ForgeRequester, GitRef, LandPayload, LandingMethod, LandingRequest, PullRequestLink, QueueAct,
 };
 use redlatch_types::{Bytes, Canonical, Digest, EventId, Refusal};
 
@@ -33,18 +33,18 @@ pub trait PullRequests: Send + Sync {
         &'a self,
         entry: &'a Entry,
         step: &'a Step,
-        rules: &'a ConstitutionV1,
-    ) -> LocalBoxFuture<'a, Result<Option<QueueActV1>, Failure>>;
+        rules: &'a Constitution,
+    ) -> LocalBoxFuture<'a, Result<Option<QueueAct>, Failure>>;
 }
 
 /// A landing that an account of a forge asks for.
 pub struct ForgeLanding {
     /// The account.
-    pub asker: AskerV1,
+    pub asker: ForgeRequester,
     /// The base branch.
     pub branch: GitRef,
     /// The pull request, with the head that is to land.
-    pub pull_request: PullRequestV1,
+    pub pull_request: PullRequestLink,
     /// The method that the repository prefers.
     pub method: LandingMethod,
 }
@@ -81,7 +81,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if no leader answers.
-    pub async fn end_as_gate(&self, act: &QueueActV1) -> Result<bool, Failure> {
+    pub async fn end_as_gate(&self, act: &QueueAct) -> Result<bool, Failure> {
         let client = self.for_call().await?;
         Ok(matches!(client.act_on_queue(&client.signer().await?.0, act).await?, Ok(_) | Err(Refusal::UnknownIntent)))
     }
@@ -103,16 +103,16 @@ impl Client {
         let (command, None) = client.request(&signer, Some(event_id), order).await? else {
             return Ok(());
         };
-        let mut request = LandingRequestV1 {
+        let mut request = LandingRequest {
             asks_persons: true,
-            pull_request_optional: Some(pull_request),
-            asker_optional: Some(asker),
-            ..LandingRequestV1::new(land, method, signer.subject.subject_id.clone(), 0)
+            pull_request: Some(pull_request),
+            asker: Some(asker),
+            ..LandingRequest::new(land, method, signer.subject.subject_id.clone(), 0)
         };
         // The expiry of 0 above is a placeholder. The real one depends on the journal's time in the stamp.
         let submitted = client.submit_stamped(&signer, &command, ACT_TTL_MS, |stamp| {
             request.expires_at = stamp.state_time + REQUEST_TTL_MS_MAX;
-            signer.queue(stamp, &command, &QueueActV1::Request(Box::new(request.clone())))
+            signer.queue(stamp, &command, &QueueAct::Request(Box::new(request.clone())))
         });
         match submitted.await?.accepted() {
             Ok(_) | Err(Refusal::IdempotencyConflict) => Ok(()),

@@ -5,18 +5,18 @@
 use std::sync::{Mutex, PoisonError};
 
 use redlatch_types::Bytes;
-use redlatch_types::records::ChangedLinesV1;
+use redlatch_types::records::ChangedLines;
 
 use crate::git::{Git, GitError};
 
 /// The last two commits that were compared, and their changed lines.
 #[derive(Default)]
-pub(super) struct LastLines(Mutex<Option<([Bytes; 2], ChangedLinesV1)>>);
+pub(super) struct LastLines(Mutex<Option<([Bytes; 2], ChangedLines)>>);
 
 impl LastLines {
     /// Like [`Git::changed_lines`]. The result `None` is not cached, because it may be due to a missing file that
     /// arrives later.
-    pub(super) fn between(&self, git: &Git, old: &Bytes, new: &Bytes) -> Result<Option<ChangedLinesV1>, GitError> {
+    pub(super) fn between(&self, git: &Git, old: &Bytes, new: &Bytes) -> Result<Option<ChangedLines>, GitError> {
         let commits = [old.clone(), new.clone()];
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if last.as_ref().is_none_or(|(compared, _)| *compared != commits) {

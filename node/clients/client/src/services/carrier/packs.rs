@@ -12,7 +12,7 @@ use futures::future::join;
 use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_gate::push::{CANDIDATES, EVIDENCE};
-use redlatch_link::candidate_pack::{FILE_BYTES_MAX, FILES_MAX, PACK_BYTES_MAX, PackStatementV1};
+use redlatch_link::candidate_pack::{FILE_BYTES_MAX, FILES_MAX, PACK_BYTES_MAX, PackStatement};
 use redlatch_proto::v1;
 use redlatch_proto::v1::support_request::Support;
 use redlatch_types::{Bytes, Canonical, Digest, Name, Scope};
@@ -83,11 +83,11 @@ impl PackSender {
 
 /// Returns the statement that the gate must sign, and the pack, whose `statement` is still empty. Leaves out what is
 /// too large, or is not in the repository.
-async fn make(git: &Git, contents: &PackContents, within: Duration) -> (PackStatementV1, v1::CandidatePack) {
+async fn make(git: &Git, contents: &PackContents, within: Duration) -> (PackStatement, v1::CandidatePack) {
     let (objects, evidence) =
         join(new_objects(git, contents, within), evidence_files(git, &contents.evidence, within)).await;
     let objects = objects.unwrap_or_default();
-    let statement = PackStatementV1 {
+    let statement = PackStatement {
         repository: contents.repository.clone(),
         candidates: contents.candidates.clone(),
         objects: Digest::of(&objects),

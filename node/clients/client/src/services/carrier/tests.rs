@@ -10,7 +10,7 @@ use redlatch_types::Bytes;
 use redlatch_types::limits::{CHANGED_LINES_MAX, LATEST_LEVEL};
 use redlatch_types::records::LandingMethod::{self, Exact, Merge, Rebase, Squash};
 use redlatch_types::records::{
-    AskerV1, ChangedLinesV1, CheckTermsV1, CheckV1, GitRef, Owned, OwnerRule, Owners, PathRules, RequestedV1,
+    ChangedLines, CheckRule, CheckTerms, ForgeRequester, GitRef, Owned, OwnerRule, Owners, PathRules, RequestedLanding,
 };
 
 use super::*;
@@ -52,17 +52,9 @@ impl History {
         self.write(file, text)
     }
 
-    fn request(&self, method: LandingMethod, head: &Bytes) -> RequestedV1 {
+    fn request(&self, method: LandingMethod, head: &Bytes) -> RequestedLanding {
         let (base, head, requested_at) = (self.root.clone(), head.clone(), 1_800_000_000_000);
-        RequestedV1 {
-            request_id: Digest::ZERO,
-            method,
-            base,
-            head,
-            requested_at,
-            pull_request_optional: None,
-            asker_optional: None,
-        }
+        RequestedLanding { request_id: Digest::ZERO, method, base, head, requested_at, pull_request: None, asker: None }
     }
 
     async fn build(&self, method: LandingMethod, head: &Bytes, onto: &Bytes) -> Result<Bytes, BuildError> {
@@ -74,7 +66,7 @@ impl History {
     }
 
     async fn change(&self, method: LandingMethod, head: &Bytes, onto: &Bytes) -> Digest {
-        let check = CheckV1 {
+        let check = CheckRule {
             repository: "demo".parse().expect("a name"),
             name: "test".parse().expect("a name"),
             ref_prefixes: Vec::new(),
@@ -83,7 +75,7 @@ impl History {
             runners: Vec::new(),
             defining_paths: vec![Text::lossy("Makefile")],
             options: redlatch_types::records::CheckOptions::NONE,
-            terms: CheckTermsV1::default(),
+            terms: CheckTerms::default(),
         };
         let built = self.build(method, head, onto).await.expect("no conflict");
         let request = self.request(method, head);
@@ -112,7 +104,7 @@ impl Objects for Counted<'_> {
 /// Builds a request, checks the commit, and computes its digest. Also returns the number of calls of git.
 async fn counted_build(
     git: &Git,
-    request: &RequestedV1,
+    request: &RequestedLanding,
     onto: &Bytes,
     refuses_batches: bool,
 ) -> (Result<(Bytes, Digest), BuildError>, usize) {
@@ -241,7 +233,7 @@ async fn a_conflict_names_its_file_and_no_method_restores_an_undone_base() {
     for method in [Rebase, Merge, Squash] {
         let error = it.build(method, &head, &onto).await.expect_err("a conflict");
         assert_eq!(error.to_string(), "the commit conflicts with the branch in a");
-        let on_undone = RequestedV1 { base: head.clone(), ..it.request(method, &it.commit(&head, "b", "")) };
+        let on_undone = RequestedLanding { base: head.clone(), ..it.request(method, &it.commit(&head, "b", "")) };
         let error = Rebuild::new(&it.git, &on_undone, &it.root).commit().await.expect_err("refused");
         assert!(error.to_string().ends_with("is not on the branch"), "{error}");
     }
@@ -326,7 +318,7 @@ async fn a_child_of_a_squashed_parent_lands_only_its_own_commits() {
     it.run(&["rm", "-q", "debug.env"]);
     let head = it.write("notes", "more text");
     for method in [Rebase, Merge, Squash] {
-        let request = RequestedV1 { base: parent.clone(), ..it.request(method, &head) };
+        let request = RequestedLanding { base: parent.clone(), ..it.request(method, &head) };
         let rebuild = Rebuild::new(&it.git, &request, &onto);
         let built = rebuild.commit_after(&squashed).await.expect("no conflict");
         assert_eq!(it.files(&built), "Makefile a feature notes");
@@ -407,7 +399,7 @@ fn changed_lines_do_not_depend_on_the_base_on_blanks_or_on_line_ends() {
     let (commit, base) =
         (it.git.named_commit("HEAD").expect("a commit").0, it.git.named_commit("HEAD~").expect("a commit").0);
     let listed = it.git.contents(&commit, Some(&base)).expect("git runs");
-    for (lines, is_true) in [(&edit, true), (&ChangedLinesV1::default(), false)] {
+    for (lines, is_true) in [(&edit, true), (&ChangedLines::default(), false)] {
         let listed = listed.clone().with_lines(Some(lines));
         assert_eq!(it.git.brings_only(&commit, Some(&base), &listed).expect("git runs"), is_true);
     }
@@ -495,18 +487,18 @@ async fn a_merge_or_squash_has_exactly_the_message_that_its_request_names() {
     let message = "Add b and c (#1)\n";
     let digest = gated.store_message(message).expect("stored");
     let stored = gated.stored_message(digest).await.expect("read");
-    let asker = AskerV1 {
+    let asker = ForgeRequester {
         account_id: 2,
         account: Text::lossy("ann"),
-        message_optional: None,
+        message: None,
         subject_id: "agent".parse().expect("a name"),
         is_mapped: true,
         asked_at: 1,
         order_id: 1,
     };
-    let asker = |named| AskerV1 { message_optional: Some(named), ..asker.clone() };
+    let asker = |named| ForgeRequester { message: Some(named), ..asker.clone() };
     for method in [Merge, Squash] {
-        let naming = |named| RequestedV1 { asker_optional: Some(asker(named)), ..it.request(method, &head) };
+        let naming = |named| RequestedLanding { asker: Some(asker(named)), ..it.request(method, &head) };
         let [request, other] = [digest, Digest::of(b"other")].map(naming);
         let [rebuild, of_other] = [&request, &other].map(|request| Rebuild::new(&it.git, request, &it.root));
         let built = rebuild.with_message(stored.clone()).commit().await.expect("no conflict");

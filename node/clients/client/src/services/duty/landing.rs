@@ -7,7 +7,7 @@ use std::path::Path;
 
 use redlatch_base::exit::ExitCode;
 use redlatch_types::Refusal;
-use redlatch_types::records::{DebriefV1, LongText, RunActV1, RunEnd};
+use redlatch_types::records::{Debrief, LongText, RunAct, RunEnd};
 
 use super::{Assignment, Checkout};
 use crate::checkout::lfs::LfsError;
@@ -86,8 +86,8 @@ impl Assignment {
                     && !failure.is_caused_by_outage()
                     && failure.refusal.is_none_or(|it| !TRANSIENT.contains(&it)) =>
             {
-                let debrief = DebriefV1 { outcome: LongText::lossy(&failure.text), ..DebriefV1::default() };
-                self.report(RunActV1::Fail(RunEnd::Refused, debrief)).await
+                let debrief = Debrief { outcome: LongText::lossy(&failure.text), ..Debrief::default() };
+                self.report(RunAct::Fail(RunEnd::Refused, debrief)).await
             }
             result => result.map(drop),
         }

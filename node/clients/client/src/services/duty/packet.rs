@@ -1,13 +1,13 @@
 //! Builds the packet, which is the task and context that a worker's or reviewer's program receives.
 //!
-//! The journal's `PacketV1` contains no texts, only digests and references to earlier events of missions. This file
+//! The journal's `TaskPacket` contains no texts, only digests and references to earlier events of missions. This file
 //! reads those events, verifies their receipts, and turns each into a `Remark`.
 
 use std::path::Path;
 
 use redlatch_types::records::{
-    ContractV1, DebriefV1, GateReceiptV1, MissionActV1, MissionBasis, MissionChange, MissionEventV1, PacketV1,
-    ReviewV1, RunActV1, RunChange, RunEnd, SeatRole, StepTermsV1, Text,
+    Contract, Debrief, GateReceipt, MissionAct, MissionBasis, MissionChange, MissionEventRecord, ReviewAnswer, RunAct,
+    RunChange, RunEnd, SeatRole, StepTerms, TaskPacket, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name, SubjectId};
 use serde::Serialize;
@@ -78,7 +78,7 @@ impl Assignment {
     ///
     /// # Errors
     /// [`Failure`] if receipts do not prove the packet, or if the packet belongs to another contract.
-    pub async fn packet(&self, contract: &ContractV1) -> Result<Packet, Failure> {
+    pub async fn packet(&self, contract: &Contract) -> Result<Packet, Failure> {
         let packet = self.proven_change(|change| match change {
             RunChange::Started(packet) | RunChange::PanelOpened(packet) => Some(packet.clone()),
             _ => None,
@@ -90,7 +90,7 @@ impl Assignment {
     ///
     /// # Errors
     /// [`Failure`] unless receipts prove them.
-    pub async fn answers(&self, contract: &ContractV1) -> Result<Vec<Remark>, Failure> {
+    pub async fn answers(&self, contract: &Contract) -> Result<Vec<Remark>, Failure> {
         let heads = self.proven_change(|change| match change {
             RunChange::AnswersClosed(heads) => Some(heads.clone()),
             _ => None,
@@ -102,7 +102,7 @@ impl Assignment {
         Ok(answers)
     }
 
-    pub(super) async fn read_packet(&self, contract: &ContractV1, packet: &PacketV1) -> Result<Packet, Failure> {
+    pub(super) async fn read_packet(&self, contract: &Contract, packet: &TaskPacket) -> Result<Packet, Failure> {
         if (packet.scope_digest, packet.contract_digest) != (self.facts.brief.digest(), contract.digest()) {
             return Err(unproven("the contract of the packet"));
         }
@@ -129,15 +129,15 @@ impl Assignment {
             }
         }
         let is_panel = packet.base.0.is_empty();
-        let work = contract.terms.work_optional.iter();
+        let work = contract.terms.work.iter();
         Ok(Packet {
             goal: self.facts.brief.goal.to_string(),
             claim: contract.claim.to_string(),
-            task: contract.task_optional.as_ref().map_or(contract.claim.to_string(), ToString::to_string),
+            task: contract.task.as_ref().map_or(contract.claim.to_string(), ToString::to_string),
             paths: work.clone().flat_map(|it| &it.paths).map(ToString::to_string).collect(),
             checks: work
                 .flat_map(|it| self.rules.constitution.checks_of(&it.branch))
-                .filter(|it| it.terms.ci_optional.is_none())
+                .filter(|it| it.terms.ci.is_none())
                 .map(|it| it.command.to_string())
                 .collect(),
             findings,
@@ -160,8 +160,8 @@ impl Assignment {
     /// The commit that this worker has recorded with [`Assignment::note_unfinished`].
     async fn unfinished_commit(&self, run: Digest, worker: &SubjectId) -> Result<Option<Bytes>, Failure> {
         let marker = unfinished_marker(run);
-        let commit_in = |event: &MissionEventV1| match (&event.basis, act(event)?) {
-            (MissionBasis::Command(origin), MissionActV1::Note(note)) if origin.subject_id == *worker => {
+        let commit_in = |event: &MissionEventRecord| match (&event.basis, act(event)?) {
+            (MissionBasis::Command(origin), MissionAct::Note(note)) if origin.subject_id == *worker => {
                 hex::decode(note.as_str().strip_prefix(&marker)?).ok().map(Bytes)
             }
             _ => None,
@@ -173,10 +173,10 @@ impl Assignment {
     }
 
     /// What the step's terms ask of this service, in the role that it has in the step.
-    fn seat(&self, terms: &StepTermsV1, is_panel: bool) -> SeatOrders {
+    fn seat(&self, terms: &StepTerms, is_panel: bool) -> SeatOrders {
         let subject = self.subject();
-        let is_chair = terms.panel_optional.iter().any(|it| it.chair == *subject);
-        let is_worker = terms.work_optional.iter().any(|it| it.workers.contains(subject));
+        let is_chair = terms.panel.iter().any(|it| it.chair == *subject);
+        let is_worker = terms.work.iter().any(|it| it.workers.contains(subject));
         let role = if is_panel && is_chair {
             SeatRole::Chair
         } else if is_panel {
@@ -188,14 +188,14 @@ impl Assignment {
         };
         let of_role = terms.seats.iter().filter(|seat| seat.role == role);
         // A seat that names no member applies to every service in its role.
-        let own_seats = of_role.filter(|seat| seat.member_optional.as_ref().is_none_or(|member| member == subject));
+        let own_seats = of_role.filter(|seat| seat.member.as_ref().is_none_or(|member| member == subject));
         SeatOrders {
             instruction: Vec::from_iter(own_seats.clone().map(|it| it.instruction.as_str()))
                 .join("\n")
                 .trim()
                 .to_owned(),
             capabilities: own_seats.flat_map(|it| it.capabilities.clone()).collect(),
-            setup: match &terms.setup_optional {
+            setup: match &terms.setup {
                 Some(setup) if role == SeatRole::Worker => setup.as_str().to_owned(),
                 _ => String::new(),
             },
@@ -203,7 +203,7 @@ impl Assignment {
     }
 
     /// Turns an event of the mission into a remark for the packet.
-    async fn remark(&self, contract: &ContractV1, event: &MissionEventV1) -> Remark {
+    async fn remark(&self, contract: &Contract, event: &MissionEventRecord) -> Remark {
         let (by, text) = match (&event.basis, &event.change) {
             (MissionBasis::Command(origin), _) => (origin.subject_id.as_str(), written_text(event)),
             (MissionBasis::Answer(answer), _) => ("founder", Some(answer.reason.to_string())),
@@ -222,8 +222,8 @@ impl Assignment {
     }
 
     /// The findings of a check, with the end of its log.
-    async fn failed_check(&self, contract: &ContractV1, receipt: &Envelope) -> Option<String> {
-        let receipt = GateReceiptV1::from_canonical(&receipt.body.0).ok()?;
+    async fn failed_check(&self, contract: &Contract, receipt: &Envelope) -> Option<String> {
+        let receipt = GateReceipt::from_canonical(&receipt.body.0).ok()?;
         let found = &receipt.verdict_and_findings;
         let remote = self.remote(&contract.place).ok()?;
         let log = read_log(&Git::in_folder(Path::new(".")), &remote.address, &found.log_digest).await;
@@ -239,17 +239,17 @@ fn unfinished_marker(run: Digest) -> String {
 
 /// The text that an agent has written in the command behind an event: the task of a mission's branch, a debrief or a
 /// review. `None` for other commands.
-fn written_text(event: &MissionEventV1) -> Option<String> {
-    if let MissionActV1::Branch(branch) = act(event)? {
-        return Some(branch.contract.task_optional?.to_string());
+fn written_text(event: &MissionEventRecord) -> Option<String> {
+    if let MissionAct::Branch(branch) = act(event)? {
+        return Some(branch.contract.task?.to_string());
     }
     match run_act(event)? {
-        RunActV1::Deliver(_, debrief) | RunActV1::Fail(_, debrief) => {
-            let DebriefV1 { outcome, deviations, notes, .. } = debrief;
+        RunAct::Deliver(_, debrief) | RunAct::Fail(_, debrief) => {
+            let Debrief { outcome, deviations, notes, .. } = debrief;
             Some(format!("{outcome}{}{}", bullet_lines("deviation: ", &deviations), bullet_lines("note: ", &notes)))
         }
-        RunActV1::Review(.., review) | RunActV1::Reveal(review, _) | RunActV1::Choose(review) => {
-            let ReviewV1 { verdict, summary, findings, .. } = review;
+        RunAct::Review(.., review) | RunAct::Reveal(review, _) | RunAct::Choose(review) => {
+            let ReviewAnswer { verdict, summary, findings, .. } = review;
             Some(format!("{verdict}: {summary}{}", bullet_lines("", &findings)))
         }
         _ => None,

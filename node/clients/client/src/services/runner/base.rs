@@ -14,7 +14,7 @@ use redlatch_base::file::{self, Access};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_test_reports::{Outcome, Test};
 use redlatch_types::limits::{CHECK_TTL_MS, COVERAGE_LEVEL};
-use redlatch_types::records::{GateReceiptV1, Text};
+use redlatch_types::records::{GateReceipt, Text};
 use redlatch_types::{Bytes, Digest};
 
 use super::ProvenJob;
@@ -96,7 +96,7 @@ pub(super) fn tree_of(git: &Git, commit: &Bytes) -> Result<String, GitError> {
     git.line(&["rev-parse", &format!("{}^{{tree}}", hex::encode(&commit.0))])
 }
 
-fn duration_ms(receipt: &GateReceiptV1) -> u64 {
+fn duration_ms(receipt: &GateReceipt) -> u64 {
     let found = &receipt.verdict_and_findings;
     found.ended_at_clock.saturating_sub(found.started_at_clock)
 }
@@ -110,7 +110,7 @@ impl ProvenJob {
     /// Whether a run has ended by itself, has named a failed test, and each of these is flaky.
     pub(super) fn has_only_flaky_failures(&self, ran: &Ran) -> bool {
         let report = ran.seen.report.as_ref();
-        ran.receipt.verdict_and_findings.exit_code_optional.is_some()
+        ran.receipt.verdict_and_findings.exit_code.is_some()
             && report.is_ok_and(|it| self.recent.history().has_only_flaky_failures(&self.job.check, it))
     }
 

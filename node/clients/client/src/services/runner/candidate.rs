@@ -2,7 +2,7 @@
 
 use redlatch_base::exit::ExitCode;
 use redlatch_link::rebuild::{BuildError, Rebuild};
-use redlatch_types::records::{LandingMethod, RequestedV1};
+use redlatch_types::records::{LandingMethod, RequestedLanding};
 use redlatch_types::{Bytes, Digest};
 
 use crate::failure::Failure;
@@ -32,14 +32,14 @@ impl Candidate {
             }
             found => hex::decode(found?).map_err(|_| GitError::Unreadable("merge-base"))?,
         };
-        let request = RequestedV1 {
+        let request = RequestedLanding {
             request_id: Digest::ZERO,
             method: LandingMethod::Merge,
             base: Bytes(fork),
             head: Bytes(head.bytes().to_vec()),
             requested_at: redlatch_base::world::now_unix_ms(),
-            pull_request_optional: None,
-            asker_optional: None,
+            pull_request: None,
+            asker: None,
         };
         match Rebuild::new(clone, &request, &Bytes(base.bytes().to_vec())).commit().await {
             Ok(built) => Ok(Candidate::Commit(ObjectId::of_bytes(&built.0).ok_or(GitError::Unreadable("an id"))?.0)),

@@ -5,7 +5,7 @@
 //! fail.
 
 use redlatch_test_reports::Outcome;
-use redlatch_types::records::{CheckV1, TestProtection, UntestedCause, UntestedV1, path_matcher};
+use redlatch_types::records::{CheckRule, TestProtection, UntestedCause, UntestedFiles, path_matcher};
 
 use crate::escape;
 use crate::failure::Failure;
@@ -101,13 +101,13 @@ fn empty_object(kind: &str, sample: &ObjectId) -> String {
 }
 
 /// Returns a function that tells whether the rules for tests, defining paths or guarded files judge a path.
-pub(super) fn judged_by_text(check: &CheckV1) -> impl Fn(&str) -> bool + use<> {
+pub(super) fn judged_by_text(check: &CheckRule) -> impl Fn(&str) -> bool + use<> {
     let is_listed = path_matcher(&[&check.terms.test_paths[..], &check.defining_paths].concat());
     move |path| is_listed(path) || redlatch_old_tests::is_guarded(path)
 }
 
 /// The changed files that may land only if a check has tested them.
-fn needing_a_test<'a>(check: &CheckV1, files: &'a [ChangedFile], empty_blob: &str) -> Vec<&'a ChangedFile> {
+fn needing_a_test<'a>(check: &CheckRule, files: &'a [ChangedFile], empty_blob: &str) -> Vec<&'a ChangedFile> {
     let is_judged = judged_by_text(check);
     let is_exempt = path_matcher(&check.terms.exempt_paths);
     // Such a file only marks a folder, as `py.typed` does.
@@ -123,10 +123,10 @@ fn needing_a_test<'a>(check: &CheckV1, files: &'a [ChangedFile], empty_blob: &st
 /// [`Failure`] if the sandbox does not work.
 pub(super) async fn untested(
     workspace: &Workspace<'_>,
-    check: &CheckV1,
+    check: &CheckRule,
     (base, files, cache): (Option<&ObjectId>, &[ChangedFile], Cache),
     seen: &Seen,
-) -> Result<UntestedV1, Failure> {
+) -> Result<UntestedFiles, Failure> {
     let mut left = needing_a_test(check, files, &empty_object("blob", workspace.commit()));
     let has_no_tests = check.options.protection == TestProtection::Report
         && !seen.report.as_ref().is_ok_and(|it| it.count(Outcome::Passed) > 0);
@@ -145,7 +145,7 @@ pub(super) async fn untested(
             left.retain(|it| it.new.is_some() || !of_base.has_read(&it.path));
         }
     }
-    Ok(UntestedV1::new(cause, &Vec::from_iter(left.iter().map(|it| escape::line(&it.path)))))
+    Ok(UntestedFiles::new(cause, &Vec::from_iter(left.iter().map(|it| escape::line(&it.path)))))
 }
 
 #[cfg(test)]

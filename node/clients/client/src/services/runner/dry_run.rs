@@ -10,7 +10,7 @@ use redlatch_test_reports::{Outcome, Report};
 use redlatch_types::endpoint::as_typed;
 use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::{
-    CheckJobV1, CheckRequestV1, CheckV1, GitRef, LandPayload, ProtectionV1, Text, path_matcher,
+    CheckAssignment, CheckRequest, CheckRule, GitRef, LandPayload, RefProtection, Text, path_matcher,
 };
 use redlatch_types::{Bytes, Digest, EventId};
 
@@ -32,7 +32,7 @@ const NO_TESTS: &str = "no test has reported a result, so redlatch sees only the
 /// One check of one commit.
 pub struct DryRun<'a> {
     /// The check.
-    pub check: &'a CheckV1,
+    pub check: &'a CheckRule,
     /// The path of a repository that has both commits.
     pub repo: &'a str,
     /// The commit that may fill the cache of the setup.
@@ -146,18 +146,12 @@ impl DryRun<'_> {
             new: Bytes(self.commit.bytes().to_vec()),
         };
         let definition_digest = self.check.digest();
-        let request = CheckRequestV1 { land, base_optional: None, definition_digest, pull_request_optional: None };
+        let request = CheckRequest { land, base: None, definition_digest, pull_request: None };
         ProvenJob {
-            job: CheckJobV1 {
-                request,
-                check: self.check.clone(),
-                url_optional: None,
-                blocks: Vec::new(),
-                requested_optional: None,
-            },
+            job: CheckAssignment { request, check: self.check.clone(), url: None, blocks: Vec::new(), requested: None },
             request_id: EventId(Digest::ZERO),
             address: self.repo.to_owned(),
-            protection: ProtectionV1 { repository, ref_prefixes: Vec::new(), allows_submodules: false },
+            protection: RefProtection { repository, ref_prefixes: Vec::new(), allows_submodules: false },
             runner_keys: Vec::new(),
             feature_level: LATEST_LEVEL,
             cached_commit: None,

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_test_reports::{Outcome, Report};
-use redlatch_types::records::{CheckV1, path_matcher};
+use redlatch_types::records::{CheckRule, path_matcher};
 
 use super::coverage::{ChangedFile, judged_by_text};
 use crate::failure::Failure;
@@ -71,7 +71,7 @@ struct Cases<'a> {
 
 impl<'a> Cases<'a> {
     /// The commit's reads would not do, because a check need not open the file of an excused case.
-    fn of(check: &CheckV1, base_listing: &'a str, base_report: &'a Report) -> Cases<'a> {
+    fn of(check: &CheckRule, base_listing: &'a str, base_report: &'a Report) -> Cases<'a> {
         let is_test = path_matcher(&check.terms.test_paths);
         let paths = base_listing.split_terminator('\0');
         let names = paths.clone().filter(|it| is_test(it) || !has_source_ending(it)).map(|it| split(it).1);
@@ -91,7 +91,7 @@ impl<'a> Cases<'a> {
 /// A commit that has passed its check, and its base.
 pub(super) struct Passed<'a> {
     pub(super) workspace: &'a Workspace<'a>,
-    pub(super) check: &'a CheckV1,
+    pub(super) check: &'a CheckRule,
     pub(super) base: &'a ObjectId,
     pub(super) files: &'a [ChangedFile],
     pub(super) seen: &'a Seen,

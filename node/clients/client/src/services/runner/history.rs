@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use redlatch_test_reports::{Outcome, Report, Test};
 use redlatch_types::limits::DAY_MS;
-use redlatch_types::records::CheckV1;
+use redlatch_types::records::CheckRule;
 use serde::{Deserialize, Serialize};
 
 /// How long a run counts.
@@ -27,7 +27,7 @@ fn id_of(test: &Test) -> TestId {
 }
 
 /// Names a check for people. A flaky test belongs to this name, so it stays known if persons change the check.
-fn label(check: &CheckV1) -> String {
+fn label(check: &CheckRule) -> String {
     format!("check {} in {}", check.name, check.repository)
 }
 
@@ -89,7 +89,7 @@ impl History {
     }
 
     /// Adds a run on a tree. `reports` has its report, and any earlier report of the same tree.
-    pub(super) fn add_run(&mut self, check: &CheckV1, tree: &str, timing: Timing, reports: &[&Report], now_ms: u64) {
+    pub(super) fn add_run(&mut self, check: &CheckRule, tree: &str, timing: Timing, reports: &[&Report], now_ms: u64) {
         let mut runs = self.take(check, tree, now_ms);
         runs.at_ms = now_ms;
         match timing {
@@ -113,12 +113,12 @@ impl History {
     }
 
     /// Notes that a tree has been the head of a protected branch.
-    pub(super) fn add_landing(&mut self, check: &CheckV1, tree: &str, now_ms: u64) {
+    pub(super) fn add_landing(&mut self, check: &CheckRule, tree: &str, now_ms: u64) {
         let runs = TreeRuns { is_landed: true, ..self.take(check, tree, now_ms) };
         self.put_back(check, runs);
     }
 
-    fn take(&mut self, check: &CheckV1, tree: &str, now_ms: u64) -> TreeRuns {
+    fn take(&mut self, check: &CheckRule, tree: &str, now_ms: u64) -> TreeRuns {
         let definition = check.digest().to_string();
         match self.trees.iter().position(|it| it.definition == definition && it.tree == tree) {
             Some(position) => self.trees.remove(position),
@@ -126,7 +126,7 @@ impl History {
         }
     }
 
-    fn put_back(&mut self, check: &CheckV1, mut runs: TreeRuns) {
+    fn put_back(&mut self, check: &CheckRule, mut runs: TreeRuns) {
         if runs.is_landed {
             for test in std::mem::take(&mut runs.unsteady) {
                 let proven = FlakyTest { check: label(check), test, at_ms: runs.at_ms };
@@ -139,13 +139,13 @@ impl History {
         self.flaky.drain(..self.flaky.len().saturating_sub(FLAKY_MAX));
     }
 
-    pub(super) fn is_flaky(&self, check: &CheckV1, test: &Test) -> bool {
+    pub(super) fn is_flaky(&self, check: &CheckRule, test: &Test) -> bool {
         let check = label(check);
         self.flaky.iter().any(|it| it.check == check && it.test.0 == test.group && it.test.1 == test.name)
     }
 
     /// Whether the report has a failed test, and each failed test is flaky.
-    pub(super) fn has_only_flaky_failures(&self, check: &CheckV1, report: &Report) -> bool {
+    pub(super) fn has_only_flaky_failures(&self, check: &CheckRule, report: &Report) -> bool {
         report.count(Outcome::Failed) > 0 && failed_tests(report).all(|it| self.is_flaky(check, it))
     }
 
@@ -162,7 +162,7 @@ impl History {
     /// without a cache if all passes had one.
     ///
     /// A run that was ended early counts too once its tree has landed. Persons have then accepted a slower check.
-    pub(super) fn usual_ms(&self, check: &CheckV1, has_cache: bool) -> Option<u64> {
+    pub(super) fn usual_ms(&self, check: &CheckRule, has_cache: bool) -> Option<u64> {
         let definition = check.digest().to_string();
         let trees = || self.trees.iter().filter(|it| it.definition == definition);
         let longest = trees().filter_map(|it| it.passed_ms.max(it.ended_ms.filter(|_| it.is_landed))).max();
@@ -178,10 +178,10 @@ pub(super) fn failed_tests(report: &Report) -> impl Iterator<Item = &Test> {
 mod tests {
     use super::*;
 
-    fn check(name: &str) -> CheckV1 {
+    fn check(name: &str) -> CheckRule {
         let world = redlatch_kit::World::with_check();
         let check = world.governance().constitution.checks[0].clone();
-        CheckV1 { name: name.parse().expect("a name"), repository: "demo".parse().expect("a name"), ..check }
+        CheckRule { name: name.parse().expect("a name"), repository: "demo".parse().expect("a name"), ..check }
     }
 
     /// A report from words such as `passed:a`.

@@ -20,7 +20,7 @@ use redlatch_gate::push::LOG_BYTES_MAX;
 use redlatch_test_reports::{Loss, Report};
 use redlatch_types::limits::COVERAGE_LEVEL;
 use redlatch_types::records::{
-    BoundedText, CheckNotesV1, GateReceiptV1, OldTestsV1, TestFinding, TestProtection, UntestedV1,
+    BoundedText, CheckNotes, GateReceipt, OldTests, TestFinding, TestProtection, UntestedFiles,
 };
 use redlatch_types::{Bytes, Digest};
 
@@ -57,7 +57,7 @@ pub(super) struct Judged {
     /// A sentence that says how the commit changes packages, CI definitions or the settings of agents.
     guarded: Option<String>,
     /// The changed files that the check has not tested.
-    untested: Option<UntestedV1>,
+    untested: Option<UntestedFiles>,
     /// Digest of the changed paths that can contain tests. `None` if the commit changes no such path.
     paths_digest: Option<Digest>,
     /// The run with the base's tests.
@@ -235,7 +235,7 @@ impl Judged {
     /// Each finding as a sentence, with its cause.
     pub(super) fn reasons(self) -> Vec<(ReasonCause, String)> {
         let failure = self.failure_of_old_tests();
-        let untested = self.untested.as_ref().and_then(UntestedV1::note);
+        let untested = self.untested.as_ref().and_then(UntestedFiles::note);
         let groups = [
             (ReasonCause::CheckChanged, Vec::from_iter(self.redefinition)),
             (ReasonCause::TestLost, self.losses),
@@ -249,7 +249,7 @@ impl Judged {
     }
 
     /// Writes all findings into a receipt of a named check, and returns the logs that they name.
-    pub(super) fn add_to(self, receipt: &mut GateReceiptV1, feature_level: u64) -> Vec<Vec<u8>> {
+    pub(super) fn add_to(self, receipt: &mut GateReceipt, feature_level: u64) -> Vec<Vec<u8>> {
         // One removed file can lose more tests than a receipt names, so it comes before them.
         let (removals, edits): (Vec<_>, Vec<_>) = self.weakenings.iter().partition(|it| it.ends_with(" is removed"));
         // Escape each sentence. It contains names that the commit's author has chosen, and it appears in the text that
@@ -265,26 +265,26 @@ impl Judged {
             named.push(format!("and {omitted_count} more: redlatch check log {}", Digest::of(&full_list)));
             logs.push(full_list);
         }
-        // `OldTestsV1`, if there is one, takes the first sentence. The remaining sentences become notes.
+        // `OldTests`, if there is one, takes the first sentence. The remaining sentences become notes.
         let mut remaining = named.into_iter();
         let first = if self.paths_digest.is_some() { remaining.next() } else { None };
         let failure = self.second_run.as_ref().filter(|it| !it.has_passed()).map(old_tests::failure);
-        let tests = self.paths_digest.map(|paths_digest| OldTestsV1 {
+        let tests = self.paths_digest.map(|paths_digest| OldTests {
             paths_digest,
-            log_digest_optional: self.second_run.as_ref().map(|it| it.receipt.verdict_and_findings.log_digest),
-            failure_optional: failure.map(|it| TestFinding::lossy(&escape::line(&it))),
-            change_optional: first.map(|it| TestFinding::lossy(&it)),
+            log_digest: self.second_run.as_ref().map(|it| it.receipt.verdict_and_findings.log_digest),
+            failure: failure.map(|it| TestFinding::lossy(&escape::line(&it))),
+            change: first.map(|it| TestFinding::lossy(&it)),
         });
         let redefinition = self.redefinition.map(|it| Sentence::lossy(&escape::line(&it)));
-        if let Some(checked) = &mut receipt.check_optional {
+        if let Some(checked) = &mut receipt.check {
             checked.is_redefined = redefinition.is_some();
-            checked.old_tests_optional = tests.map(Box::new);
+            checked.old_tests = tests.map(Box::new);
         }
-        let notes = CheckNotesV1 {
-            redefinition_optional: redefinition.map(|it| TestFinding::lossy(it.as_str())),
+        let notes = CheckNotes {
+            redefinition: redefinition.map(|it| TestFinding::lossy(it.as_str())),
             weakenings: remaining.map(|it| TestFinding::lossy(&it)).collect(),
-            untested_optional: self.untested,
-            guarded_optional: self.guarded.map(|it| TestFinding::lossy(Sentence::lossy(&escape::line(&it)).as_str())),
+            untested: self.untested,
+            guarded: self.guarded.map(|it| TestFinding::lossy(Sentence::lossy(&escape::line(&it)).as_str())),
             is_flaky: false,
         };
         receipt.set_notes(notes, feature_level);
@@ -304,7 +304,7 @@ mod tests {
 
     #[test]
     fn a_removed_file_is_named_before_the_tests_that_it_loses() {
-        let signed = gate_receipt(&World::with_check(), 1, |_| {}, RUNNER).open::<GateReceiptV1>().expect("signed");
+        let signed = gate_receipt(&World::with_check(), 1, |_| {}, RUNNER).open::<GateReceipt>().expect("signed");
         let mut receipt = signed.record().clone();
         let losses = vec!["no longer runs: a".to_owned(); NAMED_MAX];
         let weakenings = vec!["a.test is removed".to_owned()];
@@ -315,12 +315,12 @@ mod tests {
     #[test]
     fn a_receipt_names_as_many_weakened_tests_as_fit_and_a_log_has_the_rest() {
         let mut receipt = gate_receipt(&World::with_check(), 1, |_| {}, RUNNER)
-            .open::<GateReceiptV1>()
+            .open::<GateReceipt>()
             .expect("signed")
             .record()
             .clone();
         let weakenings = Vec::from_iter((0..25).map(|it| format!("{it} {}", "ä\n".repeat(200))));
-        let untested = Some(UntestedV1::new(UntestedCause::Unread, &weakenings));
+        let untested = Some(UntestedFiles::new(UntestedCause::Unread, &weakenings));
         let guarded = weakenings.first().cloned();
         let logs = Judged { weakenings, guarded, untested, ..Judged::default() }.add_to(&mut receipt, COVERAGE_LEVEL);
         let notes = receipt.weakenings();

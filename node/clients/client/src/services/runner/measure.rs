@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use redlatch_journal::evidence::{EvidenceJob, Ledger};
 use redlatch_proto::v1;
-use redlatch_types::records::{CaseRole, DEMOTION_SIGNAL, EvidenceActV1, EvidenceRuleV1};
+use redlatch_types::records::{CaseRole, DEMOTION_SIGNAL, EvidenceAct, EvidenceRequirements};
 use redlatch_types::{Digest, EventId, Refusal, SubjectId};
 
 use crate::client::Client;
@@ -44,7 +44,7 @@ impl Measurer {
         })
     }
 
-    fn is_listed_in(&self, rule: Option<&EvidenceRuleV1>) -> bool {
+    fn is_listed_in(&self, rule: Option<&EvidenceRequirements>) -> bool {
         rule.is_some_and(|it| it.runners.contains(&self.runner))
     }
 
@@ -58,7 +58,7 @@ impl Measurer {
         let client = self.client.for_call().await?;
         if !self.is_listed_in(self.ledger.state.authority.evidence_rule()) {
             let constitution = client.in_force().await?.constitution;
-            if !self.is_listed_in(constitution.evidence_optional.as_deref()) {
+            if !self.is_listed_in(constitution.evidence.as_deref()) {
                 return Ok(false);
             }
         }
@@ -99,7 +99,7 @@ impl Measurer {
                     }
                 }
                 self.client.check_may_work().await?;
-                let act = EvidenceActV1::Measure(Box::new(measurement.clone()));
+                let act = EvidenceAct::Measure(Box::new(measurement.clone()));
                 match self.client.for_call().await?.record_evidence(&act).await {
                     Err(failure) if failure.refusal.is_some_and(|it| OUTDATED.contains(&it)) => {}
                     result => result?,

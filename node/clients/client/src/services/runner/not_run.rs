@@ -12,7 +12,7 @@ use std::time::Duration;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::Monotonic;
 use redlatch_types::limits::{COVERAGE_LEVEL, STOP_LEVEL};
-use redlatch_types::records::{CheckV1, GateReceiptV1, GateVerdict};
+use redlatch_types::records::{CheckRule, GateReceipt, GateVerdict};
 use redlatch_types::{Bytes, Digest};
 
 use super::ProvenJob;
@@ -44,8 +44,8 @@ fn is_stop_before(finding: &str, limit_seconds: u64) -> bool {
 }
 
 /// Whether the runner has ended this run early.
-pub(super) fn is_ended_early(check: &CheckV1, receipt: &GateReceiptV1) -> bool {
-    check.terms.ci_optional.is_none() && receipt.plain_findings().any(|it| is_stop_before(it, check.time_limit_seconds))
+pub(super) fn is_ended_early(check: &CheckRule, receipt: &GateReceipt) -> bool {
+    check.terms.ci.is_none() && receipt.plain_findings().any(|it| is_stop_before(it, check.time_limit_seconds))
 }
 
 /// For each check and commit, the number of failures and the time of the last one.
@@ -70,7 +70,7 @@ impl Failures {
 /// A receipt with its log, and a clone from which both can be pushed.
 pub(super) struct NotRun<'a> {
     pub(super) workspace: Workspace<'a>,
-    pub(super) receipt: GateReceiptV1,
+    pub(super) receipt: GateReceipt,
     pub(super) log: Vec<u8>,
 }
 
@@ -78,7 +78,7 @@ impl ProvenJob {
     /// After how many seconds the runner ends the job's command. A forge's CI has a queue, and so no usual time.
     pub(super) fn seconds_allowed(&self) -> u64 {
         let check = &self.job.check;
-        let may_end_early = self.feature_level >= COVERAGE_LEVEL && check.terms.ci_optional.is_none();
+        let may_end_early = self.feature_level >= COVERAGE_LEVEL && check.terms.ci.is_none();
         let usual_ms = self.recent.history().usual_ms(check, self.cached_commit.is_some());
         end_after(check.time_limit_seconds, usual_ms.filter(|_| may_end_early))
     }
@@ -86,7 +86,7 @@ impl ProvenJob {
     /// Whether the job's commit can be the cause of an early end. It need not be if the queue has built the commit on
     /// another request, which may hang itself. `head` is the journal's head of the branch.
     pub(super) fn has_sound_base(&self, head: Option<&Bytes>) -> bool {
-        self.job.requested_optional.is_none()
+        self.job.requested.is_none()
             || head.is_none_or(|it| it == self.job.request.base_commit())
             || self.has_base_passed()
     }
@@ -115,7 +115,7 @@ impl ProvenJob {
         let Ran { mut receipt, log, .. } = workspace.prevented(request.land.candidate_digest(), reason);
         receipt.verdict_and_findings.verdict = GateVerdict::NotRun;
         let blocks = self.job.blocks.iter().map(|it| it.scope_in(&[])).collect();
-        receipt.check_optional = Some(self.checked(blocks, &workspace));
+        receipt.check = Some(self.checked(blocks, &workspace));
         super::judge::Judged::default().add_to(&mut receipt, self.feature_level);
         Ok(NotRun { workspace, receipt, log })
     }

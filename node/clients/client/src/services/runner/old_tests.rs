@@ -8,7 +8,7 @@ use std::time::Duration;
 use redlatch_old_tests::{Criteria, FILE_BYTES_MAX};
 use redlatch_test_reports::{Outcome, Report};
 use redlatch_types::limits::COVERAGE_LEVEL;
-use redlatch_types::records::{CheckV1, Text, path_matcher};
+use redlatch_types::records::{CheckRule, Text, path_matcher};
 
 use crate::failure::{Culprit, Failure};
 use crate::git::{Git, GitError, ObjectId};
@@ -44,7 +44,7 @@ pub(super) struct Compared {
 
 /// The check, whose test paths also have each `changed` source file that is named like a passed test, such as the
 /// `xmltest.cpp` of CTest's `xmltest`. The name must contain "test", because many tests are named after their subject.
-pub(super) fn with_reported_tests(check: &CheckV1, report: &Report, changed: &[String]) -> CheckV1 {
+pub(super) fn with_reported_tests(check: &CheckRule, report: &Report, changed: &[String]) -> CheckRule {
     let passed = report.tests(Outcome::Passed).map(|(test, _)| test.name.as_str());
     let names = BTreeSet::from_iter(passed.filter(|it| it.to_lowercase().contains("test")));
     let is_reported =
@@ -61,7 +61,7 @@ pub(super) fn with_reported_tests(check: &CheckV1, report: &Report, changed: &[S
 /// [`Failure`] if this machine fails.
 pub(super) async fn compare(
     workspace: &Workspace<'_>,
-    check: &CheckV1,
+    check: &CheckRule,
     base: Option<&ObjectId>,
     changed: &[String],
     feature_level: u64,
@@ -99,7 +99,7 @@ pub(super) async fn compare(
 
 async fn compare_files(
     git: &Git,
-    check: &CheckV1,
+    check: &CheckRule,
     criteria: Criteria<'_>,
     [base, commit]: [&ObjectId; 2],
     has_tests: bool,

@@ -17,7 +17,7 @@ use redlatch_journal::summary::manifest_terms;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    EvidenceActV1, GateFindingsV1, GateMetricV1, GateVerdict, ManifestV1, MissionChange, ProtectionV1, ReleaseFileV1,
+    CandidateManifest, EvidenceAct, GateFindings, GateVerdict, ManifestFile, MissionChange, RefProtection, TestMetric,
     Text,
 };
 use redlatch_types::{MissionNumber, Name, Refusal};
@@ -43,11 +43,11 @@ const METRIC_BYTES_MAX: usize = 512 * 1_024;
 /// A candidate that persons have confirmed, and whose terms name this service.
 pub struct ProvenRelease {
     /// Its manifest.
-    pub manifest: ManifestV1,
+    pub manifest: CandidateManifest,
     mission: MissionNumber,
     /// Path or URL of the repository.
     address: String,
-    protection: ProtectionV1,
+    protection: RefProtection,
     client: Client,
     signer: Signer,
 }
@@ -149,7 +149,7 @@ impl ProvenRelease {
         })
         .await?;
         let verdict = receipt.verdict_and_findings.verdict;
-        self.client.deliver_evidence(&EvidenceActV1::Gate(self.mission, Box::new(receipt))).await?;
+        self.client.deliver_evidence(&EvidenceAct::Gate(self.mission, Box::new(receipt))).await?;
         Ok(verdict)
     }
 
@@ -164,7 +164,7 @@ impl ProvenRelease {
         let terms = manifest_terms(manifest).into_iter().map(|(name, value)| format!("\n{name}: {value}"));
         let mut remarks = vec![Remark { by: "journal".to_owned(), kind: "manifest", text: terms.collect() }];
         for gate in &manifest.terms.gates {
-            if gate.command_optional.is_some() {
+            if gate.command.is_some() {
                 remarks.push(self.passed_gate(&gate.name).await?);
             }
         }
@@ -179,7 +179,7 @@ impl ProvenRelease {
                     ("sbom", &manifest.sbom),
                 ] {
                     remarks.push(document(
-                        if manifest.terms.build_optional.is_some() { "builder" } else { "proposer" },
+                        if manifest.terms.build.is_some() { "builder" } else { "proposer" },
                         kind,
                         &read_beginning(&artifacts, file)?,
                         file.bytes > DOCUMENT_BYTES_MAX,
@@ -198,7 +198,7 @@ impl ProvenRelease {
         let client = self.client.for_call().await?;
         let key = IndexKey::ReleaseGate(self.mission, gate.clone());
         if let Event::Evidence(act, origin) = client.proven(At::IndexKey(key.to_bytes())).await?.0
-            && let EvidenceActV1::Gate(_, receipt) = *act
+            && let EvidenceAct::Gate(_, receipt) = *act
             && receipt.gate_id == *gate
             && receipt.check(&self.manifest.digest()).is_ok()
         {
@@ -218,15 +218,14 @@ impl ProvenRelease {
 
 /// Takes the metric's value from the last line of the form `NAME=VALUE` in the log, and adds it to the findings. Sets
 /// the verdict to failed if the value is missing, or does not meet the metric.
-fn measure(metric: &GateMetricV1, log: &[u8], found: &mut GateFindingsV1) {
+fn measure(metric: &TestMetric, log: &[u8], found: &mut GateFindings) {
     let skipped = log.len().saturating_sub(METRIC_BYTES_MAX);
     let log = String::from_utf8_lossy(&log[skipped..]);
     let start = format!("{}=", metric.name);
     // The cut may have split the first line.
     let whole_lines = log.lines().skip(usize::from(skipped > 0));
-    found.metric_optional =
-        whole_lines.filter_map(|it| it.strip_prefix(&start)).last().map(|it| Text::lossy(it.trim()));
-    let checked = found.metric_optional.as_ref().map(|it| (it, check_metric(metric, it)));
+    found.metric = whole_lines.filter_map(|it| it.strip_prefix(&start)).last().map(|it| Text::lossy(it.trim()));
+    let checked = found.metric.as_ref().map(|it| (it, check_metric(metric, it)));
     if !matches!(checked, Some((_, Ok(())))) {
         found.verdict = GateVerdict::Failed;
     }
@@ -239,7 +238,7 @@ fn measure(metric: &GateMetricV1, log: &[u8], found: &mut GateFindingsV1) {
 }
 
 /// Reads at most the first `DOCUMENT_BYTES_MAX` bytes of a release's file.
-fn read_beginning(artifacts: &Artifacts, file: &ReleaseFileV1) -> Result<Vec<u8>, FileError> {
+fn read_beginning(artifacts: &Artifacts, file: &ManifestFile) -> Result<Vec<u8>, FileError> {
     let path = artifacts.folder.join(file.name.as_str());
     let mut bytes = Vec::new();
     File::open(&path)
@@ -256,8 +255,7 @@ mod tests {
 
     #[test]
     fn the_last_printed_value_decides_and_a_missing_one_fails() {
-        let metric =
-            GateMetricV1 { name: redlatch_kit::id("ms"), min_optional: None, max_optional: Some(Text::lossy("2.5")) };
+        let metric = TestMetric { name: redlatch_kit::id("ms"), min: None, max: Some(Text::lossy("2.5")) };
         let early = format!("ms=1{}", "\n".repeat(METRIC_BYTES_MAX));
         for (log, passes) in [
             ("ms=9\nms=2.5\r\nok", true),
@@ -274,7 +272,7 @@ mod tests {
     #[test]
     fn a_sample_that_misses_its_specification_fails_and_says_what_it_lacks() {
         let corpus = Digest::of(b"cases");
-        let metric = GateMetricV1::with_spec(redlatch_kit::id("wrong"), &corpus, 60, "5").unwrap();
+        let metric = TestMetric::with_spec(redlatch_kit::id("wrong"), &corpus, 60, "5").unwrap();
         assert_eq!(measured(&metric, &format!("wrong=0/60 {corpus}  -")).verdict, GateVerdict::Passed);
         let found = measured(&metric, &format!("wrong=1/60 {corpus}"));
         assert_eq!(found.verdict, GateVerdict::Failed);
@@ -282,16 +280,16 @@ mod tests {
         assert!(found.findings[0].as_str().ends_with(lack), "{found:?}");
     }
 
-    fn measured(metric: &GateMetricV1, log: &str) -> GateFindingsV1 {
-        let mut found = GateFindingsV1 {
+    fn measured(metric: &TestMetric, log: &str) -> GateFindings {
+        let mut found = GateFindings {
             verdict: GateVerdict::Passed,
-            exit_code_optional: Some(0),
+            exit_code: Some(0),
             started_at_clock: 0,
             ended_at_clock: 0,
             log_digest: Digest::ZERO,
             log_bytes: 1,
             findings: Vec::new(),
-            metric_optional: None,
+            metric: None,
         };
         measure(metric, log.as_bytes(), &mut found);
         found

@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use redlatch_test_reports::{Loss, Report};
-use redlatch_types::records::{CheckV1, GateReceiptV1, GateVerdict, Text, candidate_digest};
+use redlatch_types::records::{CheckRule, GateReceipt, GateVerdict, Text, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope};
 
 use super::ProvenJob;
@@ -63,12 +63,12 @@ impl Reports {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn get(&self, check: &CheckV1, commit: &Bytes) -> Option<Arc<Report>> {
+    pub(super) fn get(&self, check: &CheckRule, commit: &Bytes) -> Option<Arc<Report>> {
         let key = (check.digest(), commit);
         self.kept().iter().rfind(|(check, commit, _)| (*check, commit) == key).map(|(.., report)| Arc::clone(report))
     }
 
-    pub(super) fn insert(&self, check: &CheckV1, commit: &Bytes, report: Report) {
+    pub(super) fn insert(&self, check: &CheckRule, commit: &Bytes, report: Report) {
         let mut kept = self.kept();
         kept.push_back((check.digest(), commit.clone(), Arc::new(report)));
         if kept.len() > KEPT_MAX {
@@ -88,7 +88,7 @@ impl Reports {
     pub(super) async fn compare(
         &self,
         workspace: &Workspace<'_>,
-        check: &CheckV1,
+        check: &CheckRule,
         (base, cache): (&ObjectId, Cache),
         report: &Report,
     ) -> Result<Result<Comparison, String>, Failure> {
@@ -137,11 +137,11 @@ impl Client {
         let base = candidate_digest(&check.repository, proven.job.request.base_commit());
         let listed = client.ask(async |left| client.nodes.checks(base, left).await).await.ok()?;
         let receipt = listed.results.iter().rev().find_map(|result| {
-            let signed = Envelope::from_canonical(&result.receipt).ok()?.open::<GateReceiptV1>().ok()?;
+            let signed = Envelope::from_canonical(&result.receipt).ok()?.open::<GateReceipt>().ok()?;
             let receipt = signed.record();
             let is_usable = proven.runner_keys.contains(signed.key())
                 && receipt.check(&base).is_ok()
-                && receipt.check_optional.as_ref()?.definition_digest == check.digest();
+                && receipt.check.as_ref()?.definition_digest == check.digest();
             is_usable.then(|| receipt.clone())
         })?;
         let digest = receipt.artifact_digests.first()?;

@@ -12,7 +12,7 @@ use redlatch_base::file::FileError;
 use redlatch_base::world;
 use redlatch_journal::IndexKey;
 use redlatch_proto::v1::leaf_at::At;
-use redlatch_types::records::{AuthorityVariant, ProtectionV1, SovereignActionIntentV1};
+use redlatch_types::records::{AuthorityVariant, Intent, RefProtection};
 use redlatch_types::{Bytes, Digest, IntentDigest, SubjectId};
 use tempfile::TempDir;
 
@@ -52,7 +52,7 @@ impl Material {
     /// Clones a commit below `parent`, and checks out `base`. If `base` is empty, no files are checked out.
     pub(super) fn fetch(
         parent: &Path,
-        (address, protection): (&str, &ProtectionV1),
+        (address, protection): (&str, &RefProtection),
         base: &Bytes,
         commit: &Bytes,
         task: String,
@@ -116,7 +116,7 @@ pub(super) fn document(by: &str, kind: &'static str, bytes: &[u8], is_cut: bool)
 /// A landing on which this reviewer seals a verdict.
 pub struct ProvenLanding {
     /// The intent.
-    pub intent: SovereignActionIntentV1,
+    pub intent: Intent,
     /// The subject of this service.
     pub reviewer: SubjectId,
     rules: InForce,
@@ -146,16 +146,16 @@ impl ProvenLanding {
     pub async fn material(&self, parent: &Path) -> Result<Material, Failure> {
         let intent = &self.intent;
         let constitution = &self.rules.constitution;
-        let rule = constitution.evidence_optional.as_ref();
+        let rule = constitution.evidence.as_ref();
         let is_case = constitution.digest() == intent.constitution_digest
             && rule.is_some_and(|it| it.hides_verdicts && it.reviewers.contains(&self.reviewer))
             && intent.required_authority_variant == AuthorityVariant::Human
-            && intent.mission_id_optional.is_none();
+            && intent.mission_id.is_none();
         let land = intent.payload.land().filter(|_| is_case);
         let land = land.ok_or_else(|| unproven("that the intent is a case of this reviewer"))?;
         let address = self.client.address_for_service(&self.rules, &land.resource.repository)?;
         let task = format!("Land the commit on {} of {}", land.resource.reference, land.resource.repository);
-        let base = land.base_commit(intent.base_optional.as_ref());
+        let base = land.base_commit(intent.base.as_ref());
         let protection = constitution.protection_of(&land.resource.repository);
         let mut material = Material::fetch(parent, (&address, &protection), base, &land.new, task)?;
         material.add_change(intent.caller_subject_id.as_str()).await?;

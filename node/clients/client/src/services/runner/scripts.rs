@@ -11,7 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_types::records::{CheckV1, path_matcher};
+use redlatch_types::records::{CheckRule, path_matcher};
 
 use super::coverage::{ChangedFile, Version};
 use super::reports::SharedTests;
@@ -36,7 +36,7 @@ type Reads<'a> = Option<&'a BTreeMap<String, f64>>;
 /// What is needed to examine the scripts of one commit that has passed a check.
 pub(super) struct Scripts<'a> {
     pub(super) workspace: &'a Workspace<'a>,
-    pub(super) check: &'a CheckV1,
+    pub(super) check: &'a CheckRule,
     pub(super) cache: Cache,
     pub(super) shared_tests: &'a SharedTests,
 }
@@ -60,7 +60,7 @@ fn is_program_entry(mode: &str, path: &str) -> bool {
 }
 
 /// The only files whose reads this module looks up: changed files, tests, defining files and programs.
-pub(super) fn watched_files(check: &CheckV1, changed: &[String]) -> FileFilter {
+pub(super) fn watched_files(check: &CheckRule, changed: &[String]) -> FileFilter {
     let is_listed = path_matcher(&[&check.defining_paths[..], &check.terms.test_paths].concat());
     let changed = BTreeSet::from_iter(changed.iter().cloned());
     Box::new(move |mode, path| changed.contains(path) || is_program_entry(mode, path) || is_listed(path))
@@ -215,19 +215,19 @@ impl Scripts<'_> {
         let content = if mode == "100755" { "#!/bin/sh\n" } else { "" };
         let emptied = self.workspace.git().index_line(mode, script.as_bytes(), content.as_bytes())?;
         let ran = self.run_changed(&emptied).await?;
-        Ok(ran.receipt.verdict_and_findings.exit_code_optional == Some(0) && ran.seen.failed_tests().is_none())
+        Ok(ran.receipt.verdict_and_findings.exit_code == Some(0) && ran.seen.failed_tests().is_none())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::records::{CheckTermsV1, Text};
+    use redlatch_types::records::{CheckTerms, Text};
 
     use super::*;
 
     #[test]
     fn watches_changed_files_tests_defining_files_and_programs() {
-        let check = CheckV1 {
+        let check = CheckRule {
             repository: "demo".parse().expect("a name"),
             name: "test".parse().expect("a name"),
             ref_prefixes: Vec::new(),
@@ -236,7 +236,7 @@ mod tests {
             runners: Vec::new(),
             defining_paths: vec![Text::lossy("Makefile")],
             options: redlatch_types::records::CheckOptions::NONE.with_overlay(true),
-            terms: CheckTermsV1 { test_paths: vec![Text::lossy("tests")], ..CheckTermsV1::default() },
+            terms: CheckTerms { test_paths: vec![Text::lossy("tests")], ..CheckTerms::default() },
         };
         let is_watched = watched_files(&check, &["changed.py".to_owned()]);
         assert!(["changed.py", "tests/a.py", "Makefile", "run.sh"].iter().all(|it| is_watched("100644", it)));

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use redlatch_types::records::{GitRef, ProtectionV1, Text};
+use redlatch_types::records::{GitRef, RefProtection, Text};
 use redlatch_types::{Name, Refusal};
 
 use crate::checkout::{self, source};
@@ -57,7 +57,7 @@ pub(super) fn objection(
     work: &Path,
     commit: &str,
     address: &str,
-    protection: &ProtectionV1,
+    protection: &RefProtection,
 ) -> Result<Option<Failure>, Failure> {
     let git = Git::in_folder(&work.join("tree"));
     if git.run(&["cat-file", "-e", commit]).is_err() {
@@ -98,7 +98,7 @@ async fn meets_journal_head(
     client: &Client,
     git: &Git,
     commit: &str,
-    protection: &ProtectionV1,
+    protection: &RefProtection,
 ) -> Result<bool, Failure> {
     let listed =
         git.line(&["for-each-ref", "--sort=-committerdate", "--format=%(refname)", "refs/heads/", "refs/remotes/"])?;
@@ -146,7 +146,7 @@ mod tests {
             git.run(&["update-ref", reference, &id]).expect("git runs");
             id
         };
-        let protection = ProtectionV1 {
+        let protection = RefProtection {
             repository: "demo".parse().expect("a name"),
             ref_prefixes: vec![Text::lossy("refs/heads/main")],
             allows_submodules: false,

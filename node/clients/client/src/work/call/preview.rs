@@ -4,7 +4,7 @@
 
 use redlatch_base::exit::ExitCode;
 use redlatch_proto::v1;
-use redlatch_types::records::{CallInputV1, CallPayload, CallV1, RELEASES, ReleaseFileV1};
+use redlatch_types::records::{CallInput, CallPayload, GuardedCall, ManifestFile, RELEASES};
 use redlatch_types::{Digest, SubjectId};
 
 use super::called;
@@ -93,7 +93,7 @@ impl Client {
 }
 
 /// Fetches an input file that the proposer has sent to the effector.
-async fn sent_input(effector: &Effector, input: &CallInputV1, proposer: &SubjectId) -> Result<InputPreview, Failure> {
+async fn sent_input(effector: &Effector, input: &CallInput, proposer: &SubjectId) -> Result<InputPreview, Failure> {
     check_size(input)?;
     let answer = effector.ask(|mut it| {
         let request = v1::InputRequest { caller: proposer.to_string(), digest: input.digest.0.to_vec() };
@@ -104,16 +104,16 @@ async fn sent_input(effector: &Effector, input: &CallInputV1, proposer: &Subject
     Ok(readable(content))
 }
 
-async fn rollback_plan(client: &Client, effector: &Effector, input: &CallInputV1) -> Result<InputPreview, Failure> {
+async fn rollback_plan(client: &Client, effector: &Effector, input: &CallInput) -> Result<InputPreview, Failure> {
     check_size(input)?;
-    let CallInputV1 { name, digest, bytes } = input.clone();
+    let CallInput { name, digest, bytes } = input.clone();
     let mut content = Vec::new();
     let store = Store::of(client, &effector.realm).await?;
-    store.get(&ReleaseFileV1 { name, digest, bytes }, &mut content).await?;
+    store.get(&ManifestFile { name, digest, bytes }, &mut content).await?;
     Ok(readable(content))
 }
 
-fn check_size(input: &CallInputV1) -> Result<(), Failure> {
+fn check_size(input: &CallInput) -> Result<(), Failure> {
     if input.bytes > INPUT_BYTES_MAX {
         return Err(Failure::new(ExitCode::Refused, "it has more than 1 MiB"));
     }
@@ -135,7 +135,7 @@ fn check_unchanged(what: &str, content: &[u8], frozen: &Digest) -> Result<(), Fa
 
 /// The definition's command, with each word `{name}` replaced by the file name of that input, or else by the value of
 /// that argument. `None` if the definition has no valid command.
-fn command(settings: &toml::Table, call: &CallV1) -> Option<Vec<String>> {
+fn command(settings: &toml::Table, call: &GuardedCall) -> Option<Vec<String>> {
     let file = |name: &str| settings.get("inputs")?.get(name)?.get("file")?.as_str();
     let filled = |word: &str| {
         let name = word.strip_prefix('{')?.strip_suffix('}')?;

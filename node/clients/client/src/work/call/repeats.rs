@@ -3,7 +3,7 @@
 //! An action's definition can forbid running the same call twice. If the journal refuses a call as a repeat, this file
 //! finds the earlier call.
 
-use redlatch_types::records::{CallPayload, CallV1, RepeatRule, SovereignActionIntentV1};
+use redlatch_types::records::{CallPayload, GuardedCall, Intent, RepeatRule};
 use redlatch_types::{EventId, IntentDigest, Refusal, SubjectId};
 
 use super::{called, current_report, finish};
@@ -24,7 +24,7 @@ pub(super) async fn own_open_call(
     let (digest, intent, report) = earlier(client, asked).await.ok_or_else(|| refused(Refusal::RepeatedCall))?;
     let mut answer = Some(called(&report));
     let is_open = answer.as_ref().is_some_and(Called::is_open);
-    let plain = |call: &CallV1| call.with_repeats(&RepeatRule::Unstated, false);
+    let plain = |call: &GuardedCall| call.with_repeats(&RepeatRule::Unstated, false);
     let is_exact = intent.payload.call().is_some_and(|it| plain(&it.call) == plain(&asked.call));
     if is_open && is_exact && intent.proposer_subject_id == *caller {
         return Ok((digest, intent.idempotency_key));
@@ -51,10 +51,7 @@ pub(super) async fn own_open_call(
 
 /// Finds the earlier call that `asked` repeats. A node names that call without a proof, so this function compares the
 /// two calls itself. `None` if they differ, or if a question to the nodes fails.
-async fn earlier(
-    client: &Client,
-    asked: &CallPayload,
-) -> Option<(IntentDigest, SovereignActionIntentV1, IntentReport)> {
+async fn earlier(client: &Client, asked: &CallPayload) -> Option<(IntentDigest, Intent, IntentReport)> {
     let digest = client.ask(async |left| client.nodes.earlier_call(asked, left).await).await.ok()??;
     let intent = fetch_intent(client, digest).await.ok()?;
     if !asked.call.repeat_rule.are_same(asked, intent.payload.call()?) {

@@ -10,7 +10,7 @@ use std::path::Path;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::FileError;
 use redlatch_proto::v1;
-use redlatch_types::records::{ManifestV1, ReleaseFileV1};
+use redlatch_types::records::{CandidateManifest, ManifestFile};
 use redlatch_types::{Digest, Name, Refusal};
 use sha2::{Digest as _, Sha256};
 use tempfile::NamedTempFile;
@@ -31,7 +31,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`], with [`Refusal::CandidateMismatch`] if the effector has other bytes than the manifest names.
-    pub async fn fetch_release_files(&self, manifest: &ManifestV1, folder: &Path) -> Result<(), Failure> {
+    pub async fn fetch_release_files(&self, manifest: &CandidateManifest, folder: &Path) -> Result<(), Failure> {
         // Validate first. A valid manifest has no file name that points outside the folder.
         manifest.validate().map_err(|it| Failure::usage(it.to_string()))?;
         let store = Store::of(self, &manifest.terms.realm).await?;
@@ -63,7 +63,7 @@ impl Store {
     }
 
     /// Uploads a file. If the effector already has its beginning, sends only the rest.
-    pub(crate) async fn put(&self, file: &ReleaseFileV1, path: &Path) -> Result<(), Failure> {
+    pub(crate) async fn put(&self, file: &ManifestFile, path: &Path) -> Result<(), Failure> {
         let mut source = File::open(path).map_err(FileError::io("read", path))?;
         // The first request has no bytes. Its answer says how much the effector already has.
         let mut request =
@@ -92,7 +92,7 @@ impl Store {
     }
 
     /// Downloads the piece of a file that begins at `offset`. The piece is empty at the file's end.
-    pub(crate) async fn piece(&self, file: &ReleaseFileV1, offset: u64) -> Result<Vec<u8>, Failure> {
+    pub(crate) async fn piece(&self, file: &ManifestFile, offset: u64) -> Result<Vec<u8>, Failure> {
         let answer = self.0.ask_for_files(move |mut it| {
             let digest = file.digest.0.to_vec();
             async move { it.get(v1::GetArtifactRequest { digest, offset }).await }
@@ -102,7 +102,7 @@ impl Store {
 
     /// Downloads a file into `target`, and checks its digest and size. After an error, the caller must discard what was
     /// written.
-    pub(crate) async fn get(&self, file: &ReleaseFileV1, target: &mut (impl Write + Send)) -> Result<(), Failure> {
+    pub(crate) async fn get(&self, file: &ManifestFile, target: &mut (impl Write + Send)) -> Result<(), Failure> {
         let mut hash = Sha256::new();
         let mut offset = 0;
         while offset < file.bytes {
@@ -122,7 +122,7 @@ impl Store {
     }
 
     /// Downloads a file into a folder. The file gets its final name only after its digest has matched the manifest.
-    async fn save(&self, file: &ReleaseFileV1, folder: &Path) -> Result<(), Failure> {
+    async fn save(&self, file: &ManifestFile, folder: &Path) -> Result<(), Failure> {
         let path = folder.join(file.name.as_str());
         let mut fetched = NamedTempFile::new_in(folder).map_err(FileError::io("write", &path))?;
         self.get(file, &mut fetched).await?;

@@ -1,6 +1,6 @@
 //! Finds what the runners of a landing would get, for a dry run. It signs, pushes and requests nothing.
 
-use redlatch_types::records::CheckV1;
+use redlatch_types::records::CheckRule;
 
 use super::plan::Caller;
 use super::retries::AttemptOptions;
@@ -21,7 +21,7 @@ pub struct Basis {
     /// The commit, after any rebase.
     pub commit: ObjectId,
     /// The checks of the branch, without those of blocks.
-    pub checks: Vec<CheckV1>,
+    pub checks: Vec<CheckRule>,
 }
 
 impl Client {

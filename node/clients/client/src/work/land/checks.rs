@@ -13,8 +13,8 @@ use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
 use redlatch_types::limits::CHECKS_OPEN_PER_SUBJECT_MAX;
 use redlatch_types::records::{
-    BaseV1, BlockScopeV1, CheckRequestV1, CheckV1, GateReceiptV1, GateVerdict, GitRef, LandPayload, RedScope,
-    RequestEndV1, Text,
+    BaseBranch, BlockScope, CheckRequest, CheckRule, EndedRequest, GateReceipt, GateVerdict, GitRef, LandPayload,
+    RedScope, Text,
 };
 use redlatch_types::{Bytes, Canonical, Digest, Name, Refusal, SubjectId};
 
@@ -40,7 +40,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 /// The passed checks of a landing.
 #[derive(Default)]
 pub(super) struct Checked {
-    pub(super) base: Option<BaseV1>,
+    pub(super) base: Option<BaseBranch>,
     pub(super) evidence: Vec<Evidence>,
     /// Whether persons decide, because a check is waived or redefined, or its tests are weakened.
     pub(super) is_for_persons: bool,
@@ -51,7 +51,7 @@ pub(super) struct Collector<'a> {
     caller: &'a Caller,
     plan: &'a Plan<'a>,
     /// The checks without a passed receipt.
-    open: Vec<(&'a CheckV1, CheckRequestV1)>,
+    open: Vec<(&'a CheckRule, CheckRequest)>,
     /// What was last reported about each check, and when.
     reported: BTreeMap<Name, (String, Monotonic)>,
     /// The passed jobs that were reported, and the receipts of the flaky failures that were reported.
@@ -60,7 +60,7 @@ pub(super) struct Collector<'a> {
     unserved: BTreeSet<Name>,
     checked: Checked,
     /// What the passed receipts say about the blocks.
-    scopes: Vec<BlockScopeV1>,
+    scopes: Vec<BlockScope>,
 }
 
 /// Waits until the checks of the ref have passed, and then those of the blocks that the landing touches.
@@ -84,9 +84,9 @@ pub(super) async fn collect(caller: &Caller, plan: &Plan<'_>) -> Result<Checked,
 
 /// Verifies that each waived name is a check of the branch. If the landing creates its branch, returns the existing
 /// branch and commit from which the new branch starts. Otherwise returns `None`.
-pub(super) async fn checked_base(caller: &Caller, plan: &Plan<'_>) -> Result<Option<BaseV1>, Failure> {
+pub(super) async fn checked_base(caller: &Caller, plan: &Plan<'_>) -> Result<Option<BaseBranch>, Failure> {
     let rules = &caller.rules;
-    let required: Vec<&CheckV1> = rules.constitution.possible_checks_of(&plan.land.resource).collect();
+    let required: Vec<&CheckRule> = rules.constitution.possible_checks_of(&plan.land.resource).collect();
     if let Some(name) = plan.waived.iter().find(|name| required.iter().all(|it| it.name != **name)) {
         return Err(Failure::usage(format!("--waive: {} needs no check named {name}", plan.land.resource.reference))
             .hint("redlatch constitution lists the checks"));
@@ -96,7 +96,7 @@ pub(super) async fn checked_base(caller: &Caller, plan: &Plan<'_>) -> Result<Opt
 
 /// The protected branch from which a new branch starts. The journal must know its head, and all `required` checks must
 /// apply to it too. Among such branches, this picks the one to which the commit adds the fewest commits.
-async fn base(caller: &Caller, plan: &Plan<'_>, required: &[&CheckV1]) -> Result<Option<BaseV1>, Failure> {
+async fn base(caller: &Caller, plan: &Plan<'_>, required: &[&CheckRule]) -> Result<Option<BaseBranch>, Failure> {
     let Caller { client, rules, .. } = caller;
     let listed = plan.git.for_remote().line(&["ls-remote", "--heads", "--end-of-options", plan.remote])?;
     let branches = listed.lines().filter_map(|line| {
@@ -117,7 +117,7 @@ async fn base(caller: &Caller, plan: &Plan<'_>, required: &[&CheckV1]) -> Result
         let state = client.ask(async |left| client.nodes.resource(branch.id(), left).await);
         match state.await?.head {
             Some(head) if !head.is_empty() => {
-                return Ok(Some(BaseV1 { reference: branch.reference, head: Bytes(head) }));
+                return Ok(Some(BaseBranch { reference: branch.reference, head: Bytes(head) }));
             }
             // The journal has no head for the nearest branch. Without checks no base is needed, because the verifiers
             // then compare with the default branch.
@@ -149,7 +149,7 @@ impl<'a> Collector<'a> {
     }
 
     /// The failure for a check that no runner takes. A stop may be the cause, and then no restart helps.
-    async fn no_runner(&self, check: &CheckV1) -> Failure {
+    async fn no_runner(&self, check: &CheckRule) -> Failure {
         let present = self.caller.client.in_force().await;
         let grounds = &present.as_ref().unwrap_or(&self.caller.rules).grounds;
         let is_stopped =
@@ -190,8 +190,8 @@ impl<'a> Collector<'a> {
 
     /// The failure for a landing request that has ended because a check failed. `None` if the end has no receipt of a
     /// check.
-    pub(super) async fn failure_in(&self, end: &RequestEndV1) -> Option<Failure> {
-        let bytes = end.receipt_optional.as_ref()?.to_canonical();
+    pub(super) async fn failure_in(&self, end: &EndedRequest) -> Option<Failure> {
+        let bytes = end.receipt.as_ref()?.to_canonical();
         let receipt = receipt_in(&bytes)?;
         let listed = self.listed(receipt.release_candidate_digest).await.unwrap_or_default();
         let runner = listed.results.iter().find(|it| it.receipt == bytes).map_or("a runner", |it| &it.runner);
@@ -199,13 +199,13 @@ impl<'a> Collector<'a> {
     }
 
     /// Adds the checks that are not waived.
-    fn add(&mut self, checks: impl Iterator<Item = &'a CheckV1>) {
+    fn add(&mut self, checks: impl Iterator<Item = &'a CheckRule>) {
         for check in checks.filter(|it| !self.plan.waived.contains(&it.name)) {
-            let request = CheckRequestV1 {
+            let request = CheckRequest {
                 land: self.plan.land.clone(),
-                base_optional: self.checked.base.clone(),
+                base: self.checked.base.clone(),
                 definition_digest: check.digest(),
-                pull_request_optional: self.plan.pull_request.clone(),
+                pull_request: self.plan.pull_request.clone(),
             };
             self.open.push((check, request));
         }
@@ -247,7 +247,7 @@ impl<'a> Collector<'a> {
         Ok(())
     }
 
-    async fn request(&self, check: &CheckRequestV1) -> Result<(), Failure> {
+    async fn request(&self, check: &CheckRequest) -> Result<(), Failure> {
         let request = Request::unrepeatable();
         let command = |stamp: &_| self.caller.signer.request_check(stamp, &request, check);
         let submitted = self.caller.client.submit_stamped(&self.caller.signer, &request, COMMAND_TTL_MS, command);
@@ -256,7 +256,7 @@ impl<'a> Collector<'a> {
 
     /// Processes the nodes' list of jobs, and removes the passed checks from `open`. Fails if a check has failed.
     /// Returns the first open check that has no runner, if there is one.
-    async fn advance(&mut self, listed: &v1::ChecksResponse) -> Result<Option<&'a CheckV1>, Failure> {
+    async fn advance(&mut self, listed: &v1::ChecksResponse) -> Result<Option<&'a CheckRule>, Failure> {
         let mut unserved = None;
         for (check, request) in std::mem::take(&mut self.open) {
             let job = listed.jobs.iter().find(|it| it.id == request.job_id().0);
@@ -294,8 +294,8 @@ impl<'a> Collector<'a> {
     }
 
     /// Tells the user once that a check runs again, if only flaky tests have failed in its first try.
-    fn report_flaky(&mut self, check: &CheckV1, listed: &v1::ChecksResponse) {
-        let Some(first) = tries_of(&check.name, listed).next().filter(GateReceiptV1::is_flaky) else { return };
+    fn report_flaky(&mut self, check: &CheckRule, listed: &v1::ChecksResponse) {
+        let Some(first) = tries_of(&check.name, listed).next().filter(GateReceipt::is_flaky) else { return };
         if self.shown.insert(first.to_canonical()) {
             let names = first.plain_findings().find_map(|it| it.strip_prefix(FLAKY)).unwrap_or_default();
             let text = crate::escape::line(&format!("has failed only in flaky tests, so it runs again: {names}"));
@@ -304,7 +304,7 @@ impl<'a> Collector<'a> {
     }
 
     /// Reports a passed job to the user, and notes its receipt. Does so only once for each job.
-    fn passed(&mut self, check: &CheckV1, job: &v1::CheckJob, listed: &v1::ChecksResponse, receipt: GateReceiptV1) {
+    fn passed(&mut self, check: &CheckRule, job: &v1::CheckJob, listed: &v1::ChecksResponse, receipt: GateReceipt) {
         if self.shown.insert(job.id.clone()) {
             let result = format!("passed {}", describe(&receipt, &job.runner, listed));
             self.caller.client.report(Progress::Check(check.name.clone(), crate::escape::line(&result)));
@@ -313,25 +313,25 @@ impl<'a> Collector<'a> {
     }
 
     /// Notes what a passed receipt says about the landing.
-    fn note(&mut self, check: &CheckV1, receipt: GateReceiptV1) {
+    fn note(&mut self, check: &CheckRule, receipt: GateReceipt) {
         for reason in reasons_for_persons(&receipt) {
             self.checked.is_for_persons = true;
             let text = crate::escape::line(&format!("persons decide: {reason}"));
             self.caller.client.report(Progress::Check(check.name.clone(), text));
         }
-        if let Some(checked) = receipt.check_optional {
+        if let Some(checked) = receipt.check {
             self.scopes.extend(checked.blocks);
         }
     }
 
     /// Reports the state of a check when it changes, and now and then while it lasts. Warns once if it is unserved.
-    fn report(&mut self, check: &CheckV1, job: &v1::CheckJob) {
-        let setup = check.terms.setup_optional.as_ref().filter(|_| job.is_in_setup);
+    fn report(&mut self, check: &CheckRule, job: &v1::CheckJob) {
+        let setup = check.terms.setup.as_ref().filter(|_| job.is_in_setup);
         let state = match (job.runner.as_str(), setup) {
             ("", _) => "waiting for a runner".to_owned(),
             (runner, Some(setup)) => crate::escape::line(&format!("running the setup on {runner}: {setup}")),
             (runner, None) => {
-                let what = check.terms.ci_optional.as_ref().map_or(check.command.to_string(), ToString::to_string);
+                let what = check.terms.ci.as_ref().map_or(check.command.to_string(), ToString::to_string);
                 format!("running on {}: {what}", crate::escape::line(runner))
             }
         };
@@ -351,7 +351,7 @@ impl<'a> Collector<'a> {
     }
 
     /// The failure for a check that has not passed, with the end of its log and advice. `result` is from `describe`.
-    async fn failed(&self, receipt: &GateReceiptV1, result: &str) -> Failure {
+    async fn failed(&self, receipt: &GateReceipt, result: &str) -> Failure {
         let found = &receipt.verdict_and_findings;
         let log = &found.log_digest;
         let (end, cause) = match read_log(&self.plan.git, self.plan.remote, log).await {
@@ -391,12 +391,12 @@ impl<'a> Collector<'a> {
 }
 
 /// The receipts of a check's tries, oldest first.
-fn tries_of(check: &Name, listed: &v1::ChecksResponse) -> impl Iterator<Item = GateReceiptV1> {
+fn tries_of(check: &Name, listed: &v1::ChecksResponse) -> impl Iterator<Item = GateReceipt> {
     listed.results.iter().filter_map(|it| receipt_in(&it.receipt)).filter(move |it| it.gate_id == *check)
 }
 
 /// Where a check has run, how long it took, and what its runner has found.
-fn describe(receipt: &GateReceiptV1, runner: &str, listed: &v1::ChecksResponse) -> String {
+fn describe(receipt: &GateReceipt, runner: &str, listed: &v1::ChecksResponse) -> String {
     let tries = tries_of(&receipt.gate_id, listed).count();
     let found = &receipt.verdict_and_findings;
     let seconds = found.ended_at_clock.saturating_sub(found.started_at_clock).div_ceil(1_000);
@@ -412,13 +412,13 @@ fn check_failed(name: &Name, details: &str) -> Failure {
     Failure::of_refusal(Refusal::CheckMissing, text).caused_by(FailureCause::CheckFailed)
 }
 
-fn stopped_runner(check: &CheckV1, runner: &SubjectId) -> Failure {
+fn stopped_runner(check: &CheckRule, runner: &SubjectId) -> Failure {
     let text = format!("unavailable: a stop covers {runner}, and no other runner takes the check {}", check.name);
     Failure::new(ExitCode::Unavailable, text)
         .hint("redlatch red show says why; run this command again after persons have ended the stop")
 }
 
-fn absent_runner(check: &CheckV1) -> Failure {
+fn absent_runner(check: &CheckRule) -> Failure {
     let names: Vec<String> = check.runners.iter().map(ToString::to_string).collect();
     let text = format!("unavailable: no runner takes the check {}", check.name);
     Failure::new(ExitCode::Unavailable, text).hint(format!(

@@ -15,7 +15,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::file;
 use redlatch_gate::push::{EVIDENCE_BYTES_MAX, enrolled};
 use redlatch_link::attestation::{self, Statement};
-use redlatch_types::records::{ActorKind, ClientIdentityV1, GateReceiptV1, LandPayload};
+use redlatch_types::records::{ActorKind, ClientIdentity, GateReceipt, LandPayload};
 use redlatch_types::{Canonical, Digest, Envelope, OrganismId};
 
 use crate::failure::Failure;
@@ -46,7 +46,7 @@ pub(super) fn read(
     files: &[PathBuf],
     land: &LandPayload,
     organism: OrganismId,
-    subjects: &[ClientIdentityV1],
+    subjects: &[ClientIdentity],
 ) -> Result<Vec<Evidence>, Failure> {
     let files = files.iter();
     files
@@ -94,7 +94,7 @@ fn check_receipt(
     bytes: &[u8],
     land: &LandPayload,
     organism: OrganismId,
-    subjects: &[ClientIdentityV1],
+    subjects: &[ClientIdentity],
 ) -> Result<(), Fault> {
     let refuse = |what: String| Fault { what, hint: "run redlatch gate attest again on exactly this commit" };
     let envelope = Envelope::from_canonical(bytes).map_err(|_| Fault {
@@ -102,7 +102,7 @@ fn check_receipt(
         hint: EVIDENCE_HINT,
     })?;
     let signed = envelope
-        .open::<GateReceiptV1>()
+        .open::<GateReceipt>()
         .map_err(|error| refuse(format!("the signature is missing or invalid: {error}")))?;
     if signed.scope().organism_id != organism {
         return Err(refuse("the gate receipt was signed for another organism".into()));

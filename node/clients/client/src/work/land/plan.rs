@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use redlatch_journal::registry::classify;
-use redlatch_types::records::{AuthorityVariant, LandPayload, ProposalV1, PullRequestV1};
+use redlatch_types::records::{ActionProposal, AuthorityVariant, LandPayload, PullRequestLink};
 use redlatch_types::{Digest, IntentDigest, Name, SubjectId};
 
 use super::Land;
@@ -36,7 +36,7 @@ impl Caller {
 
     /// Predicts who decides the proposal, such as a policy, the verifiers or persons. `None` if the journal would
     /// refuse the proposal.
-    pub(super) fn variant(&self, proposal: &ProposalV1) -> Option<AuthorityVariant> {
+    pub(super) fn variant(&self, proposal: &ActionProposal) -> Option<AuthorityVariant> {
         let mode = self.rules.epoch.active_mode;
         let payload = &proposal.payload;
         let clauses = &self.rules.constitution.policy;
@@ -46,7 +46,7 @@ impl Caller {
             return Some(AuthorityVariant::Human);
         }
         Some(match proposal.applicable_grant_id {
-            None if proposal.asks_persons_optional.is_some() => AuthorityVariant::Human,
+            None if proposal.asks_persons.is_some() => AuthorityVariant::Human,
             Some(_) => action.variant,
             None => action.without_grant(payload.class()).variant,
         })
@@ -84,7 +84,7 @@ pub(super) struct Plan<'a> {
     pub(super) is_durable: bool,
     /// The waived checks, ascending.
     pub(super) waived: Vec<Name>,
-    pub(super) pull_request: Option<PullRequestV1>,
+    pub(super) pull_request: Option<PullRequestLink>,
     /// The git gate whose service can do the landing through the queue. `None` if this process must do the landing.
     pub(super) carrier: Option<SubjectId>,
 }

@@ -10,7 +10,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::world;
 use redlatch_types::event::Accepted;
 use redlatch_types::limits::{REQUEST_TTL_MS_MAX, REQUESTS_OPEN_PER_SUBJECT_MAX};
-use redlatch_types::records::{ActionPayload, AuthorityVariant, LandingMethod, LandingRequestV1, QueueActV1};
+use redlatch_types::records::{ActionPayload, AuthorityVariant, LandingMethod, LandingRequest, QueueAct};
 use redlatch_types::{Bytes, Digest, MissionNumber, Refusal, SubjectId};
 
 use super::answer::Ending;
@@ -72,15 +72,15 @@ pub(super) async fn submit(caller: &Caller, plan: &mut Plan<'_>, start: Start) -
     let is_new = true;
     send_candidate(caller, plan, is_new)?;
     // The expiry is 0 until the state time is known, below.
-    let mut request = LandingRequestV1 {
+    let mut request = LandingRequest {
         ingress: signer.ingress,
         asks_persons: arguments.ask,
-        mission_id_optional: arguments.mission.map(MissionNumber::id),
+        mission_id: arguments.mission.map(MissionNumber::id),
         evidence: plan.evidence_digests(),
         waived_checks: plan.waived.clone(),
-        base_optional: checks::checked_base(caller, plan).await?,
-        pull_request_optional: plan.pull_request.clone(),
-        ..LandingRequestV1::new(plan.land.clone(), method, gate, 0)
+        base: checks::checked_base(caller, plan).await?,
+        pull_request: plan.pull_request.clone(),
+        ..LandingRequest::new(plan.land.clone(), method, gate, 0)
     };
     // The queue before the submission tells a new request from a repeated one.
     let queue_before = client.listing(plan.land.resource.repository.as_str(), false).await?;
@@ -89,7 +89,7 @@ pub(super) async fn submit(caller: &Caller, plan: &mut Plan<'_>, start: Start) -
         // State time lags while the journal is idle. That must not shorten the lifetime.
         let start = stamp.state_time.max(world::now_unix_ms());
         request.expires_at = start.saturating_add(lifetime_ms).min(stamp.state_time + REQUEST_TTL_MS_MAX);
-        signer.queue(stamp, &command, &QueueActV1::Request(Box::new(request.clone())))
+        signer.queue(stamp, &command, &QueueAct::Request(Box::new(request.clone())))
     });
     let submitted = submitted.await.map_err(|failure| match failure.code {
         ExitCode::Indeterminate if arguments.rebase => failure.hint("run this command again to continue the request"),

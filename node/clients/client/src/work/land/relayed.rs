@@ -11,7 +11,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
-use redlatch_types::records::{EffectOutcomeV1, OutcomeKind, PullRequestV1, Text};
+use redlatch_types::records::{EffectOutcome, OutcomeKind, PullRequestLink, Text};
 use redlatch_types::{Bytes, Canonical, Refusal, TransactionId};
 
 use super::plan::Plan;
@@ -46,7 +46,7 @@ pub(super) fn candidate(
     number: u64,
     branch: &Text,
     reporter: &Reporter,
-) -> Result<(PullRequestV1, ObjectId), Failure> {
+) -> Result<(PullRequestLink, ObjectId), Failure> {
     if !in_force.relayed.contains(remote.name.as_str()) {
         let text = format!("--pr: {} has no relay, so it has no pull requests", remote.name);
         return Err(Failure::usage(text).hint("leave out --pr, or connect the forge: redlatch gate connect --help"));
@@ -67,7 +67,7 @@ pub(super) fn candidate(
         None => (fetched(&format!("refs/merge-requests/{number}/head"))?, format!("Merge request !{number}")),
     };
     let head = head.ok_or_else(|| Failure::usage(format!("--pr: the forge has no pull request {number}")))?;
-    let request = PullRequestV1 { number, head: Bytes(head.bytes().to_vec()) };
+    let request = PullRequestLink { number, head: Bytes(head.bytes().to_vec()) };
     let base = fetched(branch.as_str())?.ok_or_else(|| Failure::usage(format!("the forge has no branch {branch}")))?;
     rebase::deepen(git, &base, &head, reporter)?;
     if git.is_ancestor(&head, &base)? {
@@ -144,7 +144,7 @@ pub(super) async fn outcome(
         match leaf.and_then(|(position, it)| Some((position, Event::from_canonical(&it).ok()?))) {
             Some((_, Event::EffectWithheld(..))) => return Err(refused(Refusal::RedLatched)),
             Some((_, Event::EffectReported(_, OutcomeKind::Failed, _, report))) => {
-                let detail = EffectOutcomeV1::from_canonical(&report.body.0).map(|it| it.detail).unwrap_or_default();
+                let detail = EffectOutcome::from_canonical(&report.body.0).map(|it| it.detail).unwrap_or_default();
                 let text = format!(
                     "refused: the relay has not moved {}: {}",
                     plan.land.resource.reference,

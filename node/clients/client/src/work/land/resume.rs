@@ -9,7 +9,7 @@ use redlatch_link::nodes::{CallError, Submitted};
 use redlatch_model::view::VOID_STAGE;
 use redlatch_proto::v1;
 use redlatch_types::event::{Accepted, Event};
-use redlatch_types::records::{AuthorityVariant, GitRef, LandPayload, SovereignActionIntentV1};
+use redlatch_types::records::{AuthorityVariant, GitRef, Intent, LandPayload};
 use redlatch_types::{Canonical, Digest, EventId, IntentDigest, Refusal};
 
 use super::Land;
@@ -57,14 +57,11 @@ pub(super) async fn has_own_build(caller: &Caller, arguments: &Land, commit: &Ob
     for (digest, _) in own_intents(caller).await.into_iter().filter(|(_, it)| it.stage != VOID_STAGE) {
         let leaf = caller.client.leaf(&IndexKey::Frozen(digest)).await.map(|(_, it)| Event::from_canonical(&it));
         let Ok(Ok(Event::Frozen(_, _, intent, _))) = leaf else { continue };
-        let is_same_change = match &intent.pull_request_optional {
+        let is_same_change = match &intent.pull_request {
             Some(it) => arguments.pull_request == Some(it.number),
-            None => intent
-                .contents_optional
-                .and_then(|it| it.rebased_from_optional)
-                .is_some_and(|it| it.0 == commit.bytes()),
+            None => intent.contents.and_then(|it| it.rebased_from).is_some_and(|it| it.0 == commit.bytes()),
         };
-        if is_same_change && intent.request_optional.is_none() {
+        if is_same_change && intent.request.is_none() {
             return true;
         }
     }
@@ -92,11 +89,11 @@ pub(super) fn can_continue(state: &str, variant: AuthorityVariant) -> bool {
 
 /// Whether the intent has everything that the plan asks for. The intent may have more evidence than the plan, because
 /// it also includes the receipts of named checks.
-fn has_terms_of(intent: &SovereignActionIntentV1, plan: &Plan<'_>) -> bool {
+fn has_terms_of(intent: &Intent, plan: &Plan<'_>) -> bool {
     intent.payload.land() == Some(&plan.land)
         && intent.waived_checks == plan.waived
-        && intent.pull_request_optional == plan.pull_request
-        && plan.arguments.executor.as_ref().is_none_or(|it| intent.executor_subject_id_optional.as_ref() == Some(it))
+        && intent.pull_request == plan.pull_request
+        && plan.arguments.executor.as_ref().is_none_or(|it| intent.executor_subject_id.as_ref() == Some(it))
         && plan.evidence.iter().all(|it| intent.evidence.contains(&it.digest))
 }
 
@@ -156,7 +153,7 @@ async fn frozen_landing(
         let text = format!("intent {intent} lands no commit: its action is {}", frozen.action);
         return Err(Failure::usage(text));
     };
-    let request = frozen.request_optional.as_ref();
+    let request = frozen.request.as_ref();
     let is_same_commit = land.new.0 == commit.bytes() || request.is_some_and(|it| it.head.0 == commit.bytes());
     if land.resource == *branch && is_same_commit {
         return Ok((request.map_or(Origin::Intent(intent), |it| Origin::Request(it.request_id)), land.clone()));

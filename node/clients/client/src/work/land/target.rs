@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_types::records::{GitRef, LandPayload, LandingMethod, PullRequestV1};
+use redlatch_types::records::{GitRef, LandPayload, LandingMethod, PullRequestLink};
 use redlatch_types::{Bytes, Canonical, Digest, SubjectId};
 
 use super::plan::{Caller, Origin, Plan};
@@ -42,7 +42,7 @@ pub(super) struct Candidate {
     commit: ObjectId,
     /// The commit that the caller has named, if `commit` is a rebase of it.
     rebased_from: Option<ObjectId>,
-    pull_request: Option<PullRequestV1>,
+    pull_request: Option<PullRequestLink>,
     /// The gate whose service can carry the landing.
     carrier: Option<SubjectId>,
     /// Whether the gate's service builds the commit that lands, so that this process does not rebase or merge.

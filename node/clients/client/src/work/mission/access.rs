@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use redlatch_proto::v1;
 use redlatch_types::SubjectId;
 use redlatch_types::endpoint::{self, as_typed};
-use redlatch_types::records::{AccessV1, BriefV1, ContractV1, StepTermsV1};
+use redlatch_types::records::{Contract, MissionBrief, StepAccess, StepTerms};
 
 use super::brief::StepFile;
 use super::hints::join;
@@ -23,11 +23,11 @@ impl StepFile {
     /// is the step as it was first proposed, and its lists of confined and priced services are kept.
     pub(super) fn add_access(
         &self,
-        terms: &mut StepTermsV1,
+        terms: &mut StepTerms,
         defaults: Defaults<'_>,
-        proposed: Option<&ContractV1>,
+        proposed: Option<&Contract>,
     ) -> Result<(), Failure> {
-        terms.access = AccessV1 {
+        terms.access = StepAccess {
             hosts: endpoint::parse_all(&self.hosts).map_err(|it| Failure::usage(format!("hosts: {it}")))?,
             has_fetch_tools: self.fetch_tools,
             ..proposed.map(|it| it.terms.access.clone()).unwrap_or_default()
@@ -39,7 +39,7 @@ impl StepFile {
         // With priced services, an attempt reserves only the `cost` that the brief sets. The usual default, an equal
         // share of the budget for each attempt, would leave nothing for the calls of those services.
         if !terms.access.priced.is_empty()
-            && let Some(work) = &mut terms.work_optional
+            && let Some(work) = &mut terms.work
         {
             work.cost = self.cost.unwrap_or(0);
         }
@@ -47,36 +47,32 @@ impl StepFile {
     }
 }
 
-fn services(terms: &StepTermsV1) -> BTreeSet<&SubjectId> {
-    let of_work = terms.work_optional.iter().flat_map(|it| it.workers.iter().chain(&it.reviewers));
-    of_work.chain(terms.panel_optional.iter().flat_map(|it| it.members.iter().chain([&it.chair]))).collect()
+fn services(terms: &StepTerms) -> BTreeSet<&SubjectId> {
+    let of_work = terms.work.iter().flat_map(|it| it.workers.iter().chain(&it.reviewers));
+    of_work.chain(terms.panel.iter().flat_map(|it| it.members.iter().chain([&it.chair]))).collect()
 }
 
 /// The services of a step that are in the crew with an announcement that satisfies `predicate`.
-fn announcing(
-    terms: &StepTermsV1,
-    crew: &[v1::CrewMember],
-    predicate: fn(&v1::Announcement) -> bool,
-) -> Vec<SubjectId> {
+fn announcing(terms: &StepTerms, crew: &[v1::CrewMember], predicate: fn(&v1::Announcement) -> bool) -> Vec<SubjectId> {
     let members = crew.iter().filter(|it| it.announcement.as_ref().is_some_and(predicate));
     services(terms).into_iter().filter(|id| members.clone().any(|it| it.name == id.as_str())).cloned().collect()
 }
 
 /// The names of the step's services that are not in `listed`, joined into one text.
-fn services_except(terms: &StepTermsV1, listed: &[SubjectId]) -> String {
+fn services_except(terms: &StepTerms, listed: &[SubjectId]) -> String {
     join(services(terms).into_iter().filter(|it| !listed.contains(it)))
 }
 
 /// The names of the step's services that are not priced, so that the budget does not limit their calls to a provider.
 /// Empty if the step has no provider.
-fn unpriced(terms: &StepTermsV1) -> String {
-    let has_provider = terms.work_optional.iter().any(|it| !it.hosts.is_empty())
-        || terms.panel_optional.iter().any(|it| !it.hosts.is_empty());
+fn unpriced(terms: &StepTerms) -> String {
+    let has_provider =
+        terms.work.iter().any(|it| !it.hosts.is_empty()) || terms.panel.iter().any(|it| !it.hosts.is_empty());
     if has_provider { services_except(terms, &terms.access.priced) } else { String::new() }
 }
 
 /// The step's access as rows of label and text, for the person who confirms the step. Empty rows are left out.
-pub(super) fn rows(terms: &StepTermsV1) -> impl Iterator<Item = (&'static str, String)> {
+pub(super) fn rows(terms: &StepTerms) -> impl Iterator<Item = (&'static str, String)> {
     let access = &terms.access;
     let fetches = if access.has_fetch_tools { "the providers may fetch from any host" } else { "" };
     let rows = [
@@ -91,7 +87,7 @@ pub(super) fn rows(terms: &StepTermsV1) -> impl Iterator<Item = (&'static str, S
 
 /// Refuses a brief that has a priced service but no budget, because the service's first call would stall. Also refuses
 /// a budget that would limit no call to a provider.
-pub(super) fn check_budget(brief: &BriefV1) -> Result<(), Failure> {
+pub(super) fn check_budget(brief: &MissionBrief) -> Result<(), Failure> {
     if let Some(service) = brief.steps.iter().find_map(|it| it.terms.access.priced.first())
         && brief.budget == 0
     {
@@ -131,13 +127,13 @@ mod tests {
             "other hosts: registry.example; may reach any host: ada, rev; within the budget: zed; \
              outside the budget: ada, rev"
         );
-        assert_eq!(terms.work_optional.as_ref().unwrap().cost, 0);
+        assert_eq!(terms.work.as_ref().unwrap().cost, 0);
         assert_eq!(brief_with(file, Defaults::Proposed(&brief.steps)).unwrap(), brief);
         assert_eq!(check_budget(&brief), Ok(()));
-        let mut brief = BriefV1 { budget: 0, ..brief };
+        let mut brief = MissionBrief { budget: 0, ..brief };
         assert!(check_budget(&brief).is_err());
         brief.steps[0].terms.access.priced.clear();
         assert_eq!(check_budget(&brief), Ok(()));
-        assert!(check_budget(&BriefV1 { budget: 50, ..brief }).is_err_and(|it| it.text.contains("no prices")));
+        assert!(check_budget(&MissionBrief { budget: 50, ..brief }).is_err_and(|it| it.text.contains("no prices")));
     }
 }

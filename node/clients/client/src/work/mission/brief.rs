@@ -19,8 +19,8 @@ use redlatch_base::config::{self, ConfigError, Sources};
 use redlatch_base::text::pasted_id;
 use redlatch_types::limits::{MISSION_STEPS_MAX, NAME_LEN_MAX};
 use redlatch_types::records::{
-    ActorKind, BoundedText, BriefV1, ClientIdentityV1, ContractV1, LongText, MissingField, ProofMethod, ReadinessV1,
-    StepPhase, Text,
+    ActorKind, BoundedText, ClientIdentity, Contract, LongText, MissingField, MissionBrief, MissionReadiness,
+    ProofMethod, StepPhase, Text,
 };
 use redlatch_types::{Name, SubjectId};
 use serde::Deserialize;
@@ -178,8 +178,8 @@ impl From<&StepFile> for ContractOptions {
 
 /// The subject that proposes, and all subjects of the organism.
 pub(super) struct Caller<'a> {
-    pub(super) subject: &'a ClientIdentityV1,
-    pub(super) subjects: &'a [ClientIdentityV1],
+    pub(super) subject: &'a ClientIdentity,
+    pub(super) subjects: &'a [ClientIdentity],
     /// The realms of the caller that can be the place of a step.
     pub(super) places: Vec<Name>,
 }
@@ -251,7 +251,7 @@ impl BriefFile {
     ///
     /// # Errors
     /// [`Failure`] that names the first missing or invalid field.
-    pub(super) fn brief(&self, caller: &Caller<'_>, defaults: Defaults<'_>) -> Result<BriefV1, Failure> {
+    pub(super) fn brief(&self, caller: &Caller<'_>, defaults: Defaults<'_>) -> Result<MissionBrief, Failure> {
         let mut steps = Vec::new();
         let cost = self.cost();
         for (index, step) in self.steps.iter().enumerate() {
@@ -279,24 +279,24 @@ impl BriefFile {
         limits::check_list("places, with those of the steps,", &places)?;
         let supersedes = self.supersedes.as_deref().map(parse_number).transpose();
         let agent = self.agent.as_deref().map(|it| name("agent", it));
-        let brief = BriefV1 {
+        let brief = MissionBrief {
             goal,
             steps,
             agent: agent.unwrap_or_else(|| Ok(caller.subject.subject_id.clone()))?,
             contacts: names("contacts", &self.contacts)?,
             budget: self.budget,
             places,
-            supersedes_optional: supersedes.map_err(|it| Failure::usage(format!("supersedes: {it}")))?,
+            supersedes: supersedes.map_err(|it| Failure::usage(format!("supersedes: {it}")))?,
         };
         brief.check().map_err(|missing| Failure::usage(missing.to_string()))?;
         Ok(brief)
     }
 
     /// The readiness record. Its `expires_at` is still a duration, to which the caller must add the state time.
-    pub(super) fn readiness(&self) -> Result<ReadinessV1, Failure> {
+    pub(super) fn readiness(&self) -> Result<MissionReadiness, Failure> {
         let file = &self.readiness;
         let days = file.days.unwrap_or(READY_DAYS);
-        Ok(ReadinessV1 {
+        Ok(MissionReadiness {
             tools: texts("readiness.tools", &file.tools)?,
             access: texts("readiness.access", &file.access)?,
             cost: file.cost,
@@ -309,7 +309,7 @@ impl BriefFile {
 
 /// Refuses a step that is incomplete, or that can never be proven. The error names the key as it is written in the
 /// file, because the fields of the record have different names.
-fn check_step(step: ContractV1, caller: &Caller<'_>) -> Result<ContractV1, Failure> {
+fn check_step(step: Contract, caller: &Caller<'_>) -> Result<Contract, Failure> {
     let places = Vec::from_iter(terms::hosts(&step).chain([&step.place]).cloned());
     let Err(missing) = step.check(&places) else {
         // The step is complete, so only its target remains to be checked.
@@ -354,12 +354,12 @@ fn key(method: ProofMethod) -> &'static str {
 
 /// The default acceptance step, in which a person judges whether the goal is reached. `None` if the brief has its own
 /// acceptance step, or has no step in the phase `work`.
-fn acceptance(goal: &LongText, steps: &[ContractV1]) -> Option<ContractV1> {
+fn acceptance(goal: &LongText, steps: &[Contract]) -> Option<Contract> {
     if steps.iter().any(|it| it.phase == StepPhase::Acceptance) {
         return None;
     }
     let place = steps.iter().find(|it| it.phase == StepPhase::Work)?.place.clone();
-    Some(ContractV1 {
+    Some(Contract {
         phase: StepPhase::Acceptance,
         claim: Text::new(goal.as_str()).unwrap_or_else(|_| Text::lossy("the goal is reached")),
         method: ProofMethod::Judgement,
@@ -367,7 +367,7 @@ fn acceptance(goal: &LongText, steps: &[ContractV1]) -> Option<ContractV1> {
         target: Text::lossy("the result of all steps"),
         expected: Text::lossy("yes"),
         verifiers: Vec::new(),
-        task_optional: None,
+        task: None,
         terms: Default::default(),
     })
 }
@@ -377,7 +377,7 @@ impl ContractOptions {
     ///
     /// # Errors
     /// [`Failure`] that names the missing or invalid option.
-    pub(super) fn contract(&self, phase: StepPhase, caller: &Caller<'_>) -> Result<ContractV1, Failure> {
+    pub(super) fn contract(&self, phase: StepPhase, caller: &Caller<'_>) -> Result<Contract, Failure> {
         let (method, target) = self.method()?;
         let target = match method {
             ProofMethod::Landing => one_line(key(method), &full_ref(target.trim()))?,
@@ -404,7 +404,7 @@ impl ContractOptions {
             (given, _) => names("verifiers", given)?,
         };
         limits::check_list("verifiers", &verifiers)?;
-        let contract = ContractV1 {
+        let contract = Contract {
             phase,
             claim,
             method,
@@ -412,7 +412,7 @@ impl ContractOptions {
             target,
             expected,
             verifiers,
-            task_optional: None,
+            task: None,
             terms: Default::default(),
         };
         check_step(contract, caller)
@@ -457,10 +457,10 @@ pub(super) fn url_host(target: &str) -> Option<String> {
 
 /// All enrolled runners that may use the place. A place that is in no subject's scopes is taken for a host, and every
 /// runner may read from a host.
-pub(crate) fn runners(place: &Name, subjects: &[ClientIdentityV1]) -> Vec<SubjectId> {
-    let enrolled = subjects.iter().filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at_optional.is_none());
+pub(crate) fn runners(place: &Name, subjects: &[ClientIdentity]) -> Vec<SubjectId> {
+    let enrolled = subjects.iter().filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at.is_none());
     let is_repository = subjects.iter().any(|it| it.scopes.contains(place));
-    let may_use = |it: &&ClientIdentityV1| !is_repository || it.scopes.contains(place);
+    let may_use = |it: &&ClientIdentity| !is_repository || it.scopes.contains(place);
     let runners = enrolled.filter(may_use).map(|it| it.subject_id.clone());
     ascending(runners.collect())
 }

@@ -7,7 +7,7 @@
 use redlatch_journal::IndexKey;
 use redlatch_journal::mission::Mission;
 use redlatch_types::event::Event;
-use redlatch_types::records::{CleanupV1, MissionChange};
+use redlatch_types::records::{Cleanup, MissionChange};
 use redlatch_types::{Canonical, MissionNumber};
 
 use super::hints::join;
@@ -15,7 +15,7 @@ use crate::client::Client;
 use crate::failure::Failure;
 
 /// Lists the reset steps and the workers of a cleanup, in words.
-pub(super) fn cleanup_words(cleanup: &CleanupV1) -> String {
+pub(super) fn cleanup_words(cleanup: &Cleanup) -> String {
     let steps = cleanup.steps.iter().map(|it| format!("reset step {}", it.saturating_add(1)));
     join(&Vec::from_iter(steps.chain(cleanup.workers.iter().map(|it| format!("the checkouts and processes of {it}")))))
 }
@@ -38,7 +38,7 @@ pub(super) fn note(change: &MissionChange, reason: String) -> String {
         MissionChange::Closing(outcome, _) => {
             format!("ends as {outcome} after its cleanup. {reason}").trim_end().to_owned()
         }
-        MissionChange::Closed(packet) if let Some(it) = &packet.waived_optional => {
+        MissionChange::Closed(packet) if let Some(it) = &packet.waived => {
             format!("a founder has waived {}: {reason}", cleanup_words(it))
         }
         _ => reason,
@@ -79,7 +79,7 @@ pub(super) fn change_in(leaf: &[u8]) -> Option<MissionChange> {
 #[cfg(test)]
 mod tests {
     use redlatch_types::Digest;
-    use redlatch_types::records::{ClosePacketV1, MissionDisposition};
+    use redlatch_types::records::{MissionDisposition, MissionEnd};
 
     use super::super::question::tests::mission;
     use super::*;
@@ -88,7 +88,7 @@ mod tests {
     fn the_record_names_a_confirmation_without_reset_only_if_the_packet_cites_it() {
         let scope = mission(true).state.scope;
         let note_with = |proofs| {
-            let packet = ClosePacketV1 {
+            let packet = MissionEnd {
                 disposition: MissionDisposition::Complete,
                 scope_digest: scope.scope_digest,
                 proofs,
@@ -101,7 +101,7 @@ mod tests {
                 end_number: 1,
                 ended_at: 0,
                 usage: Default::default(),
-                waived_optional: None,
+                waived: None,
             };
             note(&MissionChange::Closed(Box::new(packet)), "done".to_owned())
         };

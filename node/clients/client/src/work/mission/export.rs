@@ -14,7 +14,7 @@ mod markdown;
 use std::path::Path;
 
 use redlatch_types::event::Accepted;
-use redlatch_types::records::{ActorKind, MissionActV1};
+use redlatch_types::records::{ActorKind, MissionAct};
 use redlatch_types::{MissionNumber, Refusal};
 
 use super::Attempt;
@@ -79,7 +79,7 @@ async fn confirm(client: &Client, signer: Signer, records: u64) -> Result<u64, F
         }
         // This act is about no single mission, so the mission number is 0, and the old count takes the place of the
         // head.
-        let act = |_| MissionActV1::Record(records);
+        let act = |_| MissionAct::Record(records);
         let submitted = attempt.send(&attempt.request, MissionNumber(0), recorded, act);
         match submitted.await?.accepted() {
             Ok(Accepted::MissionsRecorded(count)) => return Ok(count),

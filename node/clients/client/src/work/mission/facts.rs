@@ -24,9 +24,9 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    BranchKind, BriefV1, CausalEnvelopeV1, ClaimV1, ContractV1, GateReceiptV1, MissionActV1, MissionBasis,
-    MissionChange, MissionCommandV1, MissionEventV1, MissionReadingV1, ReadbackV1, ReadinessV1, RunChange,
-    RunnerEvidence,
+    BranchKind, CommandHeader, Contract, ContractEvidence, GateReceipt, MissionAct, MissionBasis, MissionBrief,
+    MissionChange, MissionCommand, MissionEventRecord, MissionReadiness, Readback, RunChange, RunnerEvidence,
+    StepClaim,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest, MissionNumber, NotCanonical};
@@ -48,9 +48,9 @@ pub struct MissionFacts {
     /// Position, digests, branches and budget.
     pub state: Mission,
     /// The proven brief.
-    pub brief: BriefV1,
+    pub brief: MissionBrief,
     /// All events, in their order.
-    pub events: Vec<MissionEventV1>,
+    pub events: Vec<MissionEventRecord>,
     /// The proven notes that an earlier mission has left for this one (its carry-forward), in the form `m7: notes`.
     pub received: Option<String>,
 }
@@ -148,7 +148,7 @@ impl MissionFacts {
     ///
     /// # Errors
     /// [`Failure`] if the text does not have the digest in the state.
-    pub fn contract(&self) -> Result<Option<ContractV1>, Failure> {
+    pub fn contract(&self) -> Result<Option<Contract>, Failure> {
         let Some(frozen) = self.state.current_contract() else {
             return Ok(None);
         };
@@ -171,7 +171,7 @@ impl MissionFacts {
     ///
     /// # Errors
     /// [`Failure`] if no node proves the contract, or if it does not have the digest in the state.
-    pub(crate) async fn proven_contract(&self, client: &Client) -> Result<Option<ContractV1>, Failure> {
+    pub(crate) async fn proven_contract(&self, client: &Client) -> Result<Option<Contract>, Failure> {
         let contract = self.contract()?;
         // The brief with the contracts of all steps is proven already.
         let Some(branch) = self.state.path.last().and_then(|it| it.branch) else {
@@ -191,15 +191,15 @@ impl MissionFacts {
     ///
     /// # Errors
     /// [`Failure`] if the text does not have the digest in the state.
-    pub fn readiness(&self) -> Result<Option<ReadinessV1>, Failure> {
+    pub fn readiness(&self) -> Result<Option<MissionReadiness>, Failure> {
         let Some(stored) = &self.state.readiness else {
             return Ok(None);
         };
         let last = self.events.iter().rev().find_map(|event| match act(event) {
-            Some(MissionActV1::Ready(readiness)) => Some(readiness),
+            Some(MissionAct::Ready(readiness)) => Some(readiness),
             _ => None,
         });
-        let matches = |it: &ReadinessV1| Digest::of(&it.to_canonical()) == stored.digest;
+        let matches = |it: &MissionReadiness| Digest::of(&it.to_canonical()) == stored.digest;
         let readiness = last.filter(matches);
         readiness.map(Some).ok_or_else(|| text_mismatch("readiness record"))
     }
@@ -219,7 +219,7 @@ impl MissionFacts {
 
     /// The full id of the commit that the current claim is about: the commit that the agent has named, or the landed
     /// commit if the journal repeats a step after a landing.
-    pub(crate) fn claimed_commit(&self, contract: &ContractV1) -> Option<String> {
+    pub(crate) fn claimed_commit(&self, contract: &Contract) -> Option<String> {
         let value = self.state.path.last()?.claim.as_ref()?.value;
         let landed = self.state.delivery.landed.get(&contract.place).map(|it| hex::encode(&it.0));
         let landed = landed.filter(|commit| commit_value(contract, commit).is_ok_and(|digest| digest == value));
@@ -234,7 +234,7 @@ impl MissionFacts {
             return Ok(false);
         }
         let opened = self.events.iter().find(|it| it.change == MissionChange::Opened);
-        let Some(MissionEventV1 { head, .. }) = opened else {
+        let Some(MissionEventRecord { head, .. }) = opened else {
             return Ok(false);
         };
         Ok(fetch_proven(client, self.number, *head).await?.change == MissionChange::Opened)
@@ -253,7 +253,7 @@ impl MissionFacts {
     }
 
     /// The events with the panel's decision and the last findings about the current work.
-    pub(super) fn findings(&self) -> impl Iterator<Item = &MissionEventV1> {
+    pub(super) fn findings(&self) -> impl Iterator<Item = &MissionEventRecord> {
         let heads = runs::finding_heads(&self.state, &self.events);
         self.events.iter().filter(move |it| heads.contains(&it.head))
     }
@@ -261,17 +261,17 @@ impl MissionFacts {
     /// State time of the last act of an agent.
     pub(super) fn last_act_at(&self) -> Option<u64> {
         self.events.iter().rev().find_map(|event| match &event.basis {
-            MissionBasis::Command(it) => Some(CausalEnvelopeV1::from_canonical(&it.envelope.body.0).ok()?.issued_at),
+            MissionBasis::Command(it) => Some(CommandHeader::from_canonical(&it.envelope.body.0).ok()?.issued_at),
             _ => None,
         })
     }
 
     /// The agent's claim about the current contract.
-    pub fn claim(&self) -> Option<ClaimV1> {
+    pub fn claim(&self) -> Option<StepClaim> {
         let value = self.state.path.last()?.claim.as_ref()?.value;
         let mut latest = self.events.iter().rev();
         latest.find_map(|event| match act(event) {
-            Some(MissionActV1::Claim(claim)) if claim.value == value => Some(claim),
+            Some(MissionAct::Claim(claim)) if claim.value == value => Some(claim),
             _ => None,
         })
     }
@@ -282,12 +282,12 @@ fn found(basis: &MissionBasis, proof: Digest) -> Option<String> {
     let (result, at) = match basis {
         MissionBasis::Reading(reading) => match &reading.evidence {
             RunnerEvidence::Receipt(it) if it.digest() == proof => {
-                let receipt = GateReceiptV1::from_canonical(&it.body.0).ok()?;
+                let receipt = GateReceipt::from_canonical(&it.body.0).ok()?;
                 let verdict = receipt.verdict_and_findings.verdict.to_string();
                 (verdict, receipt.generated_at_clock)
             }
             RunnerEvidence::Readback(it) if it.digest() == proof => {
-                let readback = ReadbackV1::from_canonical(&it.body.0).ok()?;
+                let readback = Readback::from_canonical(&it.body.0).ok()?;
                 let result = seen(reading).unwrap_or_else(|| readback.result.to_string());
                 (result, readback.read_at_clock)
             }
@@ -303,28 +303,28 @@ fn found(basis: &MissionBasis, proof: Digest) -> Option<String> {
 
 /// What a runner's report adds to its contract: the findings of a failure, or what the runner read and where. `None`
 /// for a passed gate receipt, and for a readback whose source is just the contract's target.
-pub(super) fn seen(reading: &MissionReadingV1) -> Option<String> {
+pub(super) fn seen(reading: &ContractEvidence) -> Option<String> {
     let RunnerEvidence::Readback(signed) = &reading.evidence else {
         return failure_in(reading);
     };
-    let readback = ReadbackV1::from_canonical(&signed.body.0).ok()?;
+    let readback = Readback::from_canonical(&signed.body.0).ok()?;
     let result = readback.result;
     let source = readback.resolved_target;
     (source != reading.contract.target).then(|| format!("{result}, read from {source}"))
 }
 
 /// The findings of a failure.
-fn failure_in(reading: &MissionReadingV1) -> Option<String> {
+fn failure_in(reading: &ContractEvidence) -> Option<String> {
     let RunnerEvidence::Failure(signed) = &reading.evidence else {
         return None;
     };
-    let findings = GateReceiptV1::from_canonical(&signed.body.0).ok()?.verdict_and_findings.findings;
+    let findings = GateReceipt::from_canonical(&signed.body.0).ok()?.verdict_and_findings.findings;
     Some(findings.iter().map(|it| it.as_str()).collect::<Vec<_>>().join("; "))
 }
 
 /// The commit that a claim is about, taken from the beginning of the claim's note. `None` if the note names no commit,
 /// or if that commit does not match the claimed digest.
-pub(super) fn claimed_commit<'a>(claim: &'a ClaimV1, contract: &ContractV1) -> Option<&'a str> {
+pub(super) fn claimed_commit<'a>(claim: &'a StepClaim, contract: &Contract) -> Option<&'a str> {
     let named = claim.note.as_str().strip_prefix(COMMIT_NOTE)?;
     let commit = named.split(':').next()?;
     let value = commit_value(contract, commit).ok()?;
@@ -335,12 +335,16 @@ pub(super) fn claimed_commit<'a>(claim: &'a ClaimV1, contract: &ContractV1) -> O
 ///
 /// # Errors
 /// [`Failure`] if the journal has no such mission, or if no node proves the brief.
-pub(crate) async fn fetch_brief(client: &Client, number: MissionNumber) -> Result<BriefV1, Failure> {
+pub(crate) async fn fetch_brief(client: &Client, number: MissionNumber) -> Result<MissionBrief, Failure> {
     brief_in(&fetch_proven(client, number, 1).await?)
 }
 
 /// One event of a mission, with a valid receipt.
-pub(crate) async fn fetch_proven(client: &Client, number: MissionNumber, head: u64) -> Result<MissionEventV1, Failure> {
+pub(crate) async fn fetch_proven(
+    client: &Client,
+    number: MissionNumber,
+    head: u64,
+) -> Result<MissionEventRecord, Failure> {
     let at = At::IndexKey(IndexKey::Mission(number, head).to_bytes());
     of_mission(client.proven(at).await?.0, number, head)
 }
@@ -351,7 +355,7 @@ pub(crate) async fn fetch_proven(client: &Client, number: MissionNumber, head: u
 pub(super) async fn fetch_received(
     client: &Client,
     state: Option<&Mission>,
-    events: &[MissionEventV1],
+    events: &[MissionEventRecord],
 ) -> Result<Option<String>, Failure> {
     let in_packet = events.iter().find_map(|event| match &event.change {
         MissionChange::Run(_, RunChange::Started(packet) | RunChange::PanelOpened(packet)) => {
@@ -363,8 +367,8 @@ pub(super) async fn fetch_received(
         return Ok(None);
     };
     match act(&fetch_proven(client, number, head).await?) {
-        Some(MissionActV1::Branch(it)) if it.kind == BranchKind::CarryForward => {
-            Ok(it.contract.task_optional.map(|notes| format!("{}: {notes}", number.id())))
+        Some(MissionAct::Branch(it)) if it.kind == BranchKind::CarryForward => {
+            Ok(it.contract.task.map(|notes| format!("{}: {notes}", number.id())))
         }
         _ => Err(text_mismatch("carry-forward")),
     }
@@ -374,15 +378,15 @@ pub(super) async fn fetch_received(
 ///
 /// # Errors
 /// [`Failure`] if the event proposes no mission.
-pub(crate) fn brief_in(event: &MissionEventV1) -> Result<BriefV1, Failure> {
+pub(crate) fn brief_in(event: &MissionEventRecord) -> Result<MissionBrief, Failure> {
     match act(event) {
-        Some(MissionActV1::New(brief)) => Ok(*brief),
+        Some(MissionAct::New(brief)) => Ok(*brief),
         _ => Err(text_mismatch("first event")),
     }
 }
 
 /// All events of a mission, unproven. Empty if there is no such mission.
-pub(crate) async fn fetch_events(client: &Client, number: MissionNumber) -> Result<Vec<MissionEventV1>, Failure> {
+pub(crate) async fn fetch_events(client: &Client, number: MissionNumber) -> Result<Vec<MissionEventRecord>, Failure> {
     fetch_events_after(client, number, 0).await
 }
 
@@ -391,7 +395,7 @@ pub(super) async fn fetch_events_after(
     client: &Client,
     number: MissionNumber,
     last_known: u64,
-) -> Result<Vec<MissionEventV1>, Failure> {
+) -> Result<Vec<MissionEventRecord>, Failure> {
     let mut events = Vec::new();
     for first in (last_known + 1..).step_by(EVENTS_PER_READ) {
         let read = client.ask(async |time_left| {
@@ -419,7 +423,7 @@ pub(super) async fn fetch_events_after(
 ///
 /// # Errors
 /// [`Failure`] if no node proves them.
-pub(super) async fn fetch_ended(client: &Client, end_number: u64) -> Result<Vec<MissionEventV1>, Failure> {
+pub(super) async fn fetch_ended(client: &Client, end_number: u64) -> Result<Vec<MissionEventRecord>, Failure> {
     let at = |key: IndexKey| At::IndexKey(key.to_bytes());
     let (last, _) = client.proven(at(IndexKey::MissionEnd(end_number))).await?;
     let last = match last {
@@ -442,12 +446,12 @@ pub(super) async fn fetch_ended(client: &Client, end_number: u64) -> Result<Vec<
     Ok(events)
 }
 
-fn ends_as(event: &MissionEventV1, end_number: u64) -> bool {
+fn ends_as(event: &MissionEventRecord, end_number: u64) -> bool {
     matches!(&event.change, MissionChange::Closed(packet) if packet.end_number == end_number)
 }
 
 /// Unwraps an event, and checks that it is really the event `head` of this mission.
-fn of_mission(event: Event, number: MissionNumber, head: u64) -> Result<MissionEventV1, Failure> {
+fn of_mission(event: Event, number: MissionNumber, head: u64) -> Result<MissionEventRecord, Failure> {
     match event {
         Event::Mission(event) if (event.mission, event.head) == (number, head) => Ok(*event),
         other => Err(unexpected_leaf(&other)),
@@ -460,25 +464,25 @@ fn unexpected_leaf(event: &Event) -> Failure {
 }
 
 /// What an agent did, if the event records that.
-pub fn act(event: &MissionEventV1) -> Option<MissionActV1> {
+pub fn act(event: &MissionEventRecord) -> Option<MissionAct> {
     let MissionBasis::Command(origin) = &event.basis else {
         return None;
     };
-    let command = MissionCommandV1::from_canonical(&origin.payload.0).ok()?;
+    let command = MissionCommand::from_canonical(&origin.payload.0).ok()?;
     Some(command.act)
 }
 
 /// The contract that ends a branch. `None` if the journal itself opened the branch.
-pub(crate) fn branch_contract(events: &[MissionEventV1], branch: u64) -> Option<ContractV1> {
+pub(crate) fn branch_contract(events: &[MissionEventRecord], branch: u64) -> Option<Contract> {
     let opened = events.iter().find(|it| opens(it, branch));
     match act(opened?)? {
-        MissionActV1::Branch(branch) => Some(branch.contract),
+        MissionAct::Branch(branch) => Some(branch.contract),
         _ => None,
     }
 }
 
 /// Whether the event opens this branch.
-fn opens(event: &MissionEventV1, branch: u64) -> bool {
+fn opens(event: &MissionEventRecord, branch: u64) -> bool {
     matches!(&event.change, MissionChange::BranchOpened(opened, _) if opened.number == branch)
 }
 
@@ -499,7 +503,7 @@ pub async fn fetch_goal(client: &Client, number: MissionNumber) -> Result<String
 }
 
 /// The brief of a mission, as one node shows it.
-pub(crate) async fn fetch_unproven_brief(client: &Client, number: MissionNumber) -> Result<BriefV1, Failure> {
+pub(crate) async fn fetch_unproven_brief(client: &Client, number: MissionNumber) -> Result<MissionBrief, Failure> {
     let (_, leaf) = client.leaf(&IndexKey::Mission(number, 1)).await?;
     let event = Event::from_canonical(&leaf).map_err(|fault| unreadable(&fault))?;
     brief_in(&of_mission(event, number, 1)?)

@@ -11,7 +11,7 @@ use redlatch_base::text::pasted_id;
 use redlatch_base::transport::HttpService;
 use redlatch_gate::push::BRANCHES;
 use redlatch_link::spelling::{pattern_flaw, ref_name_flaw};
-use redlatch_types::records::ContractV1;
+use redlatch_types::records::Contract;
 
 use super::brief::url_host;
 use super::target::ABSENT;
@@ -41,7 +41,7 @@ pub(super) fn check_spelling(land: Option<&str>, paths: &[String]) -> Result<(),
 
 /// Refuses a readback that cannot give the expected value. Also refuses a target that a runner would find `absent` only
 /// because it reads the name differently than people do.
-pub(super) fn check_readback(contract: &ContractV1) -> Result<(), Failure> {
+pub(super) fn check_readback(contract: &Contract) -> Result<(), Failure> {
     let target = contract.target.as_str();
     let expected = contract.expected.as_str();
     let fault = match url_host(target) {
@@ -67,7 +67,7 @@ fn is_ref(name: &str) -> bool {
 
 /// Why the contract's URL cannot be a target, as a hint for the user. `None` if the URL is fine. `ref_fault` and
 /// `file_fault` do the same for refs and files.
-fn url_fault(contract: &ContractV1, host: &str) -> Option<String> {
+fn url_fault(contract: &Contract, host: &str) -> Option<String> {
     let url = contract.target.as_str();
     if host != contract.place.as_str() {
         return Some(format!("the place of a URL is its host: use {host}"));

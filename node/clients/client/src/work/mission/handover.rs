@@ -7,7 +7,7 @@ use redlatch_journal::mission::Mission;
 use redlatch_proto::v1;
 use redlatch_types::Refusal;
 use redlatch_types::records::{
-    BranchKind, BranchV1, ContractV1, ProofMethod, StepPhase, StepTermsV1, Text, WorkTermsV1,
+    BranchKind, Contract, MissionBranch, ProofMethod, StepPhase, StepTerms, Text, WorkTerms,
 };
 
 use super::act::Delegation;
@@ -20,7 +20,7 @@ use crate::failure::{Failure, refused};
 pub const DELEGATION_CAPABILITY: &str = "delegation";
 
 /// The branch in which another worker lands a part of the open run's work.
-pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<BranchV1, Failure> {
+pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<MissionBranch, Failure> {
     let whole = state.current_work().filter(|_| state.open_run().is_some());
     let whole = whole.ok_or_else(|| {
         because(Refusal::WrongState, "only the work of an open run can be delegated")
@@ -36,7 +36,7 @@ pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<BranchV1
             .hint(format!("the confirmed workers are: {}", join(&whole.workers)))
     })?;
     super::form::check_spelling(None, &asked.paths)?;
-    let part = WorkTermsV1 {
+    let part = WorkTerms {
         workers: vec![worker.clone()],
         paths: patterns(&asked.paths)?,
         attempts: asked.attempts.unwrap_or((whole.attempts / 2).max(1)),
@@ -47,7 +47,7 @@ pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<BranchV1
         return Err(Failure::usage("a delegation needs fewer paths and fewer attempts than the whole work").hint(hint));
     }
     let terms = state.current_contract().map(|it| it.terms.clone()).unwrap_or_default();
-    let contract = ContractV1 {
+    let contract = Contract {
         phase: StepPhase::Work,
         claim: Text::lossy(&format!("{worker} has landed a part of the work")),
         method: ProofMethod::Landing,
@@ -55,13 +55,13 @@ pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<BranchV1
         target: whole.branch.reference.clone(),
         expected: Text::lossy("done"),
         verifiers: Vec::new(),
-        task_optional: Some(text("--work", &asked.work)?),
-        terms: StepTermsV1 {
-            work_optional: Some(Box::new(part)),
+        task: Some(text("--work", &asked.work)?),
+        terms: StepTerms {
+            work: Some(Box::new(part)),
             seats: terms.work_seats(),
             access: terms.access,
-            setup_optional: terms.setup_optional,
-            ..StepTermsV1::default()
+            setup: terms.setup,
+            ..StepTerms::default()
         },
     };
     blocking(state, BranchKind::Delegation, contract)
@@ -69,8 +69,8 @@ pub(super) fn delegation(state: &Mission, asked: &Delegation) -> Result<BranchV1
 
 /// Returns the branch unchanged, unless its worker is among the running services (`crew`) and takes no delegated tasks.
 /// This is checked early, because submitting the delegation ends the open run and reserves budget.
-pub(super) fn if_accepted(branch: BranchV1, crew: &[v1::CrewMember]) -> Result<BranchV1, Failure> {
-    let workers = branch.contract.terms.work_optional.iter().flat_map(|it| &it.workers);
+pub(super) fn if_accepted(branch: MissionBranch, crew: &[v1::CrewMember]) -> Result<MissionBranch, Failure> {
+    let workers = branch.contract.terms.work.iter().flat_map(|it| &it.workers);
     let refuses = |member: &&v1::CrewMember| {
         let mut capabilities = member.announcement.iter().flat_map(|it| &it.capabilities);
         workers.clone().any(|it| it.as_str() == member.name) && capabilities.all(|it| it != DELEGATION_CAPABILITY)
@@ -83,14 +83,14 @@ pub(super) fn if_accepted(branch: BranchV1, crew: &[v1::CrewMember]) -> Result<B
 }
 
 /// The branch in which a founder decides whether the next mission receives these notes.
-pub(super) fn carry_forward(state: &Mission, notes: &[String]) -> Result<BranchV1, Failure> {
+pub(super) fn carry_forward(state: &Mission, notes: &[String]) -> Result<MissionBranch, Failure> {
     let notes = Vec::from_iter(notes.iter().map(|it| it.trim()).filter(|it| !it.is_empty()));
     if notes.is_empty() {
         return Err(Failure::usage("a carry-forward needs a note").hint("say what the next mission should know"));
     }
     let repository = state.work.run.as_ref().map(|it| &it.terms.branch.repository);
     let place = repository.or(state.scope.places.first());
-    let contract = ContractV1 {
+    let contract = Contract {
         phase: StepPhase::Work,
         claim: Text::lossy("the next mission may receive these notes"),
         method: ProofMethod::Judgement,
@@ -98,18 +98,18 @@ pub(super) fn carry_forward(state: &Mission, notes: &[String]) -> Result<BranchV
         target: Text::lossy("the notes"),
         expected: Text::lossy("yes"),
         verifiers: Vec::new(),
-        task_optional: Some(text("--note", &notes.join("; "))?),
-        terms: StepTermsV1::default(),
+        task: Some(text("--note", &notes.join("; "))?),
+        terms: StepTerms::default(),
     };
     blocking(state, BranchKind::CarryForward, contract)
 }
 
 /// Makes a branch with this contract that blocks the work.
-fn blocking(state: &Mission, kind: BranchKind, contract: ContractV1) -> Result<BranchV1, Failure> {
+fn blocking(state: &Mission, kind: BranchKind, contract: Contract) -> Result<MissionBranch, Failure> {
     contract.check(&state.scope.places).map_err(|it| Failure::usage(it.to_string()))?;
     // Make the cause unique. Otherwise the journal would merge this branch into an open branch with the same cause.
     let cause = format!("{kind}-{}", state.last_branch + 1).replace('_', "-");
-    Ok(BranchV1 { kind, is_blocking: true, cause: name("cause", &cause)?, contract, amount: 0 })
+    Ok(MissionBranch { kind, is_blocking: true, cause: name("cause", &cause)?, contract, amount: 0 })
 }
 
 #[cfg(test)]
@@ -127,7 +127,7 @@ mod tests {
                 to: to.map(redlatch_kit::id),
                 attempts,
             };
-            delegation(&state, &asked).ok()?.contract.terms.work_optional
+            delegation(&state, &asked).ok()?.contract.terms.work
         };
         let plain = part("src/lexer/", None, None).expect("a part");
         assert_eq!((join(&plain.workers).as_str(), plain.attempts), ("ada", 2));
@@ -142,7 +142,7 @@ mod tests {
     fn a_carry_forward_has_its_notes_in_the_contract() {
         let state = running("").state;
         let branch = carry_forward(&state, &["a", " ", "b"].map(str::to_owned)).expect("notes");
-        assert_eq!(join(&branch.contract.task_optional), "a; b");
+        assert_eq!(join(&branch.contract.task), "a; b");
         assert!(carry_forward(&state, &[" ".to_owned()]).is_err());
     }
 }

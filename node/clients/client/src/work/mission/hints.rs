@@ -13,7 +13,9 @@ use redlatch_types::limits::{
     MISSION_BRANCHES_MAX, MISSION_DRAFTS_PER_SUBJECT_MAX, MISSION_EVENTS_MAX, MISSION_NESTED_BRANCHES_MAX,
     MISSIONS_LIVE_MAX,
 };
-use redlatch_types::records::{BranchKind, BranchV1, MissionActV1, MissionDecision, MissionDisposition, ProofMethod};
+use redlatch_types::records::{
+    BranchKind, MissionAct, MissionBranch, MissionDecision, MissionDisposition, ProofMethod,
+};
 use redlatch_types::{MissionNumber, Refusal, SubjectId};
 
 use super::facts::{fetch_live, fetch_live_state};
@@ -43,10 +45,10 @@ pub(super) async fn refused_act(
     client: &Client,
     caller: &SubjectId,
     number: MissionNumber,
-    act: &MissionActV1,
+    act: &MissionAct,
     refusal: Refusal,
 ) -> Failure {
-    if !matches!(act, MissionActV1::New(_)) {
+    if !matches!(act, MissionAct::New(_)) {
         let hint = |summary: &_, state: &_| {
             of_work(act, refusal, caller, number, state).or_else(|| of_act(act, refusal, caller, summary, state))
         };
@@ -182,7 +184,7 @@ pub(super) fn of_state(refusal: Refusal, summary: &v1::LiveMission, state: &Miss
 /// The hint for an act that is refused because of the rules for steps that workers do, or for a carry-forward.
 /// The *principal* is the agent on whose behalf the workers act.
 fn of_work(
-    act: &MissionActV1,
+    act: &MissionAct,
     refusal: Refusal,
     caller: &SubjectId,
     number: MissionNumber,
@@ -196,21 +198,21 @@ fn of_work(
              carry-forward and give-up",
             state.agent
         ),
-        (Refusal::Unauthorized, MissionActV1::Assign(_)) if is_agent && state.is_unattended() => {
+        (Refusal::Unauthorized, MissionAct::Assign(_)) if is_agent && state.is_unattended() => {
             format!("a worker cannot assign {id}: ask a founder or an operator")
         }
-        (Refusal::Unauthorized, MissionActV1::Assign(agent)) => {
+        (Refusal::Unauthorized, MissionAct::Assign(agent)) => {
             let work = state.current_work().filter(|it| !it.workers.contains(agent))?;
             format!("only a confirmed worker can take this step: {}", join(&work.workers))
         }
-        (Refusal::Unauthorized, MissionActV1::Branch(it))
+        (Refusal::Unauthorized, MissionAct::Branch(it))
             if is_agent && it.contract.method == ProofMethod::Landing && !state.workers().is_empty() =>
         {
             format!(
                 "a branch would land without the review that {id} needs: propose a mission with supersedes = \"{id}\""
             )
         }
-        (Refusal::WrongState, MissionActV1::Branch(it))
+        (Refusal::WrongState, MissionAct::Branch(it))
             if it.kind == BranchKind::CarryForward && state.branches.values().any(|open| open.kind == it.kind) =>
         {
             format!("a carry-forward waits for a founder already: see redlatch mission next {id}")
@@ -221,7 +223,7 @@ fn of_work(
 
 /// The hint for any other refused act of an agent.
 fn of_act(
-    act: &MissionActV1,
+    act: &MissionAct,
     refusal: Refusal,
     caller: &SubjectId,
     summary: &v1::LiveMission,
@@ -230,33 +232,33 @@ fn of_act(
     let id = MissionNumber(summary.mission).id();
     let is_agent = state.agent == *caller;
     Some(match (refusal, act) {
-        (Refusal::Unauthorized, MissionActV1::Assign(agent)) if is_agent => {
+        (Refusal::Unauthorized, MissionAct::Assign(agent)) if is_agent => {
             format!("{agent} is not enrolled: redlatch governance lists the subjects")
         }
-        (Refusal::Unauthorized, MissionActV1::Assign(agent)) => {
+        (Refusal::Unauthorized, MissionAct::Assign(agent)) => {
             format!("{agent} must be enrolled, and only {}, a founder or an operator can assign {id}", state.agent)
         }
-        (Refusal::SelfAuthorization, MissionActV1::Assign(agent)) => {
+        (Refusal::SelfAuthorization, MissionAct::Assign(agent)) => {
             format!("{agent} is an executor or a runner, and cannot do the work: name an agent")
         }
-        (Refusal::Unauthorized, MissionActV1::Claim(claim)) if is_agent => {
+        (Refusal::Unauthorized, MissionAct::Claim(claim)) if is_agent => {
             let places = &state.scope.places;
             let foreign = claim.used.iter().filter(|it| !places.contains(it));
             let foreign = join(foreign);
             let places = join(places);
             format!("the scope of {id} has the places {places}, and not {foreign}")
         }
-        (Refusal::Unauthorized, MissionActV1::Branch(_)) if is_agent => {
+        (Refusal::Unauthorized, MissionAct::Branch(_)) if is_agent => {
             "only the journal opens a branch of the kind undone: choose another --kind".to_owned()
         }
         (Refusal::Unauthorized, _) => format!("{} is the agent of {id}", state.agent),
-        (Refusal::BudgetExceeded, MissionActV1::Spend(..)) => format!(
+        (Refusal::BudgetExceeded, MissionAct::Spend(..)) => format!(
             "{} is left. Ask a person for more: redlatch mission branch {id} --cause budget --kind spending \
              --amount N --judge TARGET --claim TEXT",
             state.budget.saturating_sub(state.spent)
         ),
-        (Refusal::Incomplete, MissionActV1::GiveUp(_)) => "say why with --reason".to_owned(),
-        (Refusal::Incomplete, MissionActV1::Branch(branch)) => of_branch(branch)?.to_owned(),
+        (Refusal::Incomplete, MissionAct::GiveUp(_)) => "say why with --reason".to_owned(),
+        (Refusal::Incomplete, MissionAct::Branch(branch)) => of_branch(branch)?.to_owned(),
         (Refusal::LimitExceeded, _) => of_limit(act, summary, state),
         (Refusal::MissionBlocked, _) if state.path.iter().any(|it| it.branch.is_some()) => position(summary, state),
         (Refusal::MissionBlocked, _) => {
@@ -272,20 +274,20 @@ fn of_act(
 }
 
 /// Why an act does not fit the mission's state.
-fn of_wrong_state(act: &MissionActV1, summary: &v1::LiveMission, state: &Mission) -> String {
+fn of_wrong_state(act: &MissionAct, summary: &v1::LiveMission, state: &Mission) -> String {
     let id = MissionNumber(summary.mission).id();
     match act {
-        MissionActV1::Spend(0, _) => "the amount must be greater than 0".to_owned(),
-        MissionActV1::Assign(agent) => format!("{agent} is the agent of {id} already"),
+        MissionAct::Spend(0, _) => "the amount must be greater than 0".to_owned(),
+        MissionAct::Assign(agent) => format!("{agent} is the agent of {id} already"),
         _ if state.closing.is_some() => position(summary, state),
-        MissionActV1::Ready(_) => {
+        MissionAct::Ready(_) => {
             format!("{id} is open, and needs no new readiness: see redlatch mission next {id}")
         }
-        MissionActV1::Cancel => format!(
+        MissionAct::Cancel => format!(
             "{id} is confirmed, so only a person can end it: redlatch mission close {id} --outcome cancelled \
              --reason TEXT"
         ),
-        MissionActV1::Enter(branch) | MissionActV1::Park(branch) => {
+        MissionAct::Enter(branch) | MissionAct::Park(branch) => {
             if state.branches.contains_key(branch) {
                 format!(
                     "branch {branch} interrupts the work already: prove it as redlatch mission next {id} says, or a \
@@ -295,7 +297,7 @@ fn of_wrong_state(act: &MissionActV1, summary: &v1::LiveMission, state: &Mission
                 format!("{id} has no open branch {branch}: redlatch mission show {id} lists the branches")
             }
         }
-        MissionActV1::Complete(_) | MissionActV1::GiveUp(_) if summary.has_slot => {
+        MissionAct::Complete(_) | MissionAct::GiveUp(_) if summary.has_slot => {
             open_effect(MissionNumber(summary.mission))
         }
         _ => position(summary, state),
@@ -303,7 +305,7 @@ fn of_wrong_state(act: &MissionActV1, summary: &v1::LiveMission, state: &Mission
 }
 
 /// Says which of a mission's limits an act has exceeded.
-fn of_limit(act: &MissionActV1, summary: &v1::LiveMission, state: &Mission) -> String {
+fn of_limit(act: &MissionAct, summary: &v1::LiveMission, state: &Mission) -> String {
     let id = MissionNumber(summary.mission).id();
     let events = state.head;
     let open = state.branches.len();
@@ -312,7 +314,7 @@ fn of_limit(act: &MissionActV1, summary: &v1::LiveMission, state: &Mission) -> S
             "{id} has {events} events, and the limit is {MISSION_EVENTS_MAX}: propose a mission that supersedes it"
         );
     }
-    if open >= MISSION_BRANCHES_MAX && matches!(act, MissionActV1::Branch(_)) {
+    if open >= MISSION_BRANCHES_MAX && matches!(act, MissionAct::Branch(_)) {
         return format!(
             "{id} has {open} open branches, and the limit is {MISSION_BRANCHES_MAX}: end one, or park one with \
              redlatch mission resolve {id} BRANCH --park"
@@ -335,7 +337,7 @@ fn open_effect(mission: MissionNumber) -> String {
 }
 
 /// What is missing in a branch, or contradicts its kind.
-fn of_branch(branch: &BranchV1) -> Option<&'static str> {
+fn of_branch(branch: &MissionBranch) -> Option<&'static str> {
     let is_judged = branch.contract.method == ProofMethod::Judgement;
     match branch.kind {
         BranchKind::Spending if branch.amount == 0 => Some("say with --amount how much to add to the budget"),
@@ -410,14 +412,14 @@ pub(crate) fn join<'a, T: ToString + 'a>(names: impl IntoIterator<Item = &'a T>)
 
 #[cfg(test)]
 mod tests {
-    use redlatch_types::records::{ClaimV1, LongText, MissionAnswerV1, Text};
+    use redlatch_types::records::{LongText, MissionAnswer, StepClaim, Text};
     use redlatch_types::{Digest, Name};
 
     use super::super::question::tests::mission;
     use super::*;
 
     /// The hint for the agent of a mission that waits for a judgement at its first step.
-    fn hint(act: &MissionActV1, refusal: Refusal) -> String {
+    fn hint(act: &MissionAct, refusal: Refusal) -> String {
         let facts = mission(true);
         let summary = v1::LiveMission { mission: 7, next: "judge".to_owned(), ..v1::LiveMission::default() };
         let hint = of_act(act, refusal, &facts.state.agent, &summary, &facts.state);
@@ -430,7 +432,7 @@ mod tests {
             let decision = MissionDecision::Close(disposition);
             let reason = Text::lossy("too late");
             let number = MissionNumber(7);
-            let answer = MissionAnswerV1::unsigned(number, 1, Digest::ZERO, decision, reason);
+            let answer = MissionAnswer::unsigned(number, 1, Digest::ZERO, decision, reason);
             let command = RawCommand::AnswerMission(Box::new(answer));
             of_record(&command, Refusal::WrongState).unwrap_or_default()
         };
@@ -443,7 +445,7 @@ mod tests {
     #[test]
     fn a_stopped_judge_is_sent_to_another_person() {
         let (number, yes) = (MissionNumber(7), MissionDecision::Approve);
-        let answer = MissionAnswerV1::unsigned(number, 1, Digest::ZERO, yes, Text::default());
+        let answer = MissionAnswer::unsigned(number, 1, Digest::ZERO, yes, Text::default());
         let hint = of_record(&RawCommand::AnswerMission(Box::new(answer)), Refusal::Frozen);
         assert_eq!(hint.as_deref(), Some(STOPPED_PERSON));
     }
@@ -458,16 +460,16 @@ mod tests {
     #[test]
     fn a_hint_fits_the_refused_act() {
         let used: Vec<Name> = vec!["example.org".parse().expect("a name")];
-        let claim = ClaimV1 { value: Digest::ZERO, note: LongText::default(), used };
-        let spend = |amount| MissionActV1::Spend(amount, Text::default());
+        let claim = StepClaim { value: Digest::ZERO, note: LongText::default(), used };
+        let spend = |amount| MissionAct::Spend(amount, Text::default());
         for (act, refusal, expected) in [
             (spend(9), Refusal::BudgetExceeded, "--kind spending --amount N"),
             (spend(0), Refusal::WrongState, "greater than 0"),
             (spend(9), Refusal::WrongState, "m7 is at step 1 and waits for `judge`"),
-            (MissionActV1::Claim(claim), Refusal::Unauthorized, "not example.org"),
-            (MissionActV1::Complete(Vec::new()), Refusal::Frozen, "propose reset"),
-            (MissionActV1::Complete(Vec::new()), Refusal::SentinelRequired, "proof test"),
-            (MissionActV1::Enter(1), Refusal::LimitExceeded, "interrupt each other, and the limit is 8"),
+            (MissionAct::Claim(claim), Refusal::Unauthorized, "not example.org"),
+            (MissionAct::Complete(Vec::new()), Refusal::Frozen, "propose reset"),
+            (MissionAct::Complete(Vec::new()), Refusal::SentinelRequired, "proof test"),
+            (MissionAct::Enter(1), Refusal::LimitExceeded, "interrupt each other, and the limit is 8"),
         ] {
             let hint = hint(&act, refusal);
             assert!(hint.contains(expected), "{hint}");
@@ -478,7 +480,7 @@ mod tests {
     #[test]
     fn a_hint_names_the_workers_that_have_the_mission() {
         let state = super::super::runs::tests::running("").state;
-        let assign = MissionActV1::Assign(redlatch_kit::id("other"));
+        let assign = MissionAct::Assign(redlatch_kit::id("other"));
         for (caller, expected) in
             [("agent", "zed works on m7 for you"), ("zed", "a worker cannot"), ("operator", "zed, ada")]
         {

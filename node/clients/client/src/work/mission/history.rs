@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use redlatch_types::records::{MissionBasis, MissionChange, MissionEventV1, OpenBranchV1};
+use redlatch_types::records::{MissionBasis, MissionChange, MissionEventRecord, OpenBranch};
 
 /// The state of a branch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
@@ -32,7 +32,7 @@ impl BranchState {
 #[derive(Debug, Default)]
 pub(super) struct History {
     /// All branches by number, also those that have ended.
-    pub(super) branches: BTreeMap<u64, (OpenBranchV1, BranchState)>,
+    pub(super) branches: BTreeMap<u64, (OpenBranch, BranchState)>,
     /// How much the mission may spend, with the amounts that persons have added.
     pub(super) budget: u64,
     /// The stack of branches that the work has entered, with the current branch last. Each entry has the branch's
@@ -42,7 +42,7 @@ pub(super) struct History {
 
 impl History {
     /// Reads the events of a mission that began with this budget.
-    pub(super) fn of(budget: u64, events: &[MissionEventV1]) -> History {
+    pub(super) fn of(budget: u64, events: &[MissionEventRecord]) -> History {
         let mut history = History { budget, ..History::default() };
         for event in events {
             history.add(&event.change);
@@ -109,8 +109,8 @@ impl History {
 
 /// The last person who said no, and their reason. `None` if there was no such answer, or if the mission has moved on
 /// since, for example with a new claim.
-pub(crate) fn last_no(events: &[MissionEventV1]) -> Option<String> {
-    let moves_on = |event: &&MissionEventV1| match &event.change {
+pub(crate) fn last_no(events: &[MissionEventRecord]) -> Option<String> {
+    let moves_on = |event: &&MissionEventRecord| match &event.change {
         MissionChange::Readied(..)
         | MissionChange::Opened
         | MissionChange::Closing(..)
@@ -130,23 +130,23 @@ pub(crate) fn last_no(events: &[MissionEventV1]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use redlatch_types::records::{
-        BranchKind, FrozenContractV1, MissionAnswerV1, MissionDecision, ProofMethod, StepPhase, Text,
+        BranchKind, FrozenContract, MissionAnswer, MissionDecision, ProofMethod, StepPhase, Text,
     };
     use redlatch_types::{Digest, MissionNumber};
 
     use super::*;
 
     fn opened(number: u64, is_blocking: bool, amount: u64) -> MissionChange {
-        let branch = OpenBranchV1 {
+        let branch = OpenBranch {
             number,
             kind: BranchKind::Spending,
             is_blocking,
             cause: "budget".parse().expect("a name"),
-            contract: FrozenContractV1 {
+            contract: FrozenContract {
                 digest: Digest::ZERO,
                 phase: StepPhase::Work,
                 method: ProofMethod::Judgement,
-                landing_optional: None,
+                landing: None,
                 terms: Default::default(),
             },
             amount,
@@ -154,10 +154,14 @@ mod tests {
         MissionChange::BranchOpened(Box::new(branch), Digest::ZERO)
     }
 
-    fn events(changes: Vec<MissionChange>) -> Vec<MissionEventV1> {
+    fn events(changes: Vec<MissionChange>) -> Vec<MissionEventRecord> {
         let changes = changes.into_iter().zip(1..);
-        let event =
-            |(change, head)| MissionEventV1 { mission: MissionNumber(7), head, change, basis: MissionBasis::Journal };
+        let event = |(change, head)| MissionEventRecord {
+            mission: MissionNumber(7),
+            head,
+            change,
+            basis: MissionBasis::Journal,
+        };
         changes.map(event).collect()
     }
 
@@ -194,7 +198,7 @@ mod tests {
             MissionChange::Spent(1),
             MissionChange::Claimed(Digest::ZERO, Vec::new()),
         ]);
-        events[1].basis = MissionBasis::Answer(Box::new(MissionAnswerV1::unsigned(
+        events[1].basis = MissionBasis::Answer(Box::new(MissionAnswer::unsigned(
             MissionNumber(7),
             1,
             Digest::ZERO,

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use redlatch_types::limits::{MISSION_BYTES_MAX, MISSION_LISTED_MAX};
-use redlatch_types::records::{MissionActV1, MissionCommandV1};
+use redlatch_types::records::{MissionAct, MissionCommand};
 use redlatch_types::{Canonical, Refusal};
 
 use super::hints::because;
@@ -25,14 +25,14 @@ pub(super) fn check_file(path: &Path, limit: u64) -> Result<(), Failure> {
 }
 
 /// Refuses a command that is too large for the journal.
-pub(super) fn check_command(command: &MissionCommandV1) -> Result<(), Failure> {
+pub(super) fn check_command(command: &MissionCommand) -> Result<(), Failure> {
     let bytes = command.to_canonical().len();
     if bytes <= MISSION_BYTES_MAX {
         return Ok(());
     }
     let (field, hint) = match command.act {
-        MissionActV1::New(_) => ("the brief", "shorten the goal and the claims, or split the mission"),
-        MissionActV1::Ready(_) => ("readiness", "shorten the lists in [readiness]"),
+        MissionAct::New(_) => ("the brief", "shorten the goal and the claims, or split the mission"),
+        MissionAct::Ready(_) => ("readiness", "shorten the lists in [readiness]"),
         _ => ("the command with its notes", "shorten --note"),
     };
     let cause = format!("{field} has {bytes} bytes, but the limit is {MISSION_BYTES_MAX}");

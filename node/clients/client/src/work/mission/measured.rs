@@ -7,13 +7,13 @@
 use std::collections::BTreeMap;
 
 use redlatch_types::endpoint::as_typed;
-use redlatch_types::records::{MeterV1, MissionChange, MissionEventV1, RunChange, UsageV1};
+use redlatch_types::records::{MissionChange, MissionEventRecord, ModelUsage, ProgramUsage, RunChange};
 
 use crate::answer::{Decimal, MissionEvent, MissionUsage};
 
 /// The usage of a whole mission. `None` if no service has reported any. The cost and the unsettled reservations are
 /// summed from the events, which also have the reservations of programs that have crashed.
-pub(super) fn of_mission(usage: &UsageV1, events: &[MissionEventV1]) -> Option<MissionUsage> {
+pub(super) fn of_mission(usage: &ModelUsage, events: &[MissionEventRecord]) -> Option<MissionUsage> {
     let mut cost = None::<u64>;
     let mut unsettled = BTreeMap::new();
     for event in events {
@@ -29,12 +29,12 @@ pub(super) fn of_mission(usage: &UsageV1, events: &[MissionEventV1]) -> Option<M
 }
 
 /// The totals of one program, in one line.
-pub(super) fn of_program(meter: &MeterV1) -> String {
+pub(super) fn of_program(meter: &ProgramUsage) -> String {
     let rows = answer(&meter.usage, meter.cost, 0).rows();
     Vec::from_iter(rows.iter().map(|(name, value)| format!("{name}: {value}"))).join("; ")
 }
 
-fn answer(usage: &UsageV1, cost: u64, reserved: u64) -> MissionUsage {
+fn answer(usage: &ModelUsage, cost: u64, reserved: u64) -> MissionUsage {
     MissionUsage {
         input_tokens: Decimal(usage.input_tokens),
         output_tokens: Decimal(usage.output_tokens),
@@ -84,14 +84,14 @@ mod tests {
 
     #[test]
     fn a_settlement_replaces_only_the_reservations_of_its_program() {
-        let mut usage = UsageV1 { input_tokens: 20, output_tokens: 1, ..UsageV1::default() };
+        let mut usage = ModelUsage { input_tokens: 20, output_tokens: 1, ..ModelUsage::default() };
         usage.traffic.refused.insert(id("a.example/8443"));
-        let meter = |program, cost| MeterV1 { program: Digest([program; 32]), cost, usage: usage.clone() };
+        let meter = |program, cost| ProgramUsage { program: Digest([program; 32]), cost, usage: usage.clone() };
         let reserved = |program, cost| RunChange::Reserved(id("zed"), meter(program, cost));
         let changes = [reserved(1, 5), reserved(1, 8), reserved(2, 9), RunChange::Settled(id("zed"), meter(2, 3))];
         let events = changes.map(|it| event(1, MissionChange::Run(Digest::ZERO, it)));
         assert_eq!(of_mission(&usage, &events), Some(answer(&usage, 3, 8)));
-        assert_eq!(of_mission(&UsageV1::default(), &[]), None);
+        assert_eq!(of_mission(&ModelUsage::default(), &[]), None);
 
         let report = show::report(events[0].mission, &brief(""), &events, None, 0, None, &organism().0);
         let note = "tokens: 20 in, 1 out; cost of calls: 3; refused hosts: a.example:8443";

@@ -52,7 +52,7 @@ use redlatch_link::nodes::Submitted;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event, Reply};
 use redlatch_types::records::{
-    BranchV1, ClaimV1, ContractV1, MissionActV1, MissionBasis, MissionCommandV1, ProofMethod, StepPhase,
+    Contract, MissionAct, MissionBasis, MissionBranch, MissionCommand, ProofMethod, StepClaim, StepPhase,
     candidate_digest,
 };
 use redlatch_types::{Bytes, Canonical, Digest, EventId, MissionNumber, Name, Refusal, ResourceId};
@@ -116,16 +116,16 @@ impl<'a> Attempt<'a> {
         request: &Request,
         mission: MissionNumber,
         head: u64,
-        build: impl Fn(u64) -> MissionActV1,
+        build: impl Fn(u64) -> MissionAct,
     ) -> Result<Submitted, Failure> {
         let client = self.client;
         let signer = &self.signer;
         // The state time is not known yet, so check the limits with the largest value.
         let act = build(u64::MAX);
-        limits::check_command(&MissionCommandV1 { mission, head, act })?;
+        limits::check_command(&MissionCommand { mission, head, act })?;
         let command = |stamp: &Stamp| {
             let act = build(stamp.state_time);
-            signer.mission(stamp, request, &MissionCommandV1 { mission, head, act })
+            signer.mission(stamp, request, &MissionCommand { mission, head, act })
         };
         let submitted = client.submit_stamped(signer, request, COMMAND_TTL_MS, command);
         submitted.await
@@ -136,7 +136,7 @@ impl<'a> Attempt<'a> {
         &self,
         submitted: Submitted,
         mission: MissionNumber,
-        act: &MissionActV1,
+        act: &MissionAct,
     ) -> Result<Submitted, Failure> {
         let Reply::Refused(refusal) = submitted.reply else {
             return Ok(submitted);
@@ -204,12 +204,12 @@ async fn build_act(
     mission: MissionNumber,
     act: &Act,
     signer: &Signer,
-) -> Result<(MissionActV1, u64), Failure> {
+) -> Result<(MissionAct, u64), Failure> {
     let act = match act {
         Act::Claim(it) => {
             let facts = MissionFacts::fetch(client, mission).await?;
             // A step that workers do takes no claim.
-            let contract = facts.contract()?.filter(|it| it.terms.work_optional.is_none());
+            let contract = facts.contract()?.filter(|it| it.terms.work.is_none());
             let contract = contract.ok_or_else(|| {
                 let position = hints::position(&facts.summary, &facts.state);
                 refused(Refusal::WrongState).hint(position)
@@ -218,7 +218,7 @@ async fn build_act(
             if let Some(commit) = it.commit.as_deref().filter(|_| contract.method == ProofMethod::Command) {
                 push_claimed_commit(client, signer, &contract.place, commit).await?;
             }
-            return Ok((MissionActV1::Claim(claim), facts.state.head));
+            return Ok((MissionAct::Claim(claim), facts.state.head));
         }
         Act::Branch(it) => {
             let rules = client.in_force().await?;
@@ -233,17 +233,17 @@ async fn build_act(
             return branch_act(client, mission, |state| handover::carry_forward(state, it)).await;
         }
         Act::Note(note) if note.trim().is_empty() => return Err(Failure::usage("the note is empty")),
-        Act::Note(note) => MissionActV1::Note(text("the note", note)?),
-        Act::Park(branch) => MissionActV1::Park(*branch),
-        Act::Enter(branch) => MissionActV1::Enter(*branch),
-        Act::Spend(amount, purpose) => MissionActV1::Spend(*amount, text("--for", purpose)?),
-        Act::Assign(agent) => MissionActV1::Assign(agent.clone()),
+        Act::Note(note) => MissionAct::Note(text("the note", note)?),
+        Act::Park(branch) => MissionAct::Park(*branch),
+        Act::Enter(branch) => MissionAct::Enter(*branch),
+        Act::Spend(amount, purpose) => MissionAct::Spend(*amount, text("--for", purpose)?),
+        Act::Assign(agent) => MissionAct::Assign(agent.clone()),
         Act::Complete(notes) => {
             let notes = notes.iter().map(|it| text("--note", it));
-            MissionActV1::Complete(notes.collect::<Result<_, _>>()?)
+            MissionAct::Complete(notes.collect::<Result<_, _>>()?)
         }
-        Act::CancelDraft => MissionActV1::Cancel,
-        Act::GiveUp(reason) => MissionActV1::GiveUp(text("--reason", reason)?),
+        Act::CancelDraft => MissionAct::Cancel,
+        Act::GiveUp(reason) => MissionAct::GiveUp(text("--reason", reason)?),
     };
     Ok((act, fetch_head(client, mission).await?))
 }
@@ -253,10 +253,10 @@ async fn build_act(
 async fn branch_act(
     client: &Client,
     mission: MissionNumber,
-    branch: impl FnOnce(&Mission) -> Result<BranchV1, Failure>,
-) -> Result<(MissionActV1, u64), Failure> {
+    branch: impl FnOnce(&Mission) -> Result<MissionBranch, Failure>,
+) -> Result<(MissionAct, u64), Failure> {
     let (_, state) = fetch_live_state(client, mission).await?;
-    Ok((MissionActV1::Branch(Box::new(branch(&state)?)), state.head))
+    Ok((MissionAct::Branch(Box::new(branch(&state)?)), state.head))
 }
 
 /// Builds and checks the branch that the agent asks for with `mission branch`.
@@ -266,7 +266,7 @@ fn requested_branch(
     asked: &Branch,
     signer: &Signer,
     rules: &InForce,
-) -> Result<BranchV1, Failure> {
+) -> Result<MissionBranch, Failure> {
     if asked.kind.is_of_runs() {
         return Err(Failure::usage(format!("this command opens no branch of the kind {}", asked.kind))
             .hint("choose another --kind, or use redlatch mission delegate or carry-forward"));
@@ -287,7 +287,7 @@ fn requested_branch(
         return Err(Failure::usage(text).hint("use one of them, or propose a mission that supersedes this one"));
     }
     propose::check_provers(&contract, &state.agent, &[], rules)?;
-    Ok(BranchV1 {
+    Ok(MissionBranch {
         kind: asked.kind,
         is_blocking: !asked.parallel,
         cause: asked.cause.clone(),
@@ -321,9 +321,9 @@ async fn push_claimed_commit(client: &Client, signer: &Signer, repository: &Name
 fn claim(
     mission: MissionNumber,
     arguments: &Claim,
-    contract: &ContractV1,
+    contract: &Contract,
     reporter: &Reporter,
-) -> Result<ClaimV1, Failure> {
+) -> Result<StepClaim, Failure> {
     let commit = arguments.commit.as_deref();
     let commit = commit.map(|it| source::commit(it, ".", reporter)).transpose()?;
     let commit = commit.map(|(id, _)| id.to_string());
@@ -347,7 +347,7 @@ fn claim(
     };
     let mut used = arguments.used.clone();
     used.push(contract.place.to_string());
-    Ok(ClaimV1 { value, note, used: names("--used", &used)? })
+    Ok(StepClaim { value, note, used: names("--used", &used)? })
 }
 
 /// The digest of what the runner will read for a `read` step. Refuses a claim that contradicts the contract, because no
@@ -356,7 +356,7 @@ fn readback_value(
     mission: MissionNumber,
     arguments: &Claim,
     commit: Option<String>,
-    contract: &ContractV1,
+    contract: &Contract,
 ) -> Result<Digest, Failure> {
     let content = match (commit, &arguments.file) {
         (Some(commit), _) => Some(commit.into_bytes()),
@@ -375,7 +375,7 @@ fn readback_value(
 }
 
 /// The value of a claim about this commit: the digest that the contract's verifier will find.
-fn commit_value(contract: &ContractV1, commit: &str) -> Result<Digest, Failure> {
+fn commit_value(contract: &Contract, commit: &str) -> Result<Digest, Failure> {
     match contract.method {
         ProofMethod::Command => candidate(contract, commit),
         _ => Ok(Digest::of(commit.trim().as_bytes())),
@@ -383,7 +383,7 @@ fn commit_value(contract: &ContractV1, commit: &str) -> Result<Digest, Failure> 
 }
 
 /// The digest that a gate receipt has for this commit.
-pub(crate) fn candidate(contract: &ContractV1, commit: &str) -> Result<Digest, Failure> {
+pub(crate) fn candidate(contract: &Contract, commit: &str) -> Result<Digest, Failure> {
     let bytes = hex::decode(commit.trim().to_ascii_lowercase()).ok();
     let bytes = bytes.filter(|it| matches!(it.len(), 20 | 32));
     let bytes =
@@ -473,10 +473,10 @@ pub(crate) async fn check_landing(
         let cause = "only a confirmed worker lands this step, after its checks and its review";
         return Err(hints::because(Refusal::Unauthorized, cause).hint(position()));
     }
-    if contract.landing_optional == Some(resource) {
+    if contract.landing == Some(resource) {
         return Ok(());
     }
-    let hint = match contract.landing_optional {
+    let hint = match contract.landing {
         Some(_) => format!(
             "the current contract of {id} is about another ref: redlatch mission next {id} names it",
             id = mission.id()
@@ -513,8 +513,8 @@ mod tests {
         }
     }
 
-    fn contract(method: ProofMethod) -> ContractV1 {
-        ContractV1 {
+    fn contract(method: ProofMethod) -> Contract {
+        Contract {
             phase: StepPhase::Work,
             claim: Text::lossy("it is true"),
             method,
@@ -522,7 +522,7 @@ mod tests {
             target: Text::lossy("make test"),
             expected: Text::lossy(target::ABSENT),
             verifiers: Vec::new(),
-            task_optional: None,
+            task: None,
             terms: Default::default(),
         }
     }
@@ -540,7 +540,7 @@ mod tests {
     #[test]
     fn a_claim_has_the_digest_that_the_verifier_will_find() {
         let claim =
-            |options: &Claim, contract: &ContractV1| claim(MissionNumber(1), options, contract, &Reporter::default());
+            |options: &Claim, contract: &Contract| claim(MissionNumber(1), options, contract, &Reporter::default());
         let commit = "1a".repeat(20);
         let command = contract(ProofMethod::Command);
         let claimed = claim(&claim_options(Some(&commit), false), &command).expect("complete");

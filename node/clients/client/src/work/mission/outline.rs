@@ -1,7 +1,7 @@
 //! Short summaries of missions, for callers that need no full report: the brain, and the drill.
 
 use futures::future::try_join_all;
-use redlatch_types::records::{BranchKind, MissionActV1, MissionBasis, MissionChange, MissionEventV1};
+use redlatch_types::records::{BranchKind, MissionAct, MissionBasis, MissionChange, MissionEventRecord};
 use redlatch_types::{MissionNumber, Name, SubjectId};
 
 use super::facts::{act, fetch_ended, fetch_live, fetch_state};
@@ -83,11 +83,11 @@ impl Client {
 ///
 /// A carry-forward is a branch that a person judges. It counts as approved if, after the branch was opened, the first
 /// event that decides or changes the mission's position is a person's yes.
-pub fn approved_carry_forward(events: &[MissionEventV1]) -> Option<(Name, String)> {
+pub fn approved_carry_forward(events: &[MissionEventRecord]) -> Option<(Name, String)> {
     let opened = events.iter().rposition(
         |event| matches!(&event.change, MissionChange::BranchOpened(it, _) if it.kind == BranchKind::CarryForward),
     )?;
-    let keeps_position = |event: &&MissionEventV1| match &event.change {
+    let keeps_position = |event: &&MissionEventRecord| match &event.change {
         MissionChange::BranchOpened(it, _) => !it.is_blocking,
         MissionChange::Proven(_)
         | MissionChange::Declined(_)
@@ -102,7 +102,7 @@ pub fn approved_carry_forward(events: &[MissionEventV1]) -> Option<(Name, String
         _ => true,
     };
     let position_events = Vec::from_iter(events[opened + 1..].iter().filter(|it| !keeps_position(it)));
-    let is_distrust = |it: &&MissionEventV1| matches!(it.change, MissionChange::Distrusted(_));
+    let is_distrust = |it: &&MissionEventRecord| matches!(it.change, MissionChange::Distrusted(_));
     // If a stop has voided an answer, a `Distrusted` event directly follows that answer in the list. Skip each such
     // pair.
     let next = position_events.chunks(2).find(|pair| !pair.iter().any(is_distrust))?.first()?;
@@ -111,7 +111,7 @@ pub fn approved_carry_forward(events: &[MissionEventV1]) -> Option<(Name, String
         return None;
     }
     match act(&events[opened])? {
-        MissionActV1::Branch(it) => Some((it.contract.place, it.contract.task_optional?.to_string())),
+        MissionAct::Branch(it) => Some((it.contract.place, it.contract.task?.to_string())),
         _ => None,
     }
 }

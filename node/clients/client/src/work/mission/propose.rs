@@ -14,8 +14,8 @@ use std::path::PathBuf;
 use redlatch_link::nodes::Submitted;
 use redlatch_types::event::Reply;
 use redlatch_types::records::{
-    ActionClass, ActorKind, BriefV1, ClientIdentityV1, ContractV1, ManifestV1, MissionActV1, MissionCommandV1,
-    ProofMethod, ReadinessV1, StepPhase,
+    ActionClass, ActorKind, CandidateManifest, ClientIdentity, Contract, MissionAct, MissionBrief, MissionCommand,
+    MissionReadiness, ProofMethod, StepPhase,
 };
 use redlatch_types::{EventId, MissionNumber, Name, Refusal, SubjectId};
 
@@ -65,13 +65,14 @@ impl Client {
     /// Proposes the mission of a release, with the caller as its agent.
     pub(crate) async fn draft_release(
         &self,
-        manifest: &ManifestV1,
+        manifest: &CandidateManifest,
         deadline_seconds: Option<u64>,
         budget: u64,
     ) -> Result<MissionNumber, Failure> {
         let client = &self.with_reporter(Reporter::default()).for_call().await?;
         let attempt = Attempt::new(client, None, Content::of("release new")).await?;
-        let brief = BriefV1 { budget, ..manifest.brief(attempt.signer.subject.subject_id.clone(), deadline_seconds) };
+        let brief =
+            MissionBrief { budget, ..manifest.brief(attempt.signer.subject.subject_id.clone(), deadline_seconds) };
         // A repeated `release new` finds the mission by the release's version, so the hint needs no event id.
         let drafted = draft(&attempt, &brief).await.map_err(|it| match it.refusal {
             None => it.hint("repeat this command"),
@@ -155,7 +156,7 @@ async fn completed(
     attempt: &Attempt<'_>,
     renew: Option<MissionNumber>,
     rules: &InForce,
-) -> Result<BriefV1, Failure> {
+) -> Result<MissionBrief, Failure> {
     let client = attempt.client;
     let subject = &attempt.signer.subject;
     let caller = Caller { subject, subjects: &rules.subjects, places: rules.repositories_among(&subject.scopes) };
@@ -179,8 +180,8 @@ async fn completed(
 
 /// The path patterns of a step's work, in the form that `unmatched_guards` compares with the repository's files.
 /// `None` if the step has no work, or may change every path.
-fn definition(step: &ContractV1) -> Option<Definition> {
-    let paths = &step.terms.work_optional.as_ref()?.paths;
+fn definition(step: &Contract) -> Option<Definition> {
+    let paths = &step.terms.work.as_ref()?.paths;
     paths.iter().all(|it| it.as_str() != "**").then(|| Definition {
         repository: step.place.to_string(),
         name: "paths".to_owned(),
@@ -191,15 +192,15 @@ fn definition(step: &ContractV1) -> Option<Definition> {
 }
 
 /// Warns if a step would stall before its first attempt.
-fn warn_about_costs(brief: &BriefV1, reporter: &Reporter) {
-    let mut works = brief.steps.iter().flat_map(|it| &it.terms.work_optional);
+fn warn_about_costs(brief: &MissionBrief, reporter: &Reporter) {
+    let mut works = brief.steps.iter().flat_map(|it| &it.terms.work);
     if works.any(|it| it.cost > brief.budget) {
         reporter.notice("warning: one attempt costs more than the budget, so the mission will wait for a founder");
     }
 }
 
 /// What must happen after the readiness record is stored: the proof of the readiness steps, or else the confirmation.
-fn after_readiness(client: &Client, brief: &BriefV1, mission: MissionNumber) -> FollowUp {
+fn after_readiness(client: &Client, brief: &MissionBrief, mission: MissionNumber) -> FollowUp {
     if brief.steps.iter().any(|it| it.phase == StepPhase::Readiness) {
         FollowUp::ProveReadiness(mission)
     } else {
@@ -208,9 +209,9 @@ fn after_readiness(client: &Client, brief: &BriefV1, mission: MissionNumber) -> 
 }
 
 /// Sends the brief with the next free mission number. A new mission has no events, so the head in the command is 0.
-async fn draft(attempt: &Attempt<'_>, brief: &BriefV1) -> Result<Submitted, Failure> {
+async fn draft(attempt: &Attempt<'_>, brief: &MissionBrief) -> Result<Submitted, Failure> {
     let client = attempt.client;
-    let act = MissionActV1::New(Box::new(brief.clone()));
+    let act = MissionAct::New(Box::new(brief.clone()));
     let mut next = MissionNumber(fetch_live(client, None).await?.last).next();
     loop {
         let submitted = attempt.send(&attempt.request, next, 0, |_| act.clone());
@@ -231,8 +232,8 @@ async fn draft(attempt: &Attempt<'_>, brief: &BriefV1) -> Result<Submitted, Fail
 async fn renew(
     attempt: &Attempt<'_>,
     mission: MissionNumber,
-    brief: &BriefV1,
-    readiness: &ReadinessV1,
+    brief: &MissionBrief,
+    readiness: &MissionReadiness,
 ) -> Result<Submitted, Failure> {
     let (_, state) = fetch_live_state(attempt.client, mission).await?;
     if brief.digest() != state.scope.scope_digest {
@@ -250,16 +251,16 @@ async fn renew(
 
 /// The act that stores a readiness record. The given `expires_at` is a duration, which is added to the state time
 /// `now`.
-fn ready(readiness: &ReadinessV1, now: u64) -> MissionActV1 {
-    MissionActV1::Ready(ReadinessV1 { expires_at: readiness.expires_at.saturating_add(now), ..readiness.clone() })
+fn ready(readiness: &MissionReadiness, now: u64) -> MissionAct {
+    MissionAct::Ready(MissionReadiness { expires_at: readiness.expires_at.saturating_add(now), ..readiness.clone() })
 }
 
 /// Refuses a renewal whose `brief` differs from the `proposed` one. Only agent and verifiers may differ, because the
 /// mission may have been assigned to another agent, and more runners may have been enrolled.
-fn check_same_scope(mission: MissionNumber, proposed: &BriefV1, brief: &BriefV1) -> Result<(), Failure> {
-    let steps = |brief: &BriefV1| -> Vec<ContractV1> {
+fn check_same_scope(mission: MissionNumber, proposed: &MissionBrief, brief: &MissionBrief) -> Result<(), Failure> {
+    let steps = |brief: &MissionBrief| -> Vec<Contract> {
         let steps = brief.steps.iter().cloned();
-        let without_verifiers = |it| ContractV1 { verifiers: Vec::new(), ..it };
+        let without_verifiers = |it| Contract { verifiers: Vec::new(), ..it };
         steps.map(without_verifiers).collect()
     };
     let differs = [
@@ -268,7 +269,7 @@ fn check_same_scope(mission: MissionNumber, proposed: &BriefV1, brief: &BriefV1)
         ("contacts", brief.contacts != proposed.contacts),
         ("steps", steps(brief) != steps(proposed)),
         ("places", brief.places != proposed.places),
-        ("supersedes", brief.supersedes_optional != proposed.supersedes_optional),
+        ("supersedes", brief.supersedes != proposed.supersedes),
     ];
     let Some((key, _)) = differs.into_iter().find(|(_, differs)| *differs) else {
         return Ok(());
@@ -280,7 +281,7 @@ fn check_same_scope(mission: MissionNumber, proposed: &BriefV1, brief: &BriefV1)
 
 /// Refuses a readiness record that the journal would refuse. The journal sees the record only in the second command,
 /// when it has already accepted the brief.
-fn check_readiness(readiness: &ReadinessV1, budget: u64) -> Result<(), Failure> {
+fn check_readiness(readiness: &MissionReadiness, budget: u64) -> Result<(), Failure> {
     let complete = readiness.check();
     complete.map_err(|missing| Failure::usage(format!("readiness: {missing}")))?;
     if readiness.expires_at == 0 {
@@ -291,7 +292,7 @@ fn check_readiness(readiness: &ReadinessV1, budget: u64) -> Result<(), Failure> 
         return Err(Failure::usage(format!("readiness.cost is {cost}, but the budget is only {budget}")));
     }
     // The largest numbers give the longest encoding.
-    limits::check_command(&MissionCommandV1 {
+    limits::check_command(&MissionCommand {
         mission: MissionNumber(u64::MAX),
         head: u64::MAX,
         act: ready(readiness, u64::MAX),
@@ -300,7 +301,7 @@ fn check_readiness(readiness: &ReadinessV1, budget: u64) -> Result<(), Failure> 
 
 /// Refuses a contract that no enrolled party can prove while `agent` does the work.
 pub(super) fn check_provers(
-    contract: &ContractV1,
+    contract: &Contract,
     agent: &SubjectId,
     contacts: &[SubjectId],
     rules: &InForce,
@@ -311,14 +312,14 @@ pub(super) fn check_provers(
         let text = format!("verifiers: {other} is no enrolled runner for {place}");
         return Err(Failure::usage(text).hint("redlatch governance lists the runners"));
     }
-    let enrolled = rules.subjects.iter().filter(|it| it.revoked_at_optional.is_none());
+    let enrolled = rules.subjects.iter().filter(|it| it.revoked_at.is_none());
     let serves_place = |kind| {
         let mut subjects = enrolled.clone();
         subjects.any(|it| it.actor_kind == kind && it.scopes.contains(place))
     };
     let person = |id: &SubjectId| {
         let subject = enrolled.clone().find(|it| it.subject_id == *id);
-        subject.map_or(id, ClientIdentityV1::person).clone()
+        subject.map_or(id, ClientIdentity::person).clone()
     };
     let keys = rules.human_keys.iter().filter(|it| rules.is_usable(it));
     let founders = keys.filter(|it| it.scopes.contains(&ActionClass::Land));
@@ -346,7 +347,7 @@ pub(super) fn check_provers(
 }
 
 /// Refuses verifiers and contacts that could never act, and warns of places that are probably misspelt.
-fn check_parties(brief: &BriefV1, rules: &InForce, reporter: &Reporter) -> Result<(), Failure> {
+fn check_parties(brief: &MissionBrief, rules: &InForce, reporter: &Reporter) -> Result<(), Failure> {
     for (step, number) in brief.steps.iter().zip(1..) {
         check_provers(step, &brief.agent, &brief.contacts, rules)
             .map_err(|failure| Failure { text: format!("step {number}: {}", failure.text), ..failure })?;
@@ -373,11 +374,11 @@ fn check_parties(brief: &BriefV1, rules: &InForce, reporter: &Reporter) -> Resul
 /// the agent and of all workers. Each check needs, for each worker, a runner that is independent of that worker.
 ///
 /// A brief in which no step has terms, such as `work` or `panel`, is not checked.
-fn check_independence(brief: &BriefV1, rules: &InForce) -> Result<(), Failure> {
+fn check_independence(brief: &MissionBrief, rules: &InForce) -> Result<(), Failure> {
     if brief.steps.iter().all(|it| it.terms.is_empty()) {
         return Ok(());
     }
-    let work = || brief.steps.iter().flat_map(|it| &it.terms.work_optional);
+    let work = || brief.steps.iter().flat_map(|it| &it.terms.work);
     let is_same_person = |one: &SubjectId, other: &SubjectId| person_of(rules, one) == person_of(rules, other);
     let is_involved =
         |id: &SubjectId| work().flat_map(|it| &it.workers).chain([&brief.agent]).any(|it| is_same_person(it, id));
@@ -390,7 +391,7 @@ fn check_independence(brief: &BriefV1, rules: &InForce) -> Result<(), Failure> {
     if founders.all(|it| is_involved(&it.subject_id)) {
         return refuse("no founder may answer about the result: the agent or a worker acts for each founder");
     }
-    let proves_own_work = |step: &ContractV1| step.method.needs_runner() && step.verifiers.iter().all(is_involved);
+    let proves_own_work = |step: &Contract| step.method.needs_runner() && step.verifiers.iter().all(is_involved);
     if let Some(step) = brief.steps.iter().position(proves_own_work) {
         return refuse(&format!("step {}: every verifier would prove its own work", step + 1));
     }
@@ -409,7 +410,7 @@ fn check_independence(brief: &BriefV1, rules: &InForce) -> Result<(), Failure> {
 }
 
 /// Places for which no subject is enrolled, and which are no host of a provider or of a step's URL.
-fn unknown_places<'a>(brief: &'a BriefV1, rules: &InForce) -> Vec<&'a Name> {
+fn unknown_places<'a>(brief: &'a MissionBrief, rules: &InForce) -> Vec<&'a Name> {
     let is_known = |place: &Name| {
         let is_enrolled = rules.subjects.iter().any(|it| it.scopes.contains(place));
         let mut hosts = brief.steps.iter().map(|it| url_host(it.target.as_str()));
@@ -432,10 +433,10 @@ mod tests {
     }
 
     /// A brief that fits a new development organism.
-    fn brief() -> BriefV1 {
-        BriefV1 {
+    fn brief() -> MissionBrief {
+        MissionBrief {
             goal: LongText::lossy("a parser"),
-            steps: vec![ContractV1 {
+            steps: vec![Contract {
                 phase: StepPhase::Work,
                 claim: Text::lossy("it is released"),
                 method: ProofMethod::Readback,
@@ -443,19 +444,19 @@ mod tests {
                 target: Text::lossy("https://example.org/version"),
                 expected: Text::lossy("2.0"),
                 verifiers: vec![name("runner")],
-                task_optional: None,
+                task: None,
                 terms: Default::default(),
             }],
             agent: name("agent"),
             contacts: vec![name("deputy")],
             budget: 100,
             places: vec![name("demo"), name("example.org")],
-            supersedes_optional: None,
+            supersedes: None,
         }
     }
 
-    fn readiness(cost: u64, expires_at: u64) -> ReadinessV1 {
-        ReadinessV1 {
+    fn readiness(cost: u64, expires_at: u64) -> MissionReadiness {
+        MissionReadiness {
             tools: Vec::new(),
             access: Vec::new(),
             cost,
@@ -486,7 +487,7 @@ mod tests {
         let mut rules = crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         rules.human_keys.retain(|it| it.subject_id.as_str() == "deputy");
         for subject in &mut rules.subjects {
-            subject.person_optional = Some(name("deputy"));
+            subject.person = Some(name("deputy"));
         }
         for (method, cause) in [
             (ProofMethod::Landing, "no git gate is enrolled for example.org"),
@@ -513,7 +514,7 @@ mod tests {
 
     #[test]
     fn a_renewal_keeps_the_scope() {
-        let same = |change: fn(&mut BriefV1)| {
+        let same = |change: fn(&mut MissionBrief)| {
             let mut changed = brief();
             change(&mut changed);
             check_same_scope(MissionNumber(7), &brief(), &changed)
@@ -535,7 +536,7 @@ mod tests {
             assert!(unknown_places(&brief, &rules).is_empty());
             for (subject, person) in [("ada", "deputy"), (subject, person)] {
                 let found = rules.subjects.iter_mut().find(|it| it.subject_id.as_str() == subject);
-                found.expect("enrolled").person_optional = Some(name(person));
+                found.expect("enrolled").person = Some(name(person));
             }
             let failure = check_parties(&brief, &rules, &Reporter::default()).expect_err(cause);
             assert!(failure.text.contains(cause), "{failure}");

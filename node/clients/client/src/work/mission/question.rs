@@ -12,8 +12,7 @@
 use redlatch_journal::summary::manifest_terms;
 use redlatch_types::command::RawCommand;
 use redlatch_types::records::{
-    ContractV1, LongText, MissionAnswerV1, MissionBasis, MissionDecision, MissionScopeV1, ProofMethod, Stall,
-    StepPhase, Text,
+    Contract, LongText, MissionAnswer, MissionBasis, MissionDecision, MissionScope, ProofMethod, Stall, StepPhase, Text,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Digest, Refusal};
@@ -66,7 +65,7 @@ impl Reading {
             ("places", join(&brief.places)),
         ]);
         if mission.state.no_reset.is_some() {
-            self.facts.push(("reset", MissionScopeV1::NO_RESET.to_owned()));
+            self.facts.push(("reset", MissionScope::NO_RESET.to_owned()));
         }
         if !mission.state.awaited_workers().is_empty() {
             self.facts.push(("not proven ready", join(&mission.state.awaited_workers())));
@@ -74,7 +73,7 @@ impl Reading {
         if !brief.contacts.is_empty() {
             self.facts.push(("contacts", join(&brief.contacts)));
         }
-        if let Some(replaced) = brief.supersedes_optional {
+        if let Some(replaced) = brief.supersedes {
             self.facts.push(("replaces", replaced.id().to_string()));
         }
         for (index, step) in brief.steps.iter().enumerate() {
@@ -202,7 +201,7 @@ impl Reading {
             ("if you close it", format!("{}: {close}", runs::AFTER_CLOSE)),
         ]);
         if let Some(step) = state.current_step().and_then(|it| mission.brief.steps.get(it)) {
-            let task = step.task_optional.as_ref().map_or(step.claim.as_str(), LongText::as_str);
+            let task = step.task.as_ref().map_or(step.claim.as_str(), LongText::as_str);
             self.push_text("stalled work", task.to_owned());
         }
     }
@@ -211,8 +210,8 @@ impl Reading {
         self.texts.push((name.to_owned(), text));
     }
 
-    fn push_contract(&mut self, name: &str, contract: &ContractV1) {
-        let ContractV1 { phase, claim, method, place, target, expected, verifiers, task_optional, terms } = contract;
+    fn push_contract(&mut self, name: &str, contract: &Contract) {
+        let Contract { phase, claim, method, place, target, expected, verifiers, task, terms } = contract;
         self.push_text(&format!("{name}, {phase}"), claim.to_string());
         let method = if contract.channel().is_some() { "promotion" } else { method.word() };
         let proof = format!("{method} of {target} in {place} must give: {expected}");
@@ -220,8 +219,8 @@ impl Reading {
         if !verifiers.is_empty() {
             self.push_text(&format!("{name}, verified by"), join(verifiers));
         }
-        if let Some(task) = task_optional {
-            let label = match (&terms.work_optional, &terms.panel_optional) {
+        if let Some(task) = task {
+            let label = match (&terms.work, &terms.panel) {
                 (Some(_), _) => "task for the work",
                 (None, Some(_)) => "panel's question",
                 (None, None) => "note",
@@ -288,7 +287,7 @@ pub fn unsigned_answer(
     mission: &MissionFacts,
     decision: MissionDecision,
     reason: Text,
-) -> Result<MissionAnswerV1, Failure> {
+) -> Result<MissionAnswer, Failure> {
     if needs_reason(&decision) && reason.as_str().trim().is_empty() {
         return Err(Failure::usage("the reason is missing: say why you decide so"));
     }
@@ -309,7 +308,7 @@ pub fn unsigned_answer(
         return Err(not_asked());
     }
     let question = mission.state.question(&decision);
-    Ok(MissionAnswerV1::unsigned(
+    Ok(MissionAnswer::unsigned(
         mission.number,
         state.question_head(),
         question.ok_or_else(not_asked)?,
@@ -365,7 +364,7 @@ pub async fn result(
 ///
 /// # Errors
 /// [`Failure`] if the journal refuses the answer, or if there is no reply in time.
-pub async fn submit(client: &Client, answer: MissionAnswerV1) -> Result<u64, Failure> {
+pub async fn submit(client: &Client, answer: MissionAnswer) -> Result<u64, Failure> {
     let mission = answer.mission;
     let head = answer.head;
     let command = RawCommand::AnswerMission(Box::new(answer));
@@ -380,14 +379,14 @@ pub(super) mod tests {
     use redlatch_journal::mission::{Mission, Position, Readiness};
     use redlatch_proto::v1;
     use redlatch_types::MissionNumber;
-    use redlatch_types::records::{BranchKind, BriefV1, MissionChange, MissionEventV1, OpenBranchV1};
+    use redlatch_types::records::{BranchKind, MissionBrief, MissionChange, MissionEventRecord, OpenBranch};
 
     use super::*;
 
-    fn brief() -> BriefV1 {
-        BriefV1 {
+    fn brief() -> MissionBrief {
+        MissionBrief {
             goal: LongText::lossy("a parser"),
-            steps: vec![ContractV1 {
+            steps: vec![Contract {
                 phase: StepPhase::Acceptance,
                 claim: Text::lossy("the goal is reached"),
                 method: ProofMethod::Judgement,
@@ -395,14 +394,14 @@ pub(super) mod tests {
                 target: Text::lossy("the goal"),
                 expected: Text::lossy("yes"),
                 verifiers: Vec::new(),
-                task_optional: None,
+                task: None,
                 terms: Default::default(),
             }],
             agent: "agent".parse().expect("a name"),
             contacts: Vec::new(),
             budget: 0,
             places: vec!["demo".parse().expect("a name")],
-            supersedes_optional: None,
+            supersedes: None,
         }
     }
 
@@ -413,14 +412,14 @@ pub(super) mod tests {
             Position { branch: None, attempt: 1, heads: None, claim: None, landing: None, proof: None, failure: None };
         let state = Mission {
             head: 2,
-            scope: MissionScopeV1 {
+            scope: MissionScope {
                 scope_digest: brief.digest(),
-                steps: brief.steps.iter().map(ContractV1::frozen).collect(),
+                steps: brief.steps.iter().map(Contract::frozen).collect(),
                 first_agent: brief.agent.clone(),
                 contacts: Vec::new(),
                 budget: 0,
                 places: brief.places.clone(),
-                supersedes_optional: None,
+                supersedes: None,
             },
             agent: brief.agent.clone(),
             readiness: Some(Readiness { digest: Digest::ZERO, expires_at: 1_000 }),
@@ -541,12 +540,12 @@ pub(super) mod tests {
             Ok(reading.to_text())
         };
         let mut answer =
-            MissionAnswerV1::unsigned(mission.number, 2, Digest::ZERO, MissionDecision::Approve, Text::default());
+            MissionAnswer::unsigned(mission.number, 2, Digest::ZERO, MissionDecision::Approve, Text::default());
         answer.assertion.counter = 7;
         mission.state.readiness = None;
         mission.state.proofs = vec![Some(answer.assertion.digest())];
         assert_eq!(scope(&mission), Err(ExitCode::Error), "no event has it");
-        mission.events = vec![MissionEventV1 {
+        mission.events = vec![MissionEventRecord {
             mission: mission.number,
             head: 3,
             change: MissionChange::Proven(answer.assertion.digest()),
@@ -561,7 +560,7 @@ pub(super) mod tests {
     fn a_branch_without_its_text_is_no_question() {
         let mut mission = mission(true);
         let mut contract_in = |kind| {
-            let branch = OpenBranchV1 {
+            let branch = OpenBranch {
                 number: 1,
                 kind,
                 is_blocking: true,

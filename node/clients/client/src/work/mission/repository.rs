@@ -11,7 +11,7 @@ use std::time::Duration;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::{config, file};
 use redlatch_gate::config::GateConfig;
-use redlatch_types::records::ContractV1;
+use redlatch_types::records::Contract;
 
 use super::target::{ABSENT, Seen, Sources};
 use crate::checkout::source;
@@ -51,7 +51,7 @@ fn default_branch_at(git: &Git, address: &str) -> Result<String, Failure> {
 ///
 /// # Errors
 /// [`Failure`] if git cannot read the repository, or if it may not be the repository that the contract names.
-pub(super) fn read(contract: &ContractV1, sources: &Sources<'_>) -> Result<Seen, Failure> {
+pub(super) fn read(contract: &Contract, sources: &Sources<'_>) -> Result<Seen, Failure> {
     let reference = contract.target.as_str();
     let address = address(contract, sources)?;
     let peeled = format!("{reference}^{{}}");
@@ -75,7 +75,7 @@ pub(super) fn read(contract: &ContractV1, sources: &Sources<'_>) -> Result<Seen,
 
 /// Path or URL of the contract's repository. The runner's configuration has priority over `--repo` and the current
 /// folder. Fails if the address may be that of a different repository, as the header explains.
-fn address(contract: &ContractV1, sources: &Sources<'_>) -> Result<String, Failure> {
+fn address(contract: &Contract, sources: &Sources<'_>) -> Result<String, Failure> {
     let place = contract.place.as_str();
     let key = format!("`missions.repositories.{place}`");
     let refuse = |address: &str, cause: &str, hint: String| {

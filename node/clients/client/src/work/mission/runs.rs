@@ -8,8 +8,8 @@
 use redlatch_journal::mission::{Mission, PanelStage, PositionId, Progress};
 use redlatch_types::endpoint::as_typed;
 use redlatch_types::records::{
-    BranchKind, DebriefV1, GateFindingsV1, GateReceiptV1, MissionActV1, MissionChange, MissionEventV1, OpenBranchV1,
-    ReviewV1, RunActV1, RunChange, RunPhase, Stall, StepTermsV1, Text,
+    BranchKind, Debrief, GateFindings, GateReceipt, MissionAct, MissionChange, MissionEventRecord, OpenBranch,
+    ReviewAnswer, RunAct, RunChange, RunPhase, Stall, StepTerms, Text,
 };
 use redlatch_types::{Canonical, Digest, SubjectId};
 
@@ -27,10 +27,10 @@ pub const AFTER_CLOSE: &str =
     "the mission ends without success and frees the slot after its cleanup; its landings stay";
 
 /// Every term of a step, by name.
-pub(super) fn terms(terms: &StepTermsV1) -> Vec<(&'static str, String)> {
+pub(super) fn terms(terms: &StepTerms) -> Vec<(&'static str, String)> {
     let seconds = |it: u64| format!("{it} seconds");
     let mut rows = Vec::new();
-    if let Some(work) = &terms.work_optional {
+    if let Some(work) = &terms.work {
         rows.extend([
             ("worker", join(work.workers.first())),
             ("fallback workers", join(work.workers.iter().skip(1))),
@@ -44,7 +44,7 @@ pub(super) fn terms(terms: &StepTermsV1) -> Vec<(&'static str, String)> {
             ("provider hosts", join(&as_typed(&work.hosts))),
         ]);
     }
-    if let Some(panel) = &terms.panel_optional {
+    if let Some(panel) = &terms.panel {
         rows.extend([
             ("panel", join(&panel.members)),
             ("chair", panel.chair.to_string()),
@@ -58,7 +58,7 @@ pub(super) fn terms(terms: &StepTermsV1) -> Vec<(&'static str, String)> {
     if !terms.access.is_empty() {
         rows.extend(super::access::rows(terms));
     }
-    rows.extend(terms.deadline_seconds_optional.map(|it| ("deadline", seconds(it))));
+    rows.extend(terms.deadline_seconds.map(|it| ("deadline", seconds(it))));
     for (_, value) in rows.iter_mut().filter(|(_, it)| it.is_empty()) {
         value.push_str("(none)");
     }
@@ -69,7 +69,7 @@ pub(super) fn terms(terms: &StepTermsV1) -> Vec<(&'static str, String)> {
 ///
 /// The branch's cause names the stall, but a founder's answer signs only the digest of the contract. So the cause is
 /// believed only if it matches that digest.
-pub(super) fn stall_of(branch: &OpenBranchV1) -> Option<Stall> {
+pub(super) fn stall_of(branch: &OpenBranch) -> Option<Stall> {
     let stall: Stall = branch.cause.as_str().parse().ok()?;
     (branch.kind == BranchKind::Stalled && stall.digest() == branch.contract.digest).then_some(stall)
 }
@@ -146,7 +146,7 @@ pub(super) fn has_earlier_findings(state: &Mission) -> bool {
 /// The numbers of the events that a person should read about the current or the stalled position. These are the panel's
 /// decision, the last findings, the last failure of each worker that is not ready yet, and the event that has caused a
 /// stall by giving up or by failing a step.
-pub(super) fn finding_heads(state: &Mission, events: &[MissionEventV1]) -> Vec<u64> {
+pub(super) fn finding_heads(state: &Mission, events: &[MissionEventRecord]) -> Vec<u64> {
     let mut heads = Vec::new();
     if let Some(progress) = progress(state) {
         heads.extend(progress.plan);
@@ -157,7 +157,7 @@ pub(super) fn finding_heads(state: &Mission, events: &[MissionEventV1]) -> Vec<u
         heads.extend(events.iter().rfind(|it| Some(&it.change) == failure.as_ref()).map(|it| it.head));
     }
     if stall(state) == Some(Stall::GiveUp) {
-        let asked = events.iter().rfind(|it| matches!(act(it), Some(MissionActV1::GiveUp(_))));
+        let asked = events.iter().rfind(|it| matches!(act(it), Some(MissionAct::GiveUp(_))));
         heads.extend(asked.map(|it| it.head));
     }
     if stall(state) == Some(Stall::FailedStep) {
@@ -191,7 +191,7 @@ pub(super) fn current(state: &Mission) -> Option<MissionRun> {
 }
 
 /// The last run of a mission that has ended. A run that had not landed at the end counts as archived.
-pub(super) fn last(events: &[MissionEventV1]) -> Option<MissionRun> {
+pub(super) fn last(events: &[MissionEventRecord]) -> Option<MissionRun> {
     let mut phase = RunPhase::Archived;
     let mut commit = None;
     // Walk backwards to the event that dispatched the last run, and collect on the way what became of that run.
@@ -229,7 +229,7 @@ pub(super) fn awaited_members(state: &Mission) -> Option<Vec<SubjectId>> {
 }
 
 /// What an event of a run or panel says. `None` for all other events.
-pub(crate) fn note(event: &MissionEventV1) -> Option<String> {
+pub(crate) fn note(event: &MissionEventRecord) -> Option<String> {
     match &event.change {
         MissionChange::Run(_, change) => Some(words(change, run_act(event).as_ref())),
         _ => None,
@@ -237,32 +237,32 @@ pub(crate) fn note(event: &MissionEventV1) -> Option<String> {
 }
 
 /// Digest of the stored log that an event of a run names.
-pub(super) fn log(event: &MissionEventV1) -> Option<Digest> {
+pub(super) fn log(event: &MissionEventRecord) -> Option<Digest> {
     match (&event.change, run_act(event)) {
-        (_, Some(RunActV1::Deliver(_, it) | RunActV1::Fail(_, it))) => it.log_optional,
+        (_, Some(RunAct::Deliver(_, it) | RunAct::Fail(_, it))) => it.log,
         (MissionChange::Run(_, change), _) => failed_check(change).map(|(_, found)| found.log_digest),
         _ => None,
     }
 }
 
-fn run_act(event: &MissionEventV1) -> Option<RunActV1> {
+fn run_act(event: &MissionEventRecord) -> Option<RunAct> {
     match act(event)? {
-        MissionActV1::Run(_, act) => Some(*act),
+        MissionAct::Run(_, act) => Some(*act),
         _ => None,
     }
 }
 
 /// The command and the findings of the check that has ended a run.
-fn failed_check(change: &RunChange) -> Option<(Text, GateFindingsV1)> {
+fn failed_check(change: &RunChange) -> Option<(Text, GateFindings)> {
     let RunChange::Ended(_, Some(signed)) = change else {
         return None;
     };
-    let receipt = GateReceiptV1::from_canonical(&signed.body.0).ok()?;
+    let receipt = GateReceipt::from_canonical(&signed.body.0).ok()?;
     Some((receipt.command, receipt.verdict_and_findings))
 }
 
 /// Describes an event of a run: first the fact that the journal has recorded, then the report that came with the act.
-fn words(change: &RunChange, act: Option<&RunActV1>) -> String {
+fn words(change: &RunChange, act: Option<&RunAct>) -> String {
     let fact = match change {
         RunChange::Dispatched(it) => format!("attempt {} goes to {}, and reserves {}", it.attempt, it.worker, it.cost),
         RunChange::Started(packet) => format!("base {}", hex::encode(&packet.base.0)),
@@ -280,11 +280,11 @@ fn words(change: &RunChange, act: Option<&RunActV1>) -> String {
         _ => String::new(),
     };
     let report = match act {
-        Some(RunActV1::Deliver(_, it) | RunActV1::Fail(_, it)) => debrief(it),
-        Some(RunActV1::Review(.., it) | RunActV1::Reveal(it, _)) => answer(it, "finding"),
-        Some(RunActV1::Choose(it)) => answer(it, "reason"),
-        Some(RunActV1::NoVerdict(reason) | RunActV1::Unready(reason)) => reason.to_string(),
-        Some(RunActV1::TakeOver(silent)) => format!("{silent} has missed its heartbeats"),
+        Some(RunAct::Deliver(_, it) | RunAct::Fail(_, it)) => debrief(it),
+        Some(RunAct::Review(.., it) | RunAct::Reveal(it, _)) => answer(it, "finding"),
+        Some(RunAct::Choose(it)) => answer(it, "reason"),
+        Some(RunAct::NoVerdict(reason) | RunAct::Unready(reason)) => reason.to_string(),
+        Some(RunAct::TakeOver(silent)) => format!("{silent} has missed its heartbeats"),
         _ => failed_check(change)
             .map_or_else(String::new, |(command, it)| format!("`{command}`{}", labelled("finding", &it.findings))),
     };
@@ -293,14 +293,14 @@ fn words(change: &RunChange, act: Option<&RunActV1>) -> String {
     format!("{fact}{colon}{report}")
 }
 
-fn debrief(it: &DebriefV1) -> String {
+fn debrief(it: &Debrief) -> String {
     let lists = [("deviation", &it.deviations), ("note", &it.notes), ("for later", &it.carry_forward)];
     let lists = lists.map(|(label, texts)| labelled(label, texts)).concat();
-    let log = it.log_optional.map(|digest| format!("; redlatch check log {digest}"));
+    let log = it.log.map(|digest| format!("; redlatch check log {digest}"));
     format!("{}{lists}{}", it.outcome, log.unwrap_or_default())
 }
 
-fn answer(it: &ReviewV1, label: &str) -> String {
+fn answer(it: &ReviewAnswer, label: &str) -> String {
     format!("{}: {}{}", it.verdict, it.summary, labelled(label, &it.findings))
 }
 

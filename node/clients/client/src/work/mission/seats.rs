@@ -4,7 +4,7 @@
 //! reviewer, fills the seat. The brief can say which capabilities the service needs, and give it an instruction. It can
 //! also require that the workers prove their readiness before the mission opens.
 
-use redlatch_types::records::{ContractV1, SeatRole, SeatTermsV1, StepTermsV1};
+use redlatch_types::records::{Contract, SeatRole, SeatTerms, StepTerms};
 use redlatch_types::{MissionNumber, Name, SubjectId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
@@ -97,31 +97,31 @@ impl StepFile {
     /// `setup`. When a mission is renewed, they are required exactly if the `proposed` step required its workers.
     pub(super) fn add_seats(
         &self,
-        terms: &mut StepTermsV1,
+        terms: &mut StepTerms,
         defaults: Defaults<'_>,
-        proposed: Option<&ContractV1>,
+        proposed: Option<&Contract>,
     ) -> Result<(), Failure> {
         for &role in SeatRole::ALL {
             // The terms of the work already have the worker's capabilities.
             let capabilities = if role == SeatRole::Worker { Vec::new() } else { self.needs_of(role)? };
             let instruction = text("instructions", self.instructions.of(role))?;
-            terms.seats.push(SeatTermsV1 { role, member_optional: None, capabilities, instruction });
+            terms.seats.push(SeatTerms { role, member: None, capabilities, instruction });
         }
-        for (seat, member) in self.panel.iter().flatten().zip(terms.panel_optional.iter().flat_map(|it| &it.members)) {
-            terms.seats.push(SeatTermsV1 {
+        for (seat, member) in self.panel.iter().flatten().zip(terms.panel.iter().flat_map(|it| &it.members)) {
+            terms.seats.push(SeatTerms {
                 role: SeatRole::Member,
-                member_optional: Some(member.clone()),
+                member: Some(member.clone()),
                 capabilities: names("needs", &seat.needs)?,
                 instruction: text("instruction", &seat.instruction)?,
             });
         }
         terms.seats.retain(|it| !it.capabilities.is_empty() || !it.instruction.as_str().is_empty());
-        terms.setup_optional = self.setup.as_deref().map(|it| one_line("setup", it)).transpose()?;
+        terms.setup = self.setup.as_deref().map(|it| one_line("setup", it)).transpose()?;
         let must_prove = match defaults {
             Defaults::Announced(..) => !self.workers.is_empty() || self.setup.is_some(),
             Defaults::Proposed(_) => proposed.is_some_and(|it| !it.terms.required_workers.is_empty()),
         };
-        if must_prove && let Some(work) = &terms.work_optional {
+        if must_prove && let Some(work) = &terms.work {
             terms.required_workers.clone_from(&work.workers);
         }
         Ok(())
@@ -148,14 +148,14 @@ pub(super) fn waiver(mission: MissionNumber) -> String {
 }
 
 /// The step's seats, setup and required workers as rows of label and text, for the person who confirms the step.
-pub(super) fn rows(terms: &StepTermsV1) -> Vec<(&'static str, String)> {
+pub(super) fn rows(terms: &StepTerms) -> Vec<(&'static str, String)> {
     let mut rows = Vec::new();
     for seat in &terms.seats {
-        let holder = seat.member_optional.as_ref().map_or(seat.role.to_string(), |it| format!("member {it}"));
+        let holder = seat.member.as_ref().map_or(seat.role.to_string(), |it| format!("member {it}"));
         let parts = [("seat needs", join(&seat.capabilities)), ("instruction", seat.instruction.to_string())];
         rows.extend(parts.iter().filter(|(_, it)| !it.is_empty()).map(|(name, it)| (*name, format!("{holder}: {it}"))));
     }
-    rows.extend(terms.setup_optional.iter().map(|it| ("setup command", it.to_string())));
+    rows.extend(terms.setup.iter().map(|it| ("setup command", it.to_string())));
     rows.push(("must be ready", join(&terms.required_workers)));
     rows.retain(|(_, it)| !it.is_empty());
     rows

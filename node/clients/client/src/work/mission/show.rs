@@ -12,8 +12,8 @@ use redlatch_journal::mission::Mission;
 use redlatch_model::view::shorten;
 use redlatch_proto::v1;
 use redlatch_types::records::{
-    ActionClass, BriefV1, ContractV1, GitRef, MissionActV1, MissionBasis, MissionChange, MissionEventV1, OpenBranchV1,
-    ProofMethod, RunPhase, RunnerEvidence, Stall, StepPhase,
+    ActionClass, Contract, GitRef, MissionAct, MissionBasis, MissionBrief, MissionChange, MissionEventRecord,
+    OpenBranch, ProofMethod, RunPhase, RunnerEvidence, Stall, StepPhase,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Digest, MissionNumber, Name, SubjectId};
@@ -164,7 +164,7 @@ pub fn next_step(facts: &MissionFacts, rules: &InForce) -> Result<NextStep, Fail
 }
 
 /// What the agent has claimed about the current contract.
-fn claimed(facts: &MissionFacts, contract: &ContractV1) -> Option<String> {
+fn claimed(facts: &MissionFacts, contract: &Contract) -> Option<String> {
     if let Some(commit) = facts.claimed_commit(contract) {
         return Some(format!("commit {commit}"));
     }
@@ -176,7 +176,7 @@ fn claimed(facts: &MissionFacts, contract: &ContractV1) -> Option<String> {
 }
 
 /// The subjects who can do what the mission waits for.
-fn who(next: &str, facts: &MissionFacts, contract: Option<&ContractV1>, rules: &InForce) -> Vec<String> {
+fn who(next: &str, facts: &MissionFacts, contract: Option<&Contract>, rules: &InForce) -> Vec<String> {
     match next {
         "wait" | "advance" => Vec::new(),
         "verify" => {
@@ -231,7 +231,7 @@ pub fn persons(next: &str, mission: &Mission, rules: &InForce) -> Vec<String> {
 }
 
 /// The command that does what the mission waits for.
-fn command(next: &str, facts: &MissionFacts, contract: Option<&ContractV1>, rules: &InForce) -> Option<String> {
+fn command(next: &str, facts: &MissionFacts, contract: Option<&Contract>, rules: &InForce) -> Option<String> {
     let id = facts.number.id();
     let mission = format!("redlatch mission {next} {id}");
     let watch = format!("redlatch mission watch {id}");
@@ -277,7 +277,7 @@ fn command(next: &str, facts: &MissionFacts, contract: Option<&ContractV1>, rule
 }
 
 /// What the agent must name to claim that the contract is fulfilled.
-fn claim_options(facts: &MissionFacts, contract: &ContractV1) -> String {
+fn claim_options(facts: &MissionFacts, contract: &Contract) -> String {
     let state = &facts.state;
     // After the last landing, a command must pass on the commit that has landed.
     let is_after_last_landing = !state.has_open_landing_step() && current_branch(facts).is_none();
@@ -294,7 +294,7 @@ fn claim_options(facts: &MissionFacts, contract: &ContractV1) -> String {
 
 /// The command to suggest if a step has failed on the landed commit, and no later step lands anything. It usually opens
 /// a branch that lands a repair. `None` in any other situation.
-fn repair(facts: &MissionFacts, contract: &ContractV1) -> Option<String> {
+fn repair(facts: &MissionFacts, contract: &Contract) -> Option<String> {
     let state = &facts.state;
     let is_after_last_landing =
         !state.has_open_landing_step() && current_branch(facts).is_none() && state.closing.is_none();
@@ -306,14 +306,14 @@ fn repair(facts: &MissionFacts, contract: &ContractV1) -> Option<String> {
         return None;
     }
     // A repair would bypass the review that workers' changes need on this ref, so the agent can only give up.
-    if facts.brief.steps.iter().any(|it| it.terms.work_optional.is_some() && it.landing() == step.landing()) {
+    if facts.brief.steps.iter().any(|it| it.terms.work.is_some() && it.landing() == step.landing()) {
         return Some(format!("redlatch mission give-up {} --reason TEXT", facts.number.id()));
     }
     Some(format!("redlatch mission branch {} --cause repair --land {}", facts.number.id(), step.target))
 }
 
 /// What a runner must name to verify the contract, unless its configuration has it.
-fn runner_options(contract: &ContractV1) -> String {
+fn runner_options(contract: &Contract) -> String {
     let target = contract.target.as_str();
     match (contract.method, url_host(target)) {
         (ProofMethod::Command, _) => String::new(),
@@ -323,7 +323,7 @@ fn runner_options(contract: &ContractV1) -> String {
 }
 
 /// The current step or branch, in the form of the answer.
-fn current(facts: &MissionFacts, contract: Option<&ContractV1>) -> Option<MissionContract> {
+fn current(facts: &MissionFacts, contract: Option<&Contract>) -> Option<MissionContract> {
     let position = facts.state.path.last();
     let is_proven = position.is_some_and(|it| it.proof.is_some());
     let branch = current_branch(facts).and_then(|it| facts.state.branches.get(&it));
@@ -342,14 +342,14 @@ fn current(facts: &MissionFacts, contract: Option<&ContractV1>) -> Option<Missio
 }
 
 /// A step in the form of the answer. `step` is an index from 0, but the answer numbers the steps from 1.
-fn shown_step(step: usize, contract: &ContractV1, proven: bool) -> MissionContract {
+fn shown_step(step: usize, contract: &Contract, proven: bool) -> MissionContract {
     let number = u64::try_from(step).unwrap_or(u64::MAX).saturating_add(1);
     MissionContract { step: Some(Decimal(number)), ..shown(contract, proven) }
 }
 
 /// A branch in the form of the answer. `contract` is `None` if the journal itself has opened the branch, for a stall or
 /// an undone landing. Such a branch has no texts, so this function supplies them.
-fn shown_branch(branch: &OpenBranchV1, state: BranchState, contract: Option<&ContractV1>) -> MissionContract {
+fn shown_branch(branch: &OpenBranch, state: BranchState, contract: Option<&Contract>) -> MissionContract {
     let (cause, target) = match runs::stall_of(branch) {
         Some(stall) => (runs::stall_words(stall).0, "the last findings"),
         None => ("a stop has undone a landing", "the undone landing"),
@@ -383,7 +383,7 @@ fn shown_branch(branch: &OpenBranchV1, state: BranchState, contract: Option<&Con
     }
 }
 
-fn shown(contract: &ContractV1, proven: bool) -> MissionContract {
+fn shown(contract: &Contract, proven: bool) -> MissionContract {
     MissionContract {
         step: None,
         branch: None,
@@ -398,7 +398,7 @@ fn shown(contract: &ContractV1, proven: bool) -> MissionContract {
         expected: contract.expected.to_string(),
         verifiers: contract.verifiers.iter().map(ToString::to_string).collect(),
         proven,
-        task: contract.task_optional.as_ref().map(ToString::to_string),
+        task: contract.task.as_ref().map(ToString::to_string),
         terms: runs::terms(&contract.terms)
             .into_iter()
             .map(|(name, value)| MissionTerm { name: name.to_owned(), value })
@@ -428,7 +428,7 @@ pub fn proof(contract: &MissionContract) -> String {
 pub(super) async fn fetch_report(
     client: &Client,
     number: MissionNumber,
-) -> Result<(MissionReport, BriefV1, Vec<MissionEventV1>), Failure> {
+) -> Result<(MissionReport, MissionBrief, Vec<MissionEventRecord>), Failure> {
     let listed = fetch_live(client, Some(number)).await?;
     let recorded = listed.recorded;
     let last = MissionNumber(listed.last);
@@ -453,8 +453,8 @@ pub(super) async fn fetch_report(
 /// missions that have been exported, and decides whether this mission's record is `written` or `pending`.
 pub(super) fn report(
     number: MissionNumber,
-    brief: &BriefV1,
-    events: &[MissionEventV1],
+    brief: &MissionBrief,
+    events: &[MissionEventRecord],
     live: Option<&(v1::LiveMission, Mission)>,
     recorded: u64,
     received: Option<String>,
@@ -530,7 +530,7 @@ fn path(state: &Mission) -> Vec<String> {
 
 /// The name of the subject that caused an event. If the signing key is not in the current rules, the key is shown
 /// instead.
-fn author(event: &MissionEventV1, rules: &InForce) -> String {
+fn author(event: &MissionEventRecord, rules: &InForce) -> String {
     match (&event.basis, &event.change) {
         (MissionBasis::Journal, _) => "journal".to_owned(),
         (MissionBasis::Command(origin), _) => origin.subject_id.to_string(),
@@ -551,7 +551,7 @@ fn author(event: &MissionEventV1, rules: &InForce) -> String {
 }
 
 /// What an event says besides its change.
-pub(super) fn event_note(event: &MissionEventV1) -> String {
+pub(super) fn event_note(event: &MissionEventRecord) -> String {
     let note = match (&event.basis, &event.change) {
         (MissionBasis::Answer(answer), _) => answer.reason.to_string(),
         (MissionBasis::Reading(reading), _) => seen(reading).unwrap_or_default(),
@@ -579,7 +579,7 @@ pub(super) fn event_note(event: &MissionEventV1) -> String {
     }
 }
 
-pub(super) fn event(event: &MissionEventV1, rules: &InForce) -> MissionEvent {
+pub(super) fn event(event: &MissionEventRecord, rules: &InForce) -> MissionEvent {
     MissionEvent {
         head: Decimal(event.head),
         change: event.change.word().to_owned(),
@@ -601,35 +601,35 @@ fn branch_of(change: &MissionChange) -> Option<u64> {
 }
 
 /// What an agent wrote about an act.
-fn note(act: &MissionActV1) -> String {
+fn note(act: &MissionAct) -> String {
     match act {
-        MissionActV1::New(brief) => match brief.supersedes_optional {
+        MissionAct::New(brief) => match brief.supersedes {
             Some(older) => format!("supersedes {}: {}", older.id(), brief.goal),
             None => brief.goal.to_string(),
         },
         // For a claim without a note, show its digest, unless that is the digest of empty content.
-        MissionActV1::Claim(claim) if claim.note.as_str().is_empty() && claim.value != Digest::of(b"") => {
+        MissionAct::Claim(claim) if claim.note.as_str().is_empty() && claim.value != Digest::of(b"") => {
             format!("digest {}", claim.value)
         }
-        MissionActV1::Claim(claim) => claim.note.to_string(),
-        MissionActV1::Branch(branch) => match &branch.contract.task_optional {
+        MissionAct::Claim(claim) => claim.note.to_string(),
+        MissionAct::Branch(branch) => match &branch.contract.task {
             Some(task) => format!("{}: {task}", branch.kind),
             None => branch.contract.claim.to_string(),
         },
-        MissionActV1::Note(note) => note.to_string(),
-        MissionActV1::Spend(amount, what) => format!("{amount}: {what}"),
-        MissionActV1::Assign(agent) => agent.to_string(),
-        MissionActV1::GiveUp(reason) => reason.to_string(),
-        MissionActV1::Complete(notes) => {
+        MissionAct::Note(note) => note.to_string(),
+        MissionAct::Spend(amount, what) => format!("{amount}: {what}"),
+        MissionAct::Assign(agent) => agent.to_string(),
+        MissionAct::GiveUp(reason) => reason.to_string(),
+        MissionAct::Complete(notes) => {
             let notes: Vec<&str> = notes.iter().map(|it| it.as_str()).collect();
             notes.join("; ")
         }
-        MissionActV1::Ready(_)
-        | MissionActV1::Enter(_)
-        | MissionActV1::Park(_)
-        | MissionActV1::Cancel
-        | MissionActV1::Run(..)
-        | MissionActV1::Record(_) => String::new(),
+        MissionAct::Ready(_)
+        | MissionAct::Enter(_)
+        | MissionAct::Park(_)
+        | MissionAct::Cancel
+        | MissionAct::Run(..)
+        | MissionAct::Record(_) => String::new(),
     }
 }
 

@@ -14,7 +14,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::transport::{ExternalConnector, HttpError, HttpService};
 use redlatch_base::{file, world};
 use redlatch_types::Digest;
-use redlatch_types::records::{ContractV1, Text};
+use redlatch_types::records::{Contract, Text};
 
 use super::brief::url_host;
 use super::{form, repository};
@@ -60,7 +60,7 @@ pub(crate) struct Seen {
 ///
 /// # Errors
 /// [`Failure`] if the target may not be read, or cannot be read now.
-pub(crate) async fn read(contract: &ContractV1, sources: &Sources<'_>) -> Result<Seen, Failure> {
+pub(crate) async fn read(contract: &Contract, sources: &Sources<'_>) -> Result<Seen, Failure> {
     let target = contract.target.as_str();
     let host = url_host(target);
     let place = contract.place.as_str();
@@ -116,7 +116,7 @@ fn service(url: &str, authority: Option<&Path>) -> Result<HttpService, Failure> 
     Ok(HttpService::new(parsed, connector))
 }
 
-async fn fetch(contract: &ContractV1, sources: &Sources<'_>) -> Result<Seen, Failure> {
+async fn fetch(contract: &Contract, sources: &Sources<'_>) -> Result<Seen, Failure> {
     let url = contract.target.as_str();
     let service = service(url, sources.authority)?.through_system_proxy();
     let answer = world::timeout(FETCH_TIMEOUT, service.get()).await;
@@ -255,7 +255,7 @@ pub(crate) fn result(content: Option<&[u8]>, expected: &Text) -> Text {
 
 /// The value of a claim that is only about the expected line, and not about the whole content. Such a claim still holds
 /// if the rest of the content changes.
-pub(crate) fn expected_value(contract: &ContractV1) -> Digest {
+pub(crate) fn expected_value(contract: &Contract) -> Digest {
     match contract.expected.as_str() {
         ABSENT => Digest::of(b""),
         line => Digest::of(line.as_bytes()),
@@ -306,7 +306,7 @@ mod tests {
     }
 
     async fn read_as(allowed: MissionSources, target: &str, place: &str, expected: &str) -> Result<Seen, Failure> {
-        let contract = ContractV1 {
+        let contract = Contract {
             phase: StepPhase::Work,
             claim: Text::lossy("it is released"),
             method: ProofMethod::Readback,
@@ -314,7 +314,7 @@ mod tests {
             target: Text::lossy(target),
             expected: Text::lossy(expected),
             verifiers: Vec::new(),
-            task_optional: None,
+            task: None,
             terms: Default::default(),
         };
         let sources = Sources { allowed, repo: None, authority: None, organism: String::new() };

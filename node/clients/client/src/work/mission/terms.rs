@@ -12,8 +12,8 @@ use redlatch_link::spelling::plain_pattern;
 use redlatch_proto::v1;
 use redlatch_types::limits::RUN_PARTIES_MAX;
 use redlatch_types::records::{
-    ActorKind, BadTerms, ClientIdentityV1, ContractV1, GitRef, LongText, PanelTermsV1, ProofMethod, SeatRole,
-    StepPhase, StepTermsV1, Text, WorkTermsV1,
+    ActorKind, BadTerms, ClientIdentity, Contract, GitRef, LongText, PanelTerms, ProofMethod, SeatRole, StepPhase,
+    StepTerms, Text, WorkTerms,
 };
 use redlatch_types::{Name, Refusal, SubjectId};
 
@@ -39,17 +39,17 @@ pub(super) enum Defaults<'a> {
     Announced(&'a InForce, &'a [v1::CrewMember]),
     /// From the steps of a mission that is already proposed. A renewal or a repeated command uses this, because
     /// different services may be running by then.
-    Proposed(&'a [ContractV1]),
+    Proposed(&'a [Contract]),
 }
 
 impl<'a> Defaults<'a> {
     /// The proposed step that corresponds to the file's next step. `earlier` has the file's steps so far. The proposed
     /// steps are sorted by phase, so the steps are matched by their position within `phase`. `None` for `Announced`.
-    fn proposed(self, phase: StepPhase, earlier: &[ContractV1]) -> Option<&'a ContractV1> {
+    fn proposed(self, phase: StepPhase, earlier: &[Contract]) -> Option<&'a Contract> {
         let Defaults::Proposed(steps) = self else {
             return None;
         };
-        let has_phase = |it: &&ContractV1| it.phase == phase;
+        let has_phase = |it: &&Contract| it.phase == phase;
         steps.iter().filter(has_phase).nth(earlier.iter().filter(has_phase).count())
     }
 }
@@ -66,14 +66,14 @@ impl StepFile {
     /// before it in the file.
     pub(super) fn with_terms(
         &self,
-        mut contract: ContractV1,
+        mut contract: Contract,
         cost: u64,
         defaults: Defaults<'_>,
-        earlier: &[ContractV1],
-    ) -> Result<ContractV1, Failure> {
+        earlier: &[Contract],
+    ) -> Result<Contract, Failure> {
         self.check_keys(contract.method)?;
         self.check_roles()?;
-        contract.task_optional = self.task(&contract)?;
+        contract.task = self.task(&contract)?;
         let work = self.work.as_ref().map(|_| self.named_work(&contract, cost));
         let mut work = work.transpose()?;
         let members =
@@ -92,35 +92,35 @@ impl StepFile {
             }
             Defaults::Proposed(_) => {
                 let proposed = self.same_terms(defaults.proposed(contract.phase, earlier))?;
-                work = match (work, proposed.work_optional) {
+                work = match (work, proposed.work) {
                     (Some(named), Some(proposed)) => Some(staffed_like(named, *proposed)),
                     _ => None,
                 };
-                proposed.panel_optional.map(|panel| {
+                proposed.panel.map(|panel| {
                     let members = members.into_iter().zip(panel.members).map(|(named, seated)| named.unwrap_or(seated));
                     (members.collect(), chair.unwrap_or(panel.chair), panel.hosts)
                 })
             }
         };
-        let panel = panel.map(|(members, chair, hosts)| PanelTermsV1 {
+        let panel = panel.map(|(members, chair, hosts)| PanelTerms {
             members,
             chair,
             time_limit_seconds: self.time_limit.unwrap_or(TIME_LIMIT_SECONDS),
             hosts,
             repository: repository.clone(),
         });
-        contract.terms = StepTermsV1 {
-            work_optional: work.map(Box::new),
-            panel_optional: panel.map(Box::new),
-            deadline_seconds_optional: self.deadline,
-            ..StepTermsV1::default()
+        contract.terms = StepTerms {
+            work: work.map(Box::new),
+            panel: panel.map(Box::new),
+            deadline_seconds: self.deadline,
+            ..StepTerms::default()
         };
         self.add_seats(&mut contract.terms, defaults, defaults.proposed(contract.phase, earlier))?;
         self.add_access(&mut contract.terms, defaults, defaults.proposed(contract.phase, earlier))?;
         Ok(contract)
     }
 
-    fn task(&self, contract: &ContractV1) -> Result<Option<LongText>, Failure> {
+    fn task(&self, contract: &Contract) -> Result<Option<LongText>, Failure> {
         match (&self.work, &self.panel) {
             (Some(work), _) => text("work", work).map(Some),
             (None, Some(_)) => text("ask", self.ask.as_deref().unwrap_or(contract.claim.as_str())).map(Some),
@@ -129,10 +129,10 @@ impl StepFile {
     }
 
     /// The terms of the proposed step. Refuses a file that adds or removes its work or its panel.
-    fn same_terms(&self, proposed: Option<&ContractV1>) -> Result<StepTermsV1, Failure> {
+    fn same_terms(&self, proposed: Option<&Contract>) -> Result<StepTerms, Failure> {
         let terms = proposed.map(|it| it.terms.clone()).unwrap_or_default();
-        if self.work.is_some() == terms.work_optional.is_some()
-            && self.panel.as_ref().map(Vec::len) == terms.panel_optional.as_ref().map(|it| it.members.len())
+        if self.work.is_some() == terms.work.is_some()
+            && self.panel.as_ref().map(Vec::len) == terms.panel.as_ref().map(|it| it.members.len())
         {
             return Ok(terms);
         }
@@ -169,8 +169,8 @@ impl StepFile {
     }
 
     /// The terms without their checks and hosts, and with only the parties that the file names.
-    fn named_work(&self, contract: &ContractV1, cost: u64) -> Result<WorkTermsV1, Failure> {
-        Ok(WorkTermsV1 {
+    fn named_work(&self, contract: &Contract, cost: u64) -> Result<WorkTerms, Failure> {
+        Ok(WorkTerms {
             branch: GitRef { repository: contract.place.clone(), reference: contract.target.clone() },
             workers: subjects("workers", &self.workers)?,
             reviewers: subjects("reviewers", &self.reviewers)?,
@@ -187,9 +187,9 @@ impl StepFile {
 
 /// Completes the terms from the file (`named`) with the checks and hosts of the `proposed` step. Workers and reviewers
 /// also come from that step, unless the file names them.
-fn staffed_like(named: WorkTermsV1, proposed: WorkTermsV1) -> WorkTermsV1 {
+fn staffed_like(named: WorkTerms, proposed: WorkTerms) -> WorkTerms {
     let either = |named: Vec<SubjectId>, proposed| if named.is_empty() { proposed } else { named };
-    WorkTermsV1 {
+    WorkTerms {
         workers: either(named.workers, proposed.workers),
         reviewers: either(named.reviewers, proposed.reviewers),
         checks: proposed.checks,
@@ -209,15 +209,15 @@ pub(super) fn patterns(paths: &[String]) -> Result<Vec<Text>, Failure> {
 }
 
 /// The hosts that the programs of a step may reach.
-pub(super) fn hosts(contract: &ContractV1) -> impl Iterator<Item = &Name> {
-    let of_work = contract.terms.work_optional.iter().flat_map(|it| &it.hosts);
-    of_work.chain(contract.terms.panel_optional.iter().flat_map(|it| &it.hosts)).chain(&contract.terms.access.hosts)
+pub(super) fn hosts(contract: &Contract) -> impl Iterator<Item = &Name> {
+    let of_work = contract.terms.work.iter().flat_map(|it| &it.hosts);
+    of_work.chain(contract.terms.panel.iter().flat_map(|it| &it.hosts)).chain(&contract.terms.access.hosts)
 }
 
 /// The person behind a subject.
 pub(crate) fn person_of<'a>(rules: &'a InForce, subject: &'a SubjectId) -> &'a SubjectId {
     let identity = rules.subjects.iter().find(|it| it.subject_id == *subject);
-    identity.map_or(subject, ClientIdentityV1::person)
+    identity.map_or(subject, ClientIdentity::person)
 }
 
 /// The named reviewers of a release, or else the ready ones, ascending. Also the hosts of their providers.
@@ -238,7 +238,7 @@ pub(crate) fn reviewers_and_hosts(
 
 impl Crew<'_> {
     /// Completes the terms from a file: adds the checks and hosts, and checks or chooses the workers and reviewers.
-    fn staff(&self, work: &mut WorkTermsV1, reviewer_needs: &[Name]) -> Result<(), Failure> {
+    fn staff(&self, work: &mut WorkTerms, reviewer_needs: &[Name]) -> Result<(), Failure> {
         work.checks = self.rules.constitution.checks_of(&work.branch).map(|it| it.name.clone()).collect();
         if work.checks.is_empty() {
             let cause =
@@ -323,11 +323,8 @@ impl Crew<'_> {
     /// Why a subject is unsuitable, as the end of a sentence. `None` if it is an enrolled agent of the repository that
     /// has announced one of the `roles`, and all capabilities in `needs`.
     fn misfit(&self, id: &SubjectId, roles: &[&str], needs: &[Name]) -> Option<String> {
-        let mut agents = self
-            .rules
-            .subjects
-            .iter()
-            .filter(|it| it.actor_kind == ActorKind::Agent && it.revoked_at_optional.is_none());
+        let mut agents =
+            self.rules.subjects.iter().filter(|it| it.actor_kind == ActorKind::Agent && it.revoked_at.is_none());
         if !agents.any(|it| it.subject_id == *id && it.scopes.contains(self.repository)) {
             return Some(format!("is no enrolled agent of {}", self.repository));
         }
@@ -365,7 +362,7 @@ impl Crew<'_> {
 #[cfg(test)]
 pub(super) mod tests {
     use redlatch_kit::id;
-    use redlatch_types::records::{BriefV1, CheckV1};
+    use redlatch_types::records::{CheckRule, MissionBrief};
 
     use super::super::brief::tests::{brief_with, subject};
     use super::*;
@@ -373,7 +370,7 @@ pub(super) mod tests {
     /// An organism with a check, and its services in the order of their priority.
     pub(in crate::work::mission) fn organism() -> (InForce, Vec<v1::CrewMember>) {
         let mut rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
-        rules.constitution.checks = vec![CheckV1 {
+        rules.constitution.checks = vec![CheckRule {
             repository: id("demo"),
             name: id("test"),
             ref_prefixes: vec![Text::lossy("refs/heads/main")],
@@ -382,7 +379,7 @@ pub(super) mod tests {
             runners: vec![id("runner")],
             defining_paths: Vec::new(),
             options: redlatch_types::records::CheckOptions::NONE,
-            terms: redlatch_types::records::CheckTermsV1::default(),
+            terms: redlatch_types::records::CheckTerms::default(),
         }];
         let services = [
             ("zed", WORKER, ""),
@@ -405,19 +402,19 @@ pub(super) mod tests {
         (rules, members.into())
     }
 
-    fn parsed(keys: &str, defaults: Defaults<'_>) -> Result<BriefV1, Failure> {
+    fn parsed(keys: &str, defaults: Defaults<'_>) -> Result<MissionBrief, Failure> {
         brief_with(&format!("goal = 'a parser'\nbudget = 52\n[[steps]]\nwork = 'repair it'\n{keys}"), defaults)
     }
 
     /// A brief whose first step has work, and these further keys.
-    pub(in crate::work::mission) fn brief(keys: &str) -> BriefV1 {
+    pub(in crate::work::mission) fn brief(keys: &str) -> MissionBrief {
         let (rules, crew) = organism();
         parsed(keys, Defaults::Announced(&rules, &crew)).expect("complete")
     }
 
     #[test]
     fn work_alone_is_enough() {
-        let work = |keys| brief(keys).steps.remove(0).terms.work_optional.expect("work");
+        let work = |keys| brief(keys).steps.remove(0).terms.work.expect("work");
         let plain = work("");
         let lists = [join(&plain.workers), join(&plain.reviewers), join(&plain.checks), join(&plain.paths)];
         assert_eq!(lists, ["zed, ada", "rev", "test", "**"]);
@@ -448,7 +445,7 @@ pub(super) mod tests {
             let text = parsed(keys, Defaults::Announced(&rules, &crew)).expect_err(keys).text;
             assert!(text.starts_with("step 1: ") && text.contains(cause), "{text}");
         }
-        rules.subjects.iter_mut().for_each(|it| it.person_optional = Some(id("deputy")));
+        rules.subjects.iter_mut().for_each(|it| it.person = Some(id("deputy")));
         let text = parsed("", Defaults::Announced(&rules, &crew)).expect_err("one person").text;
         assert!(text.contains("no reviewer") && text.contains("also acts for deputy"), "{text}");
     }

@@ -4,8 +4,8 @@
 //! The events are only one node's word. The intents of the landings are proven by receipts.
 
 use redlatch_types::records::{
-    BriefV1, ContractV1, GateReceiptV1, MissionActV1, MissionBasis, MissionChange, MissionEventV1, MissionReadingV1,
-    ReadbackV1, RunChange, RunnerEvidence, SovereignActionIntentV1,
+    Contract, ContractEvidence, GateReceipt, Intent, MissionAct, MissionBasis, MissionBrief, MissionChange,
+    MissionEventRecord, Readback, RunChange, RunnerEvidence,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, MissionNumber, Name};
 
@@ -38,7 +38,7 @@ pub struct Entry {
 /// The evidence of an event.
 pub enum Evidence {
     /// This intent has moved a ref.
-    Landing(IntentDigest, Box<SovereignActionIntentV1>),
+    Landing(IntentDigest, Box<Intent>),
     /// A runner has run a command.
     Command {
         /// The repository of the commit and of the log.
@@ -46,10 +46,10 @@ pub enum Evidence {
         /// The full id of the commit. `None` if the agent has claimed only a digest.
         commit: Option<String>,
         /// What the runner has signed.
-        receipt: Box<GateReceiptV1>,
+        receipt: Box<GateReceipt>,
     },
     /// A runner has read a target.
-    Readback(ReadbackV1),
+    Readback(Readback),
     /// A worker's program or a failed check has left a log.
     Log {
         /// The repository that stores the log.
@@ -92,7 +92,7 @@ impl Client {
 
 /// The log that an event of a worker's run names, with the repository and base commit of that run. `earlier` has the
 /// events before it.
-fn of_run(event: &MissionEventV1, earlier: &[MissionEventV1], brief: &BriefV1) -> Option<Evidence> {
+fn of_run(event: &MissionEventRecord, earlier: &[MissionEventRecord], brief: &MissionBrief) -> Option<Evidence> {
     let digest = runs::log(event)?;
     let packet = earlier.iter().rev().find_map(|it| match &it.change {
         MissionChange::Run(_, RunChange::Started(packet)) => Some(packet),
@@ -102,17 +102,17 @@ fn of_run(event: &MissionEventV1, earlier: &[MissionEventV1], brief: &BriefV1) -
         MissionChange::BranchOpened(branch, _) => Some(branch.contract.clone()),
         _ => None,
     });
-    let mut contracts = brief.steps.iter().map(ContractV1::frozen).chain(branches);
-    let work = contracts.find(|it| it.digest == packet.contract_digest)?.terms.work_optional?;
+    let mut contracts = brief.steps.iter().map(Contract::frozen).chain(branches);
+    let work = contracts.find(|it| it.digest == packet.contract_digest)?.terms.work?;
     Some(Evidence::Log { repository: work.branch.repository, base: hex::encode(&packet.base.0), digest })
 }
 
 /// The evidence in a runner's report. `earlier` has the events before the report, and `entries` has their entries.
-fn of_runner(reading: &MissionReadingV1, earlier: &[MissionEventV1], entries: &[Entry]) -> Option<Evidence> {
+fn of_runner(reading: &ContractEvidence, earlier: &[MissionEventRecord], entries: &[Entry]) -> Option<Evidence> {
     Some(match &reading.evidence {
-        RunnerEvidence::Readback(it) => Evidence::Readback(ReadbackV1::from_canonical(&it.body.0).ok()?),
+        RunnerEvidence::Readback(it) => Evidence::Readback(Readback::from_canonical(&it.body.0).ok()?),
         RunnerEvidence::Receipt(it) | RunnerEvidence::Failure(it) => {
-            let receipt = GateReceiptV1::from_canonical(&it.body.0).ok()?;
+            let receipt = GateReceipt::from_canonical(&it.body.0).ok()?;
             Evidence::Command {
                 repository: reading.contract.place.clone(),
                 commit: commit_of(receipt.release_candidate_digest, &reading.contract, earlier, entries),
@@ -126,13 +126,13 @@ fn of_runner(reading: &MissionReadingV1, earlier: &[MissionEventV1], entries: &[
 /// the commits that earlier events have claimed or landed.
 fn commit_of(
     candidate: Digest,
-    contract: &ContractV1,
-    earlier: &[MissionEventV1],
+    contract: &Contract,
+    earlier: &[MissionEventRecord],
     entries: &[Entry],
 ) -> Option<String> {
     let mut commits =
         earlier.iter().zip(entries).rev().filter_map(|(event, entry)| match (act(event), &entry.evidence) {
-            (Some(MissionActV1::Claim(claim)), _) => Some(claimed_commit(&claim, contract)?.to_owned()),
+            (Some(MissionAct::Claim(claim)), _) => Some(claimed_commit(&claim, contract)?.to_owned()),
             (_, Some(Evidence::Landing(_, intent))) => Some(hex::encode(&intent.payload.land()?.new.0)),
             _ => None,
         });
@@ -141,7 +141,7 @@ fn commit_of(
 
 /// The number of the step, counted from 1, that a landing or a runner's report is about. `None` for other events, and
 /// if the step cannot be determined.
-fn step(event: &MissionEventV1, brief: &BriefV1, proofs: &[Option<Digest>]) -> Option<usize> {
+fn step(event: &MissionEventRecord, brief: &MissionBrief, proofs: &[Option<Digest>]) -> Option<usize> {
     if let MissionChange::Landed(intent) = &event.change {
         return Some(proofs.iter().position(|it| *it == Some(intent.0))? + 1);
     }

@@ -10,7 +10,7 @@ use redlatch_base::world;
 use redlatch_journal::IndexKey;
 use redlatch_journal::queue::Step;
 use redlatch_types::event::Event;
-use redlatch_types::records::{LandPayload, RequestEnd, RequestEndV1, SovereignActionIntentV1};
+use redlatch_types::records::{EndedRequest, Intent, LandPayload, RequestEnd};
 use redlatch_types::{Canonical, Digest, Refusal};
 
 use super::{describe_end, described};
@@ -42,10 +42,10 @@ impl Client {
         entries
     }
 
-    pub(super) async fn ended_request(&self, id: Digest, end: &RequestEndV1) -> Result<QueueEntry, Failure> {
+    pub(super) async fn ended_request(&self, id: Digest, end: &EndedRequest) -> Result<QueueEntry, Failure> {
         let (agent, request) = self.signed_request(id).await?;
         // The commit that was built last is in the request's last intent, or else in the job of the failed check.
-        let built = match end.intent_optional.filter(|_| end.cause != RequestEnd::CheckFailed) {
+        let built = match end.intent.filter(|_| end.cause != RequestEnd::CheckFailed) {
             Some(intent) => match Event::from_canonical(&self.leaf(&IndexKey::Frozen(intent)).await?.1) {
                 Ok(Event::Frozen(_, _, intent, _)) => intent.payload.land().cloned(),
                 _ => None,
@@ -54,10 +54,10 @@ impl Client {
         };
         let branch = &request.land.resource;
         let mut summary = describe_end(end);
-        let next = match (end.cause, end.refusal_optional) {
+        let next = match (end.cause, end.refusal) {
             (RequestEnd::Landed, _) => None,
             (RequestEnd::CheckFailed, _) => {
-                let receipt = end.receipt_optional.as_ref().and_then(|it| receipt_in(&it.to_canonical()));
+                let receipt = end.receipt.as_ref().and_then(|it| receipt_in(&it.to_canonical()));
                 Some(format!(
                     "repair it, commit, and run redlatch land again{}",
                     receipt.as_ref().map_or("", later_pass)
@@ -68,7 +68,7 @@ impl Client {
                 Some(conflict_hint(Path::new("."), address, branch.reference.as_str()))
             }
             (RequestEnd::Refused, Some(refusal)) if end.remarks.is_empty() => {
-                let failure = freeze_failure(refusal, request.mission_id_optional.is_some(), request.asks_persons);
+                let failure = freeze_failure(refusal, request.mission_id.is_some(), request.asks_persons);
                 if failure.cause == Some(FailureCause::NoGrant) {
                     summary = format!("{}: no grant reaches this landing", Refusal::Unauthorized.code());
                 }
@@ -77,14 +77,14 @@ impl Client {
             _ => end_failure(end).hint,
         };
         let commit = built.map(|it| hex::encode(it.new.0));
-        let intent = end.intent_optional.map(|it| it.to_string());
+        let intent = end.intent.map(|it| it.to_string());
         Ok(QueueEntry { commit, intent, next, ..described(id, &agent, &request, (end.cause.word(), summary)) })
     }
 
     /// The landing (base and built commit) on which the check has failed that ended a request. The check's receipt has
     /// only a digest of the commit, so this searches the journal backwards for the job with that digest.
-    pub(crate) async fn failed_build(&self, id: Digest, end: &RequestEndV1) -> Option<LandPayload> {
-        let candidate = receipt_in(&end.receipt_optional.as_ref()?.to_canonical())?.release_candidate_digest;
+    pub(crate) async fn failed_build(&self, id: Digest, end: &EndedRequest) -> Option<LandPayload> {
+        let candidate = receipt_in(&end.receipt.as_ref()?.to_canonical())?.release_candidate_digest;
         let (position, _) = self.leaf(&IndexKey::RequestEnded(id)).await.ok()?;
         let build = self.search_back(position, |event| match event {
             Event::CheckRequested(job, _) => {
@@ -97,8 +97,8 @@ impl Client {
 
     /// A hint for a user who looks at an intent whose landing request has gone on without that intent. `None` if the
     /// intent has no request, if it is still the request's intent, or if the nodes do not answer.
-    pub(crate) async fn replacement_hint(&self, intent: &SovereignActionIntentV1) -> Option<String> {
-        let id = intent.request_optional.as_ref()?.request_id;
+    pub(crate) async fn replacement_hint(&self, intent: &Intent) -> Option<String> {
+        let id = intent.request.as_ref()?.request_id;
         let digest = intent.digest();
         let listing = world::timeout(NODE_TIMEOUT, self.listing("", false)).await.ok()?.ok()?;
         let is_replaced = match listing.find(id) {
@@ -106,7 +106,7 @@ impl Client {
                 return Some(format!("its landing request is open, and persons now answer intent {new}"));
             }
             Some((entry, step)) => *step == Step::Drop(digest) || entry.intents().all(|it| it != digest),
-            None => self.request_end(id).await.ok()??.intent_optional != Some(digest),
+            None => self.request_end(id).await.ok()??.intent != Some(digest),
         };
         is_replaced.then(|| format!("its landing request has gone on without this intent: redlatch queue show {id}"))
     }

@@ -13,7 +13,7 @@ use redlatch_link::spelling::{file_pattern_flaw, ref_name_flaw};
 use redlatch_types::endpoint;
 use redlatch_types::limits::CASES_MAX;
 use redlatch_types::records::{
-    BadRelease, GateMetricV1, GitRef, MetricSpecV1, ReleaseBuildV1, ReleaseGateV1, ReleaseTermsV1, Text,
+    BadRelease, BuildRecipe, GitRef, ReleaseTerms, ReleaseTest, RequiredMetrics, TestMetric, Text,
 };
 use redlatch_types::{Digest, Name, Refusal, SubjectId};
 use serde::Deserialize;
@@ -102,7 +102,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] that names the invalid key, or the missing party.
-    pub async fn release_terms(&self, brief: &Path) -> Result<ReleaseTermsV1, Failure> {
+    pub async fn release_terms(&self, brief: &Path) -> Result<ReleaseTerms, Failure> {
         let brief = Brief::read(brief)?;
         let client = &self.for_call().await?;
         brief.terms(client, &client.in_force().await?).await
@@ -110,7 +110,7 @@ impl Client {
 }
 
 /// The gates in the brief of a release. Asks no node.
-pub fn gates_of(brief: &Path) -> Result<Vec<ReleaseGateV1>, Failure> {
+pub fn gates_of(brief: &Path) -> Result<Vec<ReleaseTest>, Failure> {
     Brief::read(brief)?.gates.iter().map(Gate::record).collect()
 }
 
@@ -118,29 +118,29 @@ impl Gate {
     /// The metric of a gate that measures an error rate. The keys `corpus`, `cases` and `error_bound` form the
     /// metric's *specification*. `cases` and `error_bound` default to the values that an agent's track record must
     /// meet.
-    fn metric_with_spec(&self) -> Result<GateMetricV1, Failure> {
+    fn metric_with_spec(&self) -> Result<TestMetric, Failure> {
         let invalid = |cause: &str| Failure::usage(format!("release gate {}: {cause}", self.name)).hint(GUIDE);
         let (Some(metric), Some(corpus), None) = (&self.metric, &self.corpus, self.at_least.or(self.at_most)) else {
             return Err(invalid("a specification needs metric and corpus, and takes neither at_least nor at_most"));
         };
         let corpus: Digest = corpus.parse().map_err(|_| invalid("corpus must be a SHA-256, as sha256sum prints it"))?;
-        let cases = self.cases.unwrap_or(MetricSpecV1::AGENT.cases_min);
-        let bound = self.error_bound.map_or_else(|| percent(MetricSpecV1::AGENT.error_ppm_max), |it| it.to_string());
-        GateMetricV1::with_spec(name("metric", metric)?, &corpus, cases, bound.trim_end_matches('%')).ok_or_else(|| {
+        let cases = self.cases.unwrap_or(RequiredMetrics::AGENT.cases_min);
+        let bound = self.error_bound.map_or_else(|| percent(RequiredMetrics::AGENT.error_ppm_max), |it| it.to_string());
+        TestMetric::with_spec(name("metric", metric)?, &corpus, cases, bound.trim_end_matches('%')).ok_or_else(|| {
             invalid(&format!(
                 "cases must be 1 to {CASES_MAX}, and error_bound above 0 and below 100, with at most four decimals"
             ))
         })
     }
 
-    fn metric(&self) -> Result<Option<GateMetricV1>, Failure> {
+    fn metric(&self) -> Result<Option<TestMetric>, Failure> {
         if self.corpus.is_some() || self.cases.is_some() || self.error_bound.is_some() {
             return self.metric_with_spec().map(Some);
         }
-        let min_optional = self.at_least.map(|it| Text::lossy(&it.to_string()));
-        let max_optional = self.at_most.map(|it| Text::lossy(&it.to_string()));
+        let min = self.at_least.map(|it| Text::lossy(&it.to_string()));
+        let max = self.at_most.map(|it| Text::lossy(&it.to_string()));
         match &self.metric {
-            Some(metric) => Ok(Some(GateMetricV1 { name: name("metric", metric)?, min_optional, max_optional })),
+            Some(metric) => Ok(Some(TestMetric { name: name("metric", metric)?, min, max })),
             None if self.at_least.or(self.at_most).is_some() => {
                 Err(Failure::usage(format!("release gate {}: {}", self.name, BadRelease::Metric)))
             }
@@ -148,13 +148,13 @@ impl Gate {
         }
     }
 
-    fn record(&self) -> Result<ReleaseGateV1, Failure> {
+    fn record(&self) -> Result<ReleaseTest, Failure> {
         let command = self.command.as_deref().map(|it| check_passable(it).and_then(|()| one_line("command", it)));
-        Ok(ReleaseGateV1 {
+        Ok(ReleaseTest {
             name: name("the name of a release gate", &self.name)?,
             about: text("about", &self.about)?,
-            metric_optional: self.metric()?,
-            command_optional: command
+            metric: self.metric()?,
+            command: command
                 .transpose()
                 .map_err(|it| Failure { text: format!("release gate {}: {}", self.name, it.text), ..it })?,
         })
@@ -231,7 +231,7 @@ impl Brief {
     }
 
     /// The part of a brief that a runner needs for its build.
-    pub(super) fn of_build(build: &ReleaseBuildV1) -> Brief {
+    pub(super) fn of_build(build: &BuildRecipe) -> Brief {
         Brief {
             build: Some(build.command.to_string()),
             artifacts: build.artifacts.iter().map(Text::to_string).collect(),
@@ -242,11 +242,11 @@ impl Brief {
     }
 
     /// The build that the file describes, for this number of builders.
-    pub(super) fn build_by(&self, builders: u64) -> Result<Box<ReleaseBuildV1>, Failure> {
+    pub(super) fn build_by(&self, builders: u64) -> Result<Box<BuildRecipe>, Failure> {
         let path = |key: &str, it: &str| one_line(key, it.trim_start_matches("./"));
         let command =
             self.build.as_deref().ok_or_else(|| Failure::usage("builders needs the command `build`").hint(GUIDE))?;
-        Ok(Box::new(ReleaseBuildV1 {
+        Ok(Box::new(BuildRecipe {
             command: one_line("build", command)?,
             artifacts: self.artifacts.iter().map(|it| path("artifacts", it)).collect::<Result<_, _>>()?,
             sbom: path("sbom", &self.sbom)?,
@@ -256,9 +256,9 @@ impl Brief {
     }
 
     /// Overwrites the default `terms` with the values that the file sets, and validates the result.
-    pub(super) fn applied_to(&self, mut terms: ReleaseTermsV1) -> Result<ReleaseTermsV1, Failure> {
+    pub(super) fn applied_to(&self, mut terms: ReleaseTerms) -> Result<ReleaseTerms, Failure> {
         terms.gates = self.gates.iter().map(Gate::record).collect::<Result<_, _>>()?;
-        terms.build_optional = self.builders.map(|it| self.build_by(it)).transpose()?;
+        terms.build = self.builders.map(|it| self.build_by(it)).transpose()?;
         terms.threats = self.threats.iter().map(|it| one_line("threats", it)).collect::<Result<_, _>>()?;
         for (key, given, term) in [
             ("rehearsal", &self.rehearsal, &mut terms.rehearsal),
@@ -290,7 +290,7 @@ impl Brief {
     }
 
     /// The terms, with the organism's present parties as defaults.
-    async fn terms(&self, client: &Client, rules: &InForce) -> Result<ReleaseTermsV1, Failure> {
+    async fn terms(&self, client: &Client, rules: &InForce) -> Result<ReleaseTerms, Failure> {
         if let Some(flaw) = self.branch.as_deref().and_then(|it| ref_name_flaw(it.trim())) {
             return Err(Failure::usage(format!("branch: {flaw}")));
         }
@@ -308,7 +308,7 @@ impl Brief {
         let branch = self.branch.clone().map_or_else(|| client.default_branch(rules, Some(repository.as_str())), Ok);
         let branch = branch.map_err(|it| it.hint("name it in the brief, such as branch = \"main\""))?;
         let enrolled = runners(&repository, &rules.subjects);
-        let terms = self.applied_to(ReleaseTermsV1 {
+        let terms = self.applied_to(ReleaseTerms {
             name: self.name()?,
             runners: enrolled.clone(),
             branch: GitRef { repository, reference: one_line("branch", &full_ref(&branch))? },
@@ -319,7 +319,7 @@ impl Brief {
             time_limit_seconds: TIME_LIMIT_SECONDS,
             reviewers,
             hosts,
-            build_optional: None,
+            build: None,
             threats: Vec::new(),
         })?;
         match terms.runners.iter().find(|it| !enrolled.contains(it)) {
@@ -337,8 +337,8 @@ impl Brief {
         client: &Client,
         rules: &InForce,
         agent: &SubjectId,
-    ) -> Result<ReleaseTermsV1, Failure> {
-        let terms = match &rules.constitution.evidence_optional {
+    ) -> Result<ReleaseTerms, Failure> {
+        let terms = match &rules.constitution.evidence {
             Some(rule) => self.ratified(&rule.releases)?,
             // Runners build only what persons have ratified. Without an evidence rule nothing is ratified, so this call
             // always fails.
@@ -348,9 +348,7 @@ impl Brief {
         let is_able = |party: &SubjectId| {
             person_of(rules, party) != person_of(rules, agent)
                 && rules.subjects.iter().any(|it| {
-                    it.subject_id == *party
-                        && it.revoked_at_optional.is_none()
-                        && it.scopes.contains(&terms.branch.repository)
+                    it.subject_id == *party && it.revoked_at.is_none() && it.scopes.contains(&terms.branch.repository)
                 })
         };
         for (role, parties) in [("runner", &terms.runners), ("reviewer", &terms.reviewers)] {
@@ -366,13 +364,13 @@ impl Brief {
 
     /// The ratified terms of this product, from the `releases` of the evidence rule. Fails if the rule does not list
     /// the product, or if the file contradicts those terms.
-    pub(super) fn ratified(&self, releases: &[ReleaseTermsV1]) -> Result<ReleaseTermsV1, Failure> {
+    pub(super) fn ratified(&self, releases: &[ReleaseTerms]) -> Result<ReleaseTerms, Failure> {
         let name = self.name()?;
         let cause = match releases.iter().find(|it| it.name == name) {
             Some(fixed) => match self.applied_to(fixed.clone())? {
                 from_file if from_file == *fixed => return Ok(from_file),
                 from_file if from_file.gates != fixed.gates => "has other gates for the",
-                from_file if from_file.build_optional != fixed.build_optional => "has another build for the",
+                from_file if from_file.build != fixed.build => "has another build for the",
                 _ => "has other parties or settings for the",
             },
             None => "does not list the",

@@ -15,7 +15,7 @@ use redlatch_base::world;
 use redlatch_link::attestation::STATEMENT;
 use redlatch_types::pattern::Pattern;
 use redlatch_types::records::{
-    BadRelease, BuildOrderV1, GateVerdict, GitRef, ManifestV1, ProtectionV1, ReleaseFileV1, Text,
+    BadRelease, BuildOrder, CandidateManifest, GateVerdict, GitRef, ManifestFile, RefProtection, Text,
 };
 use redlatch_types::{Bytes, SubjectId};
 use serde_json::{Value, json};
@@ -41,7 +41,7 @@ const PROVENANCE_FILE: &str = "provenance.intoto.json";
 const SBOM_BYTES_MAX: u64 = 64 << 20;
 
 /// A file of the candidate, and where it is.
-pub(super) type Found = (ReleaseFileV1, PathBuf);
+pub(super) type Found = (ManifestFile, PathBuf);
 
 /// What a provenance says about the builder.
 pub(super) struct Builder {
@@ -57,7 +57,7 @@ pub(super) async fn candidate(
     request: &NewRelease,
     version: Text,
     commit: (ObjectId, ObjectFormat),
-) -> Result<ManifestV1, Failure> {
+) -> Result<CandidateManifest, Failure> {
     let (signer, rules) = client.signer().await?;
     let reporter = client.reporter();
     let agent = &signer.subject.subject_id;
@@ -69,7 +69,7 @@ pub(super) async fn candidate(
     let (commit_id, _) = &commit;
     let id = Bytes(commit_id.bytes().to_vec());
     let mut order =
-        BuildOrderV1 { terms: terms.clone(), version, commit: id, definition_digest, created_at: world::now_unix_ms() };
+        BuildOrder { terms: terms.clone(), version, commit: id, definition_digest, created_at: world::now_unix_ms() };
 
     let clone = Git::in_folder(source);
     let repository = Some(&terms.branch.repository);
@@ -79,7 +79,7 @@ pub(super) async fn candidate(
     // The head is not needed. The call fails if the branch is not protected.
     client.protected_head(&terms.branch).await?;
     check_landed(work.path(), &url, &terms.branch, &commit, reporter)?;
-    if terms.build_optional.is_some() {
+    if terms.build.is_some() {
         return Box::pin(order::built(client, agent, order, &url, request.wait)).await;
     }
     let root = match brief.build {
@@ -108,16 +108,16 @@ pub(super) fn builder_id(client: &Client, builder: &SubjectId) -> String {
 
 /// Describes the files below `root`, and writes their provenance into `work`.
 pub(super) fn manifest_of(
-    order: BuildOrderV1,
+    order: BuildOrder,
     brief: &Brief,
     root: &Path,
     work: &Path,
     builder: &Builder,
-) -> Result<(ManifestV1, Vec<Found>), Failure> {
+) -> Result<(CandidateManifest, Vec<Found>), Failure> {
     let (mut files, [sbom, rollback_plan]) = collect(brief, root)?;
     let provenance = stored(&provenance(&files, &order, brief.build.as_deref(), builder), work.join(PROVENANCE_FILE))?;
-    let BuildOrderV1 { terms, version, commit, definition_digest, created_at } = order;
-    let manifest = ManifestV1 {
+    let BuildOrder { terms, version, commit, definition_digest, created_at } = order;
+    let manifest = CandidateManifest {
         definition_digest,
         terms,
         version,
@@ -155,9 +155,9 @@ fn check_landed(
 async fn build_here(
     client: &Client,
     brief: &Brief,
-    order: &BuildOrderV1,
+    order: &BuildOrder,
     url: &str,
-    protection: ProtectionV1,
+    protection: RefProtection,
     work: &Path,
     open: OpenSandbox,
 ) -> Result<PathBuf, Failure> {
@@ -165,7 +165,7 @@ async fn build_here(
     let terms = &order.terms;
     let repository = &terms.branch.repository;
     let check_terms = client.terms_with_setup(repository, |_| true).await?;
-    let setup = check_terms.setup_optional.as_ref().map_or("", |it| it.as_str());
+    let setup = check_terms.setup.as_ref().map_or("", |it| it.as_str());
     let sandbox = open(&SandboxRequest { setup, ..SandboxRequest::of(client, work, build.command.as_str()) })?;
     let commit = hex::encode(&order.commit.0);
     let attest = Attest::of(terms.name.clone(), repository, url, &commit, &build.command, terms.time_limit_seconds);
@@ -248,22 +248,22 @@ fn described(path: PathBuf) -> Result<Found, Failure> {
             .hint("give it the attribute filter=lfs in the commit; without `build`, run git lfs pull"));
     }
     let digest = file::digest_file(&path)?;
-    Ok((ReleaseFileV1 { name, digest, bytes }, path))
+    Ok((ManifestFile { name, digest, bytes }, path))
 }
 
 /// Checks that a text is allowed in a manifest as a version or a file name. `what` names the text in the error.
 pub(super) fn word(what: &str, text: &str) -> Result<Text, Failure> {
-    let word = Text::new(text).ok().filter(ManifestV1::accepts_word);
+    let word = Text::new(text).ok().filter(CandidateManifest::accepts_word);
     word.ok_or_else(|| Failure::usage(format!("{what} {text:?}: {}", BadRelease::Word)))
 }
 
 /// The in-toto statement, with a predicate of SLSA provenance v1. Without a command, it claims no build.
-pub(super) fn provenance(artifacts: &[Found], order: &BuildOrderV1, command: Option<&str>, builder: &Builder) -> Value {
+pub(super) fn provenance(artifacts: &[Found], order: &BuildOrder, command: Option<&str>, builder: &Builder) -> Value {
     let subjects =
         artifacts.iter().map(|(it, _)| json!({"name": it.name.as_str(), "digest": {"sha256": it.digest.to_string()}}));
     let branch = &order.terms.branch;
     let version = &order.version;
-    let kind = match (&order.terms.build_optional, command) {
+    let kind = match (&order.terms.build, command) {
         (Some(_), _) if builder.is_isolated => "runner-sandbox",
         (Some(_), _) => "runner-unisolated",
         (None, Some(_)) => "fresh-checkout",

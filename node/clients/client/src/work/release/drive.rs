@@ -10,7 +10,7 @@ use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_types::event::Accepted;
-use redlatch_types::records::{ActionPayload, ManifestV1, Mode, ReleaseChannel, ResourceRef, SwapPayload, Text};
+use redlatch_types::records::{ActionPayload, CandidateManifest, Mode, ReleaseChannel, ResourceRef, SwapPayload, Text};
 use redlatch_types::{Bytes, IntentDigest, MissionNumber, Refusal};
 
 use super::stage::{Stage, Unpromoted};
@@ -29,7 +29,7 @@ const POLL_INTERVALS: [Duration; 2] = [Duration::from_millis(200), Duration::fro
 
 struct Driver<'a> {
     mission: MissionNumber,
-    manifest: ManifestV1,
+    manifest: CandidateManifest,
     request: &'a NewRelease,
     /// The last promotion that this call has proposed, or has seen open. If that promotion fails, the call fails too,
     /// and only a repeated call proposes the promotion again.
@@ -182,7 +182,7 @@ impl Driver<'_> {
         });
         let now = client.signed_status().await?.record().state_time;
         let mut proposal = intent::proposal(&signer, &rules, payload, None, now)?;
-        proposal.mission_id_optional = Some(self.mission.id());
+        proposal.mission_id = Some(self.mission.id());
         // Name the grant only if it is still usable. A used-up or expired grant would keep persons from deciding.
         let grant = rules.grant(&signer.subject.subject_id, &proposal.payload, now);
         proposal.applicable_grant_id = grant.filter(|it| rules.allows_more(it, now)).map(|it| it.id());

@@ -19,7 +19,7 @@ use redlatch_link::json;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::policy::Policy;
-use redlatch_types::records::{ManifestV1, ReleaseChannel};
+use redlatch_types::records::{CandidateManifest, ReleaseChannel};
 use redlatch_types::{MissionNumber, Refusal};
 use serde_json::Value;
 
@@ -52,7 +52,7 @@ fn receipts(folder: &Path) -> Vec<PathBuf> {
 }
 
 /// Whether the folder's `manifest.json` describes this manifest.
-fn describes(folder: &Path, manifest: &ManifestV1) -> bool {
+fn describes(folder: &Path, manifest: &CandidateManifest) -> bool {
     let path = folder.join(MANIFEST);
     let read = || {
         let bytes = file::read_file(&path).ok()?;
@@ -63,7 +63,7 @@ fn describes(folder: &Path, manifest: &ManifestV1) -> bool {
 }
 
 /// The path of the subfolder `files`, if it contains exactly the manifest's files.
-pub(super) fn intact_files(folder: &Path, manifest: &ManifestV1) -> Option<PathBuf> {
+pub(super) fn intact_files(folder: &Path, manifest: &CandidateManifest) -> Option<PathBuf> {
     Some(folder.join(FILES)).filter(|it| blocking(|| check_files(it, manifest)).is_ok())
 }
 
@@ -175,7 +175,7 @@ fn judge(folder: &Path, policy: &Policy, channel: ReleaseChannel) -> Result<Veri
 
 /// Checks that a folder has exactly the manifest's files. An additional file is refused, because a user would take it
 /// for verified.
-fn check_files(folder: &Path, manifest: &ManifestV1) -> Result<(), Rejection> {
+fn check_files(folder: &Path, manifest: &CandidateManifest) -> Result<(), Rejection> {
     let mut others = entries(folder);
     for listed in manifest.files() {
         let path = folder.join(listed.name.as_str());

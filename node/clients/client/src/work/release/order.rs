@@ -12,7 +12,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::evidence::ReleaseBuild;
 use redlatch_proto::v1;
 use redlatch_types::reach::Reach;
-use redlatch_types::records::{BuildOrderV1, EvidenceActV1, ManifestV1};
+use redlatch_types::records::{BuildOrder, CandidateManifest, EvidenceAct};
 use redlatch_types::{Refusal, SubjectId};
 
 use super::drive::is_temporary;
@@ -37,14 +37,14 @@ pub(super) async fn builds(client: &Client) -> Result<Vec<ReleaseBuild>, Failure
 }
 
 /// Sends the order, or returns an earlier one for the same candidate that has not failed.
-async fn place(client: &Client, agent: &SubjectId, order: BuildOrderV1) -> Result<BuildOrderV1, Failure> {
-    let is_same = |it: &ReleaseBuild| it.order == BuildOrderV1 { created_at: it.order.created_at, ..order.clone() };
+async fn place(client: &Client, agent: &SubjectId, order: BuildOrder) -> Result<BuildOrder, Failure> {
+    let is_same = |it: &ReleaseBuild| it.order == BuildOrder { created_at: it.order.created_at, ..order.clone() };
     let earlier =
         builds(client).await?.into_iter().find(|it| it.agent == *agent && it.failure.is_none() && is_same(it));
     if let Some(earlier) = earlier {
         return Ok(earlier.order);
     }
-    match client.deliver_evidence(&EvidenceActV1::OrderBuild(Box::new(order.clone()))).await {
+    match client.deliver_evidence(&EvidenceAct::OrderBuild(Box::new(order.clone()))).await {
         Err(failure) if failure.refusal == Some(Refusal::SelfAuthorization) => {
             Err(failure.hint("the agent and each builder must belong to different persons: list more runners"))
         }
@@ -54,7 +54,7 @@ async fn place(client: &Client, agent: &SubjectId, order: BuildOrderV1) -> Resul
 
 /// The current state of the ordered build. Fails if the build is void or has failed, or if a stop covers it. `url` is
 /// the repository from which the log of a failed build is read.
-async fn progress(client: &Client, order: &BuildOrderV1, url: &str) -> Result<ReleaseBuild, Failure> {
+async fn progress(client: &Client, order: &BuildOrder, url: &str) -> Result<ReleaseBuild, Failure> {
     let build = builds(client).await?.into_iter().find(|it| it.order == *order).ok_or_else(|| {
         let text = "the build is void, after a stop of its runner, a change of the evidence rule or a later order";
         Failure::new(ExitCode::Refused, text).hint(BUILD_AGAIN)
@@ -73,10 +73,10 @@ async fn progress(client: &Client, order: &BuildOrderV1, url: &str) -> Result<Re
 pub(super) async fn built(
     client: &Client,
     agent: &SubjectId,
-    order: BuildOrderV1,
+    order: BuildOrder,
     url: &str,
     wait: Duration,
-) -> Result<ManifestV1, Failure> {
+) -> Result<CandidateManifest, Failure> {
     let order = place(client, agent, order).await?;
     let until = Monotonic::now().plus(wait.min(TIME_LIMIT_MAX));
     let mut shown = String::new();

@@ -9,7 +9,7 @@ use std::path::{Component, Path, PathBuf};
 
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_types::limits::RELEASE_LISTED_MAX;
-use redlatch_types::records::{ReleaseBuildV1, Text};
+use redlatch_types::records::{BuildRecipe, Text};
 
 use crate::failure::Failure;
 use crate::services::attest::BuildOutput;
@@ -27,7 +27,7 @@ pub(super) fn output_of(workspace: &Workspace<'_>) -> PathBuf {
 }
 
 /// Makes the command of this workspace the build of `version`, and creates its empty output.
-pub(super) fn prepare(workspace: &mut Workspace<'_>, build: &ReleaseBuildV1, version: &Text) -> Result<(), Failure> {
+pub(super) fn prepare(workspace: &mut Workspace<'_>, build: &BuildRecipe, version: &Text) -> Result<(), Failure> {
     let output = output_of(workspace);
     file::create_file(&output, b"", Access::Private)?;
     let commit = workspace.commit().to_string();
@@ -46,7 +46,7 @@ pub(super) fn extract(output: &Path, root: &Path) -> Result<(), Failure> {
 
 /// The shell script that packs the brief's files into the output, each as path, size and content. The paths are quoted
 /// so that the shell expands only `*` and `?`.
-fn packing(build: &ReleaseBuildV1) -> String {
+fn packing(build: &BuildRecipe) -> String {
     let quoted =
         |it: &Text| format!("'{}'", it.as_str().replace('\'', r"'\''").replace('*', "'*'").replace('?', "'?'"));
     let paths = Vec::from_iter(build.paths().map(quoted)).join(" ");
@@ -101,7 +101,7 @@ mod tests {
             fs::write(tree.join(name), "x\0y").unwrap();
         }
         let [command, pattern, sbom, rollback_plan] = ["", "it's $HOME/*.t?r", "none", "none"].map(Text::lossy);
-        let script = packing(&ReleaseBuildV1 { command, artifacts: vec![pattern], sbom, rollback_plan, builders: 1 });
+        let script = packing(&BuildRecipe { command, artifacts: vec![pattern], sbom, rollback_plan, builders: 1 });
         let mut shell = std::process::Command::new("/bin/sh");
         shell.args(["-c", &script]).current_dir(&folder).env("REDLATCH_OUTPUT", &output);
         assert!(shell.output().unwrap().status.success());

@@ -12,8 +12,8 @@ use redlatch_link::nodes::CallError;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    EvidenceActV1, GateFindingsV1, ManifestV1, MissionBasis, MissionChange, ReleaseChannel, ReleaseGateV1, ResourceRef,
-    ReviewV1, ReviewVerdict, SovereignActionIntentV1, Text,
+    CandidateManifest, EvidenceAct, GateFindings, Intent, MissionBasis, MissionChange, ReleaseChannel, ReleaseTest,
+    ResourceRef, ReviewAnswer, ReviewVerdict, Text,
 };
 use redlatch_types::{Canonical, IntentDigest, MissionNumber, Name, Refusal, SubjectId};
 
@@ -31,13 +31,13 @@ pub(super) struct Record {
     /// Whether an evidence rule applied to the last proposed promotion.
     pub(super) has_rule: bool,
     proposer: Option<SubjectId>,
-    findings: BTreeMap<Name, GateFindingsV1>,
-    reviews: Vec<(SubjectId, ReviewV1)>,
+    findings: BTreeMap<Name, GateFindings>,
+    reviews: Vec<(SubjectId, ReviewAnswer)>,
     proposed: BTreeMap<IntentDigest, ReleaseChannel>,
 }
 
 impl Record {
-    pub(super) fn new(mission: MissionNumber, manifest: ManifestV1) -> Record {
+    pub(super) fn new(mission: MissionNumber, manifest: CandidateManifest) -> Record {
         Record {
             candidate: Candidate::new(mission, manifest),
             leaves: Vec::new(),
@@ -58,16 +58,16 @@ impl Record {
                 let signer = &origin.subject_id;
                 self.candidate.check(signer, act)?;
                 self.candidate.record(signer, act);
-                if let EvidenceActV1::Gate(_, it) = &**act {
+                if let EvidenceAct::Gate(_, it) = &**act {
                     self.findings.insert(it.gate_id.clone(), it.verdict_and_findings.clone());
-                } else if let EvidenceActV1::Review(_, _, it) = &**act {
+                } else if let EvidenceAct::Review(_, _, it) = &**act {
                     self.reviews.push((signer.clone(), it.clone()));
                 }
                 act.word()
             }
             Event::Frozen(digest, _, intent, _) => {
                 self.proposed.insert(*digest, self.channel_of(intent).ok_or(mismatch)?);
-                self.has_rule = intent.measured_optional.as_ref().is_some_and(|it| it.has_rule);
+                self.has_rule = intent.measured.as_ref().is_some_and(|it| it.has_rule);
                 "intent"
             }
             Event::Mission(it) if it.mission == self.candidate.mission => match it.change {
@@ -91,7 +91,7 @@ impl Record {
         Ok(())
     }
 
-    fn channel_of(&self, intent: &SovereignActionIntentV1) -> Option<ReleaseChannel> {
+    fn channel_of(&self, intent: &Intent) -> Option<ReleaseChannel> {
         let manifest = intent.promoted_manifest().filter(|it| **it == self.candidate.manifest)?;
         let ResourceRef::External(resource) = intent.payload.resource() else {
             return None;
@@ -102,7 +102,7 @@ impl Record {
     pub(super) fn report(&self, state: &str, next: Option<String>) -> ReleaseReport {
         let candidate = &self.candidate;
         let terms = &self.candidate.manifest.terms;
-        let is_built_by_runners = terms.build_optional.is_some();
+        let is_built_by_runners = terms.build.is_some();
         let builders = if is_built_by_runners { &candidate.builders[..] } else { self.proposer.as_slice() };
         let mut built_by = Vec::from_iter(builders.iter().map(SubjectId::to_string));
         built_by.sort();
@@ -121,17 +121,17 @@ impl Record {
         }
     }
 
-    fn gate(&self, gate: &ReleaseGateV1) -> ReleaseResult {
+    fn gate(&self, gate: &ReleaseTest) -> ReleaseResult {
         let found = self.findings.get(&gate.name);
         ReleaseResult {
             name: gate.name.to_string(),
             state: self.candidate.gate(&gate.name).word().to_owned(),
-            is_required: gate.command_optional.is_some(),
+            is_required: gate.command.is_some(),
             about: gate.about.to_string(),
             by: self.candidate.gates.get(&gate.name).map(|(runner, _)| runner.to_string()),
             findings: found.iter().flat_map(|it| &it.findings).map(Text::to_string).collect(),
             log_digest: found.map(|it| it.log_digest.to_string()),
-            value: found.and_then(|it| it.metric_optional.as_ref()).map(Text::to_string),
+            value: found.and_then(|it| it.metric.as_ref()).map(Text::to_string),
             provider: None,
             model: None,
         }
@@ -140,7 +140,7 @@ impl Record {
     /// The review that decides: an objection, or else an approval.
     fn review(&self) -> ReleaseResult {
         let review = self.reviews.iter().min_by_key(|(_, it)| it.verdict == ReviewVerdict::Approve);
-        let stated = review.and_then(|(_, it)| it.release_optional.clone()).unwrap_or_default();
+        let stated = review.and_then(|(_, it)| it.release.clone()).unwrap_or_default();
         let [provider, model] =
             [&stated.provider, &stated.model].map(|text| Some(text.to_string()).filter(|it| !it.is_empty()));
         let mut findings = Vec::from_iter(review.iter().flat_map(|(_, it)| &it.findings).map(Text::to_string));
@@ -161,7 +161,7 @@ impl Record {
     }
 }
 
-pub(super) fn shown(manifest: &ManifestV1) -> ReleaseManifest {
+pub(super) fn shown(manifest: &CandidateManifest) -> ReleaseManifest {
     let others =
         [("sbom", &manifest.sbom), ("provenance", &manifest.provenance), ("rollback_plan", &manifest.rollback_plan)];
     let files = manifest.artifacts.iter().map(|it| ("artifact", it)).chain(others);
@@ -186,7 +186,7 @@ pub(super) fn shown(manifest: &ManifestV1) -> ReleaseManifest {
 /// A stop of a runner or reviewer voids its results, but their leaves remain. `kept` is the candidate in the nodes'
 /// state, which has only the valid results, so only their keys are returned. If the state does not have the candidate,
 /// all possible keys are returned.
-fn result_keys(mission: MissionNumber, manifest: &ManifestV1, kept: Option<&Candidate>) -> Vec<IndexKey> {
+fn result_keys(mission: MissionNumber, manifest: &CandidateManifest, kept: Option<&Candidate>) -> Vec<IndexKey> {
     let terms = &manifest.terms;
     let has_gate = |name: &Name| kept.is_none_or(|candidate| candidate.gates.contains_key(name));
     let has_review = |name: &SubjectId| kept.is_none_or(|candidate| candidate.reviews.contains_key(name));
@@ -206,7 +206,7 @@ fn result_keys(mission: MissionNumber, manifest: &ManifestV1, kept: Option<&Cand
 pub(super) async fn fetch(
     client: &Client,
     mission: MissionNumber,
-    manifest: ManifestV1,
+    manifest: CandidateManifest,
 ) -> Result<(Record, &'static str), Failure> {
     let events = fetch_events(client, mission).await?;
     let kept = candidates(client).await?.into_iter().find(|it| it.mission == mission);

@@ -18,7 +18,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
-use redlatch_types::records::{BuildOrderV1, EvidenceActV1, GateVerdict, ManifestV1, ReleaseBuildV1, Text};
+use redlatch_types::records::{BuildOrder, BuildRecipe, CandidateManifest, EvidenceAct, GateVerdict, Text};
 use redlatch_types::{Digest, SubjectId};
 
 use super::brief::Brief;
@@ -43,9 +43,9 @@ const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// An order that the journal has accepted, so persons have ratified its command.
 pub struct ProvenBuild {
     /// The order.
-    pub order: BuildOrderV1,
+    pub order: BuildOrder,
     /// The runner that has built first, and its manifest.
-    first: Option<(SubjectId, ManifestV1)>,
+    first: Option<(SubjectId, CandidateManifest)>,
     client: Client,
 }
 
@@ -59,12 +59,12 @@ impl Client {
         let client = self.for_call().await?;
         let build = builds(&client).await?.into_iter().find(|it| it.order.digest() == digest);
         let build = build.ok_or_else(|| unproven("an open order to build"))?;
-        let mut acts = vec![(IndexKey::BuildOrder(digest), EvidenceActV1::OrderBuild(Box::new(build.order.clone())))];
+        let mut acts = vec![(IndexKey::BuildOrder(digest), EvidenceAct::OrderBuild(Box::new(build.order.clone())))];
         if let Some(first) = &build.manifest {
             let runner = build.builders.first().filter(|_| first.order() == build.order);
             let key =
                 IndexKey::ReleaseBuild(first.digest(), runner.ok_or_else(|| unproven("the first build"))?.clone());
-            acts.push((key, EvidenceActV1::Build(Box::new(first.clone()))));
+            acts.push((key, EvidenceAct::Build(Box::new(first.clone()))));
         }
         for (key, act) in acts {
             let (event, _) = client.proven(At::IndexKey(key.to_bytes())).await?;
@@ -88,7 +88,7 @@ impl ProvenBuild {
         let runner = &signer.subject.subject_id;
         let branch = &terms.branch;
         let commit = hex::encode(&self.order.commit.0);
-        let build = terms.build_optional.as_deref().filter(|_| terms.runners.contains(runner));
+        let build = terms.build.as_deref().filter(|_| terms.runners.contains(runner));
         let build = build.ok_or_else(|| unproven("a build that names this runner"))?;
         let address = client.address_for_service(&rules, &branch.repository)?;
         let attest = Attest::of(
@@ -121,7 +121,7 @@ impl ProvenBuild {
             _ => Err(Failure::usage(Vec::from_iter(found.findings.iter().map(Text::as_str)).join("; "))),
         };
         let act = match built {
-            Ok(manifest) => EvidenceActV1::Build(Box::new(manifest)),
+            Ok(manifest) => EvidenceAct::Build(Box::new(manifest)),
             Err(failure) => {
                 let reason = blocking(|| reason_to_report(failure, workspace.folder.path()))?;
                 let workspace = &workspace;
@@ -132,21 +132,21 @@ impl ProvenBuild {
                     workspace.push(log, None, (signer, scope))
                 })
                 .await?;
-                EvidenceActV1::FailBuild(self.order.digest(), reason, found.log_digest)
+                EvidenceAct::FailBuild(self.order.digest(), reason, found.log_digest)
             }
         };
         client.deliver_evidence(&act).await?;
-        Ok(matches!(act, EvidenceActV1::Build(_)))
+        Ok(matches!(act, EvidenceAct::Build(_)))
     }
 
     /// The manifest that this runner can sign for the output of its build.
     async fn finish(
         &self,
-        build: &ReleaseBuildV1,
+        build: &BuildRecipe,
         output: &Path,
         runner: &SubjectId,
         is_isolated: bool,
-    ) -> Result<ManifestV1, Failure> {
+    ) -> Result<CandidateManifest, Failure> {
         // A later runner names the first builder too, so that both get the same provenance file.
         let id = builder_id(&self.client, self.first.as_ref().map_or(runner, |(first, _)| first));
         let builder = &Builder { id, is_isolated };
@@ -198,7 +198,7 @@ fn reason_to_report(failure: Failure, folder: &Path) -> Result<Text, Failure> {
 
 /// Checks that this runner's build has the same files as the first build. The SBOM is not compared, because most SBOMs
 /// have a time or a random id.
-fn check_same(first: &ManifestV1, this_build: &ManifestV1) -> Result<(), Failure> {
+fn check_same(first: &CandidateManifest, this_build: &CandidateManifest) -> Result<(), Failure> {
     let [first, this_build] =
         [first, this_build].map(|it| Vec::from_iter(it.artifacts.iter().chain([&it.rollback_plan, &it.provenance])));
     let first_difference = (0..first.len().max(this_build.len())).find(|at| first.get(*at) != this_build.get(*at));
@@ -225,7 +225,7 @@ mod tests {
     #[test]
     fn only_the_sbom_may_differ_from_the_first_build() {
         let first = redlatch_kit::release_manifest();
-        let accepts = |change: fn(&mut ManifestV1)| {
+        let accepts = |change: fn(&mut CandidateManifest)| {
             let mut own = first.clone();
             change(&mut own);
             check_same(&first, &own).is_ok()

@@ -6,7 +6,7 @@
 use redlatch_base::exit::ExitCode;
 use redlatch_journal::evidence::{Candidate, Missing};
 use redlatch_types::reach::Reach;
-use redlatch_types::records::{ManifestV1, MissionChange, ReleaseChannel};
+use redlatch_types::records::{CandidateManifest, MissionChange, ReleaseChannel};
 use redlatch_types::{IntentDigest, MissionNumber, Refusal};
 
 use super::candidates;
@@ -56,7 +56,7 @@ impl Stage {
     pub(super) async fn fetch(
         client: &Client,
         mission: MissionNumber,
-        manifest: &ManifestV1,
+        manifest: &CandidateManifest,
     ) -> Result<Stage, Failure> {
         let Some((summary, state)) = fetch_state(client, mission).await? else {
             return Ok(Stage::Ended);
@@ -108,7 +108,7 @@ impl Stage {
     }
 
     /// The stage, for people. `None` after the mission's end.
-    pub(super) fn sentence(&self, manifest: &ManifestV1) -> Option<String> {
+    pub(super) fn sentence(&self, manifest: &CandidateManifest) -> Option<String> {
         let repeat = format!("the agent repeats redlatch release new {}", manifest.version);
         Some(match self {
             Stage::Waiting(text) | Stage::Promoting(_, text) => text.clone(),

@@ -3,7 +3,7 @@
 use std::fs;
 
 use redlatch_kit::id;
-use redlatch_types::records::{BuildOrderV1, GitRef, ReleaseTermsV1};
+use redlatch_types::records::{BuildOrder, GitRef, ReleaseTerms};
 use redlatch_types::{Bytes, Digest, Refusal};
 
 use super::*;
@@ -17,8 +17,8 @@ fn read(text: &str) -> Result<Brief, Failure> {
     Brief::read(file.path())
 }
 
-fn terms(text: &str) -> Result<ReleaseTermsV1, Failure> {
-    read(text)?.applied_to(ReleaseTermsV1 {
+fn terms(text: &str) -> Result<ReleaseTerms, Failure> {
+    read(text)?.applied_to(ReleaseTerms {
         name: id("app"),
         branch: GitRef { repository: id("demo"), reference: Text::lossy("refs/heads/main") },
         realm: id("ops"),
@@ -29,7 +29,7 @@ fn terms(text: &str) -> Result<ReleaseTermsV1, Failure> {
         runners: vec![id("runner")],
         reviewers: vec![id("reviewer")],
         hosts: Vec::new(),
-        build_optional: None,
+        build: None,
         threats: Vec::new(),
     })
 }
@@ -123,7 +123,7 @@ fn lists_each_file_once_and_names_an_unusable_one() {
 
 #[test]
 fn a_provenance_claims_a_sandbox_only_for_an_isolated_build() {
-    let order = BuildOrderV1 {
+    let order = BuildOrder {
         terms: terms(&format!("build = 'make'\nbuilders = 1\n{BRIEF}")).unwrap(),
         version: Text::lossy("1.0"),
         commit: Bytes(vec![1; 20]),

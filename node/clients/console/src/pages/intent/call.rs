@@ -5,7 +5,7 @@ use maud::{Html, html};
 use redlatch_client::Client;
 use redlatch_client::call::preview::InputPreview;
 use redlatch_types::SubjectId;
-use redlatch_types::records::{CallInputV1, CallPayload};
+use redlatch_types::records::{CallInput, CallPayload};
 
 use super::Content;
 use crate::html::{listing, plain, problem, row, short_id};
@@ -50,7 +50,7 @@ pub(super) async fn content(client: &Client, payload: &CallPayload, proposer: &S
 }
 
 /// One input of the call: its name, size and digest, and its text if the preview has it.
-fn input(input: &CallInputV1, preview: Option<&InputPreview>, proposer: &SubjectId) -> Html {
+fn input(input: &CallInput, preview: Option<&InputPreview>, proposer: &SubjectId) -> Html {
     html! {
         code { (plain(&input.name)) } ", " (input.bytes) " bytes, SHA-256 " (short_id(input.digest))
         @match preview {

@@ -12,9 +12,7 @@ use redlatch_client::Client;
 use redlatch_client::describe::quote_item;
 use redlatch_client::in_force::InForce;
 use redlatch_gate::push::EVIDENCE;
-use redlatch_types::records::{
-    ActorKind, GateReceiptV1, LandPayload, NoteKind, SovereignActionIntentV1, TestFinding, Text,
-};
+use redlatch_types::records::{ActorKind, GateReceipt, Intent, LandPayload, NoteKind, TestFinding, Text};
 use redlatch_types::{Canonical, Digest, Envelope, Name, SubjectId};
 
 use super::Content;
@@ -26,7 +24,7 @@ use crate::pages::actions::state;
 struct Run {
     /// The digest of the signed receipt. An intent lists this digest as evidence.
     digest: Digest,
-    receipt: GateReceiptV1,
+    receipt: GateReceipt,
     /// The runner that has signed the receipt. `None` if the key belongs to no current runner of the repository.
     runner: Option<SubjectId>,
 }
@@ -34,10 +32,10 @@ struct Run {
 impl Run {
     /// Decodes a signed receipt. `None` if the bytes are not a valid receipt, or if the receipt is for another commit.
     fn read(bytes: &[u8], land: &LandPayload, rules: &InForce) -> Option<Run> {
-        let signed = Envelope::from_canonical(bytes).ok()?.open::<GateReceiptV1>().ok()?;
+        let signed = Envelope::from_canonical(bytes).ok()?.open::<GateReceipt>().ok()?;
         let mut runners = rules.subjects.iter().filter(|it| {
             it.actor_kind == ActorKind::Runner
-                && it.revoked_at_optional.is_none()
+                && it.revoked_at.is_none()
                 && it.scopes.contains(&land.resource.repository)
         });
         (signed.record().release_candidate_digest == land.candidate_digest()).then(|| Run {
@@ -54,12 +52,12 @@ impl Run {
     /// The line for the check's second run, which uses the base's test files. `None` if there was no such run or it has
     /// no log, or if no current runner has signed the receipt.
     fn old_tests_line(&self, land: &LandPayload) -> Option<Html> {
-        let checked = self.receipt.check_optional.as_ref().filter(|_| self.runner.is_some())?;
-        let tests = checked.old_tests_optional.as_ref()?;
-        let word = if tests.failure_optional.is_some() { "failed" } else { "passed" };
+        let checked = self.receipt.check.as_ref().filter(|_| self.runner.is_some())?;
+        let tests = checked.old_tests.as_ref()?;
+        let word = if tests.failure.is_some() { "failed" } else { "passed" };
         let summary =
             html! { (state(word)) " " strong { (plain(&self.receipt.gate_id)) } " with the base's test files" };
-        Some(change::log(&land.resource.repository, &hex::encode(&land.new.0), &tests.log_digest_optional?, summary))
+        Some(change::log(&land.resource.repository, &hex::encode(&land.new.0), &tests.log_digest?, summary))
     }
 
     /// The line for this try: its verdict, command, duration and runner. For a named check, the line unfolds to the
@@ -76,7 +74,7 @@ impl Run {
             }
             @if !self.has_passed() { @for it in &found.findings { " " (quoted(it.as_str())) } }
         };
-        match receipt.check_optional {
+        match receipt.check {
             Some(_) => change::log(&land.resource.repository, &hex::encode(&land.new.0), &found.log_digest, summary),
             None => {
                 html! { div { (summary) span.quiet { " · no named check; the runner has the log" } } }
@@ -89,7 +87,7 @@ impl Run {
 /// journal. Fetches the intent's other evidence from the repository.
 pub(super) async fn content(
     client: &Client,
-    intent: &SovereignActionIntentV1,
+    intent: &Intent,
     rules: &InForce,
     comparison: Option<&Comparison>,
 ) -> Content {
@@ -115,7 +113,7 @@ pub(super) async fn content(
 
 /// The test paths in which a runner has compared the old and the new tests of a landing. Leaves out waived checks, and
 /// checks that let old tests change. Empty if the intent was made under another constitution.
-pub(super) fn judged_tests(intent: &SovereignActionIntentV1, rules: &InForce) -> Vec<Text> {
+pub(super) fn judged_tests(intent: &Intent, rules: &InForce) -> Vec<Text> {
     let land = intent.payload.land().filter(|_| intent.constitution_digest == rules.constitution.digest());
     let checks = land.into_iter().flat_map(|it| rules.constitution.checks_of(&it.resource));
     let compared = checks.filter(|it| !intent.waived_checks.contains(&it.name) && !it.terms.old_tests_may_change);
@@ -124,7 +122,7 @@ pub(super) fn judged_tests(intent: &SovereignActionIntentV1, rules: &InForce) ->
 
 /// One concern for each check and kind of note, for the kinds that `is_shown` accepts. A warning also quotes the texts
 /// of its notes.
-fn notes(intent: &SovereignActionIntentV1, is_shown: fn(NoteKind) -> bool) -> Vec<Html> {
+fn notes(intent: &Intent, is_shown: fn(NoteKind) -> bool) -> Vec<Html> {
     let mut grouped =
         BTreeMap::from_iter(intent.redefined_checks.iter().map(|it| ((NoteKind::Redefined, it.clone()), Vec::new())));
     for (name, note) in intent.notes() {
@@ -152,12 +150,12 @@ fn notes(intent: &SovereignActionIntentV1, is_shown: fn(NoteKind) -> bool) -> Ve
 }
 
 /// The concern that a call is a repeat.
-pub(super) fn repeats(intent: &SovereignActionIntentV1) -> Vec<Html> {
+pub(super) fn repeats(intent: &Intent) -> Vec<Html> {
     notes(intent, |it| it == NoteKind::Repeat)
 }
 
 /// Like `content`, once the signed receipts have been fetched as `files`.
-fn of_files(intent: &SovereignActionIntentV1, land: &LandPayload, rules: &InForce, files: &[Vec<u8>]) -> Content {
+fn of_files(intent: &Intent, land: &LandPayload, rules: &InForce, files: &[Vec<u8>]) -> Content {
     let runs = files.iter().filter_map(|it| Run::read(it, land, rules));
     // `bound` are the tries that the intent lists as its evidence. `others` are further tries on the same commit, and
     // the page lists them only if they have failed.
@@ -165,7 +163,7 @@ fn of_files(intent: &SovereignActionIntentV1, land: &LandPayload, rules: &InForc
     let failed = bound.iter().chain(&others).filter(|it| !it.has_passed()).count();
     let waived = intent.waived_checks.iter().map(|it| html! { "The check " strong { (plain(it)) } " is waived." });
     let mut concerns = Vec::from_iter(waived.chain(notes(intent, |_| true)));
-    if let Some(earlier) = &intent.declined_optional {
+    if let Some(earlier) = &intent.declined {
         let label = if earlier.closed_rollback().is_some() { "Open rollback: " } else { "Declined before: " };
         concerns.push(html! { (label) (plain(earlier)) "." });
     }
@@ -191,7 +189,7 @@ fn of_files(intent: &SovereignActionIntentV1, land: &LandPayload, rules: &InForc
 #[cfg(test)]
 mod tests {
     use redlatch_kit::{AGENT, MAIN, RUNNER, World, gate_receipt};
-    use redlatch_types::records::{CheckedV1, OldTestsV1};
+    use redlatch_types::records::{CheckReport, OldTests};
 
     use super::*;
 
@@ -202,7 +200,7 @@ mod tests {
         let digest = world.freeze_landing(MAIN, 0, 1);
         for (commit, signer, counts) in [(1, RUNNER, true), (2, RUNNER, false), (1, AGENT, false)] {
             let file = gate_receipt(&world, commit, |_| {}, signer).to_canonical();
-            let intent = SovereignActionIntentV1 { evidence: vec![Digest::of(&file)], ..world.intent(digest) };
+            let intent = Intent { evidence: vec![Digest::of(&file)], ..world.intent(digest) };
             let shown = of_files(&intent, intent.payload.land().unwrap(), &rules, &[file]);
             assert_eq!(
                 (shown.checks.unwrap().into_string().contains(">passed<"), shown.concerns.is_empty()),
@@ -216,25 +214,25 @@ mod tests {
         let mut world = World::with_runner();
         let rules = InForce::read(&redlatch_model::view::in_force(&world.state.authority).unwrap()).unwrap();
         let (digest, log) = (world.freeze_landing(MAIN, 0, 1), Digest::of(b"log"));
-        let tests = OldTestsV1 {
+        let tests = OldTests {
             paths_digest: Digest::ZERO,
-            log_digest_optional: Some(log),
-            failure_optional: Some(TestFinding::lossy("test_adds")),
-            change_optional: Some(TestFinding::lossy("a.py changes equal of line 13")),
+            log_digest: Some(log),
+            failure: Some(TestFinding::lossy("test_adds")),
+            change: Some(TestFinding::lossy("a.py changes equal of line 13")),
         };
-        let checked = CheckedV1 {
+        let checked = CheckReport {
             definition_digest: Digest::ZERO,
-            notes_optional: None,
+            notes: None,
             base_commit: redlatch_types::Bytes::default(),
             is_redefined: false,
             request_id: redlatch_types::EventId(Digest::ZERO),
             blocks: Vec::new(),
-            traffic_optional: None,
-            old_tests_optional: Some(Box::new(tests.clone())),
+            traffic: None,
+            old_tests: Some(Box::new(tests.clone())),
         };
-        let file = gate_receipt(&world, 1, |it| it.check_optional = Some(checked), RUNNER).to_canonical();
-        let mut intent = SovereignActionIntentV1 { evidence: vec![Digest::of(&file)], ..world.intent(digest) };
-        let note = redlatch_types::records::NoteV1::OldTests("unit".parse().unwrap(), tests);
+        let file = gate_receipt(&world, 1, |it| it.check = Some(checked), RUNNER).to_canonical();
+        let mut intent = Intent { evidence: vec![Digest::of(&file)], ..world.intent(digest) };
+        let note = redlatch_types::records::IntentNote::OldTests("unit".parse().unwrap(), tests);
         intent.set_notes(vec![note], rules.feature_level);
         let shown = of_files(&intent, intent.payload.land().unwrap(), &rules, &[file]);
         assert!(

@@ -8,21 +8,21 @@
 use maud::{Html, html};
 use redlatch_journal::evidence::{percent, upper_bound_ppm};
 use redlatch_types::SubjectId;
-use redlatch_types::records::{CaseRole, EvidenceRuleV1, MeasuredV1, MetricSpecV1, ReleaseTermsV1};
+use redlatch_types::records::{CaseRole, EvidenceRequirements, FrozenEvidence, ReleaseTerms, RequiredMetrics};
 
 use super::Content;
 use crate::html::{Tone, badge, plain, sentence, spaced, table, time};
 
 /// The evidence in one line.
-pub(super) fn verdict(it: &MeasuredV1) -> Html {
+pub(super) fn verdict(it: &FrozenEvidence) -> Html {
     html! {
         div #evidence {
             @if !it.has_rule { (badge(Tone::Doubt, "not measured")) " The constitution has no evidence rule." }
-            @else if it.measurements.is_empty() && it.manifest_optional.is_none() { (badge(Tone::Plain, "not measured")) " Persons still decide each action." }
+            @else if it.measurements.is_empty() && it.manifest.is_none() { (badge(Tone::Plain, "not measured")) " Persons still decide each action." }
             @else {
                 (badge(Tone::Good, "meets the rule"))
                 @if !it.measurements.is_empty() { " Two runners have counted the cases, and agree." }
-                @if let Some(it) = &it.manifest_optional { " " (plain(&it.terms.name)) " " (plain(&it.version)) " has passed the release gates that the rule requires." }
+                @if let Some(it) = &it.manifest { " " (plain(&it.terms.name)) " " (plain(&it.version)) " has passed the release gates that the rule requires." }
             }
         }
     }
@@ -30,11 +30,11 @@ pub(super) fn verdict(it: &MeasuredV1) -> Html {
 
 /// Puts the measurements that are stored in the intent before the content's body. Adds a concern if the constitution
 /// had no evidence rule.
-pub(super) fn add_to(content: &mut Content, measured: &MeasuredV1) {
+pub(super) fn add_to(content: &mut Content, measured: &FrozenEvidence) {
     if !measured.has_rule {
         content.concerns.push(html! {
             strong { "Not measured." }
-            @if measured.manifest_optional.is_some() { " The proposer has chosen the release gates, the runners and the reviewers." }
+            @if measured.manifest.is_some() { " The proposer has chosen the release gates, the runners and the reviewers." }
             @else { " Nothing has checked the evidence that the proposer names." }
         });
     }
@@ -62,7 +62,7 @@ pub(super) fn add_to(content: &mut Content, measured: &MeasuredV1) {
 }
 
 /// What speaks against replacing the rule `old` by `new`. `None` means that there is no rule.
-pub(super) fn concerns(old: Option<&EvidenceRuleV1>, new: Option<&EvidenceRuleV1>) -> Vec<Html> {
+pub(super) fn concerns(old: Option<&EvidenceRequirements>, new: Option<&EvidenceRequirements>) -> Vec<Html> {
     let Some(new) = new else {
         return vec![
             html! { strong { "Nothing is measured any more." } " Any file passes as evidence, and errors stop no agent." },
@@ -78,16 +78,13 @@ pub(super) fn concerns(old: Option<&EvidenceRuleV1>, new: Option<&EvidenceRuleV1
 }
 
 /// A phrase for each way in which the rule `new` is weaker than `old`.
-fn weakenings(old: &EvidenceRuleV1, new: &EvidenceRuleV1) -> Vec<String> {
-    let mode_release = &old.mode_release_optional;
+fn weakenings(old: &EvidenceRequirements, new: &EvidenceRequirements) -> Vec<String> {
+    let mode_release = &old.mode_release;
     let general = texts_that_apply([
         (new.canary_actions > old.canary_actions, "a canary allows more actions"),
         (new.canary_seconds < old.canary_seconds, "a canary ends sooner"),
         (new.mode_delay_seconds < old.mode_delay_seconds, "a higher mode begins sooner"),
-        (
-            mode_release.is_some() && *mode_release != new.mode_release_optional,
-            "a higher mode no longer needs its release",
-        ),
+        (mode_release.is_some() && *mode_release != new.mode_release, "a higher mode no longer needs its release"),
         (adds_subject(&old.runners, &new.runners), "other runners may measure"),
         (new.runners.is_empty() && !old.runners.is_empty(), "no runner reports errors to the sentinel"),
     ]);
@@ -103,7 +100,7 @@ fn weakenings(old: &EvidenceRuleV1, new: &EvidenceRuleV1) -> Vec<String> {
 }
 
 /// The ways in which the new requirements for a track record are weaker than the old requirements.
-fn of_spec(old: &MetricSpecV1, new: &MetricSpecV1) -> impl Iterator<Item = &'static str> {
+fn of_spec(old: &RequiredMetrics, new: &RequiredMetrics) -> impl Iterator<Item = &'static str> {
     texts_that_apply([
         (new.cases_min < old.cases_min, "fewer cases are enough"),
         (new.approvals_min < old.approvals_min, "fewer approvals are enough"),
@@ -115,11 +112,9 @@ fn of_spec(old: &MetricSpecV1, new: &MetricSpecV1) -> impl Iterator<Item = &'sta
 }
 
 /// The ways in which the new requirements for a release are weaker than the old requirements.
-fn of_release(old: &ReleaseTermsV1, new: &ReleaseTermsV1) -> impl Iterator<Item = &'static str> {
-    let changes_metric = old
-        .gates
-        .iter()
-        .any(|gate| gate.metric_optional.is_some() && gate.metric_optional.as_ref() != new.metric_of(&gate.name));
+fn of_release(old: &ReleaseTerms, new: &ReleaseTerms) -> impl Iterator<Item = &'static str> {
+    let changes_metric =
+        old.gates.iter().any(|gate| gate.metric.is_some() && gate.metric.as_ref() != new.metric_of(&gate.name));
     let keeps_gates = old.required().all(|gate| new.required().any(|it| it == gate));
     texts_that_apply([
         (!keeps_gates, "a required release gate is dropped or changed"),
@@ -149,19 +144,18 @@ mod tests {
 
     #[test]
     fn warns_when_a_release_loses_its_builders_a_metric_or_a_threat() {
-        use redlatch_types::records::{GateMetricV1, ReleaseBuildV1, Text};
+        use redlatch_types::records::{BuildRecipe, TestMetric, Text};
         let weak = redlatch_kit::release_manifest().terms;
         let [command, sbom, rollback_plan, threat] = ["a"; 4].map(Text::lossy);
-        let build = ReleaseBuildV1 { command, artifacts: Vec::new(), sbom, rollback_plan, builders: 1 };
-        let mut strict =
-            ReleaseTermsV1 { build_optional: Some(Box::new(build)), threats: vec![threat], ..weak.clone() };
-        strict.gates[0].metric_optional = Some(GateMetricV1 { name: id("ms"), min_optional: None, max_optional: None });
+        let build = BuildRecipe { command, artifacts: Vec::new(), sbom, rollback_plan, builders: 1 };
+        let mut strict = ReleaseTerms { build: Some(Box::new(build)), threats: vec![threat], ..weak.clone() };
+        strict.gates[0].metric = Some(TestMetric { name: id("ms"), min: None, max: None });
         assert_eq!([of_release(&strict, &weak).count(), of_release(&weak, &strict).count()], [3, 0]);
     }
 
     #[test]
     fn names_each_weakening_and_calls_no_stricter_rule_weaker() {
-        let strict = EvidenceRuleV1::new(vec![id("a"), id("b")]);
+        let strict = EvidenceRequirements::new(vec![id("a"), id("b")]);
         let mut weak = strict.clone();
         weak.agent_spec.error_ppm_max += 1;
         weak.reviewer_spec.high_risk_min -= 1;
@@ -180,7 +174,8 @@ mod tests {
     #[test]
     fn an_intent_without_a_measurement_never_looks_measured() {
         for has_rule in [false, true] {
-            let (measured, mut content) = (MeasuredV1 { has_rule, ..MeasuredV1::default() }, Content::default());
+            let (measured, mut content) =
+                (FrozenEvidence { has_rule, ..FrozenEvidence::default() }, Content::default());
             add_to(&mut content, &measured);
             assert!(verdict(&measured).into_string().contains("not measured"));
             assert_eq!(content.concerns.is_empty(), has_rule);

@@ -5,7 +5,7 @@ use maud::{Html, html};
 use redlatch_client::call::call_of;
 use redlatch_client::call::preview::InputPreview;
 use redlatch_client::{Client, ExitCode, Failure};
-use redlatch_types::records::{ManifestV1, ResourceRef, SovereignActionIntentV1};
+use redlatch_types::records::{CandidateManifest, Intent, ResourceRef};
 
 use super::Content;
 use crate::html::{Tone, badge, counted, listing, plain, problem, short_id};
@@ -13,10 +13,10 @@ use crate::pages::release;
 
 /// The content for the promotion of `manifest`. It always shows the checks as passed, because the journal stores such
 /// an intent only after the required release gates and the review have passed.
-pub(super) async fn content(client: &Client, intent: &SovereignActionIntentV1, manifest: &ManifestV1) -> Content {
+pub(super) async fn content(client: &Client, intent: &Intent, manifest: &CandidateManifest) -> Content {
     let terms = &manifest.terms;
     let digest = manifest.digest().to_string();
-    let mission = intent.mission_id_optional.as_ref().and_then(|it| it.number());
+    let mission = intent.mission_id.as_ref().and_then(|it| it.number());
     let report = client.release(mission).await.and_then(|it| {
         if it.manifest.digest == digest {
             Ok(it)
@@ -50,11 +50,7 @@ pub(super) async fn content(client: &Client, intent: &SovereignActionIntentV1, m
 }
 
 /// Shows the rollback plan, and the definition of the guarded call that publishes the release.
-async fn publication(
-    client: &Client,
-    intent: &SovereignActionIntentV1,
-    manifest: &ManifestV1,
-) -> Result<Html, Failure> {
+async fn publication(client: &Client, intent: &Intent, manifest: &CandidateManifest) -> Result<Html, Failure> {
     let proposer = &intent.proposer_subject_id;
     let payload = call_of(intent).ok_or_else(|| Failure::new(ExitCode::Error, "the promotion names no channel"))?;
     let preview = client.call_preview(&payload, proposer).await?;

@@ -4,7 +4,7 @@
 //! The page says what a review covers, what is new since an earlier review, and which review decides a landing.
 
 use maud::{Html, html};
-use redlatch_types::records::{ChangeApprovalV1, SovereignActionIntentV1};
+use redlatch_types::records::{ChangeApproval, Intent};
 
 use crate::ConsoleContext;
 use crate::change::compare::{Comparison, Range};
@@ -12,15 +12,15 @@ use crate::change::view;
 use crate::html::{problem, short_id};
 
 /// For a review, says what an approval covers. For a final landing, links to the review that persons have approved.
-pub(super) fn approval(change: &ChangeApprovalV1) -> Html {
+pub(super) fn approval(change: &ChangeApproval) -> Html {
     html! {
         div #approval {
             @match change {
-                ChangeApprovalV1::Review(..) => {
+                ChangeApproval::Review(..) => {
                     "It holds for this change, also on later heads of the branch, if all checks pass there."
                     span.about { "Persons decide again if a touched file, a commit message or a file that defines a check differs." }
                 }
-                ChangeApprovalV1::Approved(_, it) => {
+                ChangeApproval::Approved(_, it) => {
                     "Persons have approved this change in " a href={ "/intents/" (it.intent_digest) } { "review " (short_id(it.intent_digest)) } "."
                     span.about { "Verifiers must confirm that this commit is the same change. No person is asked again." }
                 }
@@ -31,12 +31,8 @@ pub(super) fn approval(change: &ChangeApprovalV1) -> Html {
 
 /// What is new since the request's earlier review. Empty if there was no earlier review, or if the current change
 /// (`now`) could not be read.
-pub(super) async fn since(
-    context: &ConsoleContext,
-    intent: &SovereignActionIntentV1,
-    now: Option<&Comparison>,
-) -> Html {
-    let (Some(ChangeApprovalV1::Review(_, Some(earlier))), Some(now)) = (intent.change_optional.as_deref(), now) else {
+pub(super) async fn since(context: &ConsoleContext, intent: &Intent, now: Option<&Comparison>) -> Html {
+    let (Some(ChangeApproval::Review(_, Some(earlier))), Some(now)) = (intent.change.as_deref(), now) else {
         return Html::default();
     };
     let land = earlier.land.clone();

@@ -7,8 +7,8 @@ use maud::{Html, html};
 use redlatch_client::in_force::InForce;
 use redlatch_journal::summary::{head, terms_of};
 use redlatch_types::records::{
-    ActionPayload, AmendPayload, AutonomyGrantV1, BlockPayload, ClientIdentityV1, GrantPayload, KeyPayload,
-    ResetPayload, RosterPayload, SovereignActionIntentV1, SubjectPayload,
+    ActionPayload, AmendPayload, AutonomyGrant, BlockPayload, ClientIdentity, GrantPayload, Intent, KeyPayload,
+    ResetPayload, RosterPayload, SubjectPayload,
 };
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Digest, GrantId, IntentDigest, SubjectId};
@@ -27,11 +27,11 @@ const CHAINING: [&str; 2] = ["follows", "approved before"];
 /// The name and the value of each term.
 type Terms = Vec<(String, String)>;
 
-pub(super) fn content(context: &ConsoleContext, intent: &SovereignActionIntentV1, rules: &InForce) -> Content {
+pub(super) fn content(context: &ConsoleContext, intent: &Intent, rules: &InForce) -> Content {
     // Each change to the organism begins a new epoch. So the rules in force are the "before" of such a change only
     // while the intent's epoch lasts.
     let knows_before = intent.action.is_external() || intent.autonomy_epoch == rules.epoch.autonomy_epoch;
-    let (before, after) = sides(&intent.payload, rules, intent.feature_level_optional);
+    let (before, after) = sides(&intent.payload, rules, intent.feature_level);
     let rows = changed(&before, &after);
     let body = html! {
         @for code in codes(&intent.payload) {
@@ -44,7 +44,7 @@ pub(super) fn content(context: &ConsoleContext, intent: &SovereignActionIntentV1
     };
     let concerns = match &intent.payload {
         ActionPayload::EvidenceChange(new) if knows_before => {
-            super::evidence::concerns(rules.constitution.evidence_optional.as_deref(), new.as_deref())
+            super::evidence::concerns(rules.constitution.evidence.as_deref(), new.as_deref())
         }
         ActionPayload::ResetFrozen(_) if knows_before => stops::open_rollbacks(&context.live()).collect(),
         payload if knows_before => Vec::from_iter(rules.last_owner_key_warning(payload).map(|it| sentence(&it))),
@@ -68,7 +68,7 @@ pub(super) fn codes(payload: &ActionPayload) -> Vec<String> {
         },
         ActionPayload::SubjectChange(change) => match &**change {
             SubjectPayload::Admit(admit) => {
-                let of_host = admit.subject.admission_optional.iter().map(|it| it.fingerprint());
+                let of_host = admit.subject.admission.iter().map(|it| it.fingerprint());
                 of_host.chain(admit.human_keys.iter().map(|it| it.fingerprint())).collect()
             }
             _ => Vec::new(),
@@ -78,7 +78,7 @@ pub(super) fn codes(payload: &ActionPayload) -> Vec<String> {
 }
 
 /// The body for a reset: its cause, the agents whose grants will be at tier A0, and a card for each stop that it ends.
-fn reset(context: &ConsoleContext, intent: &SovereignActionIntentV1, reset: &ResetPayload, rules: &InForce) -> Html {
+fn reset(context: &ConsoleContext, intent: &Intent, reset: &ResetPayload, rules: &InForce) -> Html {
     let lowered = rules.subjects_to_restore(reset);
     let view = context.live();
     let history = context.history.read();
@@ -179,9 +179,7 @@ fn sides(payload: &ActionPayload, rules: &InForce, level: Option<u64>) -> (Terms
             constitution: rules.constitution.clone(),
         }))),
         ActionPayload::BlockChange(change) => block_in_force(change, rules, level),
-        ActionPayload::EvidenceChange(_) => {
-            terms(&ActionPayload::EvidenceChange(rules.constitution.evidence_optional.clone()))
-        }
+        ActionPayload::EvidenceChange(_) => terms(&ActionPayload::EvidenceChange(rules.constitution.evidence.clone())),
         ActionPayload::VerifierSetChange(_) => terms(&ActionPayload::VerifierSetChange(rules.roster.verifiers.clone())),
         ActionPayload::ModeActivate(it) => {
             return (single_term("mode", &rules.epoch.active_mode), single_term("mode", &it.mode));
@@ -226,15 +224,13 @@ fn subject_sides(change: &SubjectPayload, rules: &InForce) -> Option<(Terms, Ter
     let find = |name: &SubjectId| rules.subjects.iter().find(|it| it.subject_id == *name).cloned();
     let (name, after) = match change {
         SubjectPayload::Rotate(it) => {
-            let admission_optional = it.admission_optional.clone().or(find(&it.subject_id)?.admission_optional);
-            (&it.subject_id, Some(ClientIdentityV1 { admission_optional, ..it.clone() }))
+            let admission = it.admission.clone().or(find(&it.subject_id)?.admission);
+            (&it.subject_id, Some(ClientIdentity { admission, ..it.clone() }))
         }
         SubjectPayload::Revoke(name) => (name, None),
-        SubjectPayload::Rescope(name, scopes) => {
-            (name, Some(ClientIdentityV1 { scopes: scopes.clone(), ..find(name)? }))
-        }
+        SubjectPayload::Rescope(name, scopes) => (name, Some(ClientIdentity { scopes: scopes.clone(), ..find(name)? })),
         SubjectPayload::Readmit(name, it) => {
-            (name, Some(ClientIdentityV1 { admission_optional: Some(it.clone()), ..find(name)? }))
+            (name, Some(ClientIdentity { admission: Some(it.clone()), ..find(name)? }))
         }
         SubjectPayload::Enrol(_) | SubjectPayload::Admit(_) | SubjectPayload::AddRepository(_) => {
             return None;
@@ -248,16 +244,16 @@ fn subject_sides(change: &SubjectPayload, rules: &InForce) -> Option<(Terms, Ter
 fn grant_sides(change: &GrantPayload, rules: &InForce) -> (Terms, Terms) {
     let find = |id: &GrantId| {
         let (grant, used) = rules.grants.iter().find(|(it, _)| it.id() == *id)?;
-        Some(AutonomyGrantV1 { budget: grant.budget.saturating_sub(*used), ..grant.clone() })
+        Some(AutonomyGrant { budget: grant.budget.saturating_sub(*used), ..grant.clone() })
     };
-    let with_tier = |id, max_tier| (find(id), find(id).map(|it| AutonomyGrantV1 { max_tier, ..it }));
+    let with_tier = |id, max_tier| (find(id), find(id).map(|it| AutonomyGrant { max_tier, ..it }));
     // Each affected grant before and after. `None` means that the grant does not exist on that side.
     let pairs = match change {
         GrantPayload::Promote(it) => {
             // The new grant inherits what the old one has used.
-            let replaced = rules.grants.iter().find(|(old, _)| Some(old.id()) == it.replaces_optional);
+            let replaced = rules.grants.iter().find(|(old, _)| Some(old.id()) == it.replaces);
             let budget = it.grant.budget.saturating_sub(replaced.map_or(0, |(_, used)| *used));
-            vec![(it.replaces_optional.as_ref().and_then(find), Some(AutonomyGrantV1 { budget, ..it.grant.clone() }))]
+            vec![(it.replaces.as_ref().and_then(find), Some(AutonomyGrant { budget, ..it.grant.clone() }))]
         }
         GrantPayload::Demote(id, tier) => vec![with_tier(id, *tier)],
         GrantPayload::Restore(restoration) => {
@@ -265,9 +261,9 @@ fn grant_sides(change: &GrantPayload, rules: &InForce) -> (Terms, Terms) {
         }
         GrantPayload::Revoke(id) => vec![(find(id), None)],
         GrantPayload::Renew(it) => {
-            let renewed = |old| AutonomyGrantV1 {
+            let renewed = |old| AutonomyGrant {
                 budget: it.budget,
-                daily_budget_optional: it.daily_budget_optional,
+                daily_budget: it.daily_budget,
                 expires_at: it.expires_at,
                 ..old
             };
@@ -276,11 +272,11 @@ fn grant_sides(change: &GrantPayload, rules: &InForce) -> (Terms, Terms) {
     };
     let (before, after): (Vec<_>, Vec<_>) = pairs.into_iter().unzip();
     let terms_of_all =
-        |grants: &[Option<AutonomyGrantV1>]| -> Terms { grants.iter().flatten().flat_map(grant_terms).collect() };
+        |grants: &[Option<AutonomyGrant>]| -> Terms { grants.iter().flatten().flat_map(grant_terms).collect() };
     (terms_of_all(&before), terms_of_all(&after))
 }
 
-fn grant_terms(it: &AutonomyGrantV1) -> Terms {
+fn grant_terms(it: &AutonomyGrant) -> Terms {
     let terms = [
         ("tier", it.max_tier.to_string()),
         ("mode", it.mode.to_string()),
@@ -293,7 +289,7 @@ fn grant_terms(it: &AutonomyGrantV1) -> Terms {
             ),
         ),
         ("actions left", it.budget.to_string()),
-        ("actions a day", list(it.daily_budget_optional)),
+        ("actions a day", list(it.daily_budget)),
         ("until", rfc3339(it.expires_at)),
         ("delegates", list(&it.delegate_subject_ids)),
     ];

@@ -16,7 +16,7 @@ use redlatch_proto::v1;
 use redlatch_terminal::screen;
 use redlatch_types::IntentDigest;
 use redlatch_types::records::ActionPayload;
-use redlatch_types::records::{ActionClass, AuthorityVariant, SovereignActionIntentV1};
+use redlatch_types::records::{ActionClass, AuthorityVariant, Intent};
 
 use super::case;
 use crate::ConsoleContext;
@@ -42,7 +42,7 @@ const RULE_EVALUATORS: [(&str, &str); 5] = [
 /// An intent whose proof the console has verified, with the progress of its decision.
 pub(super) struct Standing<'a> {
     context: &'a ConsoleContext,
-    pub(super) intent: SovereignActionIntentV1,
+    pub(super) intent: Intent,
     report: IntentReport,
     /// The intent's entry in a node's list of live intents, which says who has answered. `None` if no node lists it.
     live: Option<v1::LiveIntent>,
@@ -264,10 +264,10 @@ impl<'a> Standing<'a> {
         let view = self.context.live();
         let history = self.context.history.read();
         let intent = &self.intent;
-        let rule = view.rules.as_ref().and_then(|it| it.constitution.evidence_optional.as_ref());
+        let rule = view.rules.as_ref().and_then(|it| it.constitution.evidence.as_ref());
         let is_unanswered = self.live.as_ref().is_some_and(|it| it.approvers.is_empty() && it.decliners.is_empty());
         // A reviewer can seal a verdict only before any person has answered, and not for a mission's landing.
-        let can_seal = self.expects_advice() && is_unanswered && intent.mission_id_optional.is_none();
+        let can_seal = self.expects_advice() && is_unanswered && intent.mission_id.is_none();
         let mut expected_reviewers = Vec::new();
         if can_seal
             && let Some(rule) = rule
@@ -432,7 +432,7 @@ fn grouped<'a>(
 mod tests {
     use redlatch_kit::{MAIN, World};
     use redlatch_types::Digest;
-    use redlatch_types::records::{ChangeApprovalV1, ReviewedV1};
+    use redlatch_types::records::{ChangeApproval, ReviewedCommits};
 
     use super::*;
 
@@ -478,10 +478,7 @@ mod tests {
         let digest = world.freeze_landing(MAIN, 0, 7);
         Standing {
             context,
-            intent: SovereignActionIntentV1 {
-                required_authority_variant: AuthorityVariant::Human,
-                ..world.intent(digest)
-            },
+            intent: Intent { required_authority_variant: AuthorityVariant::Human, ..world.intent(digest) },
             report: serde_json::from_str(report).expect("a report"),
             live: Some(v1::LiveIntent::default()),
             spent_by: None,
@@ -493,16 +490,16 @@ mod tests {
     fn a_review_asks_until_it_is_approved_and_its_landing_never_asks() {
         let context = crate::tests::context(false, Default::default());
         let mut standing = undecided(&context);
-        standing.intent.change_optional = Some(Box::new(ChangeApprovalV1::Review(Digest::ZERO, None)));
+        standing.intent.change = Some(Box::new(ChangeApproval::Review(Digest::ZERO, None)));
         assert!(standing.is_open() && standing.prospect().into_string().contains("or a later one"));
         standing.live =
             Some(v1::LiveIntent { action: "land".into(), approvers: vec!["bob".into()], ..Default::default() });
         assert!(!standing.is_open() && standing.state().into_string().contains("approved"));
-        let review = ReviewedV1 {
+        let review = ReviewedCommits {
             intent_digest: standing.intent.digest(),
             land: standing.intent.payload.land().unwrap().clone(),
         };
-        standing.intent.change_optional = Some(Box::new(ChangeApprovalV1::Approved(Digest::ZERO, review)));
+        standing.intent.change = Some(Box::new(ChangeApproval::Approved(Digest::ZERO, review)));
         standing.live = None;
         assert!(!standing.is_open() && !standing.objections(false).into_string().contains("No advice"));
     }

@@ -13,8 +13,8 @@ use redlatch_client::{Client, Failure};
 use redlatch_terminal::output::note;
 use redlatch_types::event::Event;
 use redlatch_types::records::{
-    AskerV1, EffectOutcomeV1, LandPayload, LandingMethod, OutcomeKind, PullRequestV1, QueueChange, QueueEventV1,
-    RequestEndV1, RequestedV1,
+    EffectOutcome, EndedRequest, ForgeRequester, LandPayload, LandingMethod, OutcomeKind, PullRequestLink, QueueChange,
+    QueueEvent, RequestedLanding,
 };
 use redlatch_types::{Canonical, Digest, IntentDigest, Name, TransactionId};
 
@@ -27,12 +27,12 @@ const ATTEMPTS_MAX: usize = 16;
 pub(super) struct Queued {
     pub(super) id: Digest,
     pub(super) method: LandingMethod,
-    pub(super) asker: Option<AskerV1>,
+    pub(super) asker: Option<ForgeRequester>,
 }
 
-impl From<RequestedV1> for Queued {
-    fn from(it: RequestedV1) -> Queued {
-        Queued { id: it.request_id, method: it.method, asker: it.asker_optional }
+impl From<RequestedLanding> for Queued {
+    fn from(it: RequestedLanding) -> Queued {
+        Queued { id: it.request_id, method: it.method, asker: it.asker }
     }
 }
 
@@ -40,10 +40,10 @@ impl From<RequestedV1> for Queued {
 pub(super) struct Attempt {
     pub(super) land: LandPayload,
     /// The pull request's number, and the head that is to land.
-    pub(super) request: PullRequestV1,
+    pub(super) request: PullRequestLink,
     /// `None` for a landing outside the queue.
     pub(super) queued: Option<Queued>,
-    pub(super) end: Option<RequestEndV1>,
+    pub(super) end: Option<EndedRequest>,
     /// Why the relay has given it up after its COMMIT.
     pub(super) reason: Option<String>,
     intent: Option<IntentDigest>,
@@ -55,7 +55,7 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
-    fn new(land: LandPayload, request: PullRequestV1, queued: Option<Queued>) -> Attempt {
+    fn new(land: LandPayload, request: PullRequestLink, queued: Option<Queued>) -> Attempt {
         Attempt {
             land,
             request,
@@ -138,15 +138,13 @@ impl Attempts {
     /// Applies a leaf. The result is an `Option` only so that `?` can skip a leaf that adds no attempt.
     pub(super) fn take(&mut self, event: Event, repository: &Name) -> Option<()> {
         let new = match event {
-            Event::CheckRequested(job, _) => Attempt::new(
-                job.request.land,
-                job.request.pull_request_optional?,
-                job.requested_optional.map(Queued::from),
-            ),
+            Event::CheckRequested(job, _) => {
+                Attempt::new(job.request.land, job.request.pull_request?, job.requested.map(Queued::from))
+            }
             Event::Frozen(digest, _, intent, _) => {
                 let land = intent.payload.land()?.clone();
-                let queued = intent.request_optional.map(|it| Queued::from(*it));
-                Attempt { intent: Some(digest), ..Attempt::new(land, intent.pull_request_optional?, queued) }
+                let queued = intent.request.map(|it| Queued::from(*it));
+                Attempt { intent: Some(digest), ..Attempt::new(land, intent.pull_request?, queued) }
             }
             Event::Queue(event, _) => self.take_from_queue(*event)?,
             other => return self.take_step(other),
@@ -159,11 +157,11 @@ impl Attempts {
     }
 
     /// Applies an event of the queue. Returns an attempt only for a new request.
-    fn take_from_queue(&mut self, QueueEventV1 { request_id: id, change, .. }: QueueEventV1) -> Option<Attempt> {
+    fn take_from_queue(&mut self, QueueEvent { request_id: id, change, .. }: QueueEvent) -> Option<Attempt> {
         match change {
             QueueChange::Requested(it) => {
-                let queued = Queued { id, method: it.method, asker: it.asker_optional };
-                return Some(Attempt::new(it.land, it.pull_request_optional?, Some(queued)));
+                let queued = Queued { id, method: it.method, asker: it.asker };
+                return Some(Attempt::new(it.land, it.pull_request?, Some(queued)));
             }
             QueueChange::Dropped(_) | QueueChange::TooLarge(..) => {
                 let attempt = self.change(|it| it.is_of(id))?;
@@ -189,7 +187,7 @@ impl Attempts {
                 self.change(|it| it.intent == Some(marker.intent_digest))?.transaction = Some(marker.transaction_id);
             }
             Event::EffectReported(id, OutcomeKind::Failed, _, report) => {
-                let reason = EffectOutcomeV1::from_canonical(&report.body.0).map(|it| it.detail.to_string());
+                let reason = EffectOutcome::from_canonical(&report.body.0).map(|it| it.detail.to_string());
                 self.change(|it| it.transaction == Some(id))?.reason = reason.ok();
             }
             Event::EffectReported(id, OutcomeKind::Done, ..) => {

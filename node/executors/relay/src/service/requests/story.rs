@@ -11,7 +11,7 @@ use redlatch_base::text::cut_list;
 use redlatch_client::answer::{CheckTry, EventView, IntentReport, QueueEntry};
 use redlatch_client::escape;
 use redlatch_client::queue::describe_end;
-use redlatch_types::records::{ConstitutionV1, ForgeRulesV1, RequestEnd};
+use redlatch_types::records::{Constitution, PullRequestRules, RequestEnd};
 use redlatch_types::time::rfc3339;
 
 use super::attempts::Attempt;
@@ -32,11 +32,11 @@ const STOPPED: &str = "Not landed: a stop came first. Ask again after persons ha
 const CHECK_FAILED: &str = "A check has failed. Push a repair, and ask again.";
 const NOT_LANDED: &str = "Not landed. Remove the cause, and ask again.";
 
-pub(super) fn invitation(pull: &PullRequest, rules: &ForgeRulesV1) -> &'static str {
+pub(super) fn invitation(pull: &PullRequest, rules: &PullRequestRules) -> &'static str {
     let [of_draft, by_comment, by_command] = INVITATIONS;
     if pull.is_draft {
         of_draft
-    } else if rules.others_optional.is_some() || !rules.accounts.is_empty() {
+    } else if rules.others.is_some() || !rules.accounts.is_empty() {
         by_comment
     } else {
         by_command
@@ -130,7 +130,7 @@ pub(super) struct Story<'a> {
     pub(super) place: Option<(usize, &'a QueueEntry)>,
     /// Each run of a check on the attempt's commit.
     pub(super) tries: Vec<CheckTry>,
-    pub(super) rules: &'a ConstitutionV1,
+    pub(super) rules: &'a Constitution,
 }
 
 impl Story<'_> {

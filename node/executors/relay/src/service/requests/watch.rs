@@ -11,7 +11,7 @@ use std::time::Duration;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::carrier::ForgeLanding;
 use redlatch_client::{ExitCode, Failure};
-use redlatch_types::records::{AskerV1, LandingMethod, PullRequestV1, Text};
+use redlatch_types::records::{ForgeRequester, LandingMethod, PullRequestLink, Text};
 use redlatch_types::{Bytes, Refusal};
 use serde_json::Value;
 
@@ -106,7 +106,7 @@ impl Watch {
         let mut new =
             Vec::from_iter(orders.iter().filter(|it| it.at > oldest && !it.is_answered && !was_seen(it)).cloned());
         // Skip the order behind an open request. A second relay may have carried it out.
-        for asker in round.entries_of(number).filter_map(|it| it.request.asker_optional.as_ref()) {
+        for asker in round.entries_of(number).filter_map(|it| it.request.asker.as_ref()) {
             new.retain(|it| (it.at, it.id) != (asker.asked_at, asker.order_id));
         }
         if self.0.is_none()
@@ -143,10 +143,10 @@ impl Watch {
         } else if !is_meant(named, before, &pull) {
             return Ok(Err(Denial::UnsureHead(pull.head)));
         }
-        let asker = AskerV1 {
+        let asker = ForgeRequester {
             account_id: order.account.id,
             account: Text::lossy(&order.account.name),
-            message_optional: None,
+            message: None,
             subject_id: subject.clone(),
             is_mapped,
             asked_at: order.at,
@@ -220,7 +220,7 @@ impl Round<'_> {
     /// Signs the request. `answer` and `settings` are what the forge says about the pull request and the repository.
     async fn ask(
         &self,
-        mut asker: AskerV1,
+        mut asker: ForgeRequester,
         pull: &PullRequest,
         answer: &Value,
         settings: &Value,
@@ -235,9 +235,9 @@ impl Round<'_> {
             let commits = self.gated.commits_of(&change).await?;
             let squashed = (method == LandingMethod::Squash).then_some(&commits[..]);
             let message = Sources { kind: self.api.config.kind, settings, pull: answer, squashed }.message();
-            asker.message_optional = Some(self.gated.store_message(&message)?);
+            asker.message = Some(self.gated.store_message(&message)?);
         }
-        let pull_request = PullRequestV1 { number: pull.number, head };
+        let pull_request = PullRequestLink { number: pull.number, head };
         let landing = ForgeLanding { asker, branch: change.resource, pull_request, method };
         self.client.ask_for_account(self.gated, landing).await.map(Ok)
     }

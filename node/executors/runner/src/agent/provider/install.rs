@@ -13,7 +13,7 @@ use redlatch_base::world::Monotonic;
 use redlatch_client::attest::Hosts;
 use redlatch_client::duty::{Assignment, Packet};
 use redlatch_client::{Failure, escape};
-use redlatch_types::records::{CheckTermsV1, WorkTermsV1};
+use redlatch_types::records::{CheckTerms, WorkTerms};
 
 use super::{EXECUTION_VARIABLE, Provider, failure};
 use crate::sandbox::{Program, take_back};
@@ -46,7 +46,7 @@ impl Provider {
     pub(in crate::agent) async fn install(
         &self,
         assignment: &Assignment,
-        terms: &WorkTermsV1,
+        terms: &WorkTerms,
         packet: &Packet,
         tree: &Path,
     ) -> Installed {
@@ -73,11 +73,11 @@ impl Provider {
     async fn run_setup(
         &self,
         assignment: &Assignment,
-        check: &CheckTermsV1,
+        check: &CheckTerms,
         tree: &Path,
         run_seconds: u64,
     ) -> Result<Option<PathBuf>, Failure> {
-        let Some(command) = check.setup_optional.as_ref().map(|it| it.as_str()) else {
+        let Some(command) = check.setup.as_ref().map(|it| it.as_str()) else {
             return Ok(None);
         };
         self.show(assignment.id, &format!("redlatch: the setup of the check runs: {}\n", escape::line(command)));

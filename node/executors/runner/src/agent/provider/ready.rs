@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use redlatch_client::Failure;
 use redlatch_client::duty::Assignment;
-use redlatch_types::records::{AccessV1, ContractV1, RunActV1, Text};
+use redlatch_types::records::{Contract, RunAct, StepAccess, Text};
 
 use super::{Fault, Permit, Provider, failure};
 
@@ -15,7 +15,7 @@ impl Provider {
     pub(in crate::agent) async fn prove_ready(
         &self,
         assignment: &Arc<Assignment>,
-        permit: impl Fn(&AccessV1) -> Result<Permit, Failure>,
+        permit: impl Fn(&StepAccess) -> Result<Permit, Failure>,
     ) -> Result<(), Failure> {
         let steps = assignment.steps_to_prepare().await?;
         let tried = async {
@@ -25,13 +25,13 @@ impl Provider {
             self.check_ready().await
         };
         match tried.await {
-            Ok(()) => assignment.report(RunActV1::Ready).await,
-            Err(failure) => assignment.report(RunActV1::Unready(Text::lossy(&failure.text))).await.and(Err(failure)),
+            Ok(()) => assignment.report(RunAct::Ready).await,
+            Err(failure) => assignment.report(RunAct::Unready(Text::lossy(&failure.text))).await.and(Err(failure)),
         }
     }
 
-    async fn try_step(&self, assignment: &Arc<Assignment>, step: &ContractV1, permit: Permit) -> Result<(), Failure> {
-        let work = step.terms.work_optional.as_deref().ok_or_else(|| failure("the contract has no work"))?;
+    async fn try_step(&self, assignment: &Arc<Assignment>, step: &Contract, permit: Permit) -> Result<(), Failure> {
+        let work = step.terms.work.as_deref().ok_or_else(|| failure("the contract has no work"))?;
         let is_delegated = false;
         self.check_work(work, is_delegated)?;
         // Skip the checkout and the setup if an earlier step lands on the same branch. That landing may create the
@@ -41,7 +41,7 @@ impl Provider {
             return Ok(());
         }
         let checkout = assignment.check_out_head(self.folder(), step).await?;
-        let Some(setup) = &step.terms.setup_optional else {
+        let Some(setup) = &step.terms.setup else {
             return Ok(());
         };
         let time_limit = Duration::from_secs(work.time_limit_seconds);

@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 use futures::executor::block_on;
 use redlatch_client::propose::Check;
 use redlatch_client::trial::{self, Trial, TrialVerdict};
-use redlatch_types::records::{CheckOptions, CheckV1, ProtectionV1, TestProtection};
+use redlatch_types::records::{CheckOptions, CheckRule, RefProtection, TestProtection};
 
 use super::setup::commit;
 use super::*;
@@ -47,12 +47,12 @@ fn try_check(sandbox: &Bubblewrap, setup: &str, command: &str, allows_overlay: b
     let options = CheckOptions::new(TestProtection::Scripts, None).with_overlay(allows_overlay);
     let check = check.with_options(options).record().expect("a valid check");
     let protection =
-        ProtectionV1 { repository: check.repository.clone(), ref_prefixes: Vec::new(), allows_submodules: false };
+        RefProtection { repository: check.repository.clone(), ref_prefixes: Vec::new(), allows_submodules: false };
     let repo = source.path().to_string_lossy();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
     let trial = runtime.block_on(trial::run(&check, protection, &repo, sandbox)).expect("a trial");
     assert!(trial.verdict_on(&check).is_ok());
-    assert!(trial.verdict_on(&CheckV1 { time_limit_seconds: 1, ..check }).is_err());
+    assert!(trial.verdict_on(&CheckRule { time_limit_seconds: 1, ..check }).is_err());
     trial
 }
 

@@ -5,7 +5,7 @@ mod reports;
 use futures::executor::block_on;
 use redlatch_client::attest::{Setup, SetupEnd};
 use redlatch_client::git::{Git, ObjectId};
-use redlatch_types::records::CheckTermsV1;
+use redlatch_types::records::CheckTerms;
 use redlatch_types::{Bytes, Name};
 
 use super::*;
@@ -102,7 +102,7 @@ fn a_setup_learns_no_hosts_if_the_operator_has_denied_it_the_network() {
     commit.setup.hosts = Hosts::learning();
     let (_, log) = commit.run("true");
     assert!(log.contains("proxy=.") && log.contains("`sandbox.setup_network = false`"), "{log}");
-    let mut listed = Hosts::of_setup(&CheckTermsV1::default());
+    let mut listed = Hosts::of_setup(&CheckTerms::default());
     listed.listed = vec![Name::new("a.example").expect("a name")];
     let proxy = sandbox.proxy_for(&listed).expect("a proxy");
     assert!(proxy.lists_host_of("https://a.example/simple") && !proxy.lists_host_of("https://b.example/simple"));

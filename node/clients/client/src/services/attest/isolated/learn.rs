@@ -19,7 +19,7 @@ use crate::services::attest::setup::{Setup, SetupEnd, Setups, key_with_hosts};
 impl<'a> Workspace<'a> {
     /// The setup of `head`, if it has to learn: the terms have a setup, but no hosts for it.
     async fn learning_setup(&self, head: &ObjectId) -> Result<Option<(&'a dyn Setups, Setup)>, Failure> {
-        if self.terms.setup_optional.is_none() || !self.terms.setup_hosts.is_empty() {
+        if self.terms.setup.is_none() || !self.terms.setup_hosts.is_empty() {
             return Ok(None);
         }
         if self.git.resolve(&head.to_string(), self.commit.1).is_err() {

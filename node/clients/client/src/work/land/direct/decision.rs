@@ -10,7 +10,7 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::support_request::Support;
 use redlatch_types::event::Accepted;
 use redlatch_types::limits::INTENT_TTL_MS_MAX;
-use redlatch_types::records::{ActionPayload, AuthorityVariant, ContentsV1, ProposalV1};
+use redlatch_types::records::{ActionPayload, ActionProposal, AuthorityVariant, LandingContents};
 use redlatch_types::{IntentDigest, MissionNumber, Refusal};
 
 use super::{Start, resume_hint};
@@ -210,7 +210,7 @@ impl<'a> Proposer<'a> {
     }
 
     /// Marks the proposal for persons, unless a grant covers it or persons decide it anyway.
-    fn ask_persons(&self, proposal: &mut ProposalV1, now: u64) {
+    fn ask_persons(&self, proposal: &mut ActionProposal, now: u64) {
         let rules = &self.caller.rules;
         let subject = &self.caller.signer.subject.subject_id;
         let grant = rules.grant(subject, &proposal.payload, now);
@@ -218,13 +218,13 @@ impl<'a> Proposer<'a> {
             self.caller.client.reporter().detail("a grant reaches this landing, so --ask changes nothing");
         } else if self.caller.variant(proposal) != Some(AuthorityVariant::Human) {
             proposal.applicable_grant_id = None;
-            proposal.asks_persons_optional = Some(true);
+            proposal.asks_persons = Some(true);
         }
     }
 
     /// Lists what the landing adds to its base, for the intent. A new branch without a base is compared with the
     /// default branch, as the gate does.
-    fn contents(&self) -> Result<ContentsV1, Failure> {
+    fn contents(&self) -> Result<LandingContents, Failure> {
         let Plan { git, remote, format, land, commit, .. } = self.plan;
         let mut base = ObjectId::of_bytes(&land.base_commit(self.checked.base.as_ref()).0).map(|(id, _)| id);
         if base.is_none() {
@@ -257,12 +257,12 @@ impl<'a> Proposer<'a> {
         let now = client.signed_status().await?.record().state_time;
         let mut proposal = intent::proposal(signer, rules, payload, executor, now)?;
         proposal.expected_store_version = store_version;
-        proposal.mission_id_optional = plan.arguments.mission.map(MissionNumber::id);
+        proposal.mission_id = plan.arguments.mission.map(MissionNumber::id);
         proposal.evidence = plan.evidence_digests();
-        proposal.base_optional = self.checked.base.clone();
+        proposal.base = self.checked.base.clone();
         proposal.waived_checks = plan.waived.clone();
-        proposal.pull_request_optional = plan.pull_request.clone();
-        proposal.contents_optional = Some(Box::new(self.contents()?));
+        proposal.pull_request = plan.pull_request.clone();
+        proposal.contents = Some(Box::new(self.contents()?));
         let grant = rules.grant(&signer.subject.subject_id, &proposal.payload, now);
         let pause = grant.and_then(|it| rules.canary_pause(it, now));
         if let Some(pause) = &pause {
@@ -271,7 +271,7 @@ impl<'a> Proposer<'a> {
         if plan.arguments.ask || pause.is_some() {
             self.ask_persons(&mut proposal, now);
         }
-        let owning = rules.constitution.rules_owning(&proposal.payload, proposal.contents_optional.as_deref());
+        let owning = rules.constitution.rules_owning(&proposal.payload, proposal.contents.as_deref());
         for rule in &owning {
             client.reporter().notice(crate::escape::line(&format!("persons decide: the owners of {rule}")));
         }
@@ -293,7 +293,7 @@ impl<'a> Proposer<'a> {
                 signer.freeze(stamp, request, &proposal)
             })
             .await?;
-        let has_authority = has_grant || is_for_persons || proposal.asks_persons_optional.is_some();
+        let has_authority = has_grant || is_for_persons || proposal.asks_persons.is_some();
         let explain = |refusal| freeze_failure(refusal, plan.arguments.mission.is_some(), has_authority);
         accepted_intent(submitted, explain)
     }

@@ -17,7 +17,7 @@ use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{
-    ActionPayload, AutonomyGrantV1, LandingMethod, NoteKind, QueueActV1, RequestEnd, RequestEndV1, Text,
+    ActionPayload, AutonomyGrant, EndedRequest, LandingMethod, NoteKind, QueueAct, RequestEnd, Text,
 };
 use redlatch_types::{Digest, IntentDigest, Refusal, TransactionId};
 
@@ -305,7 +305,7 @@ impl<'a> Follower<'a> {
 
     /// Withdraws the request. Returns false if it is too late, because the request has ended or is committed.
     async fn withdraw(&self, reason: &str) -> Result<bool, Failure> {
-        let act = QueueActV1::End(self.id, RequestEnd::Withdrawn, None, vec![Text::lossy(reason)]);
+        let act = QueueAct::End(self.id, RequestEnd::Withdrawn, None, vec![Text::lossy(reason)]);
         let Caller { client, signer, .. } = self.caller;
         match client.act_on_queue(signer, &act).await.map_err(|it| self.still_open(&it.text))? {
             Ok(_) => Ok(true),
@@ -315,23 +315,21 @@ impl<'a> Follower<'a> {
     }
 
     /// Turns the end of the request into the command's answer, or into the most specific failure that explains the end.
-    async fn finish(&mut self, end: &RequestEndV1) -> Result<Ending, Failure> {
+    async fn finish(&mut self, end: &EndedRequest) -> Result<Ending, Failure> {
         let not_in_time = self.not_in_time();
         let is_decided = matches!(end.cause, RequestEnd::Landed | RequestEnd::NotMoved);
-        if let Some(intent) = end.intent_optional {
+        if let Some(intent) = end.intent {
             self.read_intent(intent, if is_decided { WAIT } else { READ_TIME }).await;
         }
-        let mut followed = self.intent.take().filter(|it| Some(it.watch.intent()) == end.intent_optional);
+        let mut followed = self.intent.take().filter(|it| Some(it.watch.intent()) == end.intent);
         let cause = match &mut followed {
-            Some(Followed { watch, read: CommitWait::Committed(leaf) })
-                if is_decided && end.refusal_optional.is_none() =>
-            {
+            Some(Followed { watch, read: CommitWait::Committed(leaf) }) if is_decided && end.refusal.is_none() => {
                 return self.landed(watch, leaf).await;
             }
-            Some(followed) => followed.watch.fetch_cause().await.filter(|it| it.refusal() == end.refusal_optional),
+            Some(followed) => followed.watch.fetch_cause().await.filter(|it| it.refusal() == end.refusal),
             None => None,
         };
-        let failure = match (end.cause, end.refusal_optional, cause) {
+        let failure = match (end.cause, end.refusal, cause) {
             (RequestEnd::Landed, ..) => return Err(self.unreadable_outcome()),
             (RequestEnd::Expired, ..) if self.step.is_some() && !self.plan.is_durable => return Err(not_in_time),
             // An outage has used up the request's time or its intents.
@@ -365,7 +363,7 @@ impl<'a> Follower<'a> {
     }
 
     /// The failure of a check. Names the checked commit if the gate has built it.
-    async fn check_failure(&self, end: &RequestEndV1) -> Failure {
+    async fn check_failure(&self, end: &EndedRequest) -> Failure {
         let mut failure = self.checks.failure_in(end).await.unwrap_or_else(|| end_failure(end));
         let built = self.caller.client.failed_build(self.id, end).await;
         if let Some(built) = built.filter(|it| it.new != self.plan.land.new) {
@@ -377,7 +375,7 @@ impl<'a> Follower<'a> {
     }
 
     /// The caller's grant that covers this landing.
-    fn grant(&self) -> Option<&AutonomyGrantV1> {
+    fn grant(&self) -> Option<&AutonomyGrant> {
         let payload = ActionPayload::Land(self.plan.land.clone());
         self.caller.rules.grant(&self.caller.signer.subject.subject_id, &payload, world::now_unix_ms())
     }

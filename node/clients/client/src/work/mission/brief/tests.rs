@@ -5,8 +5,8 @@ use redlatch_types::{Digest, PublicKey};
 
 use super::*;
 
-pub(in crate::work::mission) fn subject(name: &str, actor_kind: ActorKind) -> ClientIdentityV1 {
-    ClientIdentityV1 {
+pub(in crate::work::mission) fn subject(name: &str, actor_kind: ActorKind) -> ClientIdentity {
+    ClientIdentity {
         subject_id: name.parse().expect("a name"),
         actor_kind,
         public_key: PublicKey([1; 32]),
@@ -15,9 +15,9 @@ pub(in crate::work::mission) fn subject(name: &str, actor_kind: ActorKind) -> Cl
         scopes: vec!["demo".parse().expect("a name")],
         issuer: "root".parse().expect("a name"),
         created_at: 0,
-        revoked_at_optional: None,
-        person_optional: None,
-        admission_optional: None,
+        revoked_at: None,
+        person: None,
+        admission: None,
     }
 }
 
@@ -32,11 +32,11 @@ fn a_missing_file_is_a_missing_brief() {
     }
 }
 
-fn brief_of(toml: &str) -> Result<BriefV1, Failure> {
+fn brief_of(toml: &str) -> Result<MissionBrief, Failure> {
     brief_with(toml, Defaults::Proposed(&[]))
 }
 
-pub(in crate::work::mission) fn brief_with(toml: &str, defaults: Defaults<'_>) -> Result<BriefV1, Failure> {
+pub(in crate::work::mission) fn brief_with(toml: &str, defaults: Defaults<'_>) -> Result<MissionBrief, Failure> {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("brief.toml");
     std::fs::write(&path, toml).expect("written");
@@ -116,7 +116,7 @@ fn names_the_missing_field() {
     }
 }
 
-fn step_of(keys: &str) -> Result<ContractV1, Failure> {
+fn step_of(keys: &str) -> Result<Contract, Failure> {
     let brief = brief_of(&format!("goal = 'a parser'\n[[steps]]\n{keys}\n"));
     brief.map(|it| it.steps[0].clone())
 }

@@ -2,7 +2,7 @@
 
 use redlatch_journal::mission::{Panel, Position, Run};
 use redlatch_kit::id;
-use redlatch_types::records::{ContractV1, DispatchV1, LongText, MissionBasis, MissionDecision, ReviewVerdict, RunEnd};
+use redlatch_types::records::{Contract, LongText, MissionBasis, MissionDecision, ReviewVerdict, RunEnd, RunOrder};
 use redlatch_types::{IntentDigest, MissionNumber};
 
 use super::super::facts::MissionFacts;
@@ -17,7 +17,7 @@ pub(in crate::work::mission) fn running(keys: &str) -> MissionFacts {
     let mut facts = MissionFacts { brief: brief(keys), ..mission(true) };
     facts.summary.next = "run".to_owned();
     let state = &mut facts.state;
-    state.scope.steps = facts.brief.steps.iter().map(ContractV1::frozen).collect();
+    state.scope.steps = facts.brief.steps.iter().map(Contract::frozen).collect();
     state.scope.places = facts.brief.places.clone();
     (state.proofs, state.readiness) = (vec![None; facts.brief.steps.len()], None);
     (state.agent, state.work.principal) = (id("zed"), Some(id("agent")));
@@ -37,11 +37,11 @@ pub(in crate::work::mission) fn running(keys: &str) -> MissionFacts {
     facts
 }
 
-pub(in crate::work::mission) fn event(head: u64, change: MissionChange) -> MissionEventV1 {
-    MissionEventV1 { mission: MissionNumber(7), head, change, basis: MissionBasis::Journal }
+pub(in crate::work::mission) fn event(head: u64, change: MissionChange) -> MissionEventRecord {
+    MissionEventRecord { mission: MissionNumber(7), head, change, basis: MissionBasis::Journal }
 }
 
-fn ended(head: u64) -> MissionEventV1 {
+fn ended(head: u64) -> MissionEventRecord {
     event(head, MissionChange::Run(Digest::ZERO, RunChange::Ended(RunEnd::BaseMoved, None)))
 }
 
@@ -77,7 +77,7 @@ fn a_founder_reads_the_findings_and_only_the_cause_that_the_answer_signs() {
     facts.state.work.progress.entry(PositionId::Step(0)).or_default().findings = vec![5, 6, 7, 8, 9];
     facts.events = vec![ended(9)];
     let mut question = |cause| {
-        let branch = OpenBranchV1 {
+        let branch = OpenBranch {
             number: 1,
             kind: BranchKind::Stalled,
             is_blocking: true,
@@ -141,24 +141,24 @@ fn next_names_the_phase_and_its_party_and_no_act_of_the_worker_service() {
     });
     assert_eq!(next(&facts), "judging: ada");
     let fallback = rules.subjects.iter_mut().find(|it| it.subject_id.as_str() == "ada");
-    fallback.expect("enrolled").person_optional = Some(id("deputy"));
+    fallback.expect("enrolled").person = Some(id("deputy"));
     assert_eq!(persons("judge", &facts.state, &rules), ["approver"]);
 }
 
 #[test]
 fn a_note_has_the_end_of_the_run_and_then_the_report() {
     let (text, list) = (LongText::lossy("no"), vec![Text::lossy("a")]);
-    let debrief = DebriefV1 { outcome: text.clone(), deviations: list.clone(), ..DebriefV1::default() };
-    let failed = words(&RunChange::Ended(RunEnd::Lost, None), Some(&RunActV1::Fail(RunEnd::Lost, debrief)));
+    let debrief = Debrief { outcome: text.clone(), deviations: list.clone(), ..Debrief::default() };
+    let failed = words(&RunChange::Ended(RunEnd::Lost, None), Some(&RunAct::Fail(RunEnd::Lost, debrief)));
     assert_eq!(failed, "lost: no; deviation: a");
-    let answer = ReviewV1 { verdict: ReviewVerdict::Change, summary: text, findings: list, release_optional: None };
-    let chosen = words(&RunChange::Chosen(answer.verdict), Some(&RunActV1::Choose(answer)));
+    let answer = ReviewAnswer { verdict: ReviewVerdict::Change, summary: text, findings: list, release: None };
+    let chosen = words(&RunChange::Chosen(answer.verdict), Some(&RunAct::Choose(answer)));
     assert_eq!(chosen, "CHANGE: no; reason: a");
 }
 
 #[test]
 fn a_later_landing_does_not_count_for_a_run_that_has_ended() {
-    let dispatch = RunChange::Dispatched(DispatchV1 { worker: id("zed"), attempt: 1, cost: 0 });
+    let dispatch = RunChange::Dispatched(RunOrder { worker: id("zed"), attempt: 1, cost: 0 });
     let mut events = vec![
         event(1, MissionChange::Run(Digest::ZERO, dispatch)),
         event(3, MissionChange::Landed(IntentDigest(Digest::ZERO))),

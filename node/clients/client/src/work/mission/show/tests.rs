@@ -21,7 +21,7 @@ fn shows_the_path_from_the_step_to_the_deepest_branch() {
 #[test]
 fn names_the_branch_that_an_undone_landing_has_opened() {
     let mut facts = mission(true);
-    let branch = OpenBranchV1 {
+    let branch = OpenBranch {
         number: 2,
         kind: BranchKind::Undone,
         is_blocking: true,
@@ -48,7 +48,7 @@ fn asks_only_the_persons_who_have_the_repository_in_their_scopes() {
 #[test]
 fn names_the_options_that_a_runner_needs() {
     let options = |method, target| {
-        runner_options(&ContractV1 {
+        runner_options(&Contract {
             phase: StepPhase::Work,
             claim: Text::lossy("it is released"),
             method,
@@ -56,7 +56,7 @@ fn names_the_options_that_a_runner_needs() {
             target: Text::lossy(target),
             expected: Text::default(),
             verifiers: Vec::new(),
-            task_optional: None,
+            task: None,
             terms: Default::default(),
         })
     };
@@ -74,7 +74,7 @@ fn names_the_option_that_a_claim_needs() {
     let option = |method, target, expected| {
         claim_options(
             &mission(true),
-            &ContractV1 {
+            &Contract {
                 phase: StepPhase::Work,
                 claim: Text::lossy("it is released"),
                 method,
@@ -82,7 +82,7 @@ fn names_the_option_that_a_claim_needs() {
                 target: Text::lossy(target),
                 expected: Text::lossy(expected),
                 verifiers: Vec::new(),
-                task_optional: None,
+                task: None,
                 terms: Default::default(),
             },
         )
