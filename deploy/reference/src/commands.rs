@@ -2,8 +2,8 @@
 //! that clap prints, and does the same for every subcommand.
 
 use crate::Result;
-use crate::markdown::{described, link, opening, prose, table};
-use crate::programs::Programs;
+use crate::markdown::{link, opening, prose, required_prose, table};
+use crate::programs::BuiltPrograms;
 
 /// The programs that get a section. `redlatch-brain` is left out, because its help appears under `redlatch brain`.
 const PROGRAMS: [&str; 6] =
@@ -14,14 +14,18 @@ People and agents use the tool `redlatch`. The other programs are services, and 
 
 Every command takes `--help`. The global options of `redlatch` are listed only once. [Output](output.md) explains the
 exit codes, and [JSON answers](json.md) lists what `-o json` prints.";
-const GLOBAL: &str = "Global options:";
+const GLOBAL_HEADING: &str = "Global options:";
 /// clap indents the description of an entry at least this far.
-const CONTINUATION: &str = "        ";
+const DESCRIPTION_INDENT: &str = "        ";
 
-/// The name of a command or an option, and its description.
-type Entry = [String; 2];
+/// A command or an option in a help text.
+#[derive(Clone, PartialEq)]
+pub(crate) struct HelpEntry {
+    name: String,
+    description: String,
+}
 
-pub(crate) fn page(programs: &Programs) -> Result<String> {
+pub(crate) fn page(programs: &BuiltPrograms) -> Result<String> {
     let help = |command: &str| match command {
         "redlatch" => programs.output("redlatch help --all"),
         _ => programs.output(&format!("{command} --help")),
@@ -34,7 +38,7 @@ pub(crate) fn page(programs: &Programs) -> Result<String> {
 /// already described. `help` returns the help text of a command.
 pub(crate) fn section(
     command: &str,
-    parent_options: &[Entry],
+    parent_options: &[HelpEntry],
     help: &dyn Fn(&str) -> Result<String>,
 ) -> Result<String> {
     let text = help(command)?;
@@ -42,32 +46,32 @@ pub(crate) fn section(
     let (usage, rest) = rest.split_once("\n\n").unwrap_or((rest, ""));
     let usage = Vec::from_iter(usage.lines().map(str::trim)).join("\n");
     let level = "#".repeat(command.split(' ').count().clamp(2, 3));
-    let about = described(command, about)?;
+    let about = required_prose(command, about)?;
     let mut page =
         format!("\n{level} {}\n\n{}.\n\n```text\n{usage}\n```\n", title(command), about.trim_end_matches('.'));
     let mut described_options = parent_options.to_vec();
     let mut inherited = Vec::new();
     let mut subcommands = Vec::new();
-    for (heading, body) in blocks(rest) {
+    for HelpBlock { heading, body } in blocks(rest) {
         let mut rows = Vec::new();
         let lists_options_or_arguments = body.trim_start().starts_with(['-', '<', '[']);
         // The help of `redlatch` itself groups its subcommands under several headings.
         let lists_subcommands = heading == "Commands:" || (command == "redlatch" && !body.trim().is_empty());
         if lists_options_or_arguments {
             for entry in entries(command, &body)? {
-                if heading == GLOBAL && parent_options.iter().any(|it| it[0] == entry[0]) {
+                if heading == GLOBAL_HEADING && parent_options.iter().any(|option| option.name == entry.name) {
                     continue;
                 } else if parent_options.contains(&entry) {
-                    inherited.push(format!("`{}`", entry[0]));
+                    inherited.push(format!("`{}`", entry.name));
                 } else {
-                    rows.push([format!("`{}`", entry[0]), entry[1].clone()]);
+                    rows.push([format!("`{}`", entry.name), entry.description.clone()]);
                     described_options.push(entry);
                 }
             }
         } else if lists_subcommands {
-            for [name, about] in entries(command, &body)? {
+            for HelpEntry { name, description } in entries(command, &body)? {
                 let path = format!("{command} {name}");
-                rows.push([link(&format!("`{name}`"), &title(&path)), about]);
+                rows.push([link(&format!("`{name}`"), &title(&path)), description]);
                 subcommands.push(path);
             }
         } else if body.trim().is_empty() {
@@ -80,7 +84,7 @@ pub(crate) fn section(
     if !inherited.is_empty() {
         page += &format!("\nLike its parent command, it takes {}.\n", inherited.join(", "));
     }
-    subcommands.iter().try_fold(page, |page, it| Ok(page + &section(it, &described_options, help)?))
+    subcommands.iter().try_fold(page, |page, subcommand| Ok(page + &section(subcommand, &described_options, help)?))
 }
 
 /// The heading of a command. A service's heading begins with "Service", because `redlatch-node` would otherwise have
@@ -89,25 +93,30 @@ fn title(command: &str) -> String {
     format!("{}`{command}`", if command.starts_with("redlatch-") { "Service " } else { "" })
 }
 
-/// Splits a help text into blocks. Each block has a heading, which is a line without indentation, and a body with the
-/// indented lines that follow it.
-fn blocks(text: &str) -> Vec<(&str, String)> {
-    let mut blocks: Vec<(&str, String)> = Vec::new();
+struct HelpBlock<'a> {
+    /// A line without indentation.
+    heading: &'a str,
+    /// The indented lines that follow it.
+    body: String,
+}
+
+fn blocks(text: &str) -> Vec<HelpBlock<'_>> {
+    let mut blocks: Vec<HelpBlock<'_>> = Vec::new();
     for line in text.lines() {
         match blocks.last_mut() {
-            Some((_, body)) if line.is_empty() || line.starts_with(' ') => *body += &format!("{line}\n"),
-            _ => blocks.push((line, String::new())),
+            Some(block) if line.is_empty() || line.starts_with(' ') => block.body += &format!("{line}\n"),
+            _ => blocks.push(HelpBlock { heading: line, body: String::new() }),
         }
     }
     blocks
 }
 
 /// Parses the commands or options in the body of one block. Leaves out `--help` and the command `help`.
-fn entries(command: &str, body: &str) -> Result<Vec<Entry>> {
+fn entries(command: &str, body: &str) -> Result<Vec<HelpEntry>> {
     let mut entries: Vec<(&str, String)> = Vec::new();
     for line in body.lines().filter(|it| !it.trim().is_empty()) {
         match entries.last_mut() {
-            Some((_, text)) if line.starts_with(CONTINUATION) => *text += &format!("\n{}", line.trim()),
+            Some((_, text)) if line.starts_with(DESCRIPTION_INDENT) => *text += &format!("\n{}", line.trim()),
             _ => {
                 let (name, text) = line.trim().split_once("  ").unwrap_or((line.trim(), ""));
                 entries.push((name, text.to_owned()));
@@ -115,7 +124,10 @@ fn entries(command: &str, body: &str) -> Result<Vec<Entry>> {
         }
     }
     entries.retain(|(name, _)| *name != "-h, --help" && name.split(' ').next() != Some("help"));
-    let entry = |(name, text): (&str, String)| Ok([name.to_owned(), sentences(&format!("{command} {name}"), &text)?]);
+    let entry = |(name, text): (&str, String)| {
+        let description = sentences(&format!("{command} {name}"), &text)?;
+        Ok(HelpEntry { name: name.to_owned(), description })
+    };
     entries.into_iter().map(entry).collect()
 }
 
@@ -139,5 +151,5 @@ fn sentences(name: &str, text: &str) -> Result<String> {
         Some((word, meaning)) => format!(" `{word}`: {}.", prose(meaning).trim_end_matches('.')),
         None => format!(" `{value}`."),
     });
-    Ok(format!("{}.{}{notes}", described(name, text)?.trim_end_matches('.'), String::from_iter(values)))
+    Ok(format!("{}.{}{notes}", required_prose(name, text)?.trim_end_matches('.'), String::from_iter(values)))
 }

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, VecDeque};
 use serde_json::Value;
 
 use crate::Result;
-use crate::defaults::Evaluator;
-use crate::markdown::{described, link, opening, table};
-use crate::model::{Definition, Type};
-use crate::sources::Sources;
+use crate::defaults::ConstInterpreter;
+use crate::markdown::{link, opening, required_prose, table};
+use crate::model::{RustDefinition, TypeRef};
+use crate::sources::{ProductSources, SourceItem};
 
 const INTRODUCTION: &str = "\
 All of these files are TOML. `redlatch dev` and `redlatch install` write working configurations, so you need this page
@@ -65,7 +65,7 @@ const FILES: [(&str, &str, &str, &str); 16] = [
     ("Founding plan", "Plan", "deploy/admin", "`redlatch found plan` writes this file, and the root signs it."),
 ];
 /// The serde attributes that this module handles. Any other attribute is an error, because it could change the format.
-const UNDERSTOOD: [&str; 10] = [
+const SUPPORTED_ATTRIBUTES: [&str; 10] = [
     "alias",
     "default",
     "deny_unknown_fields",
@@ -79,130 +79,148 @@ const UNDERSTOOD: [&str; 10] = [
 ];
 
 /// A TOML table whose section of the page is still to be written.
-struct Table<'a> {
+struct PendingTable<'a> {
     heading: String,
     /// The table's key followed by a dot, such as `tls.`. Empty for the top level of a file.
     prefix: String,
     /// The source file that defines the table's struct.
     path: &'a str,
     /// The type as the parent's field writes it, with its generic arguments.
-    used_as: Type,
-    definition: Definition,
+    used_as: TypeRef,
+    definition: RustDefinition,
 }
 
 /// How the page shows the type of a key.
 #[derive(Default)]
-struct Kind {
+struct KeyType {
     text: String,
     /// The value that `#[derive(Default)]` gives this type.
-    zero: Value,
+    derived_default: Value,
     /// The enum whose variants are the key's possible values. An empty definition if the type is not an enum.
-    words: Definition,
+    enum_definition: RustDefinition,
 }
 
-pub(crate) struct Writer<'a> {
-    sources: &'a Sources,
+/// Whether a type is the element of a list, which makes a struct's header `[[key]]` instead of `[key]`.
+#[derive(Clone, Copy)]
+enum Nesting {
+    Single,
+    InList,
+}
+
+pub(crate) struct ConfigWriter<'a> {
+    sources: &'a ProductSources,
     /// The heading of the configuration file that is being described.
     file: &'a str,
-    waiting: VecDeque<Table<'a>>,
+    pending: VecDeque<PendingTable<'a>>,
     /// The heading of each table found so far, by source file and type. Keys with the same type link to one section.
-    headings: BTreeMap<(&'a str, Type), String>,
+    headings: BTreeMap<(&'a str, TypeRef), String>,
 }
 
-pub(crate) fn page(sources: &Sources) -> Result<String> {
+pub(crate) fn page(sources: &ProductSources) -> Result<String> {
     let mut page = opening("Configuration", "the types that read the files", INTRODUCTION);
     page +=
         &table(["file", "purpose"], &FILES.map(|(heading, _, _, about)| [link(heading, heading), about.to_owned()]));
-    let mut writer = Writer::new(sources);
+    let mut writer = ConfigWriter::new(sources);
     for (heading, name, folder, about) in FILES {
         page += &format!("\n## {heading}\n\n{about}\n{}", writer.file(heading, name, folder)?);
     }
     Ok(page)
 }
 
-impl<'a> Writer<'a> {
-    pub(crate) fn new(sources: &'a Sources) -> Writer<'a> {
-        Writer { sources, file: "", waiting: VecDeque::new(), headings: BTreeMap::new() }
+impl<'a> ConfigWriter<'a> {
+    pub(crate) fn new(sources: &'a ProductSources) -> ConfigWriter<'a> {
+        ConfigWriter { sources, file: "", pending: VecDeque::new(), headings: BTreeMap::new() }
     }
 
     /// Describes one configuration file: first its top-level keys, and then each table in a section of its own. `name`
     /// is the file's struct, and `folder` is where its source is.
     pub(crate) fn file(&mut self, heading: &'a str, name: &str, folder: &str) -> Result<String> {
         self.file = heading;
-        let (path, definition) = self.sources.serde_type(name, folder)?;
-        let used_as = Type::named(name);
+        let SourceItem { path, item: definition } = self.sources.serde_type(name, folder)?;
+        let used_as = TypeRef::named(name);
         let mut text =
-            self.keys(&Table { heading: heading.into(), prefix: String::new(), path, used_as, definition })?;
-        while let Some(next) = self.waiting.pop_front() {
+            self.keys(&PendingTable { heading: heading.into(), prefix: String::new(), path, used_as, definition })?;
+        while let Some(next) = self.pending.pop_front() {
             text += &format!("\n### {}\n{}", next.heading, self.keys(&next)?);
         }
         Ok(text)
     }
 
     /// Returns the Markdown table with one row for each key of a TOML table.
-    fn keys(&mut self, Table { prefix, path, used_as, definition, .. }: &Table<'a>) -> Result<String> {
-        definition.check_attributes("serde", &UNDERSTOOD)?;
-        let evaluator = Evaluator::new(self.sources, path);
-        let defaults = definition.has("serde.default").then(|| evaluator.default_of(&definition.name)).transpose()?;
+    fn keys(&mut self, toml_table: &PendingTable<'a>) -> Result<String> {
+        let PendingTable { prefix, path, used_as, definition, .. } = toml_table;
+        definition.check_attributes("serde", &SUPPORTED_ATTRIBUTES)?;
+        let interpreter = ConstInterpreter::new(self.sources, path);
+        let defaults = definition.has("serde.default").then(|| interpreter.default_of(&definition.name)).transpose()?;
         let mut rows = Vec::new();
         for field in definition.fields.iter().filter(|it| !it.has("serde.skip")) {
             let key = definition.spelling(field)?;
-            let is_listed = false;
-            let kind = self.kind(field.of.inside(used_as), path, &format!("{prefix}{key}"), is_listed)?;
+            let key_type =
+                self.key_type(field.type_ref.resolve_in(used_as), path, &format!("{prefix}{key}"), Nesting::Single)?;
             // `None` means that the key is required. `Null` stands for the type's own default.
             let default_value = match (field.get("serde.default"), &defaults) {
                 (Some(""), _) => Some(Value::Null),
-                (Some(function), _) => Some(evaluator.result_of(function)?),
+                (Some(function), _) => Some(interpreter.result_of(function)?),
                 (None, Some(defaults)) => Some(defaults[&field.name].clone()),
-                (None, None) => (field.of.name == "Option").then_some(Value::Null),
+                (None, None) => (field.type_ref.name == "Option").then_some(Value::Null),
             };
-            let computed = default_value.map_or(Ok("required".to_owned()), |it| kind.show(&it))?;
-            let doc = described(&format!("{path}: {key}"), &field.doc)?.replace("`None`", "Absent");
+            let computed = default_value.map_or(Ok("required".to_owned()), |it| key_type.show(&it))?;
+            let doc = required_prose(&format!("{path}: {key}"), &field.doc)?.replace("`None`", "Absent");
             let (meaning, default) = match (doc.strip_suffix(" Required."), doc.split_once(" Default: ")) {
                 (Some(meaning), _) => (meaning, "required"),
                 (_, Some((meaning, stated))) if computed.is_empty() => (meaning, stated.trim_end_matches('.')),
                 _ => (doc.as_str(), computed.as_str()),
             };
-            let alias = field.get("serde.alias").map(|it| format!(" The older name `{it}` works too."));
-            // For an enum, the second result of `words` has the meanings of its variants.
-            let meaning = format!("{meaning}{}{}", kind.words.words()?.1, alias.unwrap_or_default());
-            rows.push([format!("`{key}`"), kind.text, default.to_owned(), meaning]);
+            let alias = field.get("serde.alias").map(|alias| format!(" The older name `{alias}` works too."));
+            let meaning =
+                format!("{meaning}{}{}", key_type.enum_definition.enum_values()?.meanings, alias.unwrap_or_default());
+            rows.push([format!("`{key}`"), key_type.text, default.to_owned(), meaning]);
         }
         Ok(table(["key", "type", "default", "meaning"], &rows))
     }
 
-    /// Describes the type `of`, which the key `key` has in the source file `near`. `is_listed` says that the type is
-    /// the element of a list. A struct becomes a link to a section, and is queued in `waiting` when it first appears.
-    fn kind(&mut self, of: &Type, near: &str, key: &str, is_listed: bool) -> Result<Kind> {
-        let plain = |text: &str, zero| Kind { text: text.to_owned(), zero, ..Kind::default() };
-        let with_prefix =
-            |words: &str, inner: Kind| Kind { text: format!("{words}{}", inner.text), zero: Value::Null, ..inner };
-        Ok(match of.parts() {
+    /// Describes the type of `key`, as the source file `near` writes it. A struct becomes a link to a section, and is
+    /// queued in `pending` when it first appears.
+    fn key_type(&mut self, type_ref: &TypeRef, near: &str, key: &str, nesting: Nesting) -> Result<KeyType> {
+        let plain =
+            |text: &str, derived_default| KeyType { text: text.to_owned(), derived_default, ..KeyType::default() };
+        let with_prefix = |prefix: &str, inner: KeyType| KeyType {
+            text: format!("{prefix}{}", inner.text),
+            derived_default: Value::Null,
+            ..inner
+        };
+        Ok(match type_ref.parts() {
             ("String", []) => plain("text", Value::Null),
             ("PathBuf", []) => plain("path", Value::Null),
             ("SocketAddr", []) => plain("address", Value::Null),
             ("bool", []) => plain("boolean", false.into()),
             ("u8" | "u16" | "u32" | "u64" | "usize" | "i64", []) => plain("integer", 0.into()),
             ("f64", []) => plain("number", 0.into()),
-            ("Option", [inner]) => with_prefix("", self.kind(inner, near, key, is_listed)?),
-            ("Vec" | "BTreeSet", [inner]) => with_prefix("list of ", self.kind(inner, near, key, true)?),
-            ("BTreeMap", [_, inner]) => with_prefix("name → ", self.kind(inner, near, &format!("{key}.NAME"), false)?),
+            ("Option", [inner]) => with_prefix("", self.key_type(inner, near, key, nesting)?),
+            ("Vec" | "BTreeSet", [inner]) => with_prefix("list of ", self.key_type(inner, near, key, Nesting::InList)?),
+            ("BTreeMap", [_, inner]) => {
+                with_prefix("name → ", self.key_type(inner, near, &format!("{key}.NAME"), Nesting::Single)?)
+            }
             (name, _) => match self.sources.serde_type(name, near)? {
-                (path, it) if it.has("serde.transparent") => self.kind(&it.fields[0].of, path, key, is_listed)?,
-                (_, words) if !words.variants.is_empty() => {
-                    words.check_attributes("serde", &["rename", "rename_all"])?;
-                    let zero = words.variants.iter().find(|it| it.has("default")).map(|it| it.name.clone()).into();
-                    Kind { text: words.words()?.0, zero, words }
+                SourceItem { path, item: wrapper } if wrapper.has("serde.transparent") => {
+                    self.key_type(&wrapper.fields[0].type_ref, path, key, nesting)?
                 }
-                (path, definition) => {
-                    let heading = self.headings.entry((path, of.clone())).or_insert_with(|| {
+                SourceItem { item: definition, .. } if !definition.variants.is_empty() => {
+                    definition.check_attributes("serde", &["rename", "rename_all"])?;
+                    let derived_default =
+                        definition.variants.iter().find(|it| it.has("default")).map(|it| it.name.clone()).into();
+                    KeyType { text: definition.enum_values()?.spellings, derived_default, enum_definition: definition }
+                }
+                SourceItem { path, item: definition } => {
+                    let is_listed = matches!(nesting, Nesting::InList);
+                    let heading = self.headings.entry((path, type_ref.clone())).or_insert_with(|| {
                         let header = if is_listed { format!("[[{key}]]") } else { format!("[{key}]") };
                         let (heading, prefix) = (format!("{}: `{header}`", self.file), format!("{key}."));
-                        self.waiting.push_back(Table {
+                        self.pending.push_back(PendingTable {
                             heading: heading.clone(),
                             prefix,
                             path,
-                            used_as: of.clone(),
+                            used_as: type_ref.clone(),
                             definition,
                         });
                         heading
@@ -214,15 +232,15 @@ impl<'a> Writer<'a> {
     }
 }
 
-impl Kind {
+impl KeyType {
     /// Formats a default as TOML. The result is empty for a table, which shows its defaults in its own section.
     fn show(&self, value: &Value) -> Result<String> {
-        let value = if value.is_null() { &self.zero } else { value };
-        if let Some(variant) = self.words.variants.iter().find(|it| *value == it.name) {
-            return Ok(format!("`\"{}\"`", self.words.spelling(variant)?));
+        let value = if value.is_null() { &self.derived_default } else { value };
+        if let Some(variant) = self.enum_definition.variants.iter().find(|it| *value == it.name) {
+            return Ok(format!("`\"{}\"`", self.enum_definition.spelling(variant)?));
         }
         // A number with at least 20 or 30 trailing zero bits is a whole number of MiB or GiB.
-        let number_and_zero_bits = value.as_u64().filter(|it| *it > 0).map(|it| (it, it.trailing_zeros()));
+        let number_and_zero_bits = value.as_u64().filter(|it| *it > 0).map(|number| (number, number.trailing_zeros()));
         Ok(match (value, number_and_zero_bits) {
             (Value::Null | Value::Object(_), _) => String::new(),
             (Value::Array(list), _) => format!("`[{}]`", Vec::from_iter(list.iter().map(Value::to_string)).join(", ")),

@@ -1,19 +1,18 @@
 //! Generates two tables for the manual: the states of an intent, and the resource that each action changes. The rows
-//! come from `match` expressions in the product, which this module reads as source text. A *word* is the text under
-//! which the product prints an enum's variant.
+//! come from `match` expressions in the product, which this module reads as source text.
 
 use syn::Item;
 
 use crate::markdown::table;
-use crate::model::Definition;
+use crate::model::RustDefinition;
 use crate::sources::read;
 use crate::{Result, macros};
 
-const ACTION_CLASSES: &str = "proto/types/src/records/base.rs";
-const OUTCOME_KINDS: &str = "proto/types/src/records/effect.rs";
+const ACTION_CLASS_FILE: &str = "proto/types/src/records/base.rs";
+const OUTCOME_KIND_FILE: &str = "proto/types/src/records/effect.rs";
 
-/// Describes the state with this word. The doc comments of `IntentOutcome` cannot be used for this: they describe
-/// fields, and one variant can have several words.
+/// Describes a state. The doc comments of `IntentOutcome` cannot be used for this: they describe fields, and one
+/// variant can print several states.
 fn meaning(state: &str) -> Result<&'static str> {
     Ok(match state {
         "undecided" => "frozen, but not decided yet",
@@ -44,48 +43,47 @@ fn meaning(state: &str) -> Result<&'static str> {
     })
 }
 
-/// One row for each word that `IntentOutcome::word` can return.
+/// One row for each state that `IntentOutcome::word` can return.
 pub(crate) fn states(source: &str) -> Result<String> {
     let mut outcome = definition(source, "IntentOutcome")?;
-    // By default, a variant's word is its name in snake case. The product gets that from strum, which spells as serde
-    // does.
+    // By default, strum prints a variant's name in snake case, and spells it as serde does.
     outcome.set("serde.rename_all", "snake_case");
     // The variants that have an arm in `word` are the exceptions to that default.
     let exceptions = arms(source, "word", "IntentOutcome::")?;
-    let mut words = Vec::new();
+    let mut states = Vec::new();
     for variant in &outcome.variants {
         let arms_of_variant = Vec::from_iter(exceptions.iter().filter(|it| it.variant == variant.name));
         if arms_of_variant.is_empty() {
-            words.push(outcome.spelling(variant)?);
+            states.push(outcome.spelling(variant)?);
         }
         for arm in arms_of_variant {
             if arm.value.starts_with("outcome.word()") {
-                // This arm returns the word of an `OutcomeKind`, so each of those words is a state.
-                let kinds = definition(&read(OUTCOME_KINDS)?, "OutcomeKind")?;
-                words.extend(kinds.variants.iter().filter_map(|it| it.get("word")).map(str::to_owned));
+                // This arm prints an `OutcomeKind`, so each kind is a state.
+                let kinds = definition(&read(OUTCOME_KIND_FILE)?, "OutcomeKind")?;
+                states.extend(kinds.variants.iter().filter_map(|it| it.get("word")).map(str::to_owned));
             } else {
-                words.push(arm.literal()?.to_owned());
+                states.push(arm.literal()?.to_owned());
             }
         }
     }
     let mut rows = Vec::new();
-    for word in words {
-        rows.push([format!("`{word}`"), meaning(&word)?.to_owned()]);
+    for state in states {
+        rows.push([format!("`{state}`"), meaning(&state)?.to_owned()]);
     }
     Ok(table(["`state`", "meaning"], &rows))
 }
 
 /// One row for each resource of `ActionPayload::resource`, with the classes of its actions.
 pub(crate) fn resources(source: &str) -> Result<String> {
-    let classes = definition(&read(ACTION_CLASSES)?, "ActionClass")?;
+    let classes = definition(&read(ACTION_CLASS_FILE)?, "ActionClass")?;
     let class_arms = arms(source, "class", "ActionPayload::")?;
     let mut rows: Vec<[String; 2]> = Vec::new();
     for arm in arms(source, "resource", "ActionPayload::")? {
         let class_arm = class_arms.iter().find(|it| it.variant == arm.variant);
-        let name = class_arm.and_then(|it| it.value.strip_prefix("ActionClass::")).map(identifier);
+        let name = class_arm.and_then(|found| found.value.strip_prefix("ActionClass::")).map(identifier);
         let class = classes.variants.iter().find(|it| Some(it.name.as_str()) == name);
-        let word = class.and_then(|it| it.get("word")).ok_or_else(|| arm.not_understood())?;
-        let action = format!("`{word}`");
+        let class_name = class.and_then(|it| it.get("word")).ok_or_else(|| arm.not_understood())?;
+        let action = format!("`{class_name}`");
         let resource = match arm.value.split('(').next() {
             Some("ResourceRef::GitRef") => "`<repository>:refs/…`".to_owned(),
             Some("ResourceRef::External") => "`<environment or system>:<path>`".to_owned(),
@@ -102,25 +100,25 @@ pub(crate) fn resources(source: &str) -> Result<String> {
 }
 
 /// Finds the type `name` in `source`, even if a macro call defines it.
-fn definition(source: &str, name: &str) -> Result<Definition> {
-    let mut found: Vec<Definition> = Vec::new();
+fn definition(source: &str, name: &str) -> Result<RustDefinition> {
+    let mut found: Vec<RustDefinition> = Vec::new();
     for item in &syn::parse_file(source)?.items {
         match item {
             Item::Macro(it) => found.extend(macros::definitions(&it.mac)?),
-            _ => found.extend(Definition::of_item(item)?),
+            _ => found.extend(RustDefinition::of_item(item)?),
         }
     }
     found.into_iter().find(|it| it.name == name).ok_or_else(|| format!("the generator cannot find {name}").into())
 }
 
 /// One variant in the pattern of a `match` arm.
-struct Arm<'a> {
+struct MatchArm<'a> {
     variant: &'a str,
     /// The source text from the arm's value to the next pattern.
     value: &'a str,
 }
 
-impl Arm<'_> {
+impl MatchArm<'_> {
     /// The first string in the value.
     fn literal(&self) -> Result<&str> {
         self.value.split('"').nth(1).ok_or_else(|| self.not_understood().into())
@@ -132,8 +130,8 @@ impl Arm<'_> {
 }
 
 /// Finds the `match` arms in `method` whose patterns begin with `prefix`. An arm with several patterns, as in
-/// `A | B => value`, gives one `Arm` for each pattern.
-fn arms<'a>(source: &'a str, method: &str, prefix: &str) -> Result<Vec<Arm<'a>>> {
+/// `A | B => value`, gives one `MatchArm` for each pattern.
+fn arms<'a>(source: &'a str, method: &str, prefix: &str) -> Result<Vec<MatchArm<'a>>> {
     let signature = format!("fn {method}(&self)");
     let parts = source.split_once(&signature).and_then(|(_, rest)| rest.split_once("\n    }\n"));
     let (body, _) = parts.ok_or_else(|| format!("the generator cannot find {signature}"))?;
@@ -143,7 +141,7 @@ fn arms<'a>(source: &'a str, method: &str, prefix: &str) -> Result<Vec<Arm<'a>>>
         variants.push(identifier(part));
         if let Some((_, value)) = part.split_once("=>") {
             let value = value.trim_start_matches([' ', '{', '\n']);
-            found.extend(variants.drain(..).map(|variant| Arm { variant, value }));
+            found.extend(variants.drain(..).map(|variant| MatchArm { variant, value }));
         }
     }
     Ok(found)

@@ -6,28 +6,30 @@ use syn::punctuated::Punctuated;
 use syn::{Attribute, Ident, LitInt, LitStr, Macro, Token};
 
 use crate::Result;
-use crate::model::{Definition, Type, last_name};
+use crate::model::{RustDefinition, TypeRef, last_name};
 use crate::sources::entries;
 
 /// Returns the types that one macro call defines. The text form of an enum's variant becomes its attribute `word`, and
 /// the length of a byte string becomes its attribute `bytes`.
-pub(crate) fn definitions(call: &Macro) -> Result<Vec<Definition>> {
-    // Each entry of an id macro defines a type that wraps the type named `of`.
-    let ids =
-        |of| Ok(Vec::from_iter(entries(call, named)?.into_iter().map(|it| Definition { of: Type::named(of), ..it })));
+pub(crate) fn definitions(call: &Macro) -> Result<Vec<RustDefinition>> {
+    // Each entry of an id macro defines a type that wraps the given type.
+    let ids = |wrapped| {
+        let ids = entries(call, attributes_and_name)?.into_iter();
+        Ok(Vec::from_iter(ids.map(|id| RustDefinition { type_ref: TypeRef::named(wrapped), ..id })))
+    };
     match last_name(&call.path).as_str() {
         "digest_id" => ids("Digest"),
         "number_id" => ids("u64"),
         "name_id" => ids("Name"),
-        "words" => Ok(vec![call.parse_body_with(words)?]),
+        "words" => Ok(vec![call.parse_body_with(text_enum)?]),
         "byte_string" => Ok(vec![call.parse_body_with(byte_string)?]),
         "commands" => {
-            let head = Definition {
+            let command_enum = RustDefinition {
                 name: "RawCommand".into(),
                 doc: "A command to the journal.".into(),
-                ..Definition::default()
+                ..RustDefinition::default()
             };
-            Ok(vec![head.with_variants(&call.parse_body_with(Punctuated::parse_terminated)?)?])
+            Ok(vec![command_enum.with_variants(&call.parse_body_with(Punctuated::parse_terminated)?)?])
         }
         // These macros define no type that the pages need.
         "macro_rules" | "record" | "refusals" | "thread_local" | "through_stored_form" => Ok(Vec::new()),
@@ -36,35 +38,35 @@ pub(crate) fn definitions(call: &Macro) -> Result<Vec<Definition>> {
 }
 
 /// Parses a type's attributes, which include its doc comment, and then its name.
-fn named(input: ParseStream<'_>) -> syn::Result<Definition> {
+fn attributes_and_name(input: ParseStream<'_>) -> syn::Result<RustDefinition> {
     let attributes = input.call(Attribute::parse_outer)?;
-    Definition::new(Some(&input.parse()?), &attributes)
+    RustDefinition::new(Some(&input.parse()?), &attributes)
 }
 
 /// Parses `Name, LENGTH`.
-fn byte_string(input: ParseStream<'_>) -> syn::Result<Definition> {
-    let mut definition = named(input)?;
+fn byte_string(input: ParseStream<'_>) -> syn::Result<RustDefinition> {
+    let mut definition = attributes_and_name(input)?;
     input.parse::<Token![,]>()?;
     definition.set("bytes", input.parse::<LitInt>()?.base10_digits());
     Ok(definition)
 }
 
 /// Parses `Name { variants }`: an enum whose variants each have a number and a text form.
-fn words(input: ParseStream<'_>) -> syn::Result<Definition> {
-    let mut definition = named(input)?;
+fn text_enum(input: ParseStream<'_>) -> syn::Result<RustDefinition> {
+    let mut definition = attributes_and_name(input)?;
     let body;
     syn::braced!(body in input);
-    definition.variants.extend(body.parse_terminated(word, Token![,])?);
+    definition.variants.extend(body.parse_terminated(text_variant, Token![,])?);
     definition.set("cbor.index_only", "");
     Ok(definition)
 }
 
 /// Parses one variant of such an enum: `NUMBER Name "text"`.
-fn word(input: ParseStream<'_>) -> syn::Result<Definition> {
+fn text_variant(input: ParseStream<'_>) -> syn::Result<RustDefinition> {
     let attributes = input.call(Attribute::parse_outer)?;
-    let (number, name, word): (LitInt, Ident, LitStr) = (input.parse()?, input.parse()?, input.parse()?);
-    let mut variant = Definition::new(Some(&name), &attributes)?;
+    let (number, name, text): (LitInt, Ident, LitStr) = (input.parse()?, input.parse()?, input.parse()?);
+    let mut variant = RustDefinition::new(Some(&name), &attributes)?;
     variant.set("n", number.base10_digits());
-    variant.set("word", &word.value());
+    variant.set("word", &text.value());
     Ok(variant)
 }

@@ -30,16 +30,24 @@ use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
 
-use programs::Programs;
-use sources::Sources;
+use programs::BuiltPrograms;
+use sources::ProductSources;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
+
+/// What to do with an outdated page.
+#[derive(Clone, Copy, PartialEq)]
+enum PageAction {
+    Write,
+    /// Write nothing, and fail.
+    Check,
+}
 
 fn main() -> ExitCode {
     let arguments = Vec::from_iter(std::env::args().skip(1));
     let outcome = match Vec::from_iter(arguments.iter().map(String::as_str))[..] {
-        ["--programs", folder] => run(folder, false),
-        ["--programs", folder, "--check"] | ["--check", "--programs", folder] => run(folder, true),
+        ["--programs", folder] => run(folder, PageAction::Write),
+        ["--programs", folder, "--check"] | ["--check", "--programs", folder] => run(folder, PageAction::Check),
         _ => Err("usage: redlatch-reference --programs DIR [--check]".into()),
     };
     outcome.unwrap_or_else(|error| {
@@ -48,11 +56,11 @@ fn main() -> ExitCode {
     })
 }
 
-/// Generates all pages and inserts. `folder` has the built programs. With `only_checks`, nothing is written, and an
-/// outdated page is a failure. A page that fails is reported, and the other pages are still generated.
-fn run(folder: &str, only_checks: bool) -> Result<ExitCode> {
-    let sources = Sources::read()?;
-    let programs = Programs(folder.into());
+/// Generates all pages and inserts. `folder` has the built programs. A page that fails is reported, and the other pages
+/// are still generated.
+fn run(folder: &str, action: PageAction) -> Result<ExitCode> {
+    let sources = ProductSources::read()?;
+    let programs = BuiltPrograms(folder.into());
     let pages = [
         ("commands", commands::page(&programs)),
         ("configuration", configuration::page(&sources)),
@@ -63,7 +71,7 @@ fn run(folder: &str, only_checks: bool) -> Result<ExitCode> {
     ];
     let mut code = ExitCode::SUCCESS;
     let mut write = |path: &str, page: Result<String>| {
-        if let Err(error) = page.and_then(|page| update(Path::new(path), &page, only_checks)) {
+        if let Err(error) = page.and_then(|page| update(Path::new(path), &page, action)) {
             eprintln!("error: {path}: {error}");
             code = ExitCode::FAILURE;
         }
@@ -95,10 +103,10 @@ fn run(folder: &str, only_checks: bool) -> Result<ExitCode> {
     Ok(code)
 }
 
-fn update(path: &Path, page: &str, only_checks: bool) -> Result<()> {
+fn update(path: &Path, page: &str, action: PageAction) -> Result<()> {
     if fs::read_to_string(path).is_ok_and(|written| written == page) {
         Ok(())
-    } else if only_checks {
+    } else if action == PageAction::Check {
         Err("the page differs from the code: run `make docs`, and commit the result".into())
     } else {
         path.parent().map_or(Ok(()), fs::create_dir_all)?;

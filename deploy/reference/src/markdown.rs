@@ -8,12 +8,12 @@ pub(crate) fn opening(title: &str, source: &str, introduction: &str) -> String {
 }
 
 /// A table, or nothing if it has no rows.
-pub(crate) fn table<const N: usize>(head: [&str; N], rows: &[[String; N]]) -> String {
+pub(crate) fn table<const N: usize>(columns: [&str; N], rows: &[[String; N]]) -> String {
     if rows.is_empty() {
         return String::new();
     }
-    let line = |row: &[String; N]| format!("| {} |\n", row.each_ref().map(|it| it.replace('|', "\\|")).join(" | "));
-    format!("\n| {} |\n|{}\n{}", head.join(" | "), "---|".repeat(N), String::from_iter(rows.iter().map(line)))
+    let line = |row: &[String; N]| format!("| {} |\n", row.each_ref().map(|cell| cell.replace('|', "\\|")).join(" | "));
+    format!("\n| {} |\n|{}\n{}", columns.join(" | "), "---|".repeat(N), String::from_iter(rows.iter().map(line)))
 }
 
 /// A link to a heading of the same page.
@@ -24,12 +24,12 @@ pub(crate) fn link(text: &str, heading: &str) -> String {
 /// A link to a heading of `page`.
 pub(crate) fn link_to(page: &str, text: &str, heading: &str) -> String {
     let mut anchor = heading.to_lowercase().replace(' ', "-");
-    anchor.retain(|it| it.is_alphanumeric() || "-_".contains(it));
+    anchor.retain(|letter| letter.is_alphanumeric() || "-_".contains(letter));
     format!("[{text}]({page}#{anchor})")
 }
 
-/// The description of `name` as one line of Markdown. Fails if there is none.
-pub(crate) fn described(name: &str, text: &str) -> Result<String> {
+/// Like [`prose`], for the description of `name`. Fails if there is none.
+pub(crate) fn required_prose(name: &str, text: &str) -> Result<String> {
     match prose(text) {
         line if line.is_empty() => Err(format!("{name} has no description: give it a doc comment").into()),
         line => Ok(line),

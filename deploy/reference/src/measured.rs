@@ -1,16 +1,14 @@
-//! Generates the speed tables that `make docs` inserts into the README and the performance page.
-//!
-//! Their source is the *record*: the JSON file that the last run of `deploy/bench.sh --record` wrote. It has one row
-//! for each *measure*, such as the time of a landing.
+//! Generates the speed tables that `make docs` inserts into the README and the performance page, from the JSON file
+//! that the last run of `deploy/bench.sh --record` wrote.
 
 use serde_json::{Value, json};
 
 use crate::Result;
 use crate::markdown::table;
 
-pub(crate) const RECORD: &str = "docs/measured/beside-etcd.json";
-const HEAD: [&str; 6] = ["measure", "measured", "compared with", "ratio", "target", "met"];
-/// The measures that the README shows: the name of each in the record, and its name in the README.
+pub(crate) const RESULTS_FILE: &str = "docs/measured/beside-etcd.json";
+const COLUMNS: [&str; 6] = ["measure", "measured", "compared with", "ratio", "target", "met"];
+/// The measures that the README shows: the name of each in the results, and its name in the README.
 const HEADLINES: [(&str, &str); 4] = [
     ("landing with a ready receipt, p50", "a landing whose tests have already run"),
     ("8 landings, queue: time", "eight agents that land at once, with tests of ten seconds"),
@@ -19,13 +17,13 @@ const HEADLINES: [(&str, &str); 4] = [
 ];
 
 /// The table of all measures.
-pub(crate) fn all(record: &str) -> Result<String> {
-    Ok(table(HEAD, &rows(record)?))
+pub(crate) fn all(results: &str) -> Result<String> {
+    Ok(table(COLUMNS, &rows(results)?))
 }
 
 /// The table of the README. It leaves out the ratios and targets, which matter only to the benchmark.
-pub(crate) fn headlines(record: &str) -> Result<String> {
-    let rows = rows(record)?;
+pub(crate) fn headlines(results: &str) -> Result<String> {
+    let rows = rows(results)?;
     let mut shown = Vec::new();
     for (measure, name) in HEADLINES {
         let row = rows.iter().find(|it| it[0] == measure);
@@ -36,9 +34,9 @@ pub(crate) fn headlines(record: &str) -> Result<String> {
 }
 
 /// The sentence that says on which day, at which commit and on which machine the benchmark ran.
-pub(crate) fn circumstances(record: &str) -> Result<String> {
-    let record: Value = serde_json::from_str(record)?;
-    let text = |path: &str| record.pointer(path).and_then(Value::as_str).ok_or(format!("the record lacks {path}"));
+pub(crate) fn circumstances(results: &str) -> Result<String> {
+    let results: Value = serde_json::from_str(results)?;
+    let text = |path: &str| results.pointer(path).and_then(Value::as_str).ok_or(format!("the record lacks {path}"));
     let machine = |name: &str| text(&format!("/result/machine/{name}"));
     Ok(format!(
         "Measured on {} at commit {}, {} profile, beside {}:\n{}, {}, {}, {},\nload {:.1} before it began.",
@@ -50,13 +48,13 @@ pub(crate) fn circumstances(record: &str) -> Result<String> {
         machine("memory")?,
         machine("disk")?,
         machine("system")?,
-        record["result"]["machine"]["load_before"].as_f64().ok_or("the record lacks the load")?,
+        results["result"]["machine"]["load_before"].as_f64().ok_or("the record lacks the load")?,
     ))
 }
 
-/// The cells of each measure, in the order of `HEAD`. Fails if any recorded run had errors.
-fn rows(record: &str) -> Result<Vec<[String; 6]>> {
-    let result = &serde_json::from_str::<Value>(record)?["result"];
+/// The cells of each measure, in the order of `COLUMNS`. Fails if any recorded run had errors.
+fn rows(results: &str) -> Result<Vec<[String; 6]>> {
+    let result = &serde_json::from_str::<Value>(results)?["result"];
     let list = |name: &str| result[name].as_array().ok_or(format!("the record lacks {name}"));
     if list("runs")?.iter().any(|run| run["errors"] != json!({})) {
         return Err("a recorded run had errors: measure again with `make bench ARGS=--record`".into());
@@ -64,7 +62,7 @@ fn rows(record: &str) -> Result<Vec<[String; 6]>> {
     list("rows")?.iter().map(|row| cells(row).ok_or_else(|| format!("invalid row: {row}").into())).collect()
 }
 
-/// Formats one row of the record. Returns `None` if the row lacks a required member.
+/// Formats one row of the results. Returns `None` if the row lacks a required member.
 fn cells(row: &Value) -> Option<[String; 6]> {
     let text = |name: &str| row[name].as_str();
     let value = |name: &str| Some(number(row[name].as_f64()?) + text("unit")?);

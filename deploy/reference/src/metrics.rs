@@ -6,9 +6,9 @@
 use syn::{Expr, ExprLit, Item, Lit};
 
 use crate::Result;
-use crate::markdown::{described, opening, table};
-use crate::model::{Definition, Type};
-use crate::sources::{File, Sources};
+use crate::markdown::{opening, required_prose, table};
+use crate::model::{RustDefinition, TypeRef};
+use crate::sources::{ProductSources, SourceFile};
 
 const KINDS: [&str; 3] = ["CounterName", "GaugeName", "HistogramName"];
 const INTRODUCTION: &str = "\
@@ -72,7 +72,7 @@ const SECTIONS: [(&str, &str, &str); 14] = [
     ),
 ];
 
-pub(crate) fn page(sources: &Sources) -> Result<String> {
+pub(crate) fn page(sources: &ProductSources) -> Result<String> {
     let mut sections = SECTIONS.map(|section| (section, Vec::new()));
     for file in sources.0.iter().filter(|it| it.text.contains("\"redlatch_")) {
         for row in rows(file)? {
@@ -92,15 +92,15 @@ pub(crate) fn page(sources: &Sources) -> Result<String> {
 }
 
 /// The name, labels and description of each metric that `file` declares.
-fn rows(file: &File) -> Result<Vec<[String; 3]>> {
+fn rows(file: &SourceFile) -> Result<Vec<[String; 3]>> {
     let mut rows = Vec::new();
     for item in &file.syntax()?.items {
         if let Item::Const(constant) = item
-            && KINDS.contains(&Type::read(&constant.ty).name.as_str())
+            && KINDS.contains(&TypeRef::read(&constant.ty).name.as_str())
             && let Expr::Call(call) = &*constant.expr
             && let Some(Expr::Lit(ExprLit { lit: Lit::Str(name), .. })) = call.args.first()
         {
-            let doc = described(&name.value(), &Definition::new(None, &constant.attrs)?.doc)?;
+            let doc = required_prose(&name.value(), &RustDefinition::new(None, &constant.attrs)?.doc)?;
             let (value, labels) = doc.split_once(" Labels: ").unwrap_or((&doc, ""));
             rows.push([format!("`{}`", name.value()), labels.trim_end_matches('.').to_owned(), value.to_owned()]);
         }

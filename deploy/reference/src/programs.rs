@@ -6,9 +6,9 @@ use std::process::Command;
 use crate::Result;
 
 /// The folder with the programs.
-pub(crate) struct Programs(pub(crate) PathBuf);
+pub(crate) struct BuiltPrograms(pub(crate) PathBuf);
 
-impl Programs {
+impl BuiltPrograms {
     /// Runs a command line, and returns its standard output. The program gets neither the caller's environment nor a
     /// terminal, and `COLUMNS` is so large that it wraps no line.
     pub(crate) fn output(&self, line: &str) -> Result<String> {

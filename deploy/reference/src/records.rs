@@ -1,16 +1,16 @@
 //! Generates the reference pages of records, which describe every type of redlatch-types that has a CBOR encoding.
 //!
-//! Each *topic* is one page, and covers several modules of that crate. An index page lists the topics, and a further
-//! page lists the constants of `limits.rs`.
+//! Each page covers the modules that `TOPICS` gives it. An index page lists the topics, and a further page lists the
+//! constants of `limits.rs`.
 
 use std::collections::BTreeMap;
 
 use syn::{Item, LitStr, Token};
 
-use crate::defaults::Evaluator;
-use crate::markdown::{described, link_to, opening, prose, table};
-use crate::model::{Definition, Type};
-use crate::sources::{File, Sources, entries};
+use crate::defaults::ConstInterpreter;
+use crate::markdown::{link_to, opening, prose, required_prose, table};
+use crate::model::{RustDefinition, TypeRef};
+use crate::sources::{ProductSources, SourceFile, entries};
 use crate::{Result, macros};
 
 const FOLDER: &str = "proto/types/src/";
@@ -68,7 +68,7 @@ const BY_HAND: [(&str, &str); 4] = [
 ];
 
 /// Writes the section that describes one type.
-struct Writer {
+struct RecordWriter {
     /// The page of each type.
     pages: BTreeMap<String, &'static str>,
     /// For each record that can be signed, maps its Rust name to the type name that the signature covers.
@@ -76,7 +76,7 @@ struct Writer {
 }
 
 /// Returns the text of each page by its path: the index, the topics and the limits.
-pub(crate) fn pages(sources: &Sources) -> Result<BTreeMap<String, String>> {
+pub(crate) fn pages(sources: &ProductSources) -> Result<BTreeMap<String, String>> {
     let files = sources.0.iter().filter_map(|file| Some((file.path.strip_prefix(FOLDER)?, file)));
     let (mut modules, mut type_pages) = (Vec::new(), BTreeMap::new());
     for (name, file) in files {
@@ -90,21 +90,21 @@ pub(crate) fn pages(sources: &Sources) -> Result<BTreeMap<String, String>> {
     // Each entry of the macro `record!` has the form `Type = "name"`.
     let signed = entries(sources.file(&format!("{FOLDER}records/mod.rs"))?.call_of("record")?, |input| {
         let (record, _, name): (syn::Type, Token![=], LitStr) = (input.parse()?, input.parse()?, input.parse()?);
-        Ok((Type::read(&record).name, name.value()))
+        Ok((TypeRef::read(&record).name, name.value()))
     })?;
-    let writer = Writer { pages: type_pages, signed: BTreeMap::from_iter(signed) };
+    let writer = RecordWriter { pages: type_pages, signed: BTreeMap::from_iter(signed) };
     let (mut index, mut pages) = (Vec::new(), BTreeMap::new());
     for (page, title, _) in TOPICS {
         let target = format!("records/{page}");
         let mut links = Vec::new();
         let mut sections = String::new();
         for (_, name, file, types) in modules.iter().filter(|(topic, ..)| *topic == page) {
-            let doc = Definition::new(None, &file.syntax()?.attrs)?.doc;
-            let about = described(name, doc.split("\n\n").next().unwrap_or_default())?;
+            let doc = RustDefinition::new(None, &file.syntax()?.attrs)?.doc;
+            let about = required_prose(name, doc.split("\n\n").next().unwrap_or_default())?;
             sections += &format!("\n## `{name}`\n\n{about}\n");
             links.push(link_to(&target, &format!("`{name}`"), name));
-            for it in types {
-                sections += &writer.section(it).map_err(|error| format!("{name}: {}: {error}", it.name))?;
+            for record in types {
+                sections += &writer.section(record).map_err(|error| format!("{name}: {}: {error}", record.name))?;
             }
         }
         // The doc comments say `None`, but in the encoding such a field is simply absent.
@@ -138,14 +138,14 @@ fn topic_page(title: &str, body: &str) -> String {
 }
 
 /// The table of the public constants in `limits.rs`, to which the comments of the records refer.
-fn limits(sources: &Sources) -> Result<String> {
+fn limits(sources: &ProductSources) -> Result<String> {
     let file = sources.file(&format!("{FOLDER}limits.rs"))?;
     let mut rows = Vec::new();
     for item in &file.syntax()?.items {
         if let Item::Const(constant @ syn::ItemConst { vis: syn::Visibility::Public(_), .. }) = item {
-            let Definition { name, doc, .. } = Definition::new(Some(&constant.ident), &constant.attrs)?;
-            let value = Evaluator::new(sources, &file.path).value(&constant.expr)?;
-            rows.push([format!("`{name}`"), value.to_string(), described(&name, &doc)?]);
+            let RustDefinition { name, doc, .. } = RustDefinition::new(Some(&constant.ident), &constant.attrs)?;
+            let value = ConstInterpreter::new(sources, &file.path).value(&constant.expr)?;
+            rows.push([format!("`{name}`"), value.to_string(), required_prose(&name, &doc)?]);
         }
     }
     rows.sort();
@@ -153,57 +153,63 @@ fn limits(sources: &Sources) -> Result<String> {
 }
 
 /// The types in `file` that have a CBOR encoding, including the types that macros define.
-fn definitions(file: &File) -> Result<Vec<Definition>> {
-    let is_encoded = |it: &Definition| {
-        it.has("derive.Encode") || BY_HAND.iter().any(|(name, _)| *name == it.name || *name == it.of.name)
+fn definitions(file: &SourceFile) -> Result<Vec<RustDefinition>> {
+    let is_encoded = |definition: &RustDefinition| {
+        definition.has("derive.Encode")
+            || BY_HAND.iter().any(|(name, _)| *name == definition.name || *name == definition.type_ref.name)
     };
     let mut found = Vec::new();
     for item in &file.syntax()?.items {
         match item {
             Item::Macro(it) => found.extend(macros::definitions(&it.mac)?),
-            _ => found.extend(Definition::of_item(item)?.filter(is_encoded)),
+            _ => found.extend(RustDefinition::of_item(item)?.filter(is_encoded)),
         }
     }
     Ok(found)
 }
 
 /// The CBOR number of a field or variant, from its attribute `#[n(…)]`.
-fn number(member: &Definition) -> Result<String> {
+fn number(member: &RustDefinition) -> Result<String> {
     Ok(member.get("n").ok_or_else(|| format!("{} has no number", member.name))?.to_owned())
 }
 
-impl Writer {
+impl RecordWriter {
     /// The section of one type: its description, the form of its encoding, and the table of its fields or variants.
-    fn section(&self, record: &Definition) -> Result<String> {
+    fn section(&self, record: &RustDefinition) -> Result<String> {
         record.check_attributes("cbor", &["index_only", "map", "skip_if", "transparent"])?;
         let by_hand = BY_HAND.iter().find(|(name, _)| *name == record.name);
-        let is_alias = !record.of.name.is_empty();
+        let is_alias = !record.type_ref.name.is_empty();
         let (form, members) = match (by_hand, record.get("bytes")) {
             (Some((_, form)), _) => ((*form).to_owned(), String::new()),
             (_, Some(length)) => (format!("a byte string of {length} bytes"), String::new()),
-            _ if is_alias => (self.kind(&record.of)?, String::new()),
+            _ if is_alias => (self.type_text(&record.type_ref)?, String::new()),
             _ if record.has("cbor.index_only") => ("a number".to_owned(), self.variants(record)?),
             _ if !record.variants.is_empty() => ("a choice".to_owned(), self.variants(record)?),
-            _ if record.has("cbor.transparent") => (self.kind(&record.fields[0].of)?, String::new()),
+            _ if record.has("cbor.transparent") => (self.type_text(&record.fields[0].type_ref)?, String::new()),
             _ if record.has("cbor.map") => ("a map".to_owned(), self.fields(record)?),
             _ => ("an array".to_owned(), self.fields(record)?),
         };
         let signed =
             self.signed.get(&record.name).map(|name| format!(" Signed with the type `{name}`.")).unwrap_or_default();
-        let description = described(&record.name, &record.doc)?;
+        let description = required_prose(&record.name, &record.doc)?;
         Ok(format!("\n### {}\n\n{}\n\nEncoded as {form}.{signed}\n{members}", record.name, description))
     }
 
-    fn fields(&self, owner: &Definition) -> Result<String> {
-        let row = |it: &Definition| {
-            Ok([number(it)?, format!("`{}`", it.name), self.field_kind(it)?, described(&it.name, &it.doc)?])
+    fn fields(&self, owner: &RustDefinition) -> Result<String> {
+        let row = |field: &RustDefinition| {
+            Ok([
+                number(field)?,
+                format!("`{}`", field.name),
+                self.field_type_text(field)?,
+                required_prose(&field.name, &field.doc)?,
+            ])
         };
         Ok(table(["number", "field", "type", "meaning"], &owner.fields.iter().map(row).collect::<Result<Vec<_>>>()?))
     }
 
     /// The table of an enum's variants. Each variant has a row, which also lists its unnamed fields. Each named field
     /// has its own row below that of its variant.
-    fn variants(&self, owner: &Definition) -> Result<String> {
+    fn variants(&self, owner: &RustDefinition) -> Result<String> {
         let mut rows = Vec::new();
         for variant in &owner.variants {
             let (mut unnamed, mut named) = (Vec::new(), Vec::new());
@@ -211,19 +217,21 @@ impl Writer {
                 unnamed.push("a map, in place of the array".to_owned());
             }
             for field in &variant.fields {
-                let (place, kind) = (number(field)?, self.field_kind(field)?);
+                let (field_number, type_text) = (number(field)?, self.field_type_text(field)?);
                 match field.name.as_str() {
-                    "" => unnamed.push(format!("{place}: {kind} {}", prose(&field.doc)).trim_end().to_owned()),
+                    "" => {
+                        unnamed.push(format!("{field_number}: {type_text} {}", prose(&field.doc)).trim_end().to_owned())
+                    }
                     name => named.push([
                         String::new(),
                         String::new(),
-                        format!("{place}: `{name}`, {kind}"),
-                        described(name, &field.doc)?,
+                        format!("{field_number}: `{name}`, {type_text}"),
+                        required_prose(name, &field.doc)?,
                     ]),
                 }
             }
             let name = variant.get("word").unwrap_or(&variant.name);
-            rows.push([number(variant)?, format!("`{name}`"), unnamed.join("; "), described(name, &variant.doc)?]);
+            rows.push([number(variant)?, format!("`{name}`"), unnamed.join("; "), required_prose(name, &variant.doc)?]);
             rows.append(&mut named);
         }
         if owner.has("cbor.index_only") {
@@ -233,29 +241,29 @@ impl Writer {
         Ok(table(["number", "variant", "fields", "meaning"], &rows))
     }
 
-    fn field_kind(&self, field: &Definition) -> Result<String> {
+    fn field_type_text(&self, field: &RustDefinition) -> Result<String> {
         let note = match field.get("cbor.skip_if") {
             None => "",
             Some(test) if test.ends_with("is_false") => ", left out if false",
             Some(test) if test.ends_with("::is_empty") => ", left out if empty",
             Some(test) => return Err(format!("the generator does not understand {test}").into()),
         };
-        Ok(self.kind(&field.of)? + note)
+        Ok(self.type_text(&field.type_ref)? + note)
     }
 
     /// Describes a type in words for the reader, such as "optional list of text".
-    fn kind(&self, of: &Type) -> Result<String> {
-        Ok(match of.parts() {
+    fn type_text(&self, type_ref: &TypeRef) -> Result<String> {
+        Ok(match type_ref.parts() {
             (name @ ("u8" | "u16" | "u32" | "u64" | "i32" | "i64"), []) => name.to_owned(),
             ("bool", []) => "boolean".to_owned(),
             ("String", []) => "text".to_owned(),
             ("Refusal", []) => "[refusal number](refusals.md)".to_owned(),
-            ("Option", [inner]) => format!("optional {}", self.kind(inner)?),
-            ("Vec" | "[]", [inner]) => format!("list of {}", self.kind(inner)?),
-            ("BTreeSet", [inner]) => format!("ascending list of {}", self.kind(inner)?),
-            ("BTreeMap", [key, value]) => format!("map from {} to {}", self.kind(key)?, self.kind(value)?),
+            ("Option", [inner]) => format!("optional {}", self.type_text(inner)?),
+            ("Vec" | "[]", [inner]) => format!("list of {}", self.type_text(inner)?),
+            ("BTreeSet", [inner]) => format!("ascending list of {}", self.type_text(inner)?),
+            ("BTreeMap", [key, value]) => format!("map from {} to {}", self.type_text(key)?, self.type_text(value)?),
             ("()", items) => {
-                format!("array ({})", items.iter().map(|it| self.kind(it)).collect::<Result<Vec<_>>>()?.join(", "))
+                format!("array ({})", items.iter().map(|it| self.type_text(it)).collect::<Result<Vec<_>>>()?.join(", "))
             }
             (name, _) if self.pages.contains_key(name) => link_to(self.pages[name], name, name),
             (name, _) => return Err(format!("the generator does not know the encoding of {name}").into()),

@@ -7,8 +7,8 @@ use syn::parse::ParseStream;
 use syn::{LitInt, LitStr, Macro, Variant};
 
 use crate::Result;
-use crate::markdown::{described, opening, table};
-use crate::sources::{Sources, entries};
+use crate::markdown::{opening, required_prose, table};
+use crate::sources::{ProductSources, entries};
 
 const JOURNAL_FILE: &str = "proto/types/src/refusal.rs";
 const EXECUTORS_FILE: &str = "node/executors/gate/src/refusal.rs";
@@ -32,7 +32,7 @@ const OF_PASSKEYS: &str = "
 An *assertion* is a passkey's signed answer. The message of `bad_assertion` can name one of these causes.
 ";
 
-pub(crate) fn page(sources: &Sources) -> Result<String> {
+pub(crate) fn page(sources: &ProductSources) -> Result<String> {
     let of_journal = sources.file(JOURNAL_FILE)?.call_of("refusals")?;
     let of_executors = sources.file(EXECUTORS_FILE)?.call_of("refused")?;
     let of_passkeys = sources.file(PASSKEYS_FILE)?.call_of("refused")?;
@@ -48,7 +48,7 @@ pub(crate) fn page(sources: &Sources) -> Result<String> {
 fn rows<const N: usize>(call: &Macro) -> Result<Vec<[String; N]>> {
     let mut rows = Vec::new();
     for cells in entries(call, cells)? {
-        let row = cells.iter().map(|it| described(&cells[0], it)).collect::<Result<Vec<_>>>()?;
+        let row = cells.iter().map(|it| required_prose(&cells[0], it)).collect::<Result<Vec<_>>>()?;
         rows.push(row.try_into().map_err(|_| format!("{} must fill {N} columns", cells[0]))?);
     }
     rows.sort();

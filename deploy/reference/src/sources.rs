@@ -8,15 +8,15 @@ use syn::parse::ParseStream;
 use syn::{Item, Macro};
 
 use crate::Result;
-use crate::model::Definition;
+use crate::model::RustDefinition;
 
 const FOLDERS: [&str; 6] = ["deploy/admin", "node", "proto", "quorum", "raft", "sentinel"];
-const SKIPPED: [&str; 5] = ["benches", "cross", "fuzz", "target", "tests"];
+const SKIPPED_FOLDERS: [&str; 5] = ["benches", "cross", "fuzz", "target", "tests"];
 
 /// The files, in the order of their paths.
-pub(crate) struct Sources(pub(crate) Vec<File>);
+pub(crate) struct ProductSources(pub(crate) Vec<SourceFile>);
 
-pub(crate) struct File {
+pub(crate) struct SourceFile {
     pub(crate) path: String,
     pub(crate) text: String,
     /// The names of its top-level types, constants and functions.
@@ -24,15 +24,21 @@ pub(crate) struct File {
     syntax: OnceCell<syn::Result<syn::File>>,
 }
 
-impl File {
-    pub(crate) fn new(path: String, text: String) -> File {
+/// An item, and the path of the file that defines it.
+pub(crate) struct SourceItem<'a, T> {
+    pub(crate) path: &'a str,
+    pub(crate) item: T,
+}
+
+impl SourceFile {
+    pub(crate) fn new(path: String, text: String) -> SourceFile {
         // Find the names without parsing: a top-level item is not indented, and its name follows its keyword.
         let names = text.lines().filter(|line| line.starts_with(char::is_lowercase)).filter_map(|line| {
             let mut words = line.split([' ', '(', '<', ':']);
-            words.find(|it| ["struct", "enum", "const", "fn"].contains(it))?;
+            words.find(|word| ["struct", "enum", "const", "fn"].contains(word))?;
             words.next().map(str::to_owned)
         });
-        File { names: names.collect(), path, text, syntax: OnceCell::new() }
+        SourceFile { names: names.collect(), path, text, syntax: OnceCell::new() }
     }
 
     pub(crate) fn syntax(&self) -> Result<&syn::File> {
@@ -50,8 +56,8 @@ impl File {
     }
 }
 
-impl Sources {
-    pub(crate) fn read() -> Result<Sources> {
+impl ProductSources {
+    pub(crate) fn read() -> Result<ProductSources> {
         let (mut folders, mut files) = (Vec::from(FOLDERS.map(str::to_owned)), Vec::new());
         while let Some(folder) = folders.pop() {
             let entries = fs::read_dir(&folder);
@@ -59,23 +65,22 @@ impl Sources {
                 let entry = entry?;
                 let name = entry.file_name().to_string_lossy().into_owned();
                 let path = format!("{folder}/{name}");
-                if entry.file_type()?.is_dir() && !SKIPPED.contains(&name.as_str()) {
+                if entry.file_type()?.is_dir() && !SKIPPED_FOLDERS.contains(&name.as_str()) {
                     folders.push(path);
                 } else if name.ends_with(".rs") && name != "tests.rs" {
-                    files.push(File::new(path, fs::read_to_string(entry.path())?));
+                    files.push(SourceFile::new(path, fs::read_to_string(entry.path())?));
                 }
             }
         }
         files.sort_by(|a, b| a.path.cmp(&b.path));
-        Ok(Sources(files))
+        Ok(ProductSources(files))
     }
 
-    pub(crate) fn file(&self, path: &str) -> Result<&File> {
+    pub(crate) fn file(&self, path: &str) -> Result<&SourceFile> {
         self.0.iter().find(|it| it.path == path).ok_or_else(|| format!("there is no file {path}").into())
     }
 
-    /// Finds the item that `select` accepts, in the files that define `name`. Returns the path of its file, and the
-    /// result of `select`.
+    /// Finds the item that `select` accepts, in the files that define `name`, and returns the result of `select`.
     ///
     /// `near` is the path of the file that uses the name. Imports are not followed. Instead, the file that shares the
     /// most leading folders with `near` wins, and a tie is an error.
@@ -84,8 +89,9 @@ impl Sources {
         name: &str,
         near: &str,
         select: impl Fn(&'a Item) -> Option<T>,
-    ) -> Result<(&'a str, T)> {
-        let closeness = |file: &File| file.path.split('/').zip(near.split('/')).take_while(|(a, b)| a == b).count();
+    ) -> Result<SourceItem<'a, T>> {
+        let closeness =
+            |file: &SourceFile| file.path.split('/').zip(near.split('/')).take_while(|(a, b)| a == b).count();
         let mut files = Vec::from_iter(self.0.iter().filter(|it| it.names.contains(name)));
         files.sort_by_key(|it| closeness(it));
         for equally_close in files.chunk_by(|a, b| closeness(a) == closeness(b)).rev() {
@@ -94,7 +100,7 @@ impl Sources {
                 found.extend(file.syntax()?.items.iter().find_map(&select).map(|it| (file.path.as_str(), it)));
             }
             match (found.pop(), found.pop()) {
-                (Some(only), None) => return Ok(only),
+                (Some((path, item)), None) => return Ok(SourceItem { path, item }),
                 (Some((a, _)), Some((b, _))) => return Err(format!("{near}: {name} is in {a} and in {b}").into()),
                 (None, _) => {}
             }
@@ -102,11 +108,11 @@ impl Sources {
         Err(format!("{near}: the generator does not know {name}").into())
     }
 
-    /// Finds a type that serde reads, and the path of its file.
-    pub(crate) fn serde_type(&self, name: &str, near: &str) -> Result<(&str, Definition)> {
+    /// Finds a type that serde reads.
+    pub(crate) fn serde_type(&self, name: &str, near: &str) -> Result<SourceItem<'_, RustDefinition>> {
         self.find(name, near, |item| match item {
             Item::Struct(syn::ItemStruct { ident, .. }) | Item::Enum(syn::ItemEnum { ident, .. }) if ident == name => {
-                Definition::of_item(item).ok()?.filter(|it| it.has("derive.Deserialize"))
+                RustDefinition::of_item(item).ok()?.filter(|it| it.has("derive.Deserialize"))
             }
             _ => None,
         })

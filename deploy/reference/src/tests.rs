@@ -1,17 +1,17 @@
 //! Tests of the generator on small sources and help texts.
 
 use super::*;
-use crate::sources::File;
+use crate::sources::SourceFile;
 
-fn sources(files: &[(&str, &str)]) -> Sources {
-    Sources(files.iter().map(|(path, text)| File::new((*path).to_owned(), (*text).to_owned())).collect())
+fn sources(files: &[(&str, &str)]) -> ProductSources {
+    ProductSources(files.iter().map(|(path, text)| SourceFile::new((*path).to_owned(), (*text).to_owned())).collect())
 }
 
 const CONFIG: &str = "#[derive(Deserialize)] #[serde(default)]\nstruct C {\n/// Size.\nsize: u64 }\n\
     const UNIT: u64 = 1 << 20;\nimpl Default for C { fn default() -> C { C { size: 3 * UNIT } } }";
 
 fn keys(text: &str) -> Result<String> {
-    configuration::Writer::new(&sources(&[("a/c.rs", text)])).file("C", "C", "a")
+    configuration::ConfigWriter::new(&sources(&[("a/c.rs", text)])).file("C", "C", "a")
 }
 
 #[test]
@@ -35,7 +35,7 @@ fn a_missing_comment_and_an_unknown_shape_are_errors() {
 #[test]
 fn the_nearest_type_wins_and_a_tie_is_an_error() {
     let sources = sources(&[("a/c.rs", CONFIG), ("b/c.rs", CONFIG)]);
-    assert_eq!(sources.serde_type("C", "b/d.rs").unwrap().0, "b/c.rs");
+    assert_eq!(sources.serde_type("C", "b/d.rs").unwrap().path, "b/c.rs");
     assert!(sources.serde_type("C", "e/d.rs").is_err());
 }
 
@@ -119,7 +119,7 @@ fn help_is_followed_into_subcommands_and_global_options_appear_once() {
 
 #[test]
 fn a_check_refuses_a_missing_page_and_names_the_remedy() {
-    let message = update(Path::new("missing/page.md"), "new", true).unwrap_err().to_string();
+    let message = update(Path::new("missing/page.md"), "new", PageAction::Check).unwrap_err().to_string();
     assert!(message.contains("make docs"), "{message}");
 }
 

@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use crate::Result;
-use crate::markdown::{described, opening, table};
-use crate::programs::Programs;
+use crate::markdown::{opening, required_prose, table};
+use crate::programs::BuiltPrograms;
 
 const INTRODUCTION: &str = "\
 These are the operations that `redlatch mcp` offers as tools, and `redlatch serve` as `POST /v1/NAME`.
@@ -13,7 +13,7 @@ These are the operations that `redlatch mcp` offers as tools, and `redlatch serv
 An operation *reads*, *records* something in the journal, *proposes* an action that others decide, *calls* an
 effector after such a decision, *continues* a proposal, or *stores* something in the brain.";
 
-pub(crate) fn page(programs: &Programs) -> Result<String> {
+pub(crate) fn page(programs: &BuiltPrograms) -> Result<String> {
     let document: Value = serde_json::from_str(&programs.output("redlatch serve --openapi")?)?;
     let paths = document["paths"].as_object().ok_or("the document has no paths")?;
     let sections: Result<String> = paths.values().filter_map(|it| it.get("post")).map(section).collect();
@@ -25,21 +25,21 @@ fn section(operation: &Value) -> Result<String> {
     let (tool, input) = (text("operationId")?, &operation["requestBody"]["content"]["application/json"]["schema"]);
     let mut rows = Vec::new();
     for (name, schema) in input["properties"].as_object().ok_or_else(|| format!("{tool} has no schema"))? {
-        let required_note = if words(&input["required"]).contains(&name.as_str()) { " (required)" } else { "" };
-        let kind = match (words(&schema["enum"]), words(&schema["type"])) {
+        let required_note = if strings(&input["required"]).contains(&name.as_str()) { " (required)" } else { "" };
+        let kind = match (strings(&schema["enum"]), strings(&schema["type"])) {
             (values, _) if !values.is_empty() => format!("`{}`", values.join("`, `")),
             (_, kinds) if !kinds.is_empty() => kinds.join(", "),
             _ => return Err(format!("{tool}: the generator does not understand the type of {name}").into()),
         };
-        let meaning = described(&format!("{name} of {tool}"), schema["description"].as_str().unwrap_or_default())?;
+        let meaning = required_prose(&format!("{name} of {tool}"), schema["description"].as_str().unwrap_or_default())?;
         rows.push([format!("`{name}`{required_note}"), kind, meaning]);
     }
-    let (about, effect) = (described(tool, text("summary")?)?, text("x-effect")?);
+    let (about, effect) = (required_prose(tool, text("summary")?)?, text("x-effect")?);
     Ok(format!("\n## `{tool}`\n\n{about} It *{effect}*.\n{}", table(["argument", "type", "meaning"], &rows)))
 }
 
 /// The strings in a schema member that is either one string or an array of strings. The word `null` is left out.
-fn words(value: &Value) -> Vec<&str> {
+fn strings(value: &Value) -> Vec<&str> {
     let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
     values.iter().filter_map(Value::as_str).filter(|it| *it != "null").collect()
 }

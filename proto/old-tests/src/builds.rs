@@ -5,9 +5,11 @@
 
 use serde_json::Value;
 
-use crate::build_scripts::Dialect;
+use crate::build_scripts::ScriptSyntax;
 use crate::syntax::is_among;
-use crate::versions::{Part, has_plain_lines, is_language, is_raised, is_test_tool, is_version, only_versions_differ};
+use crate::versions::{
+    FilePart, has_plain_lines, is_language, is_raised, is_test_tool, is_version, only_versions_differ,
+};
 use crate::{ci, descriptions, manifests, paths};
 
 /// Tables in which each key is a package, and each value its version. `manifests.rs` knows the usual ones.
@@ -22,16 +24,17 @@ const VERSION_FILES: &str =
 const DEPTH_MAX: usize = 64;
 
 /// Whether the two texts of the file at `path` differ only in what the rule allows.
-pub(crate) fn is_update(path: &str, old: &str, new: &str) -> bool {
-    let (_, name) = paths::split(path);
+pub(crate) fn is_harmless_update(path: &str, old: &str, new: &str) -> bool {
+    let name = paths::file_name(path);
     if !has_plain_lines(old) || !has_plain_lines(new) {
         false
     } else if ci::is_definition(path) {
         ci::is_yaml(path) && only_versions_differ(ci::parts(old), ci::parts(new))
     } else if name == "go.mod" {
-        is_update_of_go(old, new)
-    } else if is_among(paths::stem(name).1, "json toml") || name == "Pipfile" {
-        let (Some(old), Some(mut new)) = (manifests::document(name, old), manifests::document(name, new)) else {
+        is_harmless_go_update(old, new)
+    } else if is_among(paths::extension_of(name), "json toml") || name == "Pipfile" {
+        let (Some(old), Some(mut new)) = (manifests::parse_document(name, old), manifests::parse_document(name, new))
+        else {
             return false;
         };
         undo_raises(&[], &old, &mut new);
@@ -41,24 +44,26 @@ pub(crate) fn is_update(path: &str, old: &str, new: &str) -> bool {
     }
 }
 
-fn parts(name: &str, text: &str) -> Option<Vec<Part>> {
+fn parts(name: &str, text: &str) -> Option<Vec<FilePart>> {
     let text = descriptions::without_descriptions(name, text);
-    if let Some(dialect) = Dialect::of(name) {
-        return Some(dialect.parts(&text));
+    if let Some(syntax) = ScriptSyntax::of(name) {
+        return Some(syntax.parts(&text));
     }
-    match paths::stem(name) {
-        _ if is_among(name, VERSION_FILES) && is_version(text.trim()) => Some(vec![Part::Version(text.trim().into())]),
-        (_, "xml" | "csproj" | "fsproj" | "props") => of_xml(&text),
-        (_, "ini" | "cfg") => Some(of_ini(&text)),
-        ("Makefile" | "makefile" | "GNUmakefile", _) | (_, "mk" | "properties" | "npmrc") => {
-            Some(of_lines(&text, true))
+    match (paths::file_stem(name), paths::extension_of(name)) {
+        _ if is_among(name, VERSION_FILES) && is_version(text.trim()) => {
+            Some(vec![FilePart::Version(text.trim().into())])
         }
-        _ => Some(of_lines(&text, false)),
+        (_, "xml" | "csproj" | "fsproj" | "props") => xml_parts(&text),
+        (_, "ini" | "cfg") => Some(ini_parts(&text)),
+        ("Makefile" | "makefile" | "GNUmakefile", _) | (_, "mk" | "properties" | "npmrc") => {
+            Some(line_parts(&text, HashLines::AreComments))
+        }
+        _ => Some(line_parts(&text, HashLines::AreContent)),
     }
 }
 
 /// Like the rule of lower levels, but the versions of Go and of its toolchain may rise, or be newly stated.
-fn is_update_of_go(old: &str, new: &str) -> bool {
+fn is_harmless_go_update(old: &str, new: &str) -> bool {
     fn version<'a>(line: &'a str, directive: &str) -> Option<&'a str> {
         line.strip_prefix(directive).map(str::trim).filter(|it| is_version(it))
     }
@@ -77,7 +82,7 @@ fn is_update_of_go(old: &str, new: &str) -> bool {
             _ => false,
         }
     };
-    directives.into_iter().all(is_kept) && manifests::is_update("go.mod", &rest(old), &rest(new))
+    directives.into_iter().all(is_kept) && manifests::is_harmless_update("go.mod", &rest(old), &rest(new))
 }
 
 /// Gives `new` the old value wherever it has only raised a version.
@@ -88,35 +93,45 @@ fn undo_raises(keys: &[&str], old: &Value, new: &mut Value) {
                 undo_raises(&[keys, &[key]].concat(), old, new);
             }
         }
-    } else if of_value(keys, old).zip(of_value(keys, new)).is_some_and(|(old, new)| old.allows(&new)) {
+    } else if value_part(keys, old).zip(value_part(keys, new)).is_some_and(|(old, new)| old.allows(&new)) {
         new.clone_from(old);
     }
 }
 
-fn of_value(keys: &[&str], value: &Value) -> Option<Part> {
+fn value_part(keys: &[&str], value: &Value) -> Option<FilePart> {
     let (key, tables) = keys.split_last()?;
     match value {
         Value::Array(entries) if is_language(key) => {
             let entries: Option<Vec<String>> = entries.iter().map(|it| Some(it.as_str()?.to_owned())).collect();
-            entries.map(Part::Languages)
+            entries.map(FilePart::Languages)
         }
-        Value::String(text) if *key == "minversion" => Some(Part::setting(key, text)),
+        Value::String(text) if *key == "minversion" => Some(FilePart::setting(key, text)),
         Value::String(_) if keys.iter().any(|it| is_test_tool(it)) => None,
         Value::String(text) if tables.last().is_some_and(|it| is_among(it, PACKAGE_TABLES)) && is_version(text) => {
-            Some(Part::Version(text.clone()))
+            Some(FilePart::Version(text.clone()))
         }
         // Below the package's own table, `version` belongs to a dependency, which must not become a pre-release.
-        Value::String(text) => Some(match Part::setting(key, text) {
-            Part::Release(version) if tables.iter().any(|it| it.ends_with("dependencies")) => Part::Version(version),
+        Value::String(text) => Some(match FilePart::setting(key, text) {
+            FilePart::OwnVersion(version) if tables.iter().any(|it| it.ends_with("dependencies")) => {
+                FilePart::Version(version)
+            }
             part => part,
         }),
         _ => None,
     }
 }
 
-/// Reads a file in which each line counts, and `KEY = VALUE` can set a version. With `has_comments`, it drops empty
-/// lines and those that begin with `#`, as make does.
-fn of_lines(text: &str, mut has_comments: bool) -> Vec<Part> {
+/// What the lines that begin with `#` are in a file.
+#[derive(PartialEq)]
+enum HashLines {
+    /// They are dropped, with the empty lines, as make does.
+    AreComments,
+    AreContent,
+}
+
+/// Reads a file in which each line counts, and `KEY = VALUE` can set a version.
+fn line_parts(text: &str, hash_lines: HashLines) -> Vec<FilePart> {
+    let mut has_comments = hash_lines == HashLines::AreComments;
     let mut parts = Vec::new();
     let mut is_continued = false;
     for line in text.lines() {
@@ -133,7 +148,7 @@ fn of_lines(text: &str, mut has_comments: bool) -> Vec<Part> {
 }
 
 /// Splits a line such as `VERSION := "1.2"` into the text before the value, the value, and the text after it.
-fn assignment(line: &str) -> [Part; 3] {
+fn assignment(line: &str) -> [FilePart; 3] {
     let (key, rest) = line.split_once(['=', ':']).unwrap_or((line, ""));
     let rest = rest.strip_prefix('=').filter(|_| line[key.len()..].starts_with(':')).unwrap_or(rest);
     let rest = rest.trim_start_matches([' ', '"', '\'']);
@@ -141,38 +156,42 @@ fn assignment(line: &str) -> [Part; 3] {
     let key = key.trim_end_matches('?').trim();
     let key = key.strip_prefix("export ").unwrap_or(key);
     let is_assignment = !key.contains([' ', '<', '>', '!']) && !line.contains("==");
-    let part = if is_assignment { Part::setting(key, value) } else { Part::fixed(value) };
-    [Part::fixed(&line[..line.len() - rest.len()]), part, Part::fixed(&rest[value.len()..])]
+    let part = if is_assignment { FilePart::setting(key, value) } else { FilePart::fixed(value) };
+    [FilePart::fixed(&line[..line.len() - rest.len()]), part, FilePart::fixed(&rest[value.len()..])]
 }
 
 /// Reads a `tox.ini` or a `setup.cfg`. An indented line belongs to the entry above it.
-fn of_ini(text: &str) -> Vec<Part> {
+fn ini_parts(text: &str) -> Vec<FilePart> {
     let mut parts = Vec::new();
-    let mut lines = text.lines().filter(|it| !it.trim().is_empty() && !it.trim().starts_with(['#', ';'])).peekable();
+    let mut lines =
+        text.lines().filter(|line| !line.trim().is_empty() && !line.trim().starts_with(['#', ';'])).peekable();
     while let Some(line) = lines.next() {
         let (key, first) = line.split_once('=').unwrap_or((line, ""));
         let key = key.trim_end();
         let mut values = Vec::from_iter(Some(first.trim()).filter(|it| !it.is_empty()));
         // After the name of a section, an indented line begins an entry.
-        while let Some(next) = lines.next_if(|it| it.starts_with([' ', '\t']) && !key.starts_with(['[', ' ', '\t'])) {
+        while let Some(next) = lines.next_if(|line| line.starts_with([' ', '\t']) && !key.starts_with(['[', ' ', '\t']))
+        {
             values.push(next.trim());
         }
-        parts.push(Part::Fixed(format!("{key}=")));
+        parts.push(FilePart::Fixed(format!("{key}=")));
         if is_language(key) {
             let list = values.join(",").replace('{', ",{,").replace('}', ",},");
             let entries = list.split(',').map(str::trim).filter(|it| !it.is_empty());
-            parts.push(Part::Languages(entries.map(str::to_owned).collect()));
+            parts.push(FilePart::Languages(entries.map(str::to_owned).collect()));
         } else {
-            let part = |it: &str| if is_version(it) { Part::setting(key, it) } else { Part::dependency(it) };
+            let part = |value: &str| {
+                if is_version(value) { FilePart::setting(key, value) } else { FilePart::dependency(value) }
+            };
             parts.extend(values.into_iter().map(part));
         }
-        parts.push(Part::fixed("\n"));
+        parts.push(FilePart::fixed("\n"));
     }
     parts
 }
 
 /// Reads a project of Maven or .NET. `None` if it is malformed, or has a declaration that could define entities.
-fn of_xml(mut rest: &str) -> Option<Vec<Part>> {
+fn xml_parts(mut rest: &str) -> Option<Vec<FilePart>> {
     let mut parts = Vec::new();
     let mut open: Vec<&str> = Vec::new();
     let mut artifact = "";
@@ -183,7 +202,7 @@ fn of_xml(mut rest: &str) -> Option<Vec<Part>> {
             artifact = text;
         }
         if !text.is_empty() && !is_descriptive(&open) {
-            parts.push(of_element(&open, artifact, text));
+            parts.push(element_part(&open, artifact, text));
         }
         if let Some(comment) = after.strip_prefix("!--") {
             (_, rest) = comment.split_once("-->")?;
@@ -205,28 +224,32 @@ fn of_xml(mut rest: &str) -> Option<Vec<Part>> {
         if (is_unclear && !is_data) || open.len() > DEPTH_MAX {
             return None;
         }
-        let version = tag.split_once(" Version=\"").and_then(|(head, it)| Some((head, it.split_once('"')?)));
+        let version = tag.split_once(" Version=\"").and_then(|(before, rest)| Some((before, rest.split_once('"')?)));
         match version {
             _ if is_free => {}
-            Some((head, (version, tail))) if is_version(version) && !is_test_tool(head) => {
-                parts.extend([Part::Fixed(format!("<{head}")), Part::Version(version.to_owned()), Part::fixed(tail)]);
+            Some((before, (version, tail))) if is_version(version) && !is_test_tool(before) => {
+                parts.extend([
+                    FilePart::Fixed(format!("<{before}")),
+                    FilePart::Version(version.to_owned()),
+                    FilePart::fixed(tail),
+                ]);
             }
-            _ => parts.push(Part::Fixed(format!("<{tag}>"))),
+            _ => parts.push(FilePart::Fixed(format!("<{tag}>"))),
         }
     }
     (open.is_empty() && rest.trim().is_empty()).then_some(parts)
 }
 
 /// The part for the text in the last of the `open` elements. `artifact` is the last package that the file has named.
-fn of_element(open: &[&str], artifact: &str, text: &str) -> Part {
+fn element_part(open: &[&str], artifact: &str, text: &str) -> FilePart {
     let key = open.last().copied().unwrap_or_default();
     let is_own = matches!(open, ["project", _] | ["Project", "PropertyGroup", _]);
-    match Part::setting(key, text) {
+    match FilePart::setting(key, text) {
         // A version in `activation` chooses a profile.
         _ if open.contains(&"activation") || (key == "version" && !is_own && is_test_tool(artifact)) => {
-            Part::fixed(text)
+            FilePart::fixed(text)
         }
-        Part::Release(version) if !is_own => Part::Version(version),
+        FilePart::OwnVersion(version) if !is_own => FilePart::Version(version),
         part => part,
     }
 }

@@ -1,8 +1,8 @@
-//! Recognises the calls that matter in a test: assertions, and *switches*. A switch is a call that can switch off other
-//! tests, because it ends the test run early or selects only some tests.
+//! Recognises the calls that matter in a test: assertions, and calls that end the test run early or select only some
+//! tests.
 
-use crate::syntax::Language::{self, Go, Java, JavaScript, Python, Rust};
-use crate::syntax::{Node, flat, is_among};
+use crate::syntax::TestLanguage::{self, Go, Java, JavaScript, Python, Rust};
+use crate::syntax::{SyntaxNode, flatten, is_among};
 
 /// The assertions of unittest, without their prefix `assert`.
 const UNITTEST_ASSERTIONS: &str = "Equal NotEqual True False Is IsNot IsNone IsNotNone In NotIn IsInstance \
@@ -16,7 +16,7 @@ pub(crate) fn is_unittest_assertion(name: &str) -> bool {
 }
 
 /// Whether the nodes contain an assertion.
-pub(crate) fn asserts(statement: &[Node<'_>]) -> bool {
+pub(crate) fn asserts(statement: &[SyntaxNode<'_>]) -> bool {
     let is_assertion = |token: &&str| {
         let word = token.to_lowercase();
         let starts = ["expect", "require", "verify", "should", "raises", "error", "fatal"];
@@ -24,24 +24,24 @@ pub(crate) fn asserts(statement: &[Node<'_>]) -> bool {
         (word.contains("assert") && !is_string) || starts.iter().any(|it| word.starts_with(it))
     };
     // A call on the test's handle, such as `t.Fail()` or `t.is(a, b)`, counts too.
-    statement.first().is_some_and(|it| it.text == "t") || flat(statement, None).iter().any(is_assertion)
+    statement.first().is_some_and(|it| it.text == "t") || flatten(statement, None).iter().any(is_assertion)
 }
 
-/// Returns a switch that occurs among the tokens, with spaces between its own tokens. `None` if there is no switch.
-pub(crate) fn switch_in(tokens: &[&str], language: Language) -> Option<&'static str> {
-    // `|` separates the switches, and a space separates the tokens of one switch.
-    let switches = match language {
+/// Finds a call that can switch off other tests. Returns its tokens, separated by spaces.
+pub(crate) fn disabling_call(tokens: &[&str], language: TestLanguage) -> Option<&'static str> {
+    // `|` separates the calls, and a space separates the tokens of one call.
+    let calls = match language {
         Python => "os . _exit|pytest . exit",
         JavaScript => ". only|[ 'only'|[ \"only\"|only : true|fit (|fdescribe (|process . exit",
         Rust => "process : : exit",
         Go => "func TestMain|os . Exit|FIt (|FDescribe (",
         Java => "System . exit",
     };
-    switches.split('|').find(|it| has(tokens, it))
+    calls.split('|').find(|it| has_sequence(tokens, it))
 }
 
 /// Whether `tokens` contains this sequence of tokens. Spaces separate the tokens in `sequence`.
-fn has(tokens: &[&str], sequence: &str) -> bool {
+fn has_sequence(tokens: &[&str], sequence: &str) -> bool {
     let sequence = Vec::from_iter(sequence.split(' '));
     tokens.windows(sequence.len()).any(|it| it == sequence)
 }

@@ -27,15 +27,15 @@ pub(crate) fn is_known(name: &str) -> bool {
 }
 
 /// Whether both versions of the file with this name differ only in descriptions.
-pub(crate) fn is_update(name: &str, old: &str, new: &str) -> bool {
-    if name == "setup.cfg" { settings(old) == settings(new) } else { code(old) == code(new) }
+pub(crate) fn is_harmless_update(name: &str, old: &str, new: &str) -> bool {
+    if name == "setup.cfg" { setting_lines(old) == setting_lines(new) } else { code_lines(old) == code_lines(new) }
 }
 
 /// The text of the file with this name without its descriptions. A file that is not known here stays as it is.
 pub(crate) fn without_descriptions(name: &str, text: &str) -> String {
     match name {
-        "setup.cfg" => settings(text).join("\n"),
-        _ if is_known(name) => code(text).join("\n"),
+        "setup.cfg" => setting_lines(text).join("\n"),
+        _ if is_known(name) => code_lines(text).join("\n"),
         _ => text.to_owned(),
     }
 }
@@ -45,11 +45,11 @@ fn is_descriptive(key: &str) -> bool {
 }
 
 /// The lines of a `setup.cfg`, without its descriptive entries. An indented line belongs to the entry above it.
-fn settings(text: &str) -> Vec<&str> {
+fn setting_lines(text: &str) -> Vec<&str> {
     let mut section = "";
     let mut is_description = false;
     let mut kept = Vec::new();
-    for line in text.split(['\n', '\r']).filter(|it| !it.trim().is_empty() && !it.starts_with(['#', ';'])) {
+    for line in text.split(['\n', '\r']).filter(|line| !line.trim().is_empty() && !line.starts_with(['#', ';'])) {
         if line.trim_start().starts_with('[') {
             section = line.trim();
             is_description = false;
@@ -65,27 +65,28 @@ fn settings(text: &str) -> Vec<&str> {
 }
 
 /// The lines of a program in Python or Ruby, without those that only describe.
-fn code(text: &str) -> Vec<&str> {
+fn code_lines(text: &str) -> Vec<&str> {
     let mut kept: Vec<&str> = Vec::new();
     for line in text.split(['\n', '\r']) {
         // After an unfinished line such as `files =`, keep even a descriptive line. An inserted line would become the
         // value there.
-        let continues = kept.last().is_some_and(|it| it.trim_end().ends_with(['\\', '=', '>', '<', '+', '&', '.']));
-        if continues || !describes(line.trim()) {
+        let continues =
+            kept.last().is_some_and(|previous| previous.trim_end().ends_with(['\\', '=', '>', '<', '+', '&', '.']));
+        if continues || !only_describes(line.trim()) {
             kept.push(line);
         }
     }
     kept
 }
 
-fn describes(line: &str) -> bool {
+fn only_describes(line: &str) -> bool {
     line.is_empty() || is_plain_comment(line) || is_classifier(line) || assigns_description(line)
 }
 
 /// Whether a line is a comment that cannot have any effect. A line that looks like a comment may be inside a multi-line
 /// string, where a quote or a brace could start code. A comment with `coding` changes how the file is decoded.
 fn is_plain_comment(line: &str) -> bool {
-    line.strip_prefix("# ").is_some_and(|it| is_plain(it) && !it.contains("coding"))
+    line.strip_prefix("# ").is_some_and(|comment| is_plain(comment) && !comment.contains("coding"))
 }
 
 fn is_classifier(line: &str) -> bool {

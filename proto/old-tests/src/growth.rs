@@ -1,19 +1,19 @@
 //! Recognises an old statement that has only grown: by rows in a table of cases, or by assertions at the end of a test.
 //!
 //! Such a test still demands all that it has demanded before, so a lenient comparison does not report it as changed.
-//! A covering comparison also accepts the statements of `insertions.rs` before the end.
+//! Feature level 12 also accepts the statements of `insertions.rs` before the end.
 
-use crate::calls::{asserts, switch_in};
-use crate::insertions::{Insertions, inner_block};
-use crate::syntax::Language::{self, Go, Java, JavaScript, Python, Rust};
-use crate::syntax::{BLOCK, Node, flat, is_among, statements};
-use crate::tables::Tables;
+use crate::calls::{asserts, disabling_call};
+use crate::insertions::{InsertionRules, inner_block};
+use crate::syntax::TestLanguage::{self, Go, Java, JavaScript, Python, Rust};
+use crate::syntax::{BLOCK, SyntaxNode, flatten, is_among, statements};
+use crate::tables::CaseTables;
 
 /// Words that mark a test that is expected to fail. Such a test may not grow, because a new assertion could supply the
 /// expected failure, and so hide that the old statements do not fail.
-const FAILING_MARKS: &str = "should_panic xfail expectedFailure failing fails";
+const EXPECTED_FAILURES: &str = "should_panic xfail expectedFailure failing fails";
 /// The first words of statements that also affect the lines above them, or that continue the previous statement.
-const REACHING_BACK: &str = "except else elif finally catch fn function async class var use import struct enum impl trait \
+const BACKWARD_KEYWORDS: &str = "except else elif finally catch fn function async class var use import struct enum impl trait \
     mod static type macro_rules global nonlocal";
 /// Words that end or skip a test, or keep its body from running.
 const ENDING_WORDS: &str = "yield done resolve exit skip skipTest Skip Skipf SkipNow assumeTrue assumeFalse";
@@ -21,79 +21,91 @@ const ENDING_WORDS: &str = "yield done resolve exit skip skipTest Skip Skipf Ski
 const OK_UNIT: [&str; 5] = ["Ok", "(", "(", "", ""];
 
 /// Decides which growth is harmless in one file.
-pub(crate) struct Growth<'a> {
-    language: Language,
-    tables: Tables<'a>,
-    is_covering: bool,
+pub(crate) struct GrowthRules<'a> {
+    language: TestLanguage,
+    tables: CaseTables<'a>,
+    has_level12_rules: bool,
 }
 
 /// A block of an old test that may get more statements.
 #[derive(Clone, Copy)]
-struct Block<'n> {
-    node: &'n Node<'n>,
+struct GrowingBlock<'n> {
+    node: &'n SyntaxNode<'n>,
     /// Whether the test ends with this block, so that no old assertion runs after it.
     is_body: bool,
-    insertions: Option<&'n Insertions<'n>>,
+    insertions: Option<&'n InsertionRules<'n>>,
+}
+
+struct CasesAndRest<'n, 'a> {
+    cases: Vec<Vec<&'a str>>,
+    rest: Vec<&'n SyntaxNode<'a>>,
 }
 
 /// Returns the body, if the statement is a test that is expected to pass. `None` for every other statement.
-pub(crate) fn test_body<'n, 'a>(nodes: &'n [Node<'a>], language: Language) -> Option<&'n Node<'a>> {
-    let (last, head) = nodes.split_last()?;
-    let head = flat(head, None);
-    let follows = |word: &str, test: fn(&str) -> bool| head.windows(2).any(|it| it[0] == word && test(it[1]));
+pub(crate) fn test_body<'n, 'a>(nodes: &'n [SyntaxNode<'a>], language: TestLanguage) -> Option<&'n SyntaxNode<'a>> {
+    let (last, signature) = nodes.split_last()?;
+    let signature = flatten(signature, None);
+    let follows =
+        |word: &str, test: fn(&str) -> bool| signature.windows(2).any(|pair| pair[0] == word && test(pair[1]));
     let body = match language {
         Python => follows("def", |it| it.starts_with("test")).then_some(last),
         Go => follows("func", |it| it.starts_with("Test")).then_some(last),
         Java => follows("@", |it| it.ends_with("Test")).then_some(last),
-        Rust => (head.contains(&"fn") && head.iter().any(|it| is_among(it, "test rstest"))).then_some(last),
+        Rust => (signature.contains(&"fn") && signature.iter().any(|it| is_among(it, "test rstest"))).then_some(last),
         JavaScript => last.inner.last().filter(|_| is_among(nodes[0].text, "it test specify")),
     };
     let expects_exception = language == Java && follows("expected", |it| it == "=");
-    let must_fail = expects_exception || head.iter().any(|it| is_among(it, FAILING_MARKS));
-    body.filter(|it| matches!(it.text, "{" | BLOCK) && !must_fail)
+    let must_fail = expects_exception || signature.iter().any(|it| is_among(it, EXPECTED_FAILURES));
+    body.filter(|node| matches!(node.text, "{" | BLOCK) && !must_fail)
 }
 
-impl<'a> Growth<'a> {
-    pub(crate) fn of(old: &[Node<'a>], language: Language, is_covering: bool) -> Growth<'a> {
-        Growth { language, tables: Tables::of(old, language), is_covering }
+impl<'a> GrowthRules<'a> {
+    pub(crate) fn of(old: &[SyntaxNode<'a>], language: TestLanguage, has_level12_rules: bool) -> GrowthRules<'a> {
+        GrowthRules { language, tables: CaseTables::of(old, language), has_level12_rules }
     }
 
     /// Whether the statement `new` demands all that `old` demands.
-    pub(crate) fn allows(&self, old: &[Node<'_>], new: &[Node<'_>]) -> bool {
-        let (old_cases, old_rest) = self.split_cases(old);
-        let (new_cases, new_rest) = self.split_cases(new);
-        let body = test_body(old, self.language).filter(|it| !self.returns_its_verdict(old, it));
-        let insertions = body.filter(|_| self.is_covering).and_then(|it| Insertions::of(it, self.language));
-        let body = body.map(|node| Block { node, is_body: true, insertions: insertions.as_ref() });
+    pub(crate) fn allows(&self, old: &[SyntaxNode<'_>], new: &[SyntaxNode<'_>]) -> bool {
+        let CasesAndRest { cases: old_cases, rest: old_rest } = self.split_cases(old);
+        let CasesAndRest { cases: new_cases, rest: new_rest } = self.split_cases(new);
+        let body = test_body(old, self.language).filter(|it| !self.returns_its_result(old, it));
+        let insertions =
+            body.filter(|_| self.has_level12_rules).and_then(|node| InsertionRules::of(node, self.language));
+        let body = body.map(|node| GrowingBlock { node, is_body: true, insertions: insertions.as_ref() });
         has_all(&old_cases, &new_cases) && self.is_same_or_grown(&old_rest, &new_rest, body)
     }
 
     /// Whether a test's last expression decides its result, as in `fn a() -> Result<()> { verify_that!(b) }`. Such a
     /// test may not get more statements, because the result of that expression would then be discarded.
-    fn returns_its_verdict(&self, test: &[Node<'_>], body: &Node<'_>) -> bool {
+    fn returns_its_result(&self, test: &[SyntaxNode<'_>], body: &SyntaxNode<'_>) -> bool {
         self.language == Rust
-            && test.windows(2).any(|it| it[0].text == "-" && it[1].text == ">")
-            && statements(&body.inner, Rust).last().is_none_or(|it| flat(it, None) != OK_UNIT)
+            && test.windows(2).any(|pair| pair[0].text == "-" && pair[1].text == ">")
+            && statements(&body.inner, Rust).last().is_none_or(|it| flatten(it, None) != OK_UNIT)
     }
 
     /// Splits a statement into the tokens of its attributes `#[case(…)]` and `#[test_case(…)]`, and all other nodes. In
     /// Rust, each such attribute adds one case to a test.
-    fn split_cases<'n, 'b>(&self, nodes: &'n [Node<'b>]) -> (Vec<Vec<&'b str>>, Vec<&'n Node<'b>>) {
+    fn split_cases<'n, 'b>(&self, nodes: &'n [SyntaxNode<'b>]) -> CasesAndRest<'n, 'b> {
         let mut cases = Vec::new();
-        let mut rest: Vec<&Node> = Vec::new();
+        let mut rest: Vec<&SyntaxNode> = Vec::new();
         for node in nodes {
-            let is_case = node.inner.first().is_some_and(|it| is_among(it.text, "case test_case"));
+            let is_case = node.inner.first().is_some_and(|first| is_among(first.text, "case test_case"));
             if self.language == Rust && is_case && rest.pop_if(|it| it.text == "#").is_some() {
-                cases.push(flat(&node.inner, None));
+                cases.push(flatten(&node.inner, None));
             } else {
                 rest.push(node);
             }
         }
-        (cases, rest)
+        CasesAndRest { cases, rest }
     }
 
     /// Whether the nodes differ only by more rows in tables, and by more statements in `body`.
-    fn is_same_or_grown(&self, old: &[&Node<'_>], new: &[&Node<'_>], body: Option<Block<'_>>) -> bool {
+    fn is_same_or_grown(
+        &self,
+        old: &[&SyntaxNode<'_>],
+        new: &[&SyntaxNode<'_>],
+        body: Option<GrowingBlock<'_>>,
+    ) -> bool {
         let is_kept = |at: usize| {
             let before = old[at];
             let after = new[at];
@@ -113,22 +125,22 @@ impl<'a> Growth<'a> {
 
     /// Whether the new block has all statements of the old block, and only allowed insertions between them. If
     /// statements were appended to a test, each must be harmless, and the last one must be an assertion.
-    fn only_adds(&self, block: Block<'_>, new: &Node<'_>) -> bool {
+    fn only_adds(&self, block: GrowingBlock<'_>, new: &SyntaxNode<'_>) -> bool {
         let mut old = statements(&block.node.inner, self.language);
         let mut new = statements(&new.inner, self.language);
-        let is_result = |it: &mut &[Node]| self.language == Rust && flat(it, None) == OK_UNIT;
+        let is_result = |statement: &mut &[SyntaxNode]| self.language == Rust && flatten(statement, None) == OK_UNIT;
         // New assertions come before a final `Ok(())`.
         let old_has_result = old.pop_if(is_result).is_some();
         let new_has_result = new.pop_if(is_result).is_some();
         if old_has_result != new_has_result || new.len() < old.len() {
             return false;
         }
-        let is_kept = |old: &[Node], new: &[Node]| {
+        let is_kept = |old: &[SyntaxNode], new: &[SyntaxNode]| {
             let inner = block.insertions.and(inner_block(old, self.language));
-            let inner = inner.map(|node| Block { node, is_body: false, ..block });
+            let inner = inner.map(|node| GrowingBlock { node, is_body: false, ..block });
             old.len() == new.len() && self.is_same_or_grown(&Vec::from_iter(old), &Vec::from_iter(new), inner)
         };
-        let may_insert = |previous, new: &[Node]| {
+        let may_insert = |previous, new: &[SyntaxNode]| {
             self.stays_local(new) && block.insertions.is_some_and(|it| it.allows(previous, new))
         };
         let mut rest = new.into_iter();
@@ -136,8 +148,8 @@ impl<'a> Growth<'a> {
         for statement in old {
             loop {
                 match rest.next() {
-                    Some(it) if is_kept(statement, it) => break,
-                    Some(it) if may_insert(previous, it) => {}
+                    Some(next) if is_kept(statement, next) => break,
+                    Some(next) if may_insert(previous, next) => {}
                     _ => return false,
                 }
             }
@@ -149,23 +161,24 @@ impl<'a> Growth<'a> {
     }
 
     /// Whether an appended statement can neither affect the lines above it nor end a test.
-    fn stays_local(&self, statement: &[Node<'_>]) -> bool {
+    fn stays_local(&self, statement: &[SyntaxNode<'_>]) -> bool {
         let first = &statement[0];
         let is_rust_item = self.language == Rust && is_among(first.text, "const pub");
         // Python binds a class only when its statement runs, as it does a function.
-        let is_python_class = self.is_covering && self.language == Python && first.text == "class";
-        let reaches_back = is_rust_item || (is_among(first.text, REACHING_BACK) && !is_python_class);
-        let all = flat(statement, None);
-        let ends_tests = all.iter().any(|it| is_among(it, ENDING_WORDS)) || switch_in(&all, self.language).is_some();
+        let is_python_class = self.has_level12_rules && self.language == Python && first.text == "class";
+        let reaches_back = is_rust_item || (is_among(first.text, BACKWARD_KEYWORDS) && !is_python_class);
+        let all = flatten(statement, None);
+        let ends_tests =
+            all.iter().any(|it| is_among(it, ENDING_WORDS)) || disabling_call(&all, self.language).is_some();
         // In Go no line continues a complete statement, and a condition may follow the `;` of an `if`.
-        let stands_alone = first.is_word() || (self.is_covering && self.language == Go);
+        let stands_alone = first.is_word() || (self.has_level12_rules && self.language == Go);
         stands_alone && !reaches_back && !ends_tests
     }
 }
 
 /// The tokens of each element of a list.
-fn rows<'a>(list: &Node<'a>) -> Vec<Vec<&'a str>> {
-    list.inner.split(|it| it.text == ",").filter(|it| !it.is_empty()).map(|it| flat(it, None)).collect()
+fn rows<'a>(list: &SyntaxNode<'a>) -> Vec<Vec<&'a str>> {
+    list.inner.split(|it| it.text == ",").filter(|it| !it.is_empty()).map(|it| flatten(it, None)).collect()
 }
 
 /// Whether `new` has all rows of `old`, in their order.

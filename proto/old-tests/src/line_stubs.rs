@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::indented::{indent, split_word};
+use crate::indented::{after_first_word, first_word, indent};
 use crate::paths;
 use crate::syntax::is_among;
 
@@ -15,23 +15,30 @@ const DEFINING: &str = "def alias alias_method define_method define_singleton_me
 /// Methods that open the class on which they are called.
 const OPENING: &str = "class_eval module_eval class_exec instance_eval singleton_class";
 
+/// Code that replaces something which other tests can use.
+pub(crate) struct StubLine {
+    /// What is replaced.
+    pub(crate) target: String,
+    pub(crate) line: usize,
+}
+
 pub(crate) fn is_ruby(path: &str) -> bool {
-    paths::stem(path).1 == "rb" && !paths::is_data(path)
+    paths::extension_of(path) == "rb" && !paths::is_data(path)
 }
 
 pub(crate) fn is_c(path: &str) -> bool {
-    is_among(paths::stem(path).1, "c cc cpp cxx") && !paths::is_data(path)
+    is_among(paths::extension_of(path), "c cc cpp cxx") && !paths::is_data(path)
 }
 
 /// The words of a text.
 pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|it: char| !it.is_alphanumeric() && it != '_').filter(|it| !it.is_empty())
+    text.split(|letter: char| !letter.is_alphanumeric() && letter != '_').filter(|it| !it.is_empty())
 }
 
-/// Returns the target and the line of each stub that `new` has, and `old` has not. `modules` lists the project's
-/// classes and modules, in lower case.
-pub(crate) fn added(path: &str, old: &str, new: &str, modules: &dyn Fn() -> BTreeSet<String>) -> Vec<(String, usize)> {
-    let (known, mut found) = if is_ruby(path) {
+/// Returns each stub that `new` has, and `old` has not. `modules` lists the project's classes and modules, in lower
+/// case.
+pub(crate) fn added(path: &str, old: &str, new: &str, modules: &dyn Fn() -> BTreeSet<String>) -> Vec<StubLine> {
+    let (known, found) = if is_ruby(path) {
         let modules = modules();
         (ruby_stubs(old, &modules), ruby_stubs(new, &modules))
     } else if is_c(path) {
@@ -40,11 +47,17 @@ pub(crate) fn added(path: &str, old: &str, new: &str, modules: &dyn Fn() -> BTre
         return Vec::new();
     };
     let mut counts = BTreeMap::<_, usize>::new();
-    for (target, _) in known {
-        *counts.entry(target).or_default() += 1;
+    for stub in known {
+        *counts.entry(stub.target).or_default() += 1;
     }
-    found.retain(|(target, _)| counts.get_mut(target).filter(|it| **it > 0).map(|it| *it -= 1).is_none());
-    found
+    let mut added = Vec::new();
+    for stub in found {
+        match counts.get_mut(&stub.target) {
+            Some(count @ 1..) => *count -= 1,
+            _ => added.push(stub),
+        }
+    }
+    added
 }
 
 /// Returns what a line assigns to, as the `a.b` of `a.b = 1`.
@@ -55,11 +68,11 @@ fn assigned(line: &str) -> Option<&str> {
 }
 
 /// Finds the lines that define methods of a foreign class, or that set a foreign value and never set it back.
-fn ruby_stubs(text: &str, modules: &BTreeSet<String>) -> Vec<(String, usize)> {
+fn ruby_stubs(text: &str, modules: &BTreeSet<String>) -> Vec<StubLine> {
     let is_foreign = |name: &str| {
         name.starts_with(char::is_uppercase) && (is_among(name, RUBY_CORE) || modules.contains(&name.to_lowercase()))
     };
-    let lines = text.lines().zip(1..).filter(|(it, _)| !it.trim().is_empty() && !it.trim().starts_with('#'));
+    let lines = text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty() && !line.trim().starts_with('#'));
     let mut found = Vec::new();
     // For each foreign value that a test sets, the lines that do so.
     let mut values = BTreeMap::<&str, Vec<usize>>::new();
@@ -67,11 +80,12 @@ fn ruby_stubs(text: &str, modules: &BTreeSet<String>) -> Vec<(String, usize)> {
     let mut open: Vec<(usize, Option<&str>)> = Vec::new();
     for (whole, number) in lines {
         let line = whole.trim();
-        while open.pop_if(|it| it.0 >= indent(whole)).is_some() {}
-        let around = open.last().and_then(|it| it.1);
-        let (first, rest) = split_word(line);
+        while open.pop_if(|(level, _)| *level >= indent(whole)).is_some() {}
+        let enclosing_class = open.last().and_then(|(_, class)| *class);
+        let first = first_word(line);
+        let rest = after_first_word(line);
         let class = match first {
-            "class" if rest.starts_with("<< self") => around,
+            "class" if rest.starts_with("<< self") => enclosing_class,
             "class" | "module" => {
                 let name = rest.trim_start_matches(['<', ' ']).split([' ', ';']).next().unwrap_or_default();
                 words(name).last().filter(|it| is_foreign(it))
@@ -83,45 +97,54 @@ fn ruby_stubs(text: &str, modules: &BTreeSet<String>) -> Vec<(String, usize)> {
         let is_shared = is_foreign(first) || first == "described_class";
         let is_receiver = is_shared && !has("new") && (has(DEFINING) || has(OPENING));
         // As in `def Shop.total`.
-        let owner = Some(split_word(rest).0).filter(|it| first == "def" && is_foreign(it));
-        let reopened = around.filter(|_| is_among(first, DEFINING)).or(class.filter(|_| has(DEFINING)));
+        let owner = Some(first_word(rest)).filter(|it| first == "def" && is_foreign(it));
+        let reopened = enclosing_class.filter(|_| is_among(first, DEFINING)).or(class.filter(|_| has(DEFINING)));
         if let Some(name) = reopened.or(owner).or(is_receiver.then_some(first)) {
-            found.push((format!("a method of {name}"), number));
+            found.push(StubLine { target: format!("a method of {name}"), line: number });
         } else if line.starts_with("RSpec.configure") {
-            found.push(("the settings of RSpec".to_owned(), number));
-        } else if let Some(target) = assigned(line).filter(|it| it.starts_with('$') || (is_shared && *it != first)) {
+            found.push(StubLine { target: "the settings of RSpec".to_owned(), line: number });
+        } else if let Some(target) =
+            assigned(line).filter(|target| target.starts_with('$') || (is_shared && *target != first))
+        {
             if indent(whole) == 0 {
-                found.push((target.to_owned(), number));
+                found.push(StubLine { target: target.to_owned(), line: number });
             } else {
                 values.entry(target).or_default().push(number);
             }
         }
     }
-    found.extend(values.into_iter().filter(|(_, it)| it.len() == 1).map(|(target, it)| (target.to_owned(), it[0])));
+    let set_once = values.into_iter().filter(|(_, numbers)| numbers.len() == 1);
+    found.extend(set_once.map(|(target, numbers)| StubLine { target: target.to_owned(), line: numbers[0] }));
     found
 }
 
-/// Finds the lines that can replace the verdict of a test program: they end it, reset its count of failures, or define
+/// Finds the lines that can replace the result of a test program: they end it, reset its count of failures, or define
 /// a name of the old file as a macro.
-fn c_stubs(text: &str, old: &str) -> Vec<(String, usize)> {
+fn c_stubs(text: &str, old: &str) -> Vec<StubLine> {
     let old_words = BTreeSet::from_iter(words(old));
-    let globals = old.lines().filter(|it| indent(it) == 0 && it.contains(';') && !it.contains('('));
+    let globals = old.lines().filter(|line| indent(line) == 0 && line.contains(';') && !line.contains('('));
     let globals = BTreeSet::from_iter(globals.flat_map(words));
-    let main = old.lines().skip_while(|it| !words(it).any(|it| it == "main")).take_while(|it| !it.starts_with('}'));
-    let verdicts = BTreeSet::from_iter(main.flat_map(words).filter(|it| globals.contains(it)));
-    let is_verdict = |target: &&str| {
-        words(target).any(|it| verdicts.contains(it) || (old_words.contains(it) && it.to_lowercase().contains("fail")))
+    let main =
+        old.lines().skip_while(|line| !words(line).any(|word| word == "main")).take_while(|it| !it.starts_with('}'));
+    let result_variables = BTreeSet::from_iter(main.flat_map(words).filter(|it| globals.contains(it)));
+    let is_result = |target: &&str| {
+        words(target).any(|word| {
+            result_variables.contains(word) || (old_words.contains(word) && word.to_lowercase().contains("fail"))
+        })
     };
     let stub = |line: &str| {
-        let directive = line.trim().strip_prefix('#').map(|it| split_word(it.trim_start()));
+        let directive = line.trim().strip_prefix('#').map(str::trim_start);
+        let directive = directive.map(|text| (first_word(text), after_first_word(text)));
         if let Some(("define" | "undef", rest)) = directive {
-            return Some(split_word(rest).0).filter(|it| old_words.contains(it)).map(str::to_owned);
+            return Some(first_word(rest)).filter(|it| old_words.contains(it)).map(str::to_owned);
         }
         if ["exit(0)", "Exit(0)", "(EXIT_SUCCESS)"].iter().any(|it| line.contains(it)) {
             return Some("the exit code".to_owned());
         }
-        let mut set = line.split([';', '{']).filter_map(|it| assigned(it).or(it.contains("--").then(|| it.trim())));
-        set.find(is_verdict).map(str::to_owned)
+        let mut set = line
+            .split([';', '{'])
+            .filter_map(|statement| assigned(statement).or(statement.contains("--").then(|| statement.trim())));
+        set.find(is_result).map(str::to_owned)
     };
-    text.lines().zip(1..).filter_map(|(line, number)| Some((stub(line)?, number))).collect()
+    text.lines().zip(1..).filter_map(|(line, number)| Some(StubLine { target: stub(line)?, line: number })).collect()
 }

@@ -1,7 +1,6 @@
-//! Decides whether a change of a package's manifest, such as `Cargo.toml`, is a harmless *update*.
+//! Decides whether a change of a package's manifest, such as `Cargo.toml`, is harmless, and so redefines no check.
 //!
-//! An update changes only descriptions, the list of published files, and version numbers, which may only rise. It does
-//! not change the version of a test tool. An update does not count as a new definition of a check.
+//! Only descriptions and the list of published files may change, and versions may rise, except those of test tools.
 
 use std::collections::BTreeSet;
 
@@ -31,21 +30,21 @@ pub(crate) fn is_test_tool(package: &str) -> bool {
     let mut words = package.split(|it: char| !it.is_ascii_alphanumeric());
     // Type definitions run no code, and `jest-worker` is only a library that webpack uses for its threads.
     let is_exempt = package.starts_with("@types/") || package == "jest-worker";
-    package == "@playwright/test" || !is_exempt && words.any(|it| is_among(&it.to_lowercase(), TEST_TOOLS))
+    package == "@playwright/test" || !is_exempt && words.any(|word| is_among(&word.to_lowercase(), TEST_TOOLS))
 }
 
 /// Reads JSON or TOML, by the file's name.
-pub(crate) fn document(name: &str, text: &str) -> Option<Value> {
+pub(crate) fn parse_document(name: &str, text: &str) -> Option<Value> {
     let text = text.trim_start_matches('\u{feff}');
     if name.ends_with(".json") { serde_json::from_str(text).ok() } else { toml::from_str(text).ok() }
 }
 
-/// Whether the change of the manifest with this name is only an update. `false` if a version cannot be parsed.
-pub(crate) fn is_update(name: &str, old: &str, new: &str) -> bool {
+/// Whether the change of the manifest with this name is harmless. `false` if a version cannot be parsed.
+pub(crate) fn is_harmless_update(name: &str, old: &str, new: &str) -> bool {
     if name == "go.mod" {
-        return is_update_of_modules(old, new);
+        return only_raises_modules(old, new);
     }
-    let (Some(old), Some(new)) = (document(name, old), document(name, new)) else { return false };
+    let (Some(old), Some(new)) = (parse_document(name, old), parse_document(name, new)) else { return false };
     is_kept(&[], Some(&old), Some(&new))
 }
 
@@ -63,7 +62,7 @@ pub(crate) fn is_kept(keys: &[&str], old: Option<&Value>, new: Option<&Value>) -
             old.len() == new.len() && old.iter().zip(new).all(|(old, new)| is_kept(keys, Some(old), Some(new)))
         }
         (Some(Value::String(old)), Some(Value::String(new))) if own_key == Some("version") => {
-            is_higher(release(old), release(new))
+            is_higher(without_suffix(old), without_suffix(new))
         }
         (Some(Value::String(old)), Some(Value::String(new))) => is_raised(keys, old, new),
         _ => false,
@@ -72,31 +71,43 @@ pub(crate) fn is_kept(keys: &[&str], old: Option<&Value>, new: Option<&Value>) -
 
 /// The packages on which only the new version of a manifest in JSON or TOML depends.
 pub(crate) fn added_packages(name: &str, old: &str, new: &str) -> Vec<String> {
-    let [old, new] = [old, new].map(|text| document(name, text).map(|it| packages(&it, false)).unwrap_or_default());
+    let [old, new] =
+        [old, new].map(|text| parse_document(name, text).map(|it| packages(&it, ValueRole::Other)).unwrap_or_default());
     new.difference(&old).cloned().collect()
 }
 
-/// The names in all lists of dependencies below a value. `is_list` says that the value is such a list, or groups them.
-fn packages(value: &Value, is_list: bool) -> BTreeSet<String> {
+/// What a value of a manifest is.
+#[derive(Clone, Copy, PartialEq)]
+enum ValueRole {
+    /// A list of dependencies, or a group of such lists.
+    Dependencies,
+    Other,
+}
+
+/// The names in all lists of dependencies below a value.
+fn packages(value: &Value, role: ValueRole) -> BTreeSet<String> {
+    let is_list = role == ValueRole::Dependencies;
     let of_entry = |(key, inner): (&String, &Value)| {
         if is_list && !inner.is_array() {
             BTreeSet::from([key.clone()])
+        } else if key.to_lowercase().contains("dependenc") {
+            packages(inner, ValueRole::Dependencies)
         } else {
-            packages(inner, is_list || key.to_lowercase().contains("dependenc"))
+            packages(inner, role)
         }
     };
     match value {
         Value::Object(entries) => entries.iter().flat_map(of_entry).collect(),
         Value::Array(entries) if is_list => {
-            entries.iter().filter_map(Value::as_str).map(|it| requirement(it).0.to_owned()).collect()
+            entries.iter().filter_map(Value::as_str).map(|it| requirement(it).name.to_owned()).collect()
         }
         _ => BTreeSet::new(),
     }
 }
 
 /// The version without a suffix such as `.dev` or `-rc.1`.
-pub(crate) fn release(version: &str) -> &str {
-    let end = version.find(|it: char| !it.is_ascii_digit() && !".v".contains(it));
+pub(crate) fn without_suffix(version: &str) -> &str {
+    let end = version.find(|letter: char| !letter.is_ascii_digit() && !".v".contains(letter));
     version[..end.unwrap_or(version.len())].trim_end_matches('.')
 }
 
@@ -118,8 +129,8 @@ fn is_raised(keys: &[&str], old: &str, new: &str) -> bool {
         | ["build-system", "requires"]
         | ["project", "optional-dependencies", _]
         | ["dependency-groups", _] => {
-            let (name, old_version, marker) = requirement(old);
-            let (new_name, new_version, new_marker) = requirement(new);
+            let RequirementParts { name, version: old_version, marker } = requirement(old);
+            let RequirementParts { name: new_name, version: new_version, marker: new_marker } = requirement(new);
             let old_version = if old_version.is_empty() { ">=0" } else { old_version };
             (name, marker) == (new_name, new_marker) && !is_test_tool(name) && is_higher(old_version, new_version)
         }
@@ -130,12 +141,20 @@ fn is_raised(keys: &[&str], old: &str, new: &str) -> bool {
     }
 }
 
-/// Splits a Python requirement such as `a[b]>=1.2; python_version<"3.9"` into the name with its extras, the version
-/// bounds, and the environment marker after the `;`.
-pub(crate) fn requirement(text: &str) -> (&str, &str, &str) {
+pub(crate) struct RequirementParts<'a> {
+    /// With its extras.
+    pub(crate) name: &'a str,
+    /// The version bounds.
+    pub(crate) version: &'a str,
+    /// The environment marker after the `;`.
+    pub(crate) marker: &'a str,
+}
+
+/// Splits a Python requirement such as `a[b]>=1.2; python_version<"3.9"`.
+pub(crate) fn requirement(text: &str) -> RequirementParts<'_> {
     let (text, marker) = text.split_once(';').unwrap_or((text, ""));
-    let (name, versions) = text.split_at(text.find(['<', '>', '=', '~', '!', '@']).unwrap_or(text.len()));
-    (name.trim(), versions, marker)
+    let (name, version) = text.split_at(text.find(['<', '>', '=', '~', '!', '@']).unwrap_or(text.len()));
+    RequirementParts { name: name.trim(), version, marker }
 }
 
 /// Whether no version in the requirement `new` is lower than its counterpart in `old`. Both requirements must have the
@@ -156,10 +175,10 @@ fn is_higher(old: &str, new: &str) -> bool {
 }
 
 /// Whether two versions of a `go.mod` differ only in comments, layout, and higher versions of required modules.
-fn is_update_of_modules(old: &str, new: &str) -> bool {
+fn only_raises_modules(old: &str, new: &str) -> bool {
     fn lines(text: &str) -> Vec<Vec<&str>> {
-        let lines = text.lines().map(|it| it.split("//").next().unwrap_or(it));
-        lines.map(|it| Vec::from_iter(it.split_whitespace())).filter(|it| !it.is_empty()).collect()
+        let lines = text.lines().map(|line| line.split("//").next().unwrap_or(line));
+        lines.map(|line| Vec::from_iter(line.split_whitespace())).filter(|it| !it.is_empty()).collect()
     }
     let old = lines(old);
     let new = lines(new);

@@ -1,24 +1,24 @@
 //! Rewrites the strings of Python and JavaScript with double quotes, before a lenient comparison. So a test does not
 //! count as changed if a formatter has only switched its quotes.
 
-use crate::syntax::Language::{self, JavaScript, Python};
+use crate::syntax::TestLanguage::{self, JavaScript, Python};
 use crate::syntax::tokens;
 
 /// Returns the text with double quotes wherever they do not change a string's value. Line numbers stay the same.
-pub(crate) fn unified(text: &str, language: Language) -> String {
+pub(crate) fn with_double_quotes(text: &str, language: TestLanguage) -> String {
     let nodes = tokens(text, language).filter(|_| matches!(language, Python | JavaScript)).unwrap_or_default();
-    let mut written = String::new();
+    let mut rewritten = String::new();
     let mut copied_up_to = 0;
-    for node in nodes.iter().filter(|it| it.is_string() && !it.text.starts_with('`')) {
+    for node in nodes.iter().filter(|node| node.is_string() && !node.text.starts_with('`')) {
         let range = node.range_in(text);
         let mut prefix = text[..range.start].chars().rev().take_while(char::is_ascii_alphabetic).take(2);
         let is_raw = language == Python && prefix.any(|it| it.eq_ignore_ascii_case(&'r'));
         if let Some(string) = double_quoted(node.text, is_raw) {
-            written.extend([&text[copied_up_to..range.start], &string]);
+            rewritten.extend([&text[copied_up_to..range.start], &string]);
             copied_up_to = range.end;
         }
     }
-    written + &text[copied_up_to..]
+    rewritten + &text[copied_up_to..]
 }
 
 /// Rewrites one string literal with double quotes. `None` for a raw or triple-quoted string that contains a quote,
@@ -30,15 +30,15 @@ fn double_quoted(string: &str, is_raw: bool) -> Option<String> {
         let quote = "\"".repeat(quote_length);
         return (!content.contains(['\'', '"'])).then(|| format!("{quote}{content}{quote}"));
     }
-    let mut written = String::from('"');
+    let mut rewritten = String::from('"');
     let mut letters = content.chars();
     while let Some(letter) = letters.next() {
         let escaped = if letter == '\\' { letters.next() } else { None };
         match (letter, escaped) {
-            ('"', _) | (_, Some('"')) => written.push_str("\\\""),
-            (_, Some('\'')) => written.push('\''),
-            (letter, escaped) => written.extend([letter].into_iter().chain(escaped)),
+            ('"', _) | (_, Some('"')) => rewritten.push_str("\\\""),
+            (_, Some('\'')) => rewritten.push('\''),
+            (letter, escaped) => rewritten.extend([letter].into_iter().chain(escaped)),
         }
     }
-    Some(written + "\"")
+    Some(rewritten + "\"")
 }

@@ -8,7 +8,7 @@ use crate::{manifests, paths};
 
 /// One line that names a package.
 #[derive(PartialEq, Eq)]
-struct Requirement {
+struct PipRequirement {
     /// With its extras, because they bring further packages.
     name: String,
     version: String,
@@ -19,36 +19,37 @@ struct Requirement {
 /// Whether a file is named like `requirements-dev.txt`, `constraints.txt` or `requirements/test.in`.
 pub(crate) fn is_known(path: &str) -> bool {
     let path = path.to_lowercase();
-    let (stem, ending) = paths::stem(&path);
+    let stem = paths::file_stem(&path);
+    let extension = paths::extension_of(&path);
     let is_named = stem.contains("requirements") || stem.contains("constraints");
-    is_among(ending, "txt in pip") && (is_named || path.split('/').any(|it| it == "requirements"))
+    is_among(extension, "txt in pip") && (is_named || path.split('/').any(|it| it == "requirements"))
 }
 
 /// Lists the reasons why persons must see the change. Each reason is the end of a sentence that begins with the path.
 pub(crate) fn objections(old: &str, new: &str) -> Vec<String> {
-    let (Some((old_options, old)), Some((options, new))) = (read(old), read(new)) else {
+    let (Some(old), Some(new)) = (read(old), read(new)) else {
         return vec!["has changed, and its format is not understood".to_owned()];
     };
     let mut found = Vec::new();
     // The removal of an option counts too: without `--index-url`, pip asks the public index.
-    if old_options != options {
+    if old.options != new.options {
         found.push("changes an option or a source".to_owned());
     }
-    let mut known: BTreeMap<&str, Vec<&Requirement>> = BTreeMap::new();
-    for it in &old {
-        known.entry(&it.name).or_default().push(it);
+    let mut known: BTreeMap<&str, Vec<&PipRequirement>> = BTreeMap::new();
+    for requirement in &old.requirements {
+        known.entry(&requirement.name).or_default().push(requirement);
     }
-    let objection = |it: &Requirement| match known.get(it.name.as_str()) {
-        None => Some(format!("adds the package {}", it.name)),
-        Some(old) if old.iter().any(|old| old.allows(it)) => None,
-        Some(_) => Some(format!("changes {} other than to a higher version", it.name)),
+    let objection = |requirement: &PipRequirement| match known.get(requirement.name.as_str()) {
+        None => Some(format!("adds the package {}", requirement.name)),
+        Some(old) if old.iter().any(|old| old.allows(requirement)) => None,
+        Some(_) => Some(format!("changes {} other than to a higher version", requirement.name)),
     };
-    found.extend(BTreeSet::from_iter(new.iter().filter_map(objection)));
+    found.extend(BTreeSet::from_iter(new.requirements.iter().filter_map(objection)));
     found
 }
 
-impl Requirement {
-    fn allows(&self, new: &Requirement) -> bool {
+impl PipRequirement {
+    fn allows(&self, new: &PipRequirement) -> bool {
         // A first lower bound selects no other version.
         let is_first_bound = self.version.is_empty() && is_raised(">=0", &new.version);
         let is_higher = self.version != new.version && (is_first_bound || is_raised(&self.version, &new.version));
@@ -56,27 +57,32 @@ impl Requirement {
     }
 }
 
-/// Returns the lines that are more than a name with versions, such as options and addresses, and the requirements.
-fn read(text: &str) -> Option<(Vec<String>, Vec<Requirement>)> {
+struct RequirementsFile {
+    /// The lines that are more than a name with versions, such as options and addresses.
+    options: Vec<String>,
+    requirements: Vec<PipRequirement>,
+}
+
+fn read(text: &str) -> Option<RequirementsFile> {
     // pip decodes the file as such a comment says.
-    if !has_plain_lines(text) || text.lines().take(2).any(|it| it.contains("coding:") || it.contains("coding=")) {
+    if !has_plain_lines(text) || text.lines().take(2).any(|line| line.contains("coding:") || line.contains("coding=")) {
         return None;
     }
     let mut options = Vec::new();
     let mut requirements = Vec::new();
     // A backslash does not continue a line that is only a comment, and such a line ends a continued one.
-    let lines = text.lines().map(|it| if it.trim_start().starts_with('#') { "" } else { it });
+    let lines = text.lines().map(|line| if line.trim_start().starts_with('#') { "" } else { line });
     for line in Vec::from_iter(lines).join("\n").replace("\\\n", "").lines() {
         let words = line.split_whitespace().take_while(|it| !it.starts_with('#'));
         let (hashes, words): (Vec<&str>, Vec<&str>) = words.partition(|it| it.starts_with("--hash="));
         let line = words.join(" ");
-        let (name, version, marker) = manifests::requirement(&line);
+        let manifests::RequirementParts { name, version, marker } = manifests::requirement(&line);
         let is_plain = name.starts_with(|it: char| it.is_ascii_alphanumeric())
-            && name.chars().all(|it| it.is_ascii_alphanumeric() || "._-[],".contains(it))
+            && name.chars().all(|letter| letter.is_ascii_alphanumeric() || "._-[],".contains(letter))
             && (version.is_empty() || is_version(version))
             && !marker.contains(" -");
         if is_plain {
-            requirements.push(Requirement {
+            requirements.push(PipRequirement {
                 name: name.to_lowercase().replace(['_', '.'], "-"),
                 version: version.replace(' ', ""),
                 marker: marker.trim().to_owned(),
@@ -86,5 +92,5 @@ fn read(text: &str) -> Option<(Vec<String>, Vec<Requirement>)> {
             options.push([words, hashes].concat().join(" "));
         }
     }
-    Some((options, requirements))
+    Some(RequirementsFile { options, requirements })
 }

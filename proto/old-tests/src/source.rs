@@ -1,23 +1,22 @@
-//! Compares two versions of a source file. Each old statement must remain, and each added one must be of a harmless kind.
+//! Compares two versions of a source file. Each old statement must remain, and no added one may affect an old test.
 //!
-//! An added statement is *harmless* if it cannot affect an old test. So it must not redefine a name that old code uses,
-//! switch off tests, or define a *hook*: a name that the test framework itself calls or reads, such as `setUp`.
-//! The text of a finding is the end of a sentence, and the caller puts the file's path before it.
+//! So an added statement must not redefine a name that old code uses, switch off tests, or define a framework's hook,
+//! such as `setUp`. The text of a weakening is the end of a sentence, and the caller puts the file's path before it.
 
 use std::collections::BTreeSet;
 
-use crate::calls::{is_unittest_assertion, switch_in};
-use crate::growth::{Growth, test_body};
-use crate::matching::{Item, Unmatched};
+use crate::calls::{disabling_call, is_unittest_assertion};
+use crate::growth::{GrowthRules, test_body};
+use crate::matching::{BlockItem, UnmatchedItems};
 use crate::quotes;
-use crate::syntax::Language::{self, Go, Java, JavaScript, Python, Rust};
-use crate::syntax::{BLOCK, Node, flat, is_among, parse, statements, tokens};
+use crate::syntax::TestLanguage::{self, Go, Java, JavaScript, Python, Rust};
+use crate::syntax::{BLOCK, SyntaxNode, flatten, is_among, parse, statements, tokens};
 
 /// What unittest and pytest call or read by its name.
 const PYTHON_HOOKS: &str = "pytestmark load_tests run fail failureException setUp setUpClass setUpModule setUpTestData \
     asyncSetUp setup setup_method setup_function setup_class setup_module";
 /// What unittest's assertions call or read, and the hooks that could end a stub only after the old tests have run.
-const PYTHON_COVERED_HOOKS: &str = "_baseAssertEqual _getAssertEqualityFunc _type_equality_funcs addTypeEqualityFunc \
+const PYTHON_LEVEL12_HOOKS: &str = "_baseAssertEqual _getAssertEqualityFunc _type_equality_funcs addTypeEqualityFunc \
     subTest tearDownClass tearDownModule teardown_class teardown_module";
 /// Functions of JavaScript that group tests.
 const SUITES: &str = "describe suite context";
@@ -28,56 +27,65 @@ const CFG_TEST: [&str; 7] = ["#", "[", "cfg", "(", "test", "", ""];
 
 /// One name that an import brings into scope.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Import<'a> {
+struct ImportedName<'a> {
     /// The tokens of the module in JavaScript, which writes it after the names. Empty in other languages.
     source: Vec<&'a str>,
     /// The tokens of the import up to the imported name, which is the last token.
     path: Vec<&'a str>,
 }
 
+struct BlockContent<'n, 'a> {
+    imports: BTreeSet<ImportedName<'a>>,
+    items: Vec<BlockItem<'n, 'a>>,
+}
+
 /// One way in which a change weakens a test.
-pub(crate) struct Finding {
+pub(crate) struct TestWeakening {
     pub(crate) is_removal: bool,
     pub(crate) text: String,
 }
 
-impl Finding {
-    pub(crate) fn change(text: impl Into<String>) -> Finding {
-        Finding { is_removal: false, text: text.into() }
+impl TestWeakening {
+    pub(crate) fn change(text: impl Into<String>) -> TestWeakening {
+        TestWeakening { is_removal: false, text: text.into() }
     }
 
-    pub(crate) fn removal(text: String) -> Finding {
-        Finding { is_removal: true, text }
+    pub(crate) fn removal(text: String) -> TestWeakening {
+        TestWeakening { is_removal: true, text }
     }
 
     /// Puts the name of the file before the text, which makes it a whole sentence.
-    pub(crate) fn of(self, file: &str) -> Finding {
-        Finding { text: format!("{file} {}", self.text), ..self }
+    pub(crate) fn in_file(self, file: &str) -> TestWeakening {
+        TestWeakening { text: format!("{file} {}", self.text), ..self }
     }
 }
 
 /// The comparison of one file.
 #[derive(Clone, Copy)]
-pub(crate) struct Comparison {
-    pub(crate) language: Language,
+pub(crate) struct SourceComparison {
+    pub(crate) language: TestLanguage,
     /// Whether the file has moved. It may then import its neighbours by other relative paths.
     pub(crate) is_moved: bool,
     /// Whether other quotes, another order of tests, more rows and more assertions are harmless.
     pub(crate) is_lenient: bool,
     /// Whether assertions may be inserted, and whether inherited methods are protected.
-    pub(crate) is_covering: bool,
+    pub(crate) has_level12_rules: bool,
 }
 
-impl Comparison {
+impl SourceComparison {
     /// Lists the ways in which `new` weakens the tests in `old`.
-    pub(crate) fn weakened(self, old: &str, new: &str) -> Vec<Finding> {
-        let unified = |text: &str| if self.is_lenient { quotes::unified(text, self.language) } else { text.to_owned() };
+    pub(crate) fn weakened(self, old: &str, new: &str) -> Vec<TestWeakening> {
+        let unified = |text: &str| {
+            if self.is_lenient { quotes::with_double_quotes(text, self.language) } else { text.to_owned() }
+        };
         let old = unified(old);
         let new = unified(new);
         match (parse(&old, self.language), parse(&new, self.language)) {
-            (Some(old), Some(new)) if flat(&old, None) == flat(&new, None) => Vec::new(),
-            (Some(old), Some(new)) => self.scope(&old, &new, &[], &Growth::of(&old, self.language, self.is_covering)),
-            _ => vec![Finding::change("has changed, and its syntax is not understood")],
+            (Some(old), Some(new)) if flatten(&old, None) == flatten(&new, None) => Vec::new(),
+            (Some(old), Some(new)) => {
+                self.compare_block(&old, &new, &[], &GrowthRules::of(&old, self.language, self.has_level12_rules))
+            }
+            _ => vec![TestWeakening::change("has changed, and its syntax is not understood")],
         }
     }
 
@@ -87,20 +95,27 @@ impl Comparison {
             return Some("is new, and its syntax is not understood".to_owned());
         };
         let texts = Vec::from_iter(nodes.iter().map(|it| it.text));
-        let is_global_hook = |it: &&[Node]| {
-            is_among(it[0].text, "before beforeEach setup suiteSetup") && flat(it, None).contains(&"skip")
+        let is_global_hook = |statement: &&[SyntaxNode]| {
+            is_among(statement[0].text, "before beforeEach setup suiteSetup")
+                && flatten(statement, None).contains(&"skip")
         };
         let nodes = parse(new, self.language).filter(|_| self.language == JavaScript).unwrap_or_default();
         let hook = statements(&nodes, JavaScript).into_iter().find(is_global_hook).map(|it| it[0].text);
-        let found = hook.or(switch_in(&texts, self.language))?;
+        let found = hook.or(disabling_call(&texts, self.language))?;
         Some(format!("is new, and `{}` in it can switch off old tests", found.replace(" . ", ".").replace(". ", ".")))
     }
 
     /// Compares the statements of a file or of a body. `inherited` are further names that old code uses.
-    fn scope(self, old: &[Node<'_>], new: &[Node<'_>], inherited: &[&str], growth: &Growth<'_>) -> Vec<Finding> {
-        let (old_imports, old) = self.read(old);
-        let (new_imports, new) = self.read(new);
-        let mut unmatched = Unmatched::of(&new);
+    fn compare_block(
+        self,
+        old: &[SyntaxNode<'_>],
+        new: &[SyntaxNode<'_>],
+        inherited: &[&str],
+        growth: &GrowthRules<'_>,
+    ) -> Vec<TestWeakening> {
+        let BlockContent { imports: old_imports, items: old } = self.read(old);
+        let BlockContent { imports: new_imports, items: new } = self.read(new);
+        let mut unmatched = UnmatchedItems::of(&new);
         let mut found = Vec::new();
         let mut kept = Vec::new();
         // The old statements for which there is no equal or grown new statement.
@@ -124,26 +139,28 @@ impl Comparison {
             // Only tests may change their order, and only in a lenient comparison.
             if !self.is_lenient || test_body(item.nodes, self.language).is_none() {
                 if at < next {
-                    found.push(Finding::change(format!("moves {}", item.title())));
+                    found.push(TestWeakening::change(format!("moves {}", item.title())));
                 }
                 next = at + 1;
             }
-            found.extend(self.bodies(item, &new[at], &old, growth));
+            found.extend(self.compare_bodies(item, &new[at], &old, growth));
         }
         for item in lost {
-            match unmatched.take_namesake(item) {
+            match unmatched.take_same_name(item) {
                 Some(at) => {
                     kept.push(item);
-                    found.push(Finding::change(format!("changes {}", item.title())));
-                    found.extend(self.bodies(item, &new[at], &old, growth));
+                    found.push(TestWeakening::change(format!("changes {}", item.title())));
+                    found.extend(self.compare_bodies(item, &new[at], &old, growth));
                 }
-                None if item.name.is_some() => found.push(Finding::removal(format!("removes {}", item.title()))),
-                None => found.push(Finding::change(format!("removes or changes {}", item.title()))),
+                None if item.name.is_some() => found.push(TestWeakening::removal(format!("removes {}", item.title()))),
+                None => found.push(TestWeakening::change(format!("removes or changes {}", item.title()))),
             }
         }
         let count = remaining.len();
         if count > 0 {
-            found.push(Finding::change(format!("has many changes, and {count} more statements were not compared")));
+            found.push(TestWeakening::change(format!(
+                "has many changes, and {count} more statements were not compared"
+            )));
             return found;
         }
         // The unmatched statements are the added ones. Neither they nor new imports may redefine what old code uses.
@@ -151,27 +168,35 @@ impl Comparison {
         used.extend(old_imports.iter().filter_map(|it| it.path.last()).chain(inherited));
         used.remove("_");
         let harmful = unmatched.rest().filter_map(|it| self.harm_of(it, &used));
-        found.extend(harmful.chain(self.changed_import(&old_imports, &new_imports, &used)).map(Finding::change));
+        found.extend(harmful.chain(self.changed_import(&old_imports, &new_imports, &used)).map(TestWeakening::change));
         found
     }
 
     /// Compares the bodies of two versions of a class, a module or a suite. `siblings` are the old statements around
-    /// it. If a base class is among them, the new body must not redefine the names that the base class uses either. In
-    /// a covering comparison, the same holds for a subclass.
-    fn bodies(self, old: &Item, new: &Item, siblings: &[Item], growth: &Growth<'_>) -> Vec<Finding> {
+    /// it. If a base class is among them, the new body must not redefine the names that the base class uses either.
+    /// From feature level 12 on, the same holds for a subclass.
+    fn compare_bodies(
+        self,
+        old: &BlockItem,
+        new: &BlockItem,
+        siblings: &[BlockItem],
+        growth: &GrowthRules<'_>,
+    ) -> Vec<TestWeakening> {
         let (Some(before), Some(after)) = (old.body, new.body) else { return Vec::new() };
-        let is_base = |it: &&Item| it.name.is_some_and(|name| old.tokens.contains(&name));
-        let is_subclass = |it: &Item| {
-            self.is_covering && it.name != old.name && old.name.is_some_and(|name| it.tokens.contains(&name))
+        let is_base = |sibling: &&BlockItem| sibling.name.is_some_and(|name| old.tokens.contains(&name));
+        let is_subclass = |sibling: &BlockItem| {
+            self.has_level12_rules
+                && sibling.name != old.name
+                && old.name.is_some_and(|name| sibling.tokens.contains(&name))
         };
-        let classes = siblings.iter().filter(|it| it.body.is_some() && self.language != JavaScript);
-        let relatives = classes.filter(|it| is_base(it) || is_subclass(it));
+        let classes = siblings.iter().filter(|sibling| sibling.body.is_some() && self.language != JavaScript);
+        let relatives = classes.filter(|class| is_base(class) || is_subclass(class));
         let names = Vec::from_iter(relatives.flat_map(|it| used_names(it.nodes)));
-        self.scope(&before.inner, &after.inner, &names, growth)
+        self.compare_block(&before.inner, &after.inner, &names, growth)
     }
 
     /// Says how an added statement can affect the old tests, which use the names in `used`. `None` if it is harmless.
-    fn harm_of(self, item: &Item<'_, '_>, used: &BTreeSet<&str>) -> Option<String> {
+    fn harm_of(self, item: &BlockItem<'_, '_>, used: &BTreeSet<&str>) -> Option<String> {
         let line = item.nodes[0].line;
         let Some(defined) = self.names_if_harmless(item.nodes) else {
             return Some(format!(
@@ -185,18 +210,25 @@ impl Comparison {
 
     /// Describes the first import that is lost, or else the first new import that can replace a name in `used` or a
     /// hook.
-    fn changed_import(self, old: &BTreeSet<Import>, new: &BTreeSet<Import>, used: &BTreeSet<&str>) -> Option<String> {
+    fn changed_import(
+        self,
+        old: &BTreeSet<ImportedName>,
+        new: &BTreeSet<ImportedName>,
+        used: &BTreeSet<&str>,
+    ) -> Option<String> {
         // In Java, `import a.*` can replace `import a.B`.
-        let is_widened = |it: &Import| {
-            let path = [&it.path[..it.path.len() - 1], &["*"]].concat();
-            self.language == Java && new.contains(&Import { source: Vec::new(), path })
+        let is_widened = |import: &ImportedName| {
+            let path = [&import.path[..import.path.len() - 1], &["*"]].concat();
+            self.language == Java && new.contains(&ImportedName { source: Vec::new(), path })
         };
         if let Some(lost) = old.difference(new).find(|it| !is_widened(it)) {
             return Some(format!("removes or changes the import of {}", lost.path.last()?));
         }
         // In Python, `import a.b` has imported `a` too.
-        let is_implied = |it: &Import| {
-            self.language == Python && it.path.len() == 2 && old.iter().any(|old| old.path.starts_with(&it.path))
+        let is_implied = |import: &ImportedName| {
+            self.language == Python
+                && import.path.len() == 2
+                && old.iter().any(|old| old.path.starts_with(&import.path))
         };
         let mut added = new.difference(old).filter(|it| !is_implied(it)).filter_map(|it| it.path.last().copied());
         let hiding = added.find(|name| match *name {
@@ -207,7 +239,7 @@ impl Comparison {
     }
 
     /// Splits a block into its imports and its other statements.
-    fn read<'n, 'a>(self, nodes: &'n [Node<'a>]) -> (BTreeSet<Import<'a>>, Vec<Item<'n, 'a>>) {
+    fn read<'n, 'a>(self, nodes: &'n [SyntaxNode<'a>]) -> BlockContent<'n, 'a> {
         let mut imports = BTreeSet::new();
         let mut items = Vec::new();
         for nodes in statements(nodes, self.language) {
@@ -215,16 +247,16 @@ impl Comparison {
                 imports.extend(found);
             } else if !(matches!(self.language, Go | Java) && nodes[0].text == "package") {
                 let body = self.body(nodes);
-                items.push(Item { nodes, name: self.name(nodes), body, tokens: flat(nodes, body) });
+                items.push(BlockItem { nodes, name: self.name(nodes), body, tokens: flatten(nodes, body) });
             }
         }
-        (imports, items)
+        BlockContent { imports, items }
     }
 
     /// The names that a statement imports. `None` for other statements.
-    fn imports<'a>(self, nodes: &[Node<'a>]) -> Option<Vec<Import<'a>>> {
+    fn imports<'a>(self, nodes: &[SyntaxNode<'a>]) -> Option<Vec<ImportedName<'a>>> {
         // A lenient comparison ignores a `#[cfg(test)]` before an import.
-        let is_for_tests = self.is_lenient && nodes.len() > 2 && flat(&nodes[..2], None) == CFG_TEST;
+        let is_for_tests = self.is_lenient && nodes.len() > 2 && flatten(&nodes[..2], None) == CFG_TEST;
         let nodes = if is_for_tests { &nodes[2..] } else { nodes };
         let find = |word: &str| nodes.iter().position(|it| it.text == word);
         // The imported names are in `names_start..names_end`, and the module follows from `source_start` on.
@@ -235,20 +267,20 @@ impl Comparison {
             (JavaScript, "const" | "let" | "var") if nodes.len() == 5 && nodes[3].text == "require" => (1, 2, 4),
             _ => return None,
         };
-        let mut source = flat(&nodes[source_start..], None);
+        let mut source = flatten(&nodes[source_start..], None);
         // In a moved file, `'../a'` and `'./a'` count as the same module.
-        for text in source.iter_mut().filter(|it| self.is_moved && it.get(1..2) == Some(".")) {
+        for text in source.iter_mut().filter(|token| self.is_moved && token.get(1..2) == Some(".")) {
             *text = text[1..].trim_start_matches(['.', '/']);
         }
-        let paths = self.expand(&flat(&nodes[..names_start], None), &nodes[names_start..names_end]);
-        Some(paths.into_iter().map(|path| Import { source: source.clone(), path }).collect())
+        let paths = self.expand(&flatten(&nodes[..names_start], None), &nodes[names_start..names_end]);
+        Some(paths.into_iter().map(|path| ImportedName { source: source.clone(), path }).collect())
     }
 
     /// Expands a list of imports into one path for each name, such as `a::{b, c}` into `a::b` and `a::c`.
-    fn expand<'a>(self, prefix: &[&'a str], list: &[Node<'a>]) -> Vec<Vec<&'a str>> {
-        let parts = list.split_inclusive(|it| it.text == "," || self.language == Go && it.is_string());
+    fn expand<'a>(self, prefix: &[&'a str], list: &[SyntaxNode<'a>]) -> Vec<Vec<&'a str>> {
+        let parts = list.split_inclusive(|node| node.text == "," || self.language == Go && node.is_string());
         let paths = parts.flat_map(|part| {
-            let texts = part.iter().filter(|it| !it.is_group() && !is_among(it.text, ", ;")).map(|it| it.text);
+            let texts = part.iter().filter(|node| !node.is_group() && !is_among(node.text, ", ;")).map(|it| it.text);
             let path = Vec::from_iter(prefix.iter().copied().chain(texts));
             match part.iter().find(|it| it.is_group()) {
                 // JavaScript tells a default import from a named one by the braces.
@@ -261,30 +293,32 @@ impl Comparison {
     }
 
     /// The block of a statement that groups others, such as a class, a module or a suite.
-    fn body<'n, 'a>(self, nodes: &'n [Node<'a>]) -> Option<&'n Node<'a>> {
+    fn body<'n, 'a>(self, nodes: &'n [SyntaxNode<'a>]) -> Option<&'n SyntaxNode<'a>> {
         let last = nodes.last()?;
         let block = match self.language {
-            Python => after(nodes, "class").map(|_| last),
-            Java => after(nodes, "class interface").map(|_| last),
-            Rust if after(nodes, "fn").is_some() => None,
-            Rust => nodes.iter().any(|it| is_among(it.text, "mod impl proptest")).then_some(last),
+            Python => word_after(nodes, "class").map(|_| last),
+            Java => word_after(nodes, "class interface").map(|_| last),
+            Rust if word_after(nodes, "fn").is_some() => None,
+            Rust => nodes.iter().any(|node| is_among(node.text, "mod impl proptest")).then_some(last),
             JavaScript if is_call(nodes) && nodes.iter().any(|it| is_among(it.text, SUITES)) => last.inner.last(),
             JavaScript | Go => None,
         };
-        block.filter(|it| matches!(it.text, "{" | BLOCK))
+        block.filter(|node| matches!(node.text, "{" | BLOCK))
     }
 
     /// The name that a statement defines, or the title of a JavaScript test.
-    fn name<'a>(self, nodes: &[Node<'a>]) -> Option<&'a str> {
+    fn name<'a>(self, nodes: &[SyntaxNode<'a>]) -> Option<&'a str> {
         let first_word = || nodes.first().filter(|it| it.is_word()).map(|it| it.text);
         let title = || nodes.iter().rev().filter_map(|it| it.inner.first()).find(|it| it.is_string()).map(|it| it.text);
         match self.language {
-            Python => after(nodes, "def class")
+            Python => word_after(nodes, "def class")
                 .or(first_word().filter(|_| nodes.get(1).is_some_and(|it| is_among(it.text, "= :")))),
-            JavaScript => after(nodes, "function class const let var type interface enum").or_else(title),
-            Rust => after(nodes, "fn").or(after(nodes, "struct enum const static type mod trait macro_rules")),
-            Go => after(nodes, "func type var const"),
-            Java => after(nodes, "class interface enum record").or_else(|| {
+            JavaScript => word_after(nodes, "function class const let var type interface enum").or_else(title),
+            Rust => {
+                word_after(nodes, "fn").or(word_after(nodes, "struct enum const static type mod trait macro_rules"))
+            }
+            Go => word_after(nodes, "func type var const"),
+            Java => word_after(nodes, "class interface enum record").or_else(|| {
                 // The name precedes the parameters or the value. Skip annotations, which have parameters too.
                 let is_end = |at: &usize| nodes.get(at + 1).is_none_or(|it| is_among(it.text, "( ="));
                 let mut ends = (1..nodes.len()).filter(is_end);
@@ -296,15 +330,17 @@ impl Comparison {
 
     /// Returns the names that an added statement defines, so that the caller can check them against the old code.
     /// `None` if the statement can affect old tests in some other way than by those names.
-    fn names_if_harmless<'a>(self, nodes: &[Node<'a>]) -> Option<Vec<&'a str>> {
-        let all = flat(nodes, None);
+    fn names_if_harmless<'a>(self, nodes: &[SyntaxNode<'a>]) -> Option<Vec<&'a str>> {
+        let all = flatten(nodes, None);
         let name = self.name(nodes);
         let first = nodes[0].text;
         let has_word = |list: &str| nodes.iter().any(|it| is_among(it.text, list));
         let mut names = Vec::from_iter(name);
         // A statement can assign further names, such as the `b` of `a = 1, b = 2`.
-        let further = nodes.windows(4).filter(|it| is_among(it[0].text, ", = ;") && it[1].is_word());
-        names.extend(further.filter(|it| it[2].text == "=" && !is_among(it[3].text, "= >")).map(|it| it[1].text));
+        let further = nodes.windows(4).filter(|window| is_among(window[0].text, ", = ;") && window[1].is_word());
+        names.extend(
+            further.filter(|window| window[2].text == "=" && !is_among(window[3].text, "= >")).map(|it| it[1].text),
+        );
         let is_harmless = match self.language {
             // A lone string, such as a docstring.
             _ if nodes.len() == 1 && nodes[0].is_string() => true,
@@ -333,7 +369,7 @@ impl Comparison {
             Java => name.is_some() && !has_java_hook(nodes) && !all.contains(&"\\"),
         };
         let is_harmless =
-            is_harmless && !names.iter().any(|it| self.is_hook(it)) && switch_in(&all, self.language).is_none();
+            is_harmless && !names.iter().any(|it| self.is_hook(it)) && disabling_call(&all, self.language).is_none();
         // A Go method belongs to its type, so its name cannot hide a name that old code uses.
         if self.language == Go && all.starts_with(&["func", "("]) {
             names.clear();
@@ -347,7 +383,7 @@ impl Comparison {
             Python => {
                 ["__", "pytest_", "collect_ignore", "_call"].iter().any(|it| name.starts_with(it))
                     || is_among(name, PYTHON_HOOKS)
-                    || self.is_covering && (is_unittest_assertion(name) || is_among(name, PYTHON_COVERED_HOOKS))
+                    || self.has_level12_rules && (is_unittest_assertion(name) || is_among(name, PYTHON_LEVEL12_HOOKS))
             }
             Go => is_among(name, "init SetupSuite SetupTest BeforeTest"),
             Java => is_among(name, "setUp suite run runTest runBare"),
@@ -358,14 +394,14 @@ impl Comparison {
 
 /// Reports the first lost statement of a strict comparison. `rest` is the new statements after the last match. The
 /// wording must stay that of feature level 10, where an approval lasts only while each runner signs the same words.
-fn first_loss(item: &Item, rest: &[Item]) -> Finding {
+fn first_loss(item: &BlockItem, rest: &[BlockItem]) -> TestWeakening {
     let is_kept = item.name.is_some() && rest.iter().any(|it| it.name == item.name);
     let how = if is_kept { "changes" } else { "removes or changes" };
-    Finding::change(format!("{how} {}", item.title()))
+    TestWeakening::change(format!("{how} {}", item.title()))
 }
 
 /// The first word that follows one of the keywords.
-fn after<'a>(nodes: &[Node<'a>], keywords: &str) -> Option<&'a str> {
+fn word_after<'a>(nodes: &[SyntaxNode<'a>], keywords: &str) -> Option<&'a str> {
     let is_keyword = |at: &usize| {
         is_among(nodes[*at].text, keywords) && at.checked_sub(1).is_none_or(|it| !is_among(nodes[it].text, ". '"))
     };
@@ -376,48 +412,50 @@ fn after<'a>(nodes: &[Node<'a>], keywords: &str) -> Option<&'a str> {
 
 /// Returns all tokens that could be a use of a name. Leaves out members of other objects and modules, such as the `b`
 /// of `a.b` or `a::b`. Members of `self`, `this` and `cls` stay.
-fn used_names<'a>(nodes: &[Node<'a>]) -> Vec<&'a str> {
+fn used_names<'a>(nodes: &[SyntaxNode<'a>]) -> Vec<&'a str> {
     // The padding gives each token two predecessors.
-    let all = [vec!["", ""], flat(nodes, None)].concat();
-    let is_member = |it: &[&str]| (it[1] == "." && !is_among(it[0], "self this cls .")) || it[..2] == [":", ":"];
+    let all = [vec!["", ""], flatten(nodes, None)].concat();
+    let is_member =
+        |window: &[&str]| (window[1] == "." && !is_among(window[0], "self this cls .")) || window[..2] == [":", ":"];
     all.windows(3).filter(|it| !is_member(it)).map(|it| it[2]).collect()
 }
 
 /// Whether a statement of JavaScript is only a chain such as `a.b(c)(d)`.
-fn is_call(nodes: &[Node<'_>]) -> bool {
-    let is_link = |it: &[Node]| is_among(it[1].text, ". (") || it[0].text == "." || it[1].text.starts_with('`');
+fn is_call(nodes: &[SyntaxNode<'_>]) -> bool {
+    let is_link =
+        |pair: &[SyntaxNode]| is_among(pair[1].text, ". (") || pair[0].text == "." || pair[1].text.starts_with('`');
     nodes.len() > 1 && nodes[0].is_word() && !is_among(nodes[0].text, "if while for") && nodes.windows(2).all(is_link)
 }
 
 /// Whether a call defines a test or asserts something. `test.skip()` without a title does not count, because it skips
 /// the tests around it.
-fn is_test_call(nodes: &[Node<'_>]) -> bool {
+fn is_test_call(nodes: &[SyntaxNode<'_>]) -> bool {
     let known = "it test specify xit xtest xdescribe t tap Deno QUnit each for skip skipIf runIf todo concurrent serial failing";
     let mut words = nodes.iter().filter(|it| it.is_word());
-    let has_title = nodes.last().and_then(|it| it.inner.first()).is_some_and(Node::is_string);
-    let defines_test = words.all(|it| is_among(it.text, known) || is_among(it.text, SUITES));
+    let has_title = nodes.last().and_then(|it| it.inner.first()).is_some_and(SyntaxNode::is_string);
+    let defines_test = words.all(|word| is_among(word.text, known) || is_among(word.text, SUITES));
     let skips_neighbours = !has_title && nodes.iter().any(|it| it.text == "skip");
     is_among(nodes[0].text, "assert expect") || (defines_test && !skips_neighbours)
 }
 
 /// Whether an annotation makes a member of a Java class run around its tests, or replace an inherited one.
-fn has_java_hook(nodes: &[Node<'_>]) -> bool {
+fn has_java_hook(nodes: &[SyntaxNode<'_>]) -> bool {
     let hooks = || "Before Rule ClassRule RegisterExtension ExtendWith Override".split(' ');
     let mut annotations = nodes.windows(2).filter(|it| is_among(it[0].text, "@ ."));
-    annotations.any(|it| hooks().any(|hook| it[1].text.starts_with(hook)))
+    annotations.any(|pair| hooks().any(|hook| pair[1].text.starts_with(hook)))
 }
 
 /// Whether a statement of Python can skip or patch tests while its module is imported.
-fn acts_on_import(nodes: &[Node<'_>]) -> bool {
+fn acts_on_import(nodes: &[SyntaxNode<'_>]) -> bool {
     let block = nodes.last().filter(|it| it.text == BLOCK);
-    let class = block.filter(|_| after(nodes, "def").is_none());
+    let class = block.filter(|_| word_after(nodes, "def").is_none());
     let words = "importorskip SkipTest allow_module_level autouse exit setattr delattr globals exec";
-    flat(nodes, block).iter().any(|it| is_among(it, words))
-        || class.is_some_and(|it| statements(&it.inner, Python).into_iter().any(acts_in_class))
+    flatten(nodes, block).iter().any(|it| is_among(it, words))
+        || class.is_some_and(|block| statements(&block.inner, Python).into_iter().any(acts_in_class))
 }
 
 /// Like `acts_on_import`, for a statement in the body of a class. Methods are harmless, because even an automatic
 /// fixture (`autouse`) of a new class affects only that class.
-fn acts_in_class(nodes: &[Node<'_>]) -> bool {
-    after(nodes, "def").is_none() && acts_on_import(nodes)
+fn acts_in_class(nodes: &[SyntaxNode<'_>]) -> bool {
+    word_after(nodes, "def").is_none() && acts_on_import(nodes)
 }

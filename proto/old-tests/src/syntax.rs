@@ -1,7 +1,6 @@
 //! Reads source text into tokens, brackets and statements. White space remains only where it has a meaning.
 //!
-//! One rough parser serves all languages, so that a test can be compared regardless of its layout and comments. It
-//! makes a tree of *nodes*. A *group* is a node with content: a pair of brackets, or an indented block of Python.
+//! One rough parser serves all languages, so that a test can be compared regardless of its layout and comments.
 
 use std::ops::Range;
 
@@ -14,30 +13,30 @@ pub(crate) const BREAK: &str = "\n";
 
 /// A language whose tests are compared statement by statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Language {
+pub(crate) enum TestLanguage {
     Python,
     JavaScript,
     Rust,
     Go,
     Java,
 }
-use Language::{Go, Java, JavaScript, Python, Rust};
+use TestLanguage::{Go, Java, JavaScript, Python, Rust};
 
 /// A token, or an opening bracket with its content.
 #[derive(Debug, Default)]
-pub(crate) struct Node<'a> {
+pub(crate) struct SyntaxNode<'a> {
     pub(crate) text: &'a str,
     pub(crate) line: usize,
     /// The column, if the token begins a line.
     indent: Option<usize>,
-    pub(crate) inner: Vec<Node<'a>>,
+    pub(crate) inner: Vec<SyntaxNode<'a>>,
     /// The closing bracket, as a part of the file's text.
     close: Option<&'a str>,
 }
 
-impl<'a> Node<'a> {
-    fn of(text: &'a str) -> Node<'a> {
-        Node { text, ..Node::default() }
+impl<'a> SyntaxNode<'a> {
+    fn of(text: &'a str) -> SyntaxNode<'a> {
+        SyntaxNode { text, ..SyntaxNode::default() }
     }
 
     pub(crate) fn begins_line(&self) -> bool {
@@ -59,13 +58,14 @@ impl<'a> Node<'a> {
         self.text.len() > 1 && self.text.starts_with(['"', '\'', '`'])
     }
 
+    /// Whether the node has content: it is a pair of brackets, or an indented block of Python.
     pub(crate) fn is_group(&self) -> bool {
         matches!(self.text, "(" | "[" | "{" | BLOCK)
     }
 }
 
-fn is_letter(it: char) -> bool {
-    it.is_alphanumeric() || it == '_' || it == '$'
+fn is_letter(letter: char) -> bool {
+    letter.is_alphanumeric() || letter == '_' || letter == '$'
 }
 
 /// Whether `text` is in a list whose entries are separated by spaces.
@@ -75,7 +75,7 @@ pub(crate) fn is_among(text: &str, list: &str) -> bool {
 
 /// Splits a text into tokens. Drops white space, and all comments except those that a tool reads. `None` if a string or
 /// a comment does not end, or if the text has an unusual line break.
-pub(crate) fn tokens(text: &str, language: Language) -> Option<Vec<Node<'_>>> {
+pub(crate) fn tokens(text: &str, language: TestLanguage) -> Option<Vec<SyntaxNode<'_>>> {
     // Some compilers end a comment or an indentation at these characters.
     if text.contains(['\r', '\x0c', '\u{2028}', '\u{2029}']) {
         return None;
@@ -84,11 +84,11 @@ pub(crate) fn tokens(text: &str, language: Language) -> Option<Vec<Node<'_>>> {
     let mut line = 1;
     // The indentation of the current line so far. `None` once the line has a token.
     let mut indent = Some(0);
-    let mut nodes = Vec::<Node>::new();
+    let mut nodes = Vec::<SyntaxNode>::new();
     let mut in_example = false;
     while !rest.is_empty() {
         let last = nodes.last().map_or("", |it| it.text);
-        let (text, after) = rest.split_at_checked(length(rest, last, language, 0)?)?;
+        let (text, after) = rest.split_at_checked(token_length(rest, last, language, 0)?)?;
         // Go compares the output of an `Example` function with the comments in its body, so those comments must stay.
         let is_expectation = in_example && indent != Some(0);
         match text {
@@ -105,9 +105,9 @@ pub(crate) fn tokens(text: &str, language: Language) -> Option<Vec<Node<'_>>> {
                 }
                 // A line break directly after `return` ends the statement.
                 if last == "return" && indent.is_some() && matches!(language, JavaScript | Go) && text != "}" {
-                    nodes.push(Node::of(BREAK));
+                    nodes.push(SyntaxNode::of(BREAK));
                 }
-                nodes.push(Node { line, indent: indent.take(), ..Node::of(text) });
+                nodes.push(SyntaxNode { line, indent: indent.take(), ..SyntaxNode::of(text) });
             }
         }
         line += text.matches('\n').count();
@@ -116,7 +116,7 @@ pub(crate) fn tokens(text: &str, language: Language) -> Option<Vec<Node<'_>>> {
     Some(nodes)
 }
 
-fn is_comment(text: &str, language: Language) -> bool {
+fn is_comment(text: &str, language: TestLanguage) -> bool {
     match language {
         Python => text.starts_with('#'),
         _ => text.starts_with("//") || text.starts_with("/*"),
@@ -124,8 +124,8 @@ fn is_comment(text: &str, language: Language) -> bool {
 }
 
 /// Whether a comment can change what a test does.
-fn is_directive(comment: &str, line: usize, language: Language) -> bool {
-    let has = |marks: &str| marks.split(' ').any(|it| comment.contains(it));
+fn is_directive(comment: &str, line: usize, language: TestLanguage) -> bool {
+    let has = |directives: &str| directives.split(' ').any(|it| comment.contains(it));
     match language {
         Python => line <= 2 && has("coding") && !comment.to_lowercase().contains("utf-8"),
         JavaScript => has("@ts- @jest- @vitest-"),
@@ -136,30 +136,33 @@ fn is_directive(comment: &str, line: usize, language: Language) -> bool {
 }
 
 /// Returns the length in bytes of the token with which `rest` begins. `None` if that token does not end. `last` is the
-/// previous token, and `depth` is the number of JavaScript template strings around this place.
-fn length(rest: &str, last: &str, language: Language, depth: usize) -> Option<usize> {
+/// previous token, and `depth` is the number of JavaScript template strings around this token.
+fn token_length(rest: &str, last: &str, language: TestLanguage, depth: usize) -> Option<usize> {
     let first = rest.chars().next()?;
     // If a raw string of Rust begins here, `raw` is the text after its `r`.
     let raw = rest.trim_start_matches(['b', 'c']).strip_prefix('r').filter(|_| language == Rust);
-    let raw = raw.filter(|it| it.trim_start_matches('#').starts_with('"'));
+    let raw = raw.filter(|rest| rest.trim_start_matches('#').starts_with('"'));
     let until = |from: usize, end: &str| Some(from + rest.get(from..)?.find(end)? + end.len());
     let is_character = || rest[1..].starts_with('\\') || rest.chars().nth(2) == Some('\'');
     match first {
-        '/' if language != Python && rest.starts_with("/*") => block_comment(rest, language),
+        '/' if language != Python && rest.starts_with("/*") => block_comment_length(rest, language),
         _ if is_comment(rest, language) => Some(rest.find('\n').unwrap_or(rest.len())),
         '\\' if language == Python && rest.starts_with("\\\n") => Some(2),
         '"' | '\'' if matches!(language, Python | Java) && (rest.starts_with("\"\"\"") || rest.starts_with("'''")) => {
-            quoted(rest, &rest[..3], true, None)
+            string_length(rest, &rest[..3], LineBreaks::Allowed, None)
         }
         // A lifetime or a label.
         '\'' if language == Rust && !is_character() => Some(1),
         // In JavaScript, a quote without an end is a token of its own, because the text between JSX tags can have one.
-        '"' | '\'' => quoted(rest, &rest[..1], language == Rust, None).or((language == JavaScript).then_some(1)),
+        '"' | '\'' => {
+            let line_breaks = if language == Rust { LineBreaks::Allowed } else { LineBreaks::Forbidden };
+            string_length(rest, &rest[..1], line_breaks, None).or((language == JavaScript).then_some(1))
+        }
         '`' if language == Go => until(1, "`"),
-        '`' if language == JavaScript => quoted(rest, "`", true, Some(depth)),
+        '`' if language == JavaScript => string_length(rest, "`", LineBreaks::Allowed, Some(depth)),
         // After these tokens, a slash begins a regular expression, and is not a division.
         '/' if language == JavaScript && is_among(last, "( [ { , ; : = > ! & | ? + return") => {
-            Some(regular_expression(rest).unwrap_or(1))
+            Some(regex_length(rest).unwrap_or(1))
         }
         _ if raw.is_some() => {
             let hashes = raw?.find('"')?;
@@ -171,7 +174,7 @@ fn length(rest: &str, last: &str, language: Language, depth: usize) -> Option<us
 }
 
 /// Returns the length in bytes of a comment `/* … */`. Only Rust nests such comments.
-fn block_comment(rest: &str, language: Language) -> Option<usize> {
+fn block_comment_length(rest: &str, language: TestLanguage) -> Option<usize> {
     let mut at = 2;
     let mut open = 1;
     while open > 0 {
@@ -184,15 +187,22 @@ fn block_comment(rest: &str, language: Language) -> Option<usize> {
     Some(at)
 }
 
+/// Whether a string may span lines.
+#[derive(PartialEq)]
+enum LineBreaks {
+    Allowed,
+    Forbidden,
+}
+
 /// Returns the length in bytes of the string with which `rest` begins. `None` if the string does not end.
 /// `template_depth` is set only for a template string of JavaScript, and counts the template strings around it.
-fn quoted(rest: &str, quote: &str, may_span_lines: bool, template_depth: Option<usize>) -> Option<usize> {
+fn string_length(rest: &str, quote: &str, line_breaks: LineBreaks, template_depth: Option<usize>) -> Option<usize> {
     let mut at = quote.len();
     loop {
         match (rest.as_bytes().get(at..)?, template_depth) {
-            (it, _) if it.starts_with(quote.as_bytes()) => return Some(at + quote.len()),
+            (bytes, _) if bytes.starts_with(quote.as_bytes()) => return Some(at + quote.len()),
             ([b'\\', ..], _) => at += 2,
-            ([b'\n', ..], _) if !may_span_lines => return None,
+            ([b'\n', ..], _) if line_breaks == LineBreaks::Forbidden => return None,
             ([b'$', b'{', ..], Some(depth)) => {
                 if depth >= DEPTH_MAX {
                     return None;
@@ -201,7 +211,7 @@ fn quoted(rest: &str, quote: &str, may_span_lines: bool, template_depth: Option<
                 let mut last = "{";
                 at += 2;
                 while open > 0 {
-                    let text = rest.get(at..at + length(rest.get(at..)?, last, JavaScript, depth + 1)?)?;
+                    let text = rest.get(at..at + token_length(rest.get(at..)?, last, JavaScript, depth + 1)?)?;
                     open = open + usize::from(text == "{") - usize::from(text == "}");
                     if !text.trim().is_empty() {
                         last = text;
@@ -216,7 +226,7 @@ fn quoted(rest: &str, quote: &str, may_span_lines: bool, template_depth: Option<
 
 /// Returns the length in bytes of a JavaScript regular expression. `None` unless it ends in its line, within 1,000
 /// bytes.
-fn regular_expression(rest: &str) -> Option<usize> {
+fn regex_length(rest: &str) -> Option<usize> {
     let mut at = 1;
     let mut in_class = false;
     loop {
@@ -224,7 +234,7 @@ fn regular_expression(rest: &str) -> Option<usize> {
             b'\n' => return None,
             b'/' if !in_class => return Some(at + 1),
             b'\\' => at += 1,
-            it @ (b'[' | b']') => in_class = *it == b'[',
+            bracket @ (b'[' | b']') => in_class = *bracket == b'[',
             _ => {}
         }
         at += 1;
@@ -232,19 +242,19 @@ fn regular_expression(rest: &str) -> Option<usize> {
 }
 
 /// The nodes of a file. `None` if its brackets or its indentation do not match.
-pub(crate) fn parse(text: &str, language: Language) -> Option<Vec<Node<'_>>> {
+pub(crate) fn parse(text: &str, language: TestLanguage) -> Option<Vec<SyntaxNode<'_>>> {
     // The groups that are not closed yet. The first entry collects the nodes of the file itself.
-    let mut open = vec![Node::default()];
+    let mut open = vec![SyntaxNode::default()];
     for node in tokens(text, language)? {
         if node.is_group() {
             open.push(node);
         } else if is_among(node.text, ") ] }") {
-            let mut group = open.pop().filter(|it| is_among(&[it.text, node.text].concat(), "() [] {}"))?;
+            let mut group = open.pop().filter(|opening| is_among(&[opening.text, node.text].concat(), "() [] {}"))?;
             // Drop a trailing comma, because formatters add one when they break a line. Keep it in Python's `(a,)`,
             // where it makes a tuple.
             let commas = group.inner.iter().filter(|it| it.text == ",").count();
             let comma_makes_tuple = language == Python && commas <= 1 && group.text == "(";
-            group.inner.pop_if(|it| it.text == "," && !comma_makes_tuple);
+            group.inner.pop_if(|last| last.text == "," && !comma_makes_tuple);
             group.close = Some(node.text);
             open.last_mut()?.inner.push(group);
         } else {
@@ -259,17 +269,17 @@ pub(crate) fn parse(text: &str, language: Language) -> Option<Vec<Node<'_>>> {
 }
 
 /// Puts each indented block into a node, and ends every other line with [`BREAK`].
-fn indented(nodes: Vec<Node<'_>>) -> Option<Vec<Node<'_>>> {
+fn indented(nodes: Vec<SyntaxNode<'_>>) -> Option<Vec<SyntaxNode<'_>>> {
     // The open blocks, each with its indentation.
-    let mut open = vec![(0, Node::default())];
+    let mut open = vec![(0, SyntaxNode::default())];
     // An empty node in column 0 closes all blocks.
-    let end = Node { indent: Some(0), ..Node::default() };
+    let end = SyntaxNode { indent: Some(0), ..SyntaxNode::default() };
     for node in nodes.into_iter().chain([end]) {
         let (level, block) = open.last_mut()?;
         match node.indent {
-            Some(indent) if indent > *level => open.push((indent, Node::of(BLOCK))),
+            Some(indent) if indent > *level => open.push((indent, SyntaxNode::of(BLOCK))),
             Some(indent) if !block.inner.is_empty() => {
-                block.inner.push(Node::of(BREAK));
+                block.inner.push(SyntaxNode::of(BREAK));
                 while indent < open.last()?.0 {
                     let (_, block) = open.pop()?;
                     let (_, parent) = open.last_mut().filter(|(level, _)| *level >= indent)?;
@@ -291,7 +301,7 @@ fn indented(nodes: Vec<Node<'_>>) -> Option<Vec<Node<'_>>> {
 }
 
 /// The statements of a file or of a block, each with its decorators, and without its final `;` or [`BREAK`].
-pub(crate) fn statements<'n, 'a>(nodes: &'n [Node<'a>], language: Language) -> Vec<&'n [Node<'a>]> {
+pub(crate) fn statements<'n, 'a>(nodes: &'n [SyntaxNode<'a>], language: TestLanguage) -> Vec<&'n [SyntaxNode<'a>]> {
     let mut all = Vec::new();
     let mut start = 0;
     let mut is_decorator = false;
@@ -315,11 +325,11 @@ pub(crate) fn statements<'n, 'a>(nodes: &'n [Node<'a>], language: Language) -> V
 }
 
 /// Whether `statement` ends before the node `next`, although there is no semicolon between them.
-fn ends_before(statement: &[Node<'_>], next: &Node<'_>, language: Language) -> bool {
+fn ends_before(statement: &[SyntaxNode<'_>], next: &SyntaxNode<'_>, language: TestLanguage) -> bool {
     let Some(last) = statement.last() else {
         return false;
     };
-    let is_operand = |it: &Node| it.is_word() || it.is_string() || is_comment(it.text, language);
+    let is_operand = |node: &SyntaxNode| node.is_word() || node.is_string() || is_comment(node.text, language);
     if is_among(next.text, "else catch finally instanceof in as from extends implements") {
         return false;
     }
@@ -337,12 +347,12 @@ fn ends_before(statement: &[Node<'_>], next: &Node<'_>, language: Language) -> b
 
 /// Flattens the nodes into a list of tokens, without the content of the group `omitted`. An empty token marks the end
 /// of each group, in place of its closing bracket.
-pub(crate) fn flat<'a>(nodes: &[Node<'a>], omitted: Option<&Node<'a>>) -> Vec<&'a str> {
+pub(crate) fn flatten<'a>(nodes: &[SyntaxNode<'a>], omitted: Option<&SyntaxNode<'a>>) -> Vec<&'a str> {
     let mut texts = Vec::new();
     for node in nodes {
         texts.push(node.text);
         if node.is_group() && !omitted.is_some_and(|it| std::ptr::eq(it, node)) {
-            texts.extend(flat(&node.inner, omitted));
+            texts.extend(flatten(&node.inner, omitted));
             texts.push("");
         }
     }

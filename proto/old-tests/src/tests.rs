@@ -53,7 +53,12 @@ fn weakenings(path: &str, text: &str, edit: &str) -> Vec<String> {
 
 /// What the rules of feature level 12 say about an edit.
 fn covered(path: &str, text: &str, edit: &str) -> Vec<String> {
-    compared(&[(path, text)], &[(path, &edited(text, edit))], |it| it.covering().with_sources(), |it| it.weakenings())
+    compared(
+        &[(path, text)],
+        &[(path, &edited(text, edit))],
+        |it| it.with_level12_rules().with_sources(),
+        |it| it.weakenings(),
+    )
 }
 
 /// The rules of all levels must agree about these edits.

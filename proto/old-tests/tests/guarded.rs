@@ -3,7 +3,7 @@
 use redlatch_old_tests::{Criteria, TestFiles, is_guarded};
 
 const DEFINING: Criteria<'static> =
-    Criteria { is_test: &|_| false, is_defining: &|_| true, reads_sources: true, is_covering: true };
+    Criteria { is_test: &|_| false, is_defining: &|_| true, reads_sources: true, has_level12_rules: true };
 const OTHER: Criteria<'static> = Criteria { is_defining: &|_| false, ..DEFINING };
 
 /// Compares two texts of a file. An empty text stands for a missing file.
@@ -32,7 +32,7 @@ fn guards(path: &str, text: &str, alone: &[&str], for_persons: &[&str]) {
             let texts = [text, &edited(text, edit)];
             let found = compared(OTHER, path, texts, |it| it.guarded());
             assert_eq!(found.is_some(), is_for_persons, "{path}: {edit}: {found:?}");
-            assert_eq!(compared(Criteria { is_covering: false, ..OTHER }, path, texts, |it| it.guarded()), None);
+            assert_eq!(compared(Criteria { has_level12_rules: false, ..OTHER }, path, texts, |it| it.guarded()), None);
         }
     }
 }
@@ -44,7 +44,7 @@ fn builds(path: &str, text: &str, alone: &[&str], for_persons: &[&str]) {
         for edit in edits {
             let texts = [text, &edited(text, edit)];
             assert_eq!(compared(DEFINING, path, texts, ask), expected, "{path}: {edit}");
-            let before = compared(Criteria { is_covering: false, ..DEFINING }, path, texts, ask);
+            let before = compared(Criteria { has_level12_rules: false, ..DEFINING }, path, texts, ask);
             assert_eq!(before, (true, Vec::new(), None), "{path}: {edit}");
         }
     }
@@ -168,7 +168,7 @@ fn reads_only_what_a_rule_needs() {
     let changed = ["README.md".to_owned(), "src/a.c".to_owned()];
     assert!(!OTHER.compares_definition(&changed) && !OTHER.compares_guarded(&changed));
     assert!(DEFINING.compares_definition(&changed));
-    assert!(!Criteria { is_covering: false, ..DEFINING }.compares_definition(&changed));
+    assert!(!Criteria { has_level12_rules: false, ..DEFINING }.compares_definition(&changed));
     let listing = b"100644 blob 1\tAGENTS.md\x00100644 blob 2\ta.c\0";
     assert_eq!(OTHER.files(b"", listing).expect("well formed").next_blob(), None);
 }
@@ -255,5 +255,5 @@ fn persons_read_the_name_of_a_new_package_from_level_12_on() {
     let redefinition = |criteria| compared(criteria, "package.json", texts, |it| it.redefinition(&|_| true));
     assert!(names_it(redefinition(DEFINING)));
     assert!(names_it(compared(OTHER, "package.json", texts, |it| it.guarded())));
-    assert!(!names_it(redefinition(Criteria { is_covering: false, ..DEFINING })));
+    assert!(!names_it(redefinition(Criteria { has_level12_rules: false, ..DEFINING })));
 }

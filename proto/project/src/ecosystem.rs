@@ -1,7 +1,7 @@
 //! Guesses the setup and the check of a project from its build files.
 //!
-//! `Folder` has one method for each ecosystem, such as `python` or `cargo`, which returns `None` if it finds no such
-//! project. The *top* is the root folder of the repository.
+//! `ProjectFolder` has one method for each ecosystem, such as `python` or `cargo`, which returns `None` if it finds
+//! no such project.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ const TEST_REQUIREMENTS: [&str; 12] = [
 ];
 /// Folders and Python modules that an installation of a project does not contain. Such folders are not searched for
 /// projects either.
-const UNINSTALLED: [&str; 8] = ["test", "tests", "docs", "examples", "scripts", "setup", "conftest", "noxfile"];
+const NOT_INSTALLED: [&str; 8] = ["test", "tests", "docs", "examples", "scripts", "setup", "conftest", "noxfile"];
 /// Makes Gradle download all dependencies and its Java toolchain, without compiling.
 const GRADLE_FETCH: &str = "allprojects { task fetchAll { doLast { configurations.findAll { it.canBeResolved }.each { \
     it.incoming.artifactView { lenient true }.files.files }; tasks.withType(JavaCompile).each { \
@@ -67,7 +67,7 @@ const DEPTH_MAX: usize = 2;
 
 /// The files of a commit, and the programs of the user.
 #[derive(Clone, Copy)]
-pub struct Files<'a> {
+pub struct ProjectFiles<'a> {
     /// The paths of all files.
     pub paths: &'a BTreeSet<String>,
     /// Returns the text of a file.
@@ -82,7 +82,7 @@ pub struct Files<'a> {
 
 /// The commands for a project. Each may be empty.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Commands {
+pub struct ProjectCommands {
     /// Installs the dependencies, and may download them.
     pub setup: String,
     /// Runs the tests, without the network.
@@ -90,13 +90,13 @@ pub struct Commands {
     /// The folders with a project that lies inside another project and needs a different check. The check does not test
     /// them.
     pub left_out: Vec<String>,
-    /// The build files and lock files at the top that neither command uses.
+    /// The build files and lock files at the root that neither command uses.
     pub passed_over: Vec<&'static str>,
 }
 
 /// The names under which the project would be installed. The sandbox uses them to hide installed copies of the project.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Names {
+pub struct InstalledNames {
     /// Top-level packages and modules of Python.
     pub modules: BTreeSet<String>,
     /// Whether some of them lie below `src`.
@@ -106,13 +106,20 @@ pub struct Names {
 }
 
 /// One folder of the repository, which may hold a project.
-pub(crate) struct Folder<'a> {
-    files: Files<'a>,
-    /// The folder's path with a slash at its end. Empty for the top.
+pub(crate) struct ProjectFolder<'a> {
+    files: ProjectFiles<'a>,
+    /// The folder's path with a slash at its end. Empty for the root.
     prefix: &'a str,
 }
 
-impl Files<'_> {
+/// The package manager of a Node.js project.
+pub(crate) struct NodeManager {
+    name: &'static str,
+    /// The command that installs the dependencies with it.
+    pub(crate) setup: String,
+}
+
+impl ProjectFiles<'_> {
     /// The text of a file. Empty if the commit has no such file.
     pub(crate) fn text(self, path: &str) -> String {
         let text = if self.paths.contains(path) { (self.read)(path) } else { String::new() };
@@ -124,64 +131,64 @@ impl Files<'_> {
         line.len() <= self.command_len_max && !line.contains(char::is_control)
     }
 
-    /// Returns the commands for the project at the top. If the top has no project, joins the commands of the projects
+    /// Returns the commands for the project at the root. If the root has no project, joins the commands of the projects
     /// in its folders.
-    pub(crate) fn commands(self) -> Commands {
+    pub(crate) fn commands(self) -> ProjectCommands {
         // A folder's name becomes part of a shell command, so folders with special characters are skipped.
-        let is_plain = |it: char| it.is_alphanumeric() || "/._-".contains(it);
-        let folders = self.paths.iter().map(|it| it.rfind('/').map_or("", |at| &it[..=at]));
-        let folders = folders.filter(|it| {
-            it.matches('/').count() <= DEPTH_MAX && it.chars().all(is_plain) && !it.starts_with(['.', '-'])
+        let is_plain = |letter: char| letter.is_alphanumeric() || "/._-".contains(letter);
+        let folders = self.paths.iter().map(|path| path.rfind('/').map_or("", |at| &path[..=at]));
+        let folders = folders.filter(|folder| {
+            folder.matches('/').count() <= DEPTH_MAX && folder.chars().all(is_plain) && !folder.starts_with(['.', '-'])
         });
         let has_test_target = (self.read)("Makefile").lines().any(|it| it.starts_with("test:"));
         // The outermost projects, each with the prefix of its folder.
-        let mut found = Vec::<(&str, Commands)>::new();
+        let mut found = Vec::<(&str, ProjectCommands)>::new();
         let mut left_out = BTreeSet::new();
         for prefix in BTreeSet::from_iter(folders) {
-            if prefix.split('/').any(|it| UNINSTALLED.contains(&it)) {
+            if prefix.split('/').any(|it| NOT_INSTALLED.contains(&it)) {
                 continue;
             }
             let is_inner = found.iter().any(|(above, _)| prefix.starts_with(above));
-            let folder = Folder { files: self, prefix };
-            let top = Folder { files: self, prefix: "" };
-            if is_inner && top.workspace_manifests().any(|it| folder.has(it)) {
+            let folder = ProjectFolder { files: self, prefix };
+            let root = ProjectFolder { files: self, prefix: "" };
+            if is_inner && root.workspace_manifests().any(|it| folder.has(it)) {
                 continue;
             }
             for commands in folder.commands() {
                 if !is_inner {
                     found.push((prefix, commands));
-                } else if !commands.check.is_empty() && found.iter().all(|(_, it)| it.check != commands.check) {
+                } else if !commands.check.is_empty() && found.iter().all(|(_, outer)| outer.check != commands.check) {
                     left_out.insert(prefix.to_owned());
                 }
             }
         }
-        let joined = |command: fn(&Commands) -> &String| {
-            let given = found.iter().filter(|(_, it)| !command(it).is_empty());
-            let lines = given.map(|(prefix, it)| match prefix.strip_suffix('/') {
-                Some(folder) => format!("(cd {folder} && {})", command(it)),
-                None => command(it).clone(),
+        let joined = |command: fn(&ProjectCommands) -> &String| {
+            let given = found.iter().filter(|(_, commands)| !command(commands).is_empty());
+            let lines = given.map(|(prefix, commands)| match prefix.strip_suffix('/') {
+                Some(folder) => format!("(cd {folder} && {})", command(commands)),
+                None => command(commands).clone(),
             });
             // A line that is too long for a record cannot be a command, so it is dropped.
             let line = Vec::from_iter(lines).join(" && ");
             if self.fits(&line) { line } else { String::new() }
         };
-        let is_top_tested = found.iter().any(|(prefix, it)| prefix.is_empty() && !it.check.is_empty());
+        let is_root_tested = found.iter().any(|(prefix, commands)| prefix.is_empty() && !commands.check.is_empty());
         let setup = joined(|it| &it.setup);
-        let check = if has_test_target && !is_top_tested { "make test".to_owned() } else { joined(|it| &it.check) };
+        let check = if has_test_target && !is_root_tested { "make test".to_owned() } else { joined(|it| &it.check) };
         let files = BUILD_FILES.into_iter().filter(|(file, _)| self.paths.contains(*file));
         let files = files.chain(has_test_target.then_some(("Makefile", "make test")));
         let passed_over =
             files.filter(|(_, word)| !setup.contains(word) && !check.contains(word)).map(|(file, _)| file);
-        Commands { passed_over: passed_over.collect(), left_out: Vec::from_iter(left_out), setup, check }
+        ProjectCommands { passed_over: passed_over.collect(), left_out: Vec::from_iter(left_out), setup, check }
     }
 
     /// The commands for Python tests in a repository without a build file. `None` if the repository has a build file or
     /// a Makefile, or has no such tests.
-    pub fn loose_python(self) -> Option<Commands> {
+    pub fn loose_python(self) -> Option<ProjectCommands> {
         let has_build_file = BUILD_FILES.iter().any(|(file, _)| self.paths.contains(*file));
         let is_test = |path: &&String| {
             let name = path.rsplit('/').next().unwrap_or(path);
-            name.strip_suffix(".py").is_some_and(|it| it.starts_with("test_") || it.ends_with("_test"))
+            name.strip_suffix(".py").is_some_and(|stem| stem.starts_with("test_") || stem.ends_with("_test"))
         };
         let tests = Vec::from_iter(self.paths.iter().filter(is_test));
         if tests.is_empty() || has_build_file || self.paths.contains("Makefile") {
@@ -191,7 +198,7 @@ impl Files<'_> {
         // files that are in a folder or are not named `test_*.py`.
         let suits_unittest = |path: &&String| {
             let text = (self.read)(path);
-            let has_function = text.lines().any(|it| it.trim_start_matches("async ").starts_with("def test"));
+            let has_function = text.lines().any(|line| line.trim_start_matches("async ").starts_with("def test"));
             let is_discovered = path.starts_with("test_") && !path.contains(['/', '-']);
             is_discovered && text.contains("TestCase") && !has_function && !text.contains("pytest")
         };
@@ -203,48 +210,52 @@ impl Files<'_> {
         commands(setup, format!("{search_path}.venv/bin/python -m pytest"))
     }
 
-    /// Collects the project's names from its Python modules, its Go programs, and the manifests at the top.
-    pub fn names(self) -> Names {
-        let mut names = Names::default();
-        let top = Folder { files: self, prefix: "" };
+    /// Collects the project's names from its Python modules, its Go programs, and the manifests at the root.
+    pub fn names(self) -> InstalledNames {
+        let mut names = InstalledNames::default();
+        let root = ProjectFolder { files: self, prefix: "" };
         for path in self.paths {
             let inner = path.strip_prefix("src/").unwrap_or(path);
             let module = inner.strip_suffix("/__init__.py").or(inner.strip_suffix(".py"));
-            if let Some(module) = module.filter(|it| !it.contains('/') && !UNINSTALLED.contains(it)) {
+            if let Some(module) = module.filter(|name| !name.contains('/') && !NOT_INSTALLED.contains(name)) {
                 names.modules.insert(module.to_owned());
                 names.has_src |= inner != path;
             }
             let program = path.strip_prefix("cmd/").and_then(|it| it.strip_suffix("/main.go"));
             names.packages.extend(program.map(str::to_owned));
         }
-        let cargo = top.toml("Cargo.toml");
-        let python = top.toml("pyproject.toml");
-        let node = top.package();
-        let programs = at(&cargo, "bin").and_then(Value::as_array).into_iter().flatten().map(|it| at(it, "name"));
-        let named =
-            programs.chain([at(&cargo, "package.name"), at(&python, "project.name"), at(&python, "tool.poetry.name")]);
-        let go = top.text("go.mod");
-        let module = go.lines().find_map(|it| it.strip_prefix("module ")?.trim().rsplit('/').next());
+        let cargo = root.toml("Cargo.toml");
+        let python = root.toml("pyproject.toml");
+        let node = root.package_json();
+        let programs =
+            value_at(&cargo, "bin").and_then(Value::as_array).into_iter().flatten().map(|it| value_at(it, "name"));
+        let named = programs.chain([
+            value_at(&cargo, "package.name"),
+            value_at(&python, "project.name"),
+            value_at(&python, "tool.poetry.name"),
+        ]);
+        let go = root.text("go.mod");
+        let module = go.lines().find_map(|line| line.strip_prefix("module ")?.trim().rsplit('/').next());
         let all = named.map(|it| it?.as_str()).chain([node["name"].as_str(), module]);
         names.packages.extend(all.flatten().map(str::to_owned));
         // Each name is later joined to a path, so drop the names that could lead out of a folder.
-        names.packages.retain(|it| it.split('/').all(|part| !part.is_empty() && !part.starts_with('.')));
+        names.packages.retain(|name| name.split('/').all(|part| !part.is_empty() && !part.starts_with('.')));
         names
     }
 }
 
 /// The value under a dotted key, such as `package.name`.
-fn at<'a>(value: &'a Value, key: &str) -> Option<&'a Value> {
+fn value_at<'a>(value: &'a Value, key: &str) -> Option<&'a Value> {
     key.split('.').try_fold(value, Value::get)
 }
 
 /// The key under which the table lists the dependencies of the tests, such as `test` or `dev`.
 fn test_name(table: Option<&Value>) -> Option<&'static str> {
-    TEST_NAMES.into_iter().chain(["dev"]).find(|it| table.is_some_and(|table| table.get(it).is_some()))
+    TEST_NAMES.into_iter().chain(["dev"]).find(|name| table.is_some_and(|table| table.get(name).is_some()))
 }
 
-fn commands(setup: impl Into<String>, check: impl Into<String>) -> Option<Commands> {
-    Some(Commands { setup: setup.into(), check: check.into(), ..Commands::default() })
+fn commands(setup: impl Into<String>, check: impl Into<String>) -> Option<ProjectCommands> {
+    Some(ProjectCommands { setup: setup.into(), check: check.into(), ..ProjectCommands::default() })
 }
 
 /// The command with which this Gradle downloads all dependencies.
@@ -254,10 +265,10 @@ pub(crate) fn gradle_fetch(program: &str) -> String {
     format!("echo '{GRADLE_FETCH}' >/tmp/fetch && {program} {options} fetchAll")
 }
 
-impl Folder<'_> {
+impl ProjectFolder<'_> {
     /// Calls `call` with the folder at this path, which has no slash at its end.
-    pub(crate) fn at<T>(files: Files<'_>, path: &str, call: impl FnOnce(&Folder<'_>) -> T) -> T {
-        call(&Folder { files, prefix: format!("{path}/").trim_start_matches('/') })
+    pub(crate) fn at<T>(files: ProjectFiles<'_>, path: &str, call: impl FnOnce(&ProjectFolder<'_>) -> T) -> T {
+        call(&ProjectFolder { files, prefix: format!("{path}/").trim_start_matches('/') })
     }
 
     pub(crate) fn has(&self, name: &str) -> bool {
@@ -272,12 +283,12 @@ impl Folder<'_> {
         self.text(name).parse::<Table>().unwrap_or_default().into()
     }
 
-    fn package(&self) -> serde_json::Value {
+    fn package_json(&self) -> serde_json::Value {
         serde_json::from_str(&self.text("package.json")).unwrap_or_default()
     }
 
     /// The commands for each ecosystem that has a project in this folder.
-    fn commands(&self) -> impl Iterator<Item = Commands> + use<> {
+    fn commands(&self) -> impl Iterator<Item = ProjectCommands> + use<> {
         let java = self.maven().or_else(|| self.gradle());
         let mut all = Vec::from_iter([self.python(), self.node(), self.cargo(), self.go(), java].into_iter().flatten());
         // Try Bundler, CMake and Meson only if no check is found yet. Beside another project, their files mostly build
@@ -291,20 +302,21 @@ impl Folder<'_> {
     /// The names of the manifests whose projects a workspace in this folder tests together.
     fn workspace_manifests(&self) -> impl Iterator<Item = &'static str> + use<> {
         let all = [
-            ("package.json", self.has("pnpm-workspace.yaml") || !self.package()["workspaces"].is_null()),
-            ("pyproject.toml", at(&self.toml("pyproject.toml"), "tool.uv.workspace").is_some()),
+            ("package.json", self.has("pnpm-workspace.yaml") || !self.package_json()["workspaces"].is_null()),
+            ("pyproject.toml", value_at(&self.toml("pyproject.toml"), "tool.uv.workspace").is_some()),
             ("go.mod", self.has("go.work")),
         ];
-        all.into_iter().filter(|it| it.1).map(|it| it.0)
+        all.into_iter().filter(|(_, is_workspace)| *is_workspace).map(|(manifest, _)| manifest)
     }
 
-    pub(crate) fn python(&self) -> Option<Commands> {
+    pub(crate) fn python(&self) -> Option<ProjectCommands> {
         let project = self.toml("pyproject.toml");
-        let extra = test_name(at(&project, "project.optional-dependencies"));
-        let group = test_name(at(&project, "dependency-groups"));
-        let is_poetry = at(&project, "tool.poetry").is_some() || self.has("poetry.lock");
-        let is_package =
-            at(&project, "project").is_some() || self.has("setup.py") || self.text("setup.cfg").contains("[metadata]");
+        let extra = test_name(value_at(&project, "project.optional-dependencies"));
+        let group = test_name(value_at(&project, "dependency-groups"));
+        let is_poetry = value_at(&project, "tool.poetry").is_some() || self.has("poetry.lock");
+        let is_package = value_at(&project, "project").is_some()
+            || self.has("setup.py")
+            || self.text("setup.cfg").contains("[metadata]");
         let mut requirement_files = Vec::from_iter(self.has("requirements.txt").then_some("requirements.txt"));
         requirement_files.extend(TEST_REQUIREMENTS.into_iter().find(|it| self.has(it)));
         let declares_test_dependencies = extra.or(group).is_some() || TEST_REQUIREMENTS.iter().any(|it| self.has(it));
@@ -321,13 +333,13 @@ impl Folder<'_> {
             format!(
                 "{} sync --frozen{}{}{} && {} pip install -q pytest",
                 tool("uv"),
-                if at(&project, "tool.uv.workspace").is_some() { " --all-packages" } else { "" },
+                if value_at(&project, "tool.uv.workspace").is_some() { " --all-packages" } else { "" },
                 option("extra", extra),
                 option("group", group),
                 tool("uv").rsplit(' ').next()?
             )
         } else if is_poetry {
-            let with = option("with", test_name(at(&project, "tool.poetry.group")));
+            let with = option("with", test_name(value_at(&project, "tool.poetry.group")));
             format!(
                 "export POETRY_VIRTUALENVS_IN_PROJECT=true && {} install --no-interaction --all-extras{with}",
                 tool("poetry")
@@ -347,7 +359,7 @@ impl Folder<'_> {
         } else {
             return None;
         };
-        if self.has("manage.py") && !self.has("pytest.ini") && at(&project, "tool.pytest").is_none() {
+        if self.has("manage.py") && !self.has("pytest.ini") && value_at(&project, "tool.pytest").is_none() {
             commands(setup, ".venv/bin/python manage.py test -v 2")
         } else if self.has_python_tests() {
             commands(setup, ".venv/bin/python -m pytest")
@@ -357,7 +369,7 @@ impl Folder<'_> {
     }
 
     /// The commands for tox. They are used only if the project declares the dependencies of its tests nowhere else.
-    fn tox(&self) -> Option<Commands> {
+    fn tox(&self) -> Option<ProjectCommands> {
         let run = ".venv/bin/tox -e py --develop";
         let setup = format!("python3 -m venv .venv && .venv/bin/pip install -q tox && {run} --notest");
         let is_used = self.text("tox.ini").contains("[testenv]") || self.has("tox.toml");
@@ -367,9 +379,9 @@ impl Folder<'_> {
     }
 
     /// The commands for nox, which are used under the same condition as those for tox.
-    fn nox(&self) -> Option<Commands> {
+    fn nox(&self) -> Option<ProjectCommands> {
         let text = self.text("noxfile.py");
-        let session = TEST_NAMES.into_iter().find(|it| text.contains(&format!("def {it}(")))?;
+        let session = TEST_NAMES.into_iter().find(|name| text.contains(&format!("def {name}(")))?;
         let run = format!(".venv/bin/nox -s {session} --no-error-on-missing-interpreters");
         commands(
             format!("python3 -m venv .venv && .venv/bin/pip install -q nox && {run} --install-only"),
@@ -379,14 +391,14 @@ impl Folder<'_> {
 
     fn has_python_tests(&self) -> bool {
         let mut inner = self.files.paths.iter().filter_map(|it| it.strip_prefix(self.prefix));
-        self.has("manage.py") || inner.any(|it| it.ends_with(".py") && it.contains("test"))
+        self.has("manage.py") || inner.any(|path| path.ends_with(".py") && path.contains("test"))
     }
 
-    fn node(&self) -> Option<Commands> {
-        let package = self.package();
-        let script = package["scripts"]["test"].as_str().filter(|it| !it.contains("no test specified"));
+    fn node(&self) -> Option<ProjectCommands> {
+        let package_json = self.package_json();
+        let script = package_json["scripts"]["test"].as_str().filter(|it| !it.contains("no test specified"));
         let is_workspace = self.workspace_manifests().any(|it| it == "package.json");
-        let (name, setup) = self.node_manager();
+        let NodeManager { name, setup } = self.node_manager();
         let run = match name {
             // `bun test` starts Bun's own test runner. Only `bun run test` starts the project's script.
             "bun" if script.is_some() => "run test",
@@ -401,10 +413,9 @@ impl Folder<'_> {
         commands(setup, format!("{name} {run}"))
     }
 
-    /// The project's package manager, and the command that installs the dependencies with it.
-    pub(crate) fn node_manager(&self) -> (&'static str, String) {
-        let package = self.package();
-        let pinned = package["packageManager"].as_str().unwrap_or_default();
+    pub(crate) fn node_manager(&self) -> NodeManager {
+        let package_json = self.package_json();
+        let pinned = package_json["packageManager"].as_str().unwrap_or_default();
         // The `packageManager` of `package.json` decides. Without it, the lock file shows the package manager.
         let uses = |name, lock| pinned.starts_with(name) || (pinned.is_empty() && self.has(lock));
         let (name, install) = if uses("bun", "bun.lock") || uses("bun", "bun.lockb") {
@@ -414,21 +425,21 @@ impl Folder<'_> {
         } else if uses("yarn", "yarn.lock") {
             ("yarn", if self.has(".yarnrc.yml") { "install" } else { "install --frozen-lockfile" })
         } else if self.has("package-lock.json") || self.has("npm-shrinkwrap.json") {
-            return ("npm", "npm ci".to_owned());
+            return NodeManager { name: "npm", setup: "npm ci".to_owned() };
         } else {
-            return ("npm", "npm install".to_owned());
+            return NodeManager { name: "npm", setup: "npm install".to_owned() };
         };
         let manager = self.install_manager(name).map(|it| format!("{it} && ")).unwrap_or_default();
-        (name, format!("{manager}{name} {install}"))
+        NodeManager { name, setup: format!("{manager}{name} {install}") }
     }
 
     /// The command that installs pnpm, Yarn or Bun. `None` if the user has it, and the project pins no version.
     pub(crate) fn install_manager(&self, name: &str) -> Option<String> {
-        let package = self.package();
+        let package_json = self.package_json();
         // The value has the form `NAME@VERSION+HASH`.
-        let version = package["packageManager"]
+        let version = package_json["packageManager"]
             .as_str()
-            .and_then(|it| it.strip_prefix(name)?.split(['@', '+']).nth(1))
+            .and_then(|pinned| pinned.strip_prefix(name)?.split(['@', '+']).nth(1))
             .filter(|version| version.chars().all(|c| c.is_ascii_alphanumeric() || ".-".contains(c)));
         match version {
             Some(version) if name == "yarn" && !version.starts_with("1.") => {
@@ -440,16 +451,16 @@ impl Folder<'_> {
         }
     }
 
-    fn cargo(&self) -> Option<Commands> {
+    fn cargo(&self) -> Option<ProjectCommands> {
         if self.has("Cargo.toml") { commands("cargo fetch", "cargo test --workspace --offline") } else { None }
     }
 
-    fn go(&self) -> Option<Commands> {
+    fn go(&self) -> Option<ProjectCommands> {
         // `./...` stops at the border of a module, so a workspace needs a pattern for each module.
         let workspace = self.text("go.work");
         let modules = workspace.lines().filter(|it| !it.contains("=>")).filter_map(|line| {
             let path = line.trim().trim_start_matches("use").split_whitespace().next()?.trim_end_matches('/');
-            let is_plain = path.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it));
+            let is_plain = path.chars().all(|letter| letter.is_alphanumeric() || "/._-".contains(letter));
             (is_plain && (path == "." || path.starts_with("./"))).then(|| format!(" {path}/..."))
         });
         match String::from_iter(modules) {
@@ -459,7 +470,7 @@ impl Folder<'_> {
         }
     }
 
-    fn maven(&self) -> Option<Commands> {
+    fn maven(&self) -> Option<ProjectCommands> {
         let program = if self.has("mvnw") { "./mvnw" } else { "mvn" };
         if self.has("pom.xml") {
             commands(format!("{program} -B -q test {MAVEN_NO_TEST}"), format!("{program} -B -o test"))
@@ -468,7 +479,7 @@ impl Folder<'_> {
         }
     }
 
-    fn gradle(&self) -> Option<Commands> {
+    fn gradle(&self) -> Option<ProjectCommands> {
         let is_used = ["build.gradle", "build.gradle.kts", "settings.gradle", "settings.gradle.kts"]
             .iter()
             .any(|it| self.has(it));
@@ -478,11 +489,11 @@ impl Folder<'_> {
 
     /// Whether the folder has a file below one of these folders.
     pub(crate) fn has_folder(&self, names: &[&str]) -> bool {
-        let mut inner = self.files.paths.iter().filter_map(|it| it.strip_prefix(self.prefix)?.split_once('/'));
+        let mut inner = self.files.paths.iter().filter_map(|path| path.strip_prefix(self.prefix)?.split_once('/'));
         inner.any(|(folder, _)| names.contains(&folder))
     }
 
-    fn bundler(&self) -> Option<Commands> {
+    fn bundler(&self) -> Option<ProjectCommands> {
         let check = match (self.has_folder(&["spec"]), self.has("Rakefile")) {
             (true, _) => "bundle exec rspec",
             (false, true) => "bundle exec rake test",
@@ -495,7 +506,7 @@ impl Folder<'_> {
         }
     }
 
-    fn cmake(&self) -> Option<Commands> {
+    fn cmake(&self) -> Option<ProjectCommands> {
         let text = self.text("CMakeLists.txt").to_lowercase();
         let check =
             "cmake -B build && cmake --build build -j 4 && ctest --test-dir build --output-on-failure --no-tests=error";
@@ -503,7 +514,7 @@ impl Folder<'_> {
         if text.contains("enable_testing") || text.contains("ctest") { commands(setup, check) } else { None }
     }
 
-    fn meson(&self) -> Option<Commands> {
+    fn meson(&self) -> Option<ProjectCommands> {
         let setup = if self.has_folder(&["subprojects"]) { "meson subprojects download" } else { "" };
         let is_used = self.text("meson.build").contains("project(");
         if is_used { commands(setup, "meson setup build && meson test -C build --print-errorlogs") } else { None }
@@ -515,10 +526,10 @@ mod tests {
     use super::*;
 
     /// Takes `PATH` or `PATH=TEXT` for each file. The user has only uv and yarn.
-    fn with_files<T>(files: &[&str], call: fn(Files<'_>) -> T) -> T {
+    fn with_files<T>(files: &[&str], call: fn(ProjectFiles<'_>) -> T) -> T {
         let files = Vec::from_iter(files.iter().map(|it| it.split_once('=').unwrap_or((it, ""))));
         let text = |path: &str| files.iter().find(|it| it.0 == path).map_or("", |it| it.1).to_owned();
-        call(Files {
+        call(ProjectFiles {
             paths: &files.iter().map(|it| it.0.to_owned()).collect(),
             read: &text,
             has_program: &|name| ["uv", "yarn"].contains(&name),
@@ -581,7 +592,7 @@ mod tests {
             let found = with_files(files, |it| it.commands());
             assert!(found.setup.contains(setup) && found.check.ends_with(check), "{found:?}");
         }
-        assert_eq!(with_files(&["README", "requirements.txt"], |it| it.commands()), Commands::default());
+        assert_eq!(with_files(&["README", "requirements.txt"], |it| it.commands()), ProjectCommands::default());
     }
 
     #[test]
@@ -628,7 +639,7 @@ mod tests {
         assert_eq!(found.left_out, ["b/"]);
         let many = Vec::from_iter((0..40).map(|it| format!("service{it}/go.mod")));
         let found = with_files(&Vec::from_iter(many.iter().map(String::as_str)), |it| it.commands());
-        assert_eq!(found, Commands::default());
+        assert_eq!(found, ProjectCommands::default());
     }
 
     #[test]

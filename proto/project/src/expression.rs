@@ -1,6 +1,6 @@
 //! Evaluates the expressions of GitHub's workflows, such as `${{ matrix.os || 'ubuntu' }}`.
 //!
-//! A value is *unknown*, or `None`, if only a real run has it, such as a secret or the output of another job.
+//! The result is `None` if only a real run knows the value, such as a secret or the output of another job.
 
 use serde_json::Value;
 
@@ -48,7 +48,7 @@ fn evaluate(source: &str, contexts: &Value) -> Option<Value> {
     let mut tokens = Vec::new();
     let mut rest = source.trim();
     while let Some(first) = rest.chars().next() {
-        let is_name = |it: char| it.is_alphanumeric() || "_-.*".contains(it);
+        let is_name = |letter: char| letter.is_alphanumeric() || "_-.*".contains(letter);
         let length = match first {
             // Two quotes in a text stand for one, so the text ends after an even number of quotes.
             '\'' => {
@@ -61,18 +61,18 @@ fn evaluate(source: &str, contexts: &Value) -> Option<Value> {
         tokens.push(&rest[..length]);
         rest = rest[length..].trim_start();
     }
-    let mut parser = Parser { tokens: Some(&tokens[..]).filter(|it| it.len() <= TOKENS_MAX)?, contexts };
+    let mut parser = ExpressionParser { tokens: Some(&tokens[..]).filter(|it| it.len() <= TOKENS_MAX)?, contexts };
     parser.binary(0).filter(|_| parser.tokens.is_empty())
 }
 
-struct Parser<'a> {
+struct ExpressionParser<'a> {
     tokens: &'a [&'a str],
     contexts: &'a Value,
 }
 
-impl<'a> Parser<'a> {
+impl<'a> ExpressionParser<'a> {
     fn take_if(&mut self, accepts: impl Fn(&str) -> bool) -> Option<&'a str> {
-        let (first, rest) = self.tokens.split_first().filter(|it| accepts(it.0))?;
+        let (first, rest) = self.tokens.split_first().filter(|(first, _)| accepts(first))?;
         self.tokens = rest;
         Some(first)
     }
@@ -117,7 +117,9 @@ impl<'a> Parser<'a> {
         let is_complete = path.split('.').next().is_some_and(|it| has_word("matrix env inputs", it));
         let found = path.split('.').try_fold(self.contexts, |value, key| match value {
             Value::Array(items) => items.get(key.parse::<usize>().ok()?),
-            Value::Object(members) => members.iter().find(|it| it.0.eq_ignore_ascii_case(key)).map(|it| it.1),
+            Value::Object(members) => {
+                members.iter().find(|(name, _)| name.eq_ignore_ascii_case(key)).map(|(_, member)| member)
+            }
             _ => Some(value).filter(|it| is_unknown(&text(it))),
         });
         let missing = (is_complete || path.ends_with(".cache-hit")).then_some(&Value::Null);
@@ -137,19 +139,19 @@ impl<'a> Parser<'a> {
 
 /// Compares as GitHub does: two texts without regard to case, and other values as numbers.
 fn compare(operator: &str, left: &Value, right: &Value) -> bool {
-    let number = |it: &Value| match it {
-        _ if !is_true(it) => Some(0.0),
+    let number = |value: &Value| match value {
+        _ if !is_true(value) => Some(0.0),
         Value::Bool(_) => Some(1.0),
-        _ => text(it).parse::<f64>().ok(),
+        _ => text(value).parse::<f64>().ok(),
     };
     let order = match (left.as_str(), right.as_str()) {
         (Some(left), Some(right)) => Some(left.to_lowercase().cmp(&right.to_lowercase())),
         _ => number(left).zip(number(right)).and_then(|(left, right)| left.partial_cmp(&right)),
     };
-    let accepted = order.map_or("!=", |it| {
-        if it.is_lt() {
+    let accepted = order.map_or("!=", |order| {
+        if order.is_lt() {
             "!= < <="
-        } else if it.is_eq() {
+        } else if order.is_eq() {
             "== <= >="
         } else {
             "!= > >="
@@ -175,9 +177,9 @@ fn call(name: &str, arguments: &[Value]) -> Option<Value> {
         ("format", [pattern, values @ ..]) => {
             let mut result = text(pattern);
             for (index, value) in values.iter().map(text).enumerate() {
-                let place = format!("{{{index}}}");
-                let fits = result.len() + result.matches(&place).count() * value.len() <= TEXT_BYTES_MAX;
-                result = fits.then(|| result.replace(&place, &value))?;
+                let placeholder = format!("{{{index}}}");
+                let fits = result.len() + result.matches(&placeholder).count() * value.len() <= TEXT_BYTES_MAX;
+                result = fits.then(|| result.replace(&placeholder, &value))?;
             }
             result.into()
         }

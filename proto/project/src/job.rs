@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 
 use serde_json::{Map, Value};
 
-use crate::ecosystem::Files;
-use crate::outcome::{Omission, Origin, Reason};
+use crate::ecosystem::ProjectFiles;
+use crate::outcome::{JobOrigin, Omission, OmissionReason};
 use crate::script::has_part;
 
 /// The most bytes of a CI file, and of its texts after aliases are expanded.
@@ -23,43 +23,43 @@ const UNUSUAL: &str = "nightly beta dev head pypy pypy3 graalpy jruby trufflerub
     coverage release publish deploy pages experimental";
 
 /// The values of one row of a matrix.
-pub(crate) type Row = Map<String, Value>;
+pub(crate) type MatrixRow = Map<String, Value>;
 /// Pairs of a variable's name and its value.
-pub(crate) type Variables = Vec<(String, String)>;
+pub(crate) type EnvVariables = Vec<(String, String)>;
 
 #[derive(Clone, Default)]
-pub(crate) struct Job {
-    pub(crate) origin: Origin,
-    pub(crate) variables: Variables,
+pub(crate) struct CiJob {
+    pub(crate) origin: JobOrigin,
+    pub(crate) variables: EnvVariables,
     /// Whether `$NAME` in the value of a variable stands for another variable, as it does on GitLab.
     pub(crate) expands_variables: bool,
-    pub(crate) services: Vec<Service>,
-    pub(crate) steps: Vec<Step>,
+    pub(crate) services: Vec<CiService>,
+    pub(crate) steps: Vec<CiStep>,
     pub(crate) omissions: Vec<Omission>,
-    /// How many signs say that this is not the ordinary run of the tests.
-    pub(crate) oddity: usize,
+    /// Grows with each sign that this is not the ordinary run of the tests.
+    pub(crate) penalty: usize,
 }
 
 /// A script that runs in a shell of its own.
 #[derive(Clone, Default)]
-pub(crate) struct Step {
+pub(crate) struct CiStep {
     pub(crate) script: String,
     pub(crate) folder: String,
-    pub(crate) variables: Variables,
+    pub(crate) variables: EnvVariables,
 }
 
 /// A container that runs beside a job.
 #[derive(Clone, Default)]
-pub(crate) struct Service {
+pub(crate) struct CiService {
     /// The name under which the job reaches the container.
     pub(crate) host: String,
     pub(crate) image: String,
     pub(crate) port: Option<u16>,
-    pub(crate) variables: Variables,
+    pub(crate) variables: EnvVariables,
 }
 
 /// Reads a YAML file. Of several documents, returns the last one, because GitLab puts a header first.
-pub(crate) fn read_yaml(files: Files<'_>, path: &str) -> Result<Value, Omission> {
+pub(crate) fn read_yaml(files: ProjectFiles<'_>, path: &str) -> Result<Value, Omission> {
     let source = (files.read)(path);
     let options = serde_saphyr::options! {
         budget: serde_saphyr::budget! {
@@ -74,7 +74,7 @@ pub(crate) fn read_yaml(files: Files<'_>, path: &str) -> Result<Value, Omission>
     };
     let parse = || serde_saphyr::from_multiple_with_options::<Value>(&source, options).ok()?.pop();
     let document = (source.len() <= FILE_BYTES_MAX).then(parse).flatten();
-    document.filter(Value::is_object).ok_or_else(|| Omission::new(path, Reason::Unreadable))
+    document.filter(Value::is_object).ok_or_else(|| Omission::new(path, OmissionReason::Unreadable))
 }
 
 /// A scalar as a script would see it. Empty for any other value.
@@ -100,9 +100,10 @@ pub(crate) fn members(value: &Value) -> impl Iterator<Item = (&String, &Value)> 
 }
 
 /// All combinations of the values of these keys.
-pub(crate) fn combinations<'a>(axes: impl Iterator<Item = (&'a String, &'a Value)>) -> Vec<Row> {
-    axes.take(PARTS_MAX).fold(vec![Row::new()], |rows, (key, values)| {
-        let with = |row: &Row, value: &Value| row.clone().into_iter().chain([(key.clone(), value.clone())]).collect();
+pub(crate) fn combinations<'a>(axes: impl Iterator<Item = (&'a String, &'a Value)>) -> Vec<MatrixRow> {
+    axes.take(PARTS_MAX).fold(vec![MatrixRow::new()], |rows, (key, values)| {
+        let with =
+            |row: &MatrixRow, value: &Value| row.clone().into_iter().chain([(key.clone(), value.clone())]).collect();
         rows.iter().flat_map(|row| items(values).iter().map(move |it| with(row, it))).take(ROWS_MAX).collect()
     })
 }
@@ -110,11 +111,12 @@ pub(crate) fn combinations<'a>(axes: impl Iterator<Item = (&'a String, &'a Value
 /// The words of a name, without the chores that a job such as `lint-and-test` does beside its tests.
 pub(crate) fn without_chores(name: &str) -> String {
     let is_joint = has_part("and", name) && has_part("test tests", name);
-    let is_chore = |it: &str| is_joint && has_part("lint coverage docs release publish deploy", it);
+    let is_chore = |word: &str| is_joint && has_part("lint coverage docs release publish deploy", word);
     Vec::from_iter(name.split(|it: char| !it.is_alphanumeric()).filter(|it| !is_chore(it))).join(" ")
 }
 
-pub(crate) fn oddity(name: &str) -> usize {
+/// How much a name says that a job is not the ordinary run of the tests.
+pub(crate) fn penalty(name: &str) -> usize {
     2 * without_chores(name).split(' ').filter(|it| has_part(UNUSUAL, it)).count()
 }
 
@@ -123,33 +125,47 @@ pub(crate) fn is_other_system(labels: &str) -> bool {
     has_part("windows win macos mac osx darwin msvc freebsd", labels)
 }
 
-/// Puts this machine's version of Python into a row, because jobs choose their environments by that value. Returns the
-/// row with its oddity, which is lowest for an ordinary row that needs no change.
-pub(crate) fn adapt(mut row: Row, files: Files<'_>) -> (usize, Row) {
+/// A row of a matrix, adapted to this machine.
+#[derive(Default)]
+pub(crate) struct AdaptedRow {
+    /// Lowest for an ordinary row that needs no change.
+    pub(crate) penalty: usize,
+    pub(crate) row: MatrixRow,
+}
+
+/// Puts this machine's version of Python into a row, because jobs choose their environments by that value.
+pub(crate) fn adapt(mut row: MatrixRow, files: ProjectFiles<'_>) -> AdaptedRow {
     let mut sum = 0;
     for (key, value) in &mut row {
-        sum += if *value == true { oddity(key) } else { oddity(&value.to_string()) };
+        sum += if *value == true { penalty(key) } else { penalty(&value.to_string()) };
         let old = text(value);
         let is_version = key.to_lowercase().starts_with("py") && (old.starts_with("3.") || old.contains("${{"));
-        let new = if is_version { (files.python_version)() } else { with_own_python(&old, files) };
+        let new = if is_version { (files.python_version)() } else { with_installed_python(&old, files) };
         if new != old && !new.is_empty() {
             sum += 1;
             *value = new.into();
         }
     }
-    (sum, row)
+    AdaptedRow { penalty: sum, row }
 }
 
 /// Orders rows from the newest toolchain to the oldest, because rows for old toolchains often leave out tests.
-pub(crate) fn age(row: &Row) -> Reverse<Vec<u32>> {
-    let versions =
-        row.iter().filter(|it| has_part("rust toolchain channel node go ruby java", it.0)).map(|it| text(it.1));
-    Reverse(versions.flat_map(|it| Vec::from_iter(it.split('.').map(|it| it.parse().unwrap_or(u32::MAX)))).collect())
+pub(crate) fn toolchain_age(row: &MatrixRow) -> Reverse<Vec<u32>> {
+    let versions = row
+        .iter()
+        .filter(|(key, _)| has_part("rust toolchain channel node go ruby java", key))
+        .map(|(_, value)| text(value));
+    Reverse(
+        versions
+            .flat_map(|version| Vec::from_iter(version.split('.').map(|number| number.parse().unwrap_or(u32::MAX))))
+            .collect(),
+    )
 }
 
 /// Replaces the version in the name of an environment of tox, such as `py312-django`, by this machine's version.
-pub(crate) fn with_own_python(name: &str, files: Files<'_>) -> String {
-    let is_version = |it: &&str| !it.is_empty() && it.chars().all(|it| it.is_ascii_digit() || it == '.');
+pub(crate) fn with_installed_python(name: &str, files: ProjectFiles<'_>) -> String {
+    let is_version =
+        |text: &&str| !text.is_empty() && text.chars().all(|letter| letter.is_ascii_digit() || letter == '.');
     let factors = name.split('-').map(|factor| {
         match factor.strip_prefix("py3").filter(is_version).map(|it| (it, (files.python_version)())) {
             Some((old, own)) if old.starts_with('.') => format!("py{own}"),
@@ -161,8 +177,11 @@ pub(crate) fn with_own_python(name: &str, files: Files<'_>) -> String {
 }
 
 /// A row as users read it, such as `os=ubuntu-latest`.
-pub(crate) fn describe(row: &Row) -> Vec<String> {
+pub(crate) fn describe(row: &MatrixRow) -> Vec<String> {
     let shown =
         row.iter().map(|(key, value)| (key, if value.is_object() { text(&value["name"]) } else { text(value) }));
-    shown.filter(|it| !it.1.is_empty() && !it.1.contains("${{")).map(|(key, value)| format!("{key}={value}")).collect()
+    shown
+        .filter(|(_, value)| !value.is_empty() && !value.contains("${{"))
+        .map(|(key, value)| format!("{key}={value}"))
+        .collect()
 }

@@ -2,7 +2,7 @@
 
 /// The job of a CI file from which the commands come.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Origin {
+pub struct JobOrigin {
     /// The path of the CI file.
     pub file: String,
     /// The job's key in that file.
@@ -15,20 +15,20 @@ pub struct Origin {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Omission {
     /// Why the part is left out.
-    pub reason: Reason,
+    pub reason: OmissionReason,
     /// The command, action, variable, program, job or file.
     pub what: String,
 }
 
 impl Omission {
-    pub(crate) fn new(what: &str, reason: Reason) -> Omission {
+    pub(crate) fn new(what: &str, reason: OmissionReason) -> Omission {
         Omission { reason, what: what.trim().to_owned() }
     }
 }
 
 /// Why a part of a CI file is left out. The gravest reasons come first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Reason {
+pub enum OmissionReason {
     /// The commands start a program that this machine lacks.
     MissingProgram,
     /// The job has a service that this machine cannot start.

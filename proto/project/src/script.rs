@@ -14,16 +14,16 @@ enum Piece {
 
 /// A command at the top level of a script: a simple command, a pipe, a loop, and so on.
 #[derive(Default)]
-pub(crate) struct Statement(Vec<Piece>);
+pub(crate) struct ShellStatement(Vec<Piece>);
 
-impl Statement {
+impl ShellStatement {
     pub(crate) fn commands(&mut self) -> impl Iterator<Item = &mut Words> {
-        self.0.iter_mut().filter_map(|it| if let Piece::Command(words) = it { Some(words) } else { None })
+        self.0.iter_mut().filter_map(|piece| if let Piece::Command(words) = piece { Some(words) } else { None })
     }
 
     /// Whether the statement is one command or one pipe. Only such a statement keeps its meaning between two `&&`.
     pub(crate) fn is_simple(&self) -> bool {
-        self.0.iter().all(|it| !matches!(it, Piece::Syntax(text) if text != "|"))
+        self.0.iter().all(|piece| !matches!(piece, Piece::Syntax(text) if text != "|"))
     }
 
     pub(crate) fn text(&self) -> String {
@@ -39,8 +39,8 @@ impl Statement {
     }
 
     /// Splits `a && b` into two statements, unless `a` is a condition or the statement has other operators.
-    fn split(self) -> Vec<Statement> {
-        let is_step = |it: &Piece| match it {
+    fn split(self) -> Vec<ShellStatement> {
+        let is_step = |piece: &Piece| match piece {
             Piece::Syntax(text) => has_word("&& |", text),
             Piece::Command(words) => !has_word("[ [[ test command which grep", &words[0]),
         };
@@ -48,7 +48,7 @@ impl Statement {
             return vec![self];
         }
         let mut parts = Vec::new();
-        let mut part = Statement::default();
+        let mut part = ShellStatement::default();
         for piece in self.0 {
             match piece {
                 Piece::Syntax(text) if text == "&&" => parts.push(std::mem::take(&mut part)),
@@ -60,38 +60,38 @@ impl Statement {
 }
 
 /// The statements of a script. `None` if the script has a here-document, or leaves a quote or a block open.
-pub(crate) fn statements(script: &str) -> Option<Vec<Statement>> {
+pub(crate) fn statements(script: &str) -> Option<Vec<ShellStatement>> {
     let mut all = Vec::new();
-    let mut current = Statement::default();
+    let mut current = ShellStatement::default();
     // The words that have opened the unfinished blocks.
     let mut blocks = Vec::<String>::new();
-    // Whether a command must follow, so that a line break ends nothing.
-    let mut is_open = true;
+    // While a command must follow, a line break ends nothing.
+    let mut awaits_command = true;
     // Without `set -e`, `a; b` would lose the failure of `a`.
     let splits = !ignores_failures(script);
     for token in tokens(script)? {
         let is_operator = token == "\n" || has_word("; ;; & && | || ( )", &token);
         if let (false, Some(Piece::Command(words))) = (is_operator, current.0.last_mut()) {
-            is_open = token == "in" && words[0] == "case";
+            awaits_command = token == "in" && words[0] == "case";
             words.push(token);
             continue;
         }
         let in_case = blocks.last().is_some_and(|it| it == "case");
         match token.as_str() {
-            "\n" | ";" if is_open => continue,
+            "\n" | ";" if awaits_command => continue,
             "if" | "for" | "while" | "until" | "case" | "{" | "(" => blocks.push(token.clone()),
             ")" if in_case => {}
             "fi" | "done" | "esac" | "}" | ")" => drop(blocks.pop()?),
             _ => {}
         }
-        is_open = has_word("; ;; & && | || ( { ! if then elif else while until do", &token)
+        awaits_command = has_word("; ;; & && | || ( { ! if then elif else while until do", &token)
             || token == "\n"
             || (token == ")" && in_case);
         let is_end = blocks.is_empty() && (token == "\n" || has_word("; &", &token));
         match token.as_str() {
             "\n" | ";" if is_end => {}
             "\n" => current.0.push(Piece::Syntax(";".to_owned())),
-            word if is_open || has_word("fi done esac } )", word) => current.0.push(Piece::Syntax(token)),
+            word if awaits_command || has_word("fi done esac } )", word) => current.0.push(Piece::Syntax(token)),
             _ => current.0.push(Piece::Command(vec![token])),
         }
         if is_end {
@@ -105,7 +105,9 @@ pub(crate) fn statements(script: &str) -> Option<Vec<Statement>> {
 /// Whether a script switches `set -e` off anywhere.
 pub(crate) fn ignores_failures(script: &str) -> bool {
     let mut options = script.split("set +").skip(1);
-    options.any(|it| it.starts_with("o errexit") || it.split_whitespace().next().is_some_and(|it| it.contains('e')))
+    options.any(|option| {
+        option.starts_with("o errexit") || option.split_whitespace().next().is_some_and(|letters| letters.contains('e'))
+    })
 }
 
 /// The words and operators of a script, without comments. The last token is a line break.
@@ -125,7 +127,7 @@ fn tokens(script: &str) -> Option<Vec<String>> {
                 if next == '|' && chars.next_if_eq(&'&').is_some() {
                     tokens.push("2>&1".to_owned());
                 }
-                let second = chars.next_if(|it| *it == next && ";&|".contains(next));
+                let second = chars.next_if(|letter| *letter == next && ";&|".contains(next));
                 tokens.push(String::from_iter([next].into_iter().chain(second).filter(|it| !" \t\r".contains(*it))));
             }
             _ => read_piece(next, &mut chars, &mut word)?,
@@ -171,22 +173,25 @@ pub(crate) fn has_part(list: &str, name: &str) -> bool {
 }
 
 pub(crate) fn is_variable_name(name: &str) -> bool {
-    name.starts_with(|it: char| !it.is_ascii_digit()) && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '_')
+    name.starts_with(|it: char| !it.is_ascii_digit())
+        && name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_')
 }
 
 /// A word of the shell that stands for this text. Only the variables that `expands` accepts keep their meaning.
 pub(crate) fn quote(text: &str, expands: impl Fn(&str) -> bool) -> String {
     let is_variable = |rest: &str| {
         let inner = rest.strip_prefix('{').and_then(|it| Some(it.split_once('}')?.0));
-        let name = inner.or(rest.split(|it: char| !it.is_ascii_alphanumeric() && it != '_').next());
-        name.is_some_and(|it| is_variable_name(it) && expands(it))
+        let name = inner.or(rest.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_').next());
+        name.is_some_and(|name| is_variable_name(name) && expands(name))
     };
-    if !text.is_empty() && text.chars().all(|it| it.is_ascii_alphanumeric() || "_-./:,@+=%".contains(it)) {
+    if !text.is_empty() && text.chars().all(|letter| letter.is_ascii_alphanumeric() || "_-./:,@+=%".contains(letter)) {
         text.to_owned()
     } else if text.split('$').skip(1).any(is_variable) {
-        let is_special = |at: usize, it: char| "\"`\\".contains(it) || (it == '$' && !is_variable(&text[at + 1..]));
-        let escaped =
-            text.char_indices().flat_map(|(at, it)| is_special(at, it).then_some('\\').into_iter().chain([it]));
+        let is_special =
+            |at: usize, letter: char| "\"`\\".contains(letter) || (letter == '$' && !is_variable(&text[at + 1..]));
+        let escaped = text
+            .char_indices()
+            .flat_map(|(at, letter)| is_special(at, letter).then_some('\\').into_iter().chain([letter]));
         format!("\"{}\"", String::from_iter(escaped))
     } else {
         format!("'{}'", text.replace('\'', r"'\''"))

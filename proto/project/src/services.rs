@@ -1,14 +1,15 @@
 //! Starts the services of a job inside the check, on `localhost`.
 
-use crate::ecosystem::Files;
-use crate::job::Service;
+use crate::ecosystem::ProjectFiles;
+use crate::job::CiService;
 use crate::script::{has_part, quote};
 
 /// The commands that start a service and wait for it. `None` if this machine lacks the program.
-pub(crate) fn start(service: &Service, files: Files<'_>) -> Option<String> {
+pub(crate) fn start(service: &CiService, files: ProjectFiles<'_>) -> Option<String> {
     let image = service.image.split(':').next().unwrap_or_default();
     let has = files.has_program;
-    let variable = |name: &str| service.variables.iter().rfind(|it| it.0 == name).map(|it| quote(&it.1, |_| false));
+    let variable =
+        |name: &str| service.variables.iter().rfind(|(key, _)| key == name).map(|(_, value)| quote(value, |_| false));
     if has_part("redis valkey", image) {
         let names = if has_part("valkey", image) { ["valkey", "redis"] } else { ["redis", "valkey"] };
         let name = names.into_iter().find(|it| has(&format!("{it}-server")))?;
@@ -22,8 +23,9 @@ pub(crate) fn start(service: &Service, files: Files<'_>) -> Option<String> {
         let port = service.port.unwrap_or(5432);
         let user = variable("POSTGRES_USER").unwrap_or("postgres".to_owned());
         let database = Some(variable("POSTGRES_DB").unwrap_or(user.clone())).filter(|it| it != "postgres");
-        let create =
-            database.map(|it| format!(" && createdb -h localhost -p {port} -U {user} {it}")).unwrap_or_default();
+        let create = database
+            .map(|database| format!(" && createdb -h localhost -p {port} -U {user} {database}"))
+            .unwrap_or_default();
         Some(format!(
             "{path}initdb -A trust -E UTF8 -U {user} /tmp/pg{port} >/dev/null && \
              pg_ctl -D /tmp/pg{port} -o '-k /tmp -p {port}' -l /tmp/pg{port}/log -sw start{create}"
@@ -36,7 +38,7 @@ pub(crate) fn start(service: &Service, files: Files<'_>) -> Option<String> {
 }
 
 /// Replaces the host of a service by `localhost` in the value of a variable.
-pub(crate) fn on_localhost(name: &str, value: &str, services: &[Service]) -> String {
+pub(crate) fn on_localhost(name: &str, value: &str, services: &[CiService]) -> String {
     let mut value = value.to_owned();
     for host in services.iter().map(|it| &it.host).filter(|it| !it.is_empty()) {
         // In a URL, the host follows the login. Both are often `postgres`.

@@ -6,8 +6,8 @@ const PROGRAMS: &str =
     "python3 npm cargo go make cmake ctest gcc mvn sh bash true false echo cat touch diff redis-server";
 
 /// The project with these files, on a machine with Python 3.12 and `PROGRAMS`.
-fn find(files: &[(&str, &str)]) -> Project {
-    Project::find(Files {
+fn find(files: &[(&str, &str)]) -> DetectedProject {
+    DetectedProject::find(ProjectFiles {
         paths: &files.iter().map(|it| it.0.to_owned()).collect(),
         read: &|path| files.iter().find(|it| it.0 == path).map_or("", |it| it.1).to_owned(),
         has_program: &|name| has_word(PROGRAMS, name),
@@ -17,22 +17,22 @@ fn find(files: &[(&str, &str)]) -> Project {
 }
 
 /// The project whose only job has this definition.
-fn with_job(job: &str, others: &[(&str, &str)]) -> Project {
+fn with_job(job: &str, others: &[(&str, &str)]) -> DetectedProject {
     let workflow = format!("on: push\njobs:\n  test:\n    {}", job.replace('\n', "\n    "));
     find(&[&[(".github/workflows/ci.yml", workflow.as_str())], others].concat())
 }
 
 /// The project whose only job has a step for each script.
-fn with_scripts(scripts: &[&str], others: &[(&str, &str)]) -> Project {
+fn with_scripts(scripts: &[&str], others: &[(&str, &str)]) -> DetectedProject {
     let steps = serde_json::Value::from_iter(scripts.iter().map(|it| serde_json::json!({ "run": it })));
     with_job(&format!("steps: {steps}"), others)
 }
 
-fn commands(project: &Project) -> (&str, &str) {
+fn commands(project: &DetectedProject) -> (&str, &str) {
     (&project.commands.setup, &project.commands.check)
 }
 
-fn omissions(project: &Project) -> Vec<(Reason, &str)> {
+fn omissions(project: &DetectedProject) -> Vec<(OmissionReason, &str)> {
     project.omissions.iter().map(|it| (it.reason, it.what.as_str())).collect()
 }
 
@@ -75,13 +75,13 @@ jobs:
     assert_eq!(commands(&project), (setup, check));
     assert_eq!(project.origin.as_ref().expect("a job").row, ["os=ubuntu", "python=3.12", "extra=all"]);
     let expected = [
-        (Reason::Secret, "$TOKEN"),
-        (Reason::Secret, "./notify $TOKEN"),
-        (Reason::Root, "sudo apt-get install gettext"),
-        (Reason::OwnToolchain, "actions/setup-python"),
-        (Reason::NoTest, "codecov/codecov-action"),
-        (Reason::NoTest, "ruff check"),
-        (Reason::OtherJob, "nightly"),
+        (OmissionReason::Secret, "$TOKEN"),
+        (OmissionReason::Secret, "./notify $TOKEN"),
+        (OmissionReason::Root, "sudo apt-get install gettext"),
+        (OmissionReason::OwnToolchain, "actions/setup-python"),
+        (OmissionReason::NoTest, "codecov/codecov-action"),
+        (OmissionReason::NoTest, "ruff check"),
+        (OmissionReason::OtherJob, "nightly"),
     ];
     assert_eq!(omissions(&project), expected);
 }
@@ -180,7 +180,7 @@ fn prefers_the_whole_job_and_names_rows_with_other_tests() {
         assert_eq!(find(&[(".gitlab-ci.yml", gitlab.as_str())]).commands.check, "make test", "{gitlab}");
     }
     let project = with_job("strategy: {matrix: {part: [a, b]}}\nsteps: [run: 'make test P=${{ matrix.part }}']", &[]);
-    assert_eq!(omissions(&project), [(Reason::OtherJob, "test (part=b)")]);
+    assert_eq!(omissions(&project), [(OmissionReason::OtherJob, "test (part=b)")]);
 }
 
 #[test]
@@ -242,16 +242,25 @@ unit:
     let (setup, check) = commands(&project);
     assert_eq!(setup, "export URL=redis://localhost:6379/0 PART=a && python3 -m venv .venv && pip install pytest");
     assert!(check.contains("&& redis-server --port 6379 ") && check.ends_with("&& touch a && pytest $PART"), "{check}");
-    assert_eq!(omissions(&project), [(Reason::MissingService, "mysql"), (Reason::Remote, "Security.yml")]);
+    assert_eq!(
+        omissions(&project),
+        [(OmissionReason::MissingService, "mysql"), (OmissionReason::Remote, "Security.yml")]
+    );
 }
 
 #[test]
 fn names_a_missing_program_and_keeps_the_tests_that_fit() {
     let project = with_scripts(&["mix test"], &[]);
-    assert_eq!((commands(&project).1, omissions(&project)), ("mix test", vec![(Reason::MissingProgram, "mix")]));
+    assert_eq!(
+        (commands(&project).1, omissions(&project)),
+        ("mix test", vec![(OmissionReason::MissingProgram, "mix")])
+    );
     let long = format!("make test A={}", "a".repeat(1_010));
     let project = with_scripts(&["make test", &long], &[]);
-    assert_eq!((commands(&project).1, omissions(&project)), ("make test", vec![(Reason::TooLong, long.as_str())]));
+    assert_eq!(
+        (commands(&project).1, omissions(&project)),
+        ("make test", vec![(OmissionReason::TooLong, long.as_str())])
+    );
 }
 
 #[test]
@@ -259,14 +268,14 @@ fn guesses_and_says_why_if_no_job_gives_a_test() {
     let aliases = String::from_iter((1..30).map(|it| format!("a{it}: &a{it} [*a{0}, *a{0}]\n", it - 1)));
     let texts = format!("a: &a {}\nb: [{}]", "a".repeat(100_000), "*a,".repeat(1_000));
     for (job, reason) in [
-        ("uses: a/b/.github/workflows/c.yml@v1", Reason::Remote),
-        ("steps: [uses: actions/download-artifact@v5, run: make test]", Reason::OtherFiles),
-        ("steps: [run: 'make test KEY=${{ secrets.KEY }}']", Reason::Secret),
-        ("steps: [run: \"sh <<END\\nmake test\\nEND\"]", Reason::NotOneLine),
-        ("steps: [", Reason::Unreadable),
-        (&format!("a0: &a0 a\n{aliases}"), Reason::Unreadable),
-        (&texts, Reason::Unreadable),
-        (&"[".repeat(10_000), Reason::Unreadable),
+        ("uses: a/b/.github/workflows/c.yml@v1", OmissionReason::Remote),
+        ("steps: [uses: actions/download-artifact@v5, run: make test]", OmissionReason::OtherFiles),
+        ("steps: [run: 'make test KEY=${{ secrets.KEY }}']", OmissionReason::Secret),
+        ("steps: [run: \"sh <<END\\nmake test\\nEND\"]", OmissionReason::NotOneLine),
+        ("steps: [", OmissionReason::Unreadable),
+        (&format!("a0: &a0 a\n{aliases}"), OmissionReason::Unreadable),
+        (&texts, OmissionReason::Unreadable),
+        (&"[".repeat(10_000), OmissionReason::Unreadable),
     ] {
         let project = with_job(job, &[("go.mod", "")]);
         assert_eq!((&project.origin, commands(&project).1), (&None, "go test ./..."), "{job:.80}");
@@ -292,7 +301,7 @@ fn ends_on_files_that_call_themselves_or_have_the_wrong_types() {
 #[test]
 fn names_a_step_that_runs_only_on_the_default_branch() {
     let job = "steps: [run: make test, {run: make slow-test, if: github.ref == 'refs/heads/master'}]";
-    assert!(omissions(&with_job(job, &[])).contains(&(Reason::OnlyDefaultBranch, "make slow-test")));
+    assert!(omissions(&with_job(job, &[])).contains(&(OmissionReason::OnlyDefaultBranch, "make slow-test")));
 }
 
 #[test]
@@ -307,5 +316,5 @@ fn finds_the_tests_behind_a_task_of_poe_and_otherwise_names_the_job() {
         "[tool.poe.tasks]\nunit = 'pytest'\ncheck = ['all']\nall.sequence = [{ ref = 'unit' }]\nverify.cmd = 'true'";
     let with_task = |name| with_scripts(&[&format!("uv run poe {name}")], &[("pyproject.toml", tasks)]);
     assert!(commands(&with_task("check")).1.ends_with("poe check"), "{:?}", with_task("check"));
-    assert_eq!(omissions(&with_task("verify")), [(Reason::NoKnownTest, "test")]);
+    assert_eq!(omissions(&with_task("verify")), [(OmissionReason::NoKnownTest, "test")]);
 }

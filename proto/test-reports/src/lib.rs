@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   what a command has printed ──┐
-//!   JUnit XML, JSON, TAP files ──┴─▶ Report ─▶ lost_since(base): the tests that no longer pass
+//!   JUnit XML, JSON, TAP files ──┴─▶ TestReport ─▶ lost_since(base): the tests that no longer pass
 //! ```
 //!
 //! The crate does no I/O. The code under test writes the reports, so they are not trusted: names are treated as plain
@@ -20,7 +20,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-pub use compare::Loss;
+pub use compare::TestLoss;
 
 /// Most bytes of a command's output, and most bytes of its report files together.
 pub const BYTES_MAX: usize = 64 << 20;
@@ -29,20 +29,20 @@ const TESTS_MAX: usize = 500_000;
 /// Most characters of a name or a group. Longer ones are cut.
 const NAME_CHARS_MAX: usize = 300;
 /// Follows the name of a test in the entry that counts its skipped subtests. `reports.py` of the runner writes it too.
-const SUBTEST: &str = " (subtest)";
+const SUBTEST_SUFFIX: &str = " (subtest)";
 
 fn pattern(text: &str) -> regex::Regex {
     regex::Regex::new(text).expect("a valid pattern")
 }
 
 /// The first [`NAME_CHARS_MAX`] characters.
-fn cut(text: &str) -> &str {
+fn truncate_name(text: &str) -> &str {
     text.char_indices().nth(NAME_CHARS_MAX).map_or(text, |(end, _)| &text[..end])
 }
 
 /// How a test has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Outcome {
+pub enum TestOutcome {
     /// It has failed, or has broken off.
     Failed,
     /// It has not run, or was expected to fail.
@@ -50,9 +50,9 @@ pub enum Outcome {
     /// It has passed.
     Passed,
 }
-use Outcome::{Failed, Passed, Skipped};
+use TestOutcome::{Failed, Passed, Skipped};
 
-impl Outcome {
+impl TestOutcome {
     fn word(self) -> &'static str {
         match self {
             Failed => "failed",
@@ -73,7 +73,7 @@ pub struct Test {
 
 impl Test {
     fn new(group: &str, name: &str) -> Test {
-        let plain = |text: &str| cut(text.trim()).replace(char::is_control, " ");
+        let plain = |text: &str| truncate_name(text.trim()).replace(char::is_control, " ");
         Test { group: plain(group), name: plain(name) }
     }
 }
@@ -90,7 +90,7 @@ impl fmt::Display for Test {
 
 /// Why a run has no usable report.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unreadable {
+pub enum UnreadableReport {
     /// The output or the files exceed [`BYTES_MAX`], or they name too many tests.
     #[error("it has more than {BYTES_MAX} bytes or {TESTS_MAX} tests")]
     TooLarge,
@@ -104,7 +104,7 @@ pub enum Unreadable {
 
 /// Where printed results come from.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Source {
+enum ReportSource {
     /// The command's output, which has other text too.
     Output,
     /// A file that claims to be a report.
@@ -113,33 +113,33 @@ enum Source {
 
 /// The tests of one run: how often each test has ended with each outcome.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Report {
-    counts: BTreeMap<(Outcome, Test), u64>,
+pub struct TestReport {
+    counts: BTreeMap<(TestOutcome, Test), u64>,
     /// The tests whose last failure was followed by a pass.
     retried: BTreeSet<Test>,
 }
 
-impl Report {
+impl TestReport {
     /// Reads all reports in the output of a command, and in the files that it has written, the oldest file first.
     /// Other text in the output is ignored, but each file must be a report.
     ///
     /// # Errors
-    /// [`Unreadable`] if a part of the report would be missing.
-    pub fn read(output: &[u8], files: &[&[u8]]) -> Result<Report, Unreadable> {
+    /// [`UnreadableReport`] if a part of the report would be missing.
+    pub fn read(output: &[u8], files: &[&[u8]]) -> Result<TestReport, UnreadableReport> {
         if output.len() > BYTES_MAX || files.iter().map(|it| it.len()).sum::<usize>() > BYTES_MAX {
-            return Err(Unreadable::TooLarge);
+            return Err(UnreadableReport::TooLarge);
         }
-        let mut report = Report::default();
-        printed::read(&String::from_utf8_lossy(output), Source::Output, &mut report)?;
+        let mut report = TestReport::default();
+        printed::read(&String::from_utf8_lossy(output), ReportSource::Output, &mut report)?;
         for file in files {
             files::read(&String::from_utf8_lossy(file), &mut report)?;
         }
-        if report.counts.len() > TESTS_MAX { Err(Unreadable::TooLarge) } else { Ok(report) }
+        if report.counts.len() > TESTS_MAX { Err(UnreadableReport::TooLarge) } else { Ok(report) }
     }
 
     /// A pass that is added after a failure of the same test is a retry. Where one name can stand for several tests, as
     /// within one run of Jest, a reader therefore adds the failures last.
-    fn add(&mut self, outcome: Outcome, group: &str, name: &str, count: u64) {
+    fn add(&mut self, outcome: TestOutcome, group: &str, name: &str, count: u64) {
         if count == 0 || self.counts.len() > TESTS_MAX {
             return;
         }
@@ -161,11 +161,11 @@ impl Report {
         }
     }
 
-    fn count_of(&self, outcome: Outcome, test: &Test) -> u64 {
+    fn count_of(&self, outcome: TestOutcome, test: &Test) -> u64 {
         self.counts.get(&(outcome, test.clone())).copied().unwrap_or(0)
     }
 
-    /// The tests that have failed and then passed in this run. [`Report::to_list`] does not store this fact.
+    /// The tests that have failed and then passed in this run. [`TestReport::to_list`] does not store this fact.
     pub fn retried(&self) -> impl Iterator<Item = &Test> {
         self.retried.iter()
     }
@@ -175,18 +175,21 @@ impl Report {
     /// Call this only if the command has exited with 0. Otherwise the pass may belong to another run of the same test,
     /// for example with another version of Python, and the failure is the reason for the exit code.
     #[must_use]
-    pub fn accepting_retries(mut self) -> Report {
+    pub fn accepting_retries(mut self) -> TestReport {
         self.counts.retain(|(outcome, test), _| *outcome != Failed || !self.retried.contains(test));
         self
     }
 
     /// The tests with this outcome, each with how often it occurs.
-    pub fn tests(&self, outcome: Outcome) -> impl Iterator<Item = (&Test, u64)> {
-        self.counts.iter().filter(move |((it, _), _)| *it == outcome).map(|((_, test), count)| (test, *count))
+    pub fn tests(&self, outcome: TestOutcome) -> impl Iterator<Item = (&Test, u64)> {
+        self.counts
+            .iter()
+            .filter(move |((ended_as, _), _)| *ended_as == outcome)
+            .map(|((_, test), count)| (test, *count))
     }
 
     /// How many tests have this outcome.
-    pub fn count(&self, outcome: Outcome) -> u64 {
+    pub fn count(&self, outcome: TestOutcome) -> u64 {
         self.tests(outcome).fold(0, |sum, (_, count)| sum.saturating_add(count))
     }
 
@@ -197,13 +200,13 @@ impl Report {
 
     /// Whether a test has passed, and each passed test has a name.
     pub fn names_its_tests(&self) -> bool {
-        self.count(Passed) > 0 && self.tests(Passed).all(|(it, _)| !it.name.is_empty())
+        self.count(Passed) > 0 && self.tests(Passed).all(|(test, _)| !test.name.is_empty())
     }
 
     /// The counts, such as `12 tests passed, 1 skipped`.
     pub fn summary(&self) -> String {
         let others = [Failed, Skipped].into_iter().filter(|it| self.count(*it) > 0);
-        let others = String::from_iter(others.map(|it| format!(", {} {}", self.count(it), it.word())));
+        let others = String::from_iter(others.map(|outcome| format!(", {} {}", self.count(outcome), outcome.word())));
         match self.count(Passed) {
             1 => format!("1 test passed{others}"),
             passed => format!("{passed} tests passed{others}"),
@@ -215,17 +218,17 @@ impl Report {
         let lines = self
             .counts
             .iter()
-            .map(|((outcome, it), count)| format!("{}\t{count}\t{}\t{}\n", outcome.word(), it.group, it.name));
+            .map(|((outcome, test), count)| format!("{}\t{count}\t{}\t{}\n", outcome.word(), test.group, test.name));
         lines.collect()
     }
 
-    /// Reads what [`Report::to_list`] has written.
-    pub fn from_list(list: &str) -> Option<Report> {
+    /// Reads what [`TestReport::to_list`] has written.
+    pub fn from_list(list: &str) -> Option<TestReport> {
         let entries = list.lines().map(|line| {
             let [word, count, group, name] = Vec::from_iter(line.split('\t'))[..] else { return None };
             let outcome = [Failed, Skipped, Passed].into_iter().find(|it| it.word() == word)?;
             Some(((outcome, Test { group: group.to_owned(), name: name.to_owned() }), count.parse().ok()?))
         });
-        Some(Report { counts: entries.collect::<Option<_>>()?, retried: BTreeSet::new() })
+        Some(TestReport { counts: entries.collect::<Option<_>>()?, retried: BTreeSet::new() })
     }
 }

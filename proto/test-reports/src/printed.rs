@@ -1,9 +1,9 @@
 //! Reads the results that test tools print.
 //!
-//! A tool prints one line for each test, and then its *totals*, such as `3 passed, 1 failed`. But the tests themselves
-//! print too, and may print anything. So a line about one test is only *pending* until the totals follow it, and the
-//! totals decide whether any test has failed. If the totals count more tests than the lines have named, the further
-//! tests are recorded without a name.
+//! A tool prints one line for each test, and then its totals, such as `3 passed, 1 failed`. But the tests themselves
+//! print too, and may print anything. So a line about one test counts only once the totals follow it, and the totals
+//! decide whether any test has failed. If the totals count more tests than the lines have named, the further tests are
+//! recorded without a name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
@@ -12,11 +12,11 @@ use std::sync::LazyLock;
 use regex::Regex;
 use serde::Deserialize;
 
-use crate::Outcome::{self, Failed, Passed, Skipped};
-use crate::{Report, SUBTEST, Source, TESTS_MAX, Unreadable, cut, pattern, tap};
+use crate::TestOutcome::{self, Failed, Passed, Skipped};
+use crate::{ReportSource, SUBTEST_SUFFIX, TESTS_MAX, TestReport, UnreadableReport, pattern, tap, truncate_name};
 
 /// How one tool prints its results. The words in backticks below are the names of capture groups in the patterns.
-struct Format {
+struct OutputFormat {
     /// A line that names the `group` of the following tests.
     heading: Option<Regex>,
     /// Lines about one test, each with its `name` and its `outcome`, and perhaps its `group`. A `suffix` belongs to
@@ -31,14 +31,14 @@ struct Format {
     misses_passes: bool,
 }
 
-fn format(heading: Option<&str>, tests: &[&str], totals: &[&str]) -> Format {
+fn output_format(heading: Option<&str>, tests: &[&str], totals: &[&str]) -> OutputFormat {
     let all = |texts: &[&str]| texts.iter().map(|it| pattern(it)).collect();
     let heading = heading.map(pattern);
-    Format { heading, tests: all(tests), totals: all(totals), has_retries: false, misses_passes: false }
+    OutputFormat { heading, tests: all(tests), totals: all(totals), has_retries: false, misses_passes: false }
 }
 
-static FORMATS: LazyLock<[Format; 7]> = LazyLock::new(|| {
-    let cargo = format(
+static FORMATS: LazyLock<[OutputFormat; 7]> = LazyLock::new(|| {
+    let cargo = output_format(
         Some(r"^ +(?:Running|Doc-tests) (?:unittests )?(?<group>\S+)"),
         &[
             r"^test (?<group>\S+) - (?<name>.*?) ?\(line \d+\)(?:(?<compiled> - compile)|(?<suffix>.*)) \.\.\. (?<outcome>ok|FAILED|ignored)",
@@ -46,19 +46,19 @@ static FORMATS: LazyLock<[Format; 7]> = LazyLock::new(|| {
         ],
         &[r"^test result: \w+\. (?<counts>\d+ passed; \d+ failed; \d+ ignored)"],
     );
-    let nextest = format(
+    let nextest = output_format(
         None,
         &[
             r"^ +(?:TRY \d+ )?(?<outcome>PASS|LEAK|FAIL|SKIP|TIMEOUT) \[.*?\] (?:\(.*?\) )?(?<group>\S+ (?:\S*::)?)(?<name>.+)",
         ],
         &[r"^ +Summary \[.*?\] \S+ tests? run: (?<counts>.*)"],
     );
-    let go = format(
+    let go = output_format(
         None,
         &[r"--- (?<outcome>PASS|FAIL|SKIP): (?<name>\S+) \("],
         &[r"^(?<outcome>ok|FAIL) *\t(?<group>\S+)(?:\t| \[)"],
     );
-    let unittest = format(
+    let unittest = output_format(
         None,
         &[
             r"^(?<outcome>FAIL|ERROR): (?<name>\w+) \((?<group>[\w.]+)\)",
@@ -68,7 +68,7 @@ static FORMATS: LazyLock<[Format; 7]> = LazyLock::new(|| {
         &[r"^unittest: (?<counts>.*)"],
     );
     // Mocha, Node's runner, AVA and Bun.
-    let spec = format(
+    let spec = output_format(
         Some(r"^ *▶ (?<group>.+?)(?: \([\d.]+ms\))?$"),
         &[
             r"^ *(?<outcome>[✓✔✖✘﹣⚠]|\(pass\)|\(fail\)|\(skip\)) (?<name>.+?)(?: [(\[][\d.]+m?s[)\]](?<excuse> # )?.*)?$",
@@ -80,16 +80,16 @@ static FORMATS: LazyLock<[Format; 7]> = LazyLock::new(|| {
             r"^ℹ (?<counts>(?:pass|fail|skipped) \d+(?:, \d+ todo)?)$",
         ],
     );
-    let ctest = format(
+    let ctest = output_format(
         None,
         &[
             r"^ *(?:\d+/\d+)? Test +#\d+: (?<name>.+?) \.*[ *]+(?<outcome>Passed|Skipped|Not Run \(Disabled\)|Failed|Timeout|Exception)",
         ],
         &[r"^\d+% tests passed, [1-9]\d* tests? (?<outcome>failed)", r"^100% tests (?<outcome>passed)"],
     );
-    let minitest = format(None, &[], &[r"^minitest: (?<counts>.*)"]);
-    let [nextest, ctest] = [nextest, ctest].map(|it| Format { has_retries: true, ..it });
-    let unittest = Format { misses_passes: true, ..unittest };
+    let minitest = output_format(None, &[], &[r"^minitest: (?<counts>.*)"]);
+    let [nextest, ctest] = [nextest, ctest].map(|tool| OutputFormat { has_retries: true, ..tool });
+    let unittest = OutputFormat { misses_passes: true, ..unittest };
     [cargo, nextest, go, unittest, spec, ctest, minitest]
 });
 
@@ -97,14 +97,14 @@ static COLOUR: LazyLock<Regex> = LazyLock::new(|| pattern(r"\x1b\[[0-9;]*[A-Za-z
 static COUNT: LazyLock<Regex> = LazyLock::new(|| pattern(r"(\d+) (?:tests? )?(\w+)|^(\w+) (\d+)"));
 /// Totals that give the number of all tests and of those that have not passed, but not the number of passed tests.
 /// `normalised` rewrites them to the usual form, and begins that line with the tool's name, which is listed here.
-static SUMS: LazyLock<[(&str, Regex); 2]> = LazyLock::new(|| {
+static TOTALS_WITHOUT_PASSES: LazyLock<[(&str, Regex); 2]> = LazyLock::new(|| {
     [
         ("unittest", pattern(r"(?m)^Ran (?<all>\d+) tests? in \S+\n\n(?:OK|FAILED|NO TESTS RAN)(?<rest>.*)")),
         ("minitest", pattern(r"(?m)^(?<all>\d+) (?:runs|tests), \d+ assertions,(?<rest>.*)")),
     ]
 });
 /// One count in such totals, such as `2 failures` or `skipped=1`.
-static SUMMAND: LazyLock<Regex> = LazyLock::new(|| pattern(r"(\d+) (?:tests? )?([a-z]+)|(\w[\w ]*)=(\d+)"));
+static OTHER_COUNT: LazyLock<Regex> = LazyLock::new(|| pattern(r"(\d+) (?:tests? )?([a-z]+)|(\w[\w ]*)=(\d+)"));
 /// A test or subtest of unittest with a docstring has its result on the next line.
 static DOCSTRING: LazyLock<Regex> =
     LazyLock::new(|| pattern(r"(?m)^(\w+ \([\w.]+\)|  \w+ \([\w.]+\) [\[(].*[\])])\n.* \.\.\. "));
@@ -121,7 +121,7 @@ static UNITTEST_ENDS: LazyLock<[Regex; 2]> = LazyLock::new(|| {
 /// Node's runner prints the totals `skipped` and `todo` on two lines. Both count as skipped here, so they are joined.
 static NODE_TODO: LazyLock<Regex> = LazyLock::new(|| pattern(r"\nℹ todo (\d+)"));
 
-fn outcome_of(word: &str) -> Option<Outcome> {
+fn outcome_of(word: &str) -> Option<TestOutcome> {
     let word = word.trim_start_matches('(').to_lowercase();
     let begins = |starts: &str| starts.split('|').any(|it| word.starts_with(it));
     if begins("ok|pass|leak|✓|✔") {
@@ -134,8 +134,8 @@ fn outcome_of(word: &str) -> Option<Outcome> {
     }
 }
 
-/// Returns the counts in a text, indexed by `Outcome`: failed, skipped, passed. A count is `None` if the text does not
-/// mention its outcome. Each match of `pattern` has a number and a word, in either order.
+/// Returns the counts in a text, indexed by `TestOutcome`: failed, skipped, passed. A count is `None` if the text does
+/// not mention its outcome. Each match of `pattern` has a number and a word, in either order.
 fn counts(pattern: &Regex, text: &str) -> [Option<u64>; 3] {
     let mut counts = [None::<u64>; 3];
     for found in pattern.captures_iter(text) {
@@ -178,19 +178,19 @@ fn normalised(text: &str) -> String {
     let text = COLOUR.replace_all(text, "").replace("\r\n", "\n");
     let text = NODE_TODO.replace_all(&text, ", $1 todo");
     let mut text = DOCSTRING.replace_all(&text, "$1 ... ").into_owned();
-    for (tool, sum) in SUMS.iter() {
+    for (tool, totals_pattern) in TOTALS_WITHOUT_PASSES.iter() {
         let totals = |found: &regex::Captures<'_>| {
-            let [failed, skipped, _] = counts(&SUMMAND, &found["rest"]).map(|it| it.unwrap_or(0));
+            let [failed, skipped, _] = counts(&OTHER_COUNT, &found["rest"]).map(|it| it.unwrap_or(0));
             let passed = found["all"].parse().unwrap_or(0_u64).saturating_sub(failed).saturating_sub(skipped);
             format!("{tool}: {passed} passed, {failed} failed, {skipped} skipped")
         };
-        text = sum.replace_all(&text, totals).into_owned();
+        text = totals_pattern.replace_all(&text, totals).into_owned();
     }
     with_outcomes_after_names(&text)
 }
 
 /// Adds the results in `text` to the report. Returns whether the text has the results of any known tool.
-pub(crate) fn read(text: &str, source: Source, report: &mut Report) -> Result<bool, Unreadable> {
+pub(crate) fn read(text: &str, source: ReportSource, report: &mut TestReport) -> Result<bool, UnreadableReport> {
     let text = normalised(text);
     let mut is_known = read_go_events(&text, report);
     for format in FORMATS.iter() {
@@ -199,44 +199,46 @@ pub(crate) fn read(text: &str, source: Source, report: &mut Report) -> Result<bo
     Ok(tap::read(&text, source, report)? || is_known)
 }
 
-impl Format {
+impl OutputFormat {
     /// Returns whether the text has totals in this format.
-    fn read(&self, text: &str, report: &mut Report) -> Result<bool, Unreadable> {
+    fn read(&self, text: &str, report: &mut TestReport) -> Result<bool, UnreadableReport> {
         let mut has_totals = false;
         let mut heading = "";
         let mut suites = BTreeSet::new();
-        let mut pending = Pending::default();
+        let mut pending = PendingTests::default();
         for (line_number, line) in text.lines().filter(|it| !is_go_event(it)).enumerate() {
-            let first = |patterns: &[Regex]| patterns.iter().find_map(|it| it.captures(line));
+            let first_match = |patterns: &[Regex]| patterns.iter().find_map(|it| it.captures(line));
             let part = |found: &regex::Captures<'_>, name| found.name(name).map_or("", |it| &line[it.range()]);
-            if let Some(found) = first(&self.totals) {
+            if let Some(found) = first_match(&self.totals) {
                 if pending.tests.iter().any(|it| it.len() > TESTS_MAX) {
-                    return Err(Unreadable::TooLarge);
+                    return Err(UnreadableReport::TooLarge);
                 }
                 has_totals = true;
                 let retried = if self.has_retries { pending.take_retried() } else { Vec::new() };
                 match outcome_of(part(&found, "outcome")) {
-                    Some(outcome) => pending.close_package(outcome, cut(part(&found, "group")), report),
-                    None => pending.close(counts(&COUNT, part(&found, "counts")), self.misses_passes, report),
+                    Some(outcome) => {
+                        pending.apply_package_outcome(outcome, truncate_name(part(&found, "group")), report)
+                    }
+                    None => pending.apply_totals(counts(&COUNT, part(&found, "counts")), self.misses_passes, report),
                 }
-                retried.iter().for_each(|(group, name)| report.note_retry(group, name));
-            } else if let Some(found) = first(&self.tests) {
+                retried.iter().for_each(|test| report.note_retry(test.group, test.name));
+            } else if let Some(found) = first_match(&self.tests) {
                 let name = part(&found, "name");
                 let group = part(&found, "group").trim_end_matches(&format!(".{name}"));
                 let name = if name.is_empty() { "the module's example" } else { name };
                 let Some(outcome) = outcome_of(part(&found, "outcome")) else { continue };
                 // Node's runner ends a suite with a line that looks like a test's result.
-                if suites.remove(cut(name)) {
+                if suites.remove(truncate_name(name)) {
                     pending.push_parent(outcome, name);
                     continue;
                 }
                 let is_only_compiled = outcome == Passed && found.name("compiled").is_some();
                 pending.only_compiled += u64::from(is_only_compiled);
                 let outcome = if is_only_compiled || found.name("excuse").is_some() { Skipped } else { outcome };
-                let suffix = if found.name("subtest").is_some() { SUBTEST } else { part(&found, "suffix") };
+                let suffix = if found.name("subtest").is_some() { SUBTEST_SUFFIX } else { part(&found, "suffix") };
                 pending.push(outcome, PendingTest { heading, group, name, suffix, line_number });
-            } else if let Some(found) = first(self.heading.as_slice()) {
-                heading = cut(part(&found, "group"));
+            } else if let Some(found) = first_match(self.heading.as_slice()) {
+                heading = truncate_name(part(&found, "group"));
                 if line.contains('▶') && suites.len() < TESTS_MAX {
                     suites.insert(heading);
                 }
@@ -256,7 +258,7 @@ struct PendingTest<'a> {
 
 /// The tests whose totals have not followed yet.
 #[derive(Default)]
-struct Pending<'a> {
+struct PendingTests<'a> {
     /// One list for each outcome. A list longer than [`TESTS_MAX`] is incomplete.
     tests: [Vec<PendingTest<'a>>; 3],
     /// The names of Node's suites, and of its tests with subtests, for each outcome. Both kinds look the same.
@@ -265,31 +267,30 @@ struct Pending<'a> {
     only_compiled: u64,
 }
 
-impl<'a> Pending<'a> {
-    fn push(&mut self, outcome: Outcome, test: PendingTest<'a>) {
+impl<'a> PendingTests<'a> {
+    fn push(&mut self, outcome: TestOutcome, test: PendingTest<'a>) {
         let tests = &mut self.tests[outcome as usize];
         if tests.len() <= TESTS_MAX {
             tests.push(test);
         }
     }
 
-    fn push_parent(&mut self, outcome: Outcome, name: &'a str) {
+    fn push_parent(&mut self, outcome: TestOutcome, name: &'a str) {
         let parents = &mut self.parents[outcome as usize];
         if parents.len() <= TESTS_MAX {
             parents.push(name);
         }
     }
 
-    /// Drops each failure that a pass of the same test follows. Returns the groups and names of these tests.
-    fn take_retried(&mut self) -> Vec<(&'a str, &'a str)> {
+    /// Drops each failure that a pass of the same test follows. Returns the dropped failures.
+    fn take_retried(&mut self) -> Vec<PendingTest<'a>> {
         let [failed, _, passed] = &mut self.tests;
-        let last_passes = BTreeMap::from_iter(passed.iter().map(|it| ((it.group, it.name), it.line_number)));
-        let retried = failed.extract_if(.., |it| last_passes.get(&(it.group, it.name)) > Some(&it.line_number));
-        retried.map(|it| (it.group, it.name)).collect()
+        let last_passes = BTreeMap::from_iter(passed.iter().map(|test| ((test.group, test.name), test.line_number)));
+        failed.extract_if(.., |test| last_passes.get(&(test.group, test.name)) > Some(&test.line_number)).collect()
     }
 
     /// Handles a line of totals. For each outcome that has a count, moves the pending tests into the report.
-    fn close(&mut self, counts: [Option<u64>; 3], misses_passes: bool, report: &mut Report) {
+    fn apply_totals(&mut self, counts: [Option<u64>; 3], misses_passes: bool, report: &mut TestReport) {
         let only_compiled = take(&mut self.only_compiled);
         // Two tests may have the same name, so the failures come last.
         for outcome in [Passed, Skipped, Failed] {
@@ -310,19 +311,19 @@ impl<'a> Pending<'a> {
             // Node counts a test with subtests, but no suite. If a test is still missing, any parent may be that test.
             let missing = count.saturating_sub(named.len() as u64);
             let parents = take(&mut self.parents[outcome as usize]);
-            parents.iter().for_each(|it| report.add(outcome, "", it, missing.min(1)));
+            parents.iter().for_each(|parent| report.add(outcome, "", parent, missing.min(1)));
             report.add(outcome, "", "", missing.saturating_sub(parents.len() as u64));
         }
     }
 
-    /// Like `close`, for totals that give only one outcome for a whole Go package or CTest run. If that outcome is a
-    /// pass, drops the pending failures, because their lines can only be text that some test has printed.
-    fn close_package(&mut self, outcome: Outcome, package: &str, report: &mut Report) {
+    /// Like `apply_totals`, for totals that give only one outcome for a whole Go package or CTest run. If that outcome
+    /// is a pass, drops the pending failures, because their lines can only be text that some test has printed.
+    fn apply_package_outcome(&mut self, outcome: TestOutcome, package: &str, report: &mut TestReport) {
         let tests = take(&mut self.tests);
         let has_unnamed_failure = outcome == Failed && tests[Failed as usize].is_empty();
         report.add(Failed, package, "", u64::from(has_unnamed_failure));
         for test_outcome in [Passed, Skipped, Failed].into_iter().filter(|it| *it != Failed || outcome == Failed) {
-            tests[test_outcome as usize].iter().for_each(|it| report.add(test_outcome, package, it.name, 1));
+            tests[test_outcome as usize].iter().for_each(|test| report.add(test_outcome, package, test.name, 1));
         }
     }
 }
@@ -341,7 +342,7 @@ struct GoEvent {
 }
 
 /// Returns whether the text has any event.
-fn read_go_events(text: &str, report: &mut Report) -> bool {
+fn read_go_events(text: &str, report: &mut TestReport) -> bool {
     // The packages in which a test has failed since the package's last result.
     let mut explained = BTreeSet::new();
     for line in text.lines().filter(|it| is_go_event(it)) {

@@ -2,16 +2,16 @@
 
 use super::*;
 
-fn printed(text: &str) -> Report {
-    Report::read(text.as_bytes(), &[]).expect("readable")
+fn printed(text: &str) -> TestReport {
+    TestReport::read(text.as_bytes(), &[]).expect("readable")
 }
 
-fn written(text: &str) -> Report {
-    Report::read(b"", &[text.as_bytes()]).expect("readable")
+fn written(text: &str) -> TestReport {
+    TestReport::read(b"", &[text.as_bytes()]).expect("readable")
 }
 
 /// The names of the failed, the skipped and the passed tests.
-fn names(report: &Report) -> [String; 3] {
+fn names(report: &TestReport) -> [String; 3] {
     let name = |(test, count): (&Test, u64)| if test.name.is_empty() { count.to_string() } else { test.name.clone() };
     [Failed, Skipped, Passed].map(|it| Vec::from_iter(report.tests(it).map(name)).join(","))
 }
@@ -59,7 +59,7 @@ fn reads_the_names_in_each_format() {
         let report = written(sample);
         assert_eq!(names(&report), ["bad", "off", "good"], "{sample}");
         assert_eq!(report.summary(), "1 test passed, 1 failed, 1 skipped");
-        assert_eq!(Report::from_list(&report.to_list()).map(|it| it.counts), Some(report.counts));
+        assert_eq!(TestReport::from_list(&report.to_list()).map(|it| it.counts), Some(report.counts));
     }
 }
 
@@ -88,9 +88,9 @@ fn a_line_that_only_looks_like_a_result_counts_for_nothing() {
 #[test]
 fn refuses_a_malformed_or_oversized_report_and_keeps_names_as_plain_text() {
     for text in [&JUNIT[..JUNIT.len() - 13], "{\"examples\": 3}"] {
-        assert!(matches!(Report::read(b"", &[text.as_bytes()]), Err(Unreadable::Malformed(_))), "{text}");
+        assert!(matches!(TestReport::read(b"", &[text.as_bytes()]), Err(UnreadableReport::Malformed(_))), "{text}");
     }
-    assert_eq!(Report::read(&vec![b'\n'; BYTES_MAX + 1], &[]), Err(Unreadable::TooLarge));
+    assert_eq!(TestReport::read(&vec![b'\n'; BYTES_MAX + 1], &[]), Err(UnreadableReport::TooLarge));
     let report = written(&format!("<testcase name='a&#9;b&#10;passed{}'/>", "x".repeat(9_999)));
     assert_eq!(report.to_list().lines().count(), 1);
     assert!(report.to_list().starts_with("passed\t1\t\ta b passed") && report.to_list().len() < 400);
@@ -134,7 +134,7 @@ fn an_expected_failure_is_not_a_pass_of_the_same_test() {
 }
 
 /// The names of the retried tests, and what `names` says once the retries are accepted.
-fn after_retries(report: Report) -> (String, [String; 3]) {
+fn after_retries(report: TestReport) -> (String, [String; 3]) {
     let retried = Vec::from_iter(report.retried().map(|it| it.name.as_str())).join(",");
     (retried, names(&report.accepting_retries()))
 }
@@ -148,7 +148,7 @@ fn a_file_that_no_reader_knows_is_malformed() {
     let logged = format!("starting\n{failure}");
     let others = ["", "all is well\n", "not ok 1 - no plan\n", "<TestRun/>", r#"{"failures": 1}"#, &logged];
     for file in others.map(str::as_bytes).into_iter().chain([&wide[..], &narrowed]) {
-        assert!(matches!(Report::read(b"", &[file]), Err(Unreadable::Malformed(_))), "{file:?}");
+        assert!(matches!(TestReport::read(b"", &[file]), Err(UnreadableReport::Malformed(_))), "{file:?}");
     }
     for without_tests in ["<testsuites/>", r#"{"testResults": []}"#, "1..0 # SKIP\n", "ok  \tm\t0.1s\n"] {
         assert!(written(without_tests).is_empty(), "{without_tests}");
@@ -169,9 +169,9 @@ fn reads_tap_without_numbers_and_directives_without_a_blank() {
 fn refuses_tap_that_ends_early() {
     for text in ["1..3\nok 1\n", "TAP version 14\nok 1\n", "1..1\nok 1\n1..2\n", "1..2\n    ok 1\nok 1\nok  \tm\t1s\n"]
     {
-        assert_eq!(Report::read(text.as_bytes(), &[]), Err(Unreadable::Incomplete), "{text}");
+        assert_eq!(TestReport::read(text.as_bytes(), &[]), Err(UnreadableReport::Incomplete), "{text}");
     }
-    assert_eq!(Report::read(b"", &[b"1..3\n"]), Err(Unreadable::Incomplete));
+    assert_eq!(TestReport::read(b"", &[b"1..3\n"]), Err(UnreadableReport::Incomplete));
     assert!(printed("1..3\n").is_empty());
     assert_eq!(names(&printed("1..3\nnot ok 1 - a\n")), ["a", "", ""]);
 }
@@ -196,7 +196,7 @@ fn a_test_passes_although_it_skips_subtests() {
     assert_eq!(lost, ["is now skipped: b (subtest) in m.T"]);
     assert_eq!(base.lost_since(&more, &more), []);
     // An earlier build has stored such a test as skipped.
-    let stored = Report::from_list("skipped\t1\tm.T\tb\npassed\t1\tm.T\ta\n").expect("a list");
+    let stored = TestReport::from_list("skipped\t1\tm.T\tb\npassed\t1\tm.T\ta\n").expect("a list");
     assert_eq!(base.lost_since(&stored, &stored), []);
 }
 
@@ -217,7 +217,7 @@ fn a_test_that_fails_and_then_passes_is_retried_and_counts_once() {
         assert_eq!(after_retries(written(sample)), ("a".to_owned(), ["", "", "a"].map(String::from)), "{sample}");
         assert_eq!(written(sample).count(Passed), 1, "{sample}");
     }
-    let two_runs = Report::read(b"", &[failure.as_bytes(), b"<testcase name='a'/>"]).expect("readable");
+    let two_runs = TestReport::read(b"", &[failure.as_bytes(), b"<testcase name='a'/>"]).expect("readable");
     assert_eq!(two_runs.summary(), "1 test passed, 1 failed");
     assert_eq!(two_runs.accepting_retries().summary(), "1 test passed");
 }
@@ -245,7 +245,7 @@ fn names_a_test_of_node_that_has_subtests() {
     assert_eq!(names(&report), ["", "", "outer,inner"]);
     assert_eq!(names(&printed(&format!("{lines}ℹ tests 1\nℹ suites 1\nℹ pass 1\n"))), ["", "", "inner"]);
     // An earlier build has only counted that test.
-    let stored = Report::from_list("passed\t1\t\t\npassed\t1\touter\tinner\n").expect("a list");
+    let stored = TestReport::from_list("passed\t1\t\t\npassed\t1\touter\tinner\n").expect("a list");
     assert_eq!(report.lost_since(&stored, &stored), []);
 }
 
@@ -261,13 +261,13 @@ fn reads_a_long_heading_and_many_totals_in_linear_time() {
 fn refuses_too_many_lines_about_tests() {
     for (line, totals) in [("✔ a\n", "ℹ pass 1\n"), ("ok 1\n", "1..1\n")] {
         let text = line.repeat(TESTS_MAX + 1) + totals;
-        assert_eq!(Report::read(text.as_bytes(), &[]), Err(Unreadable::TooLarge), "{line}");
+        assert_eq!(TestReport::read(text.as_bytes(), &[]), Err(UnreadableReport::TooLarge), "{line}");
     }
 }
 
 /// Takes `GROUP/NAME` for each test, with `-` in front of a skipped one.
-fn run(tests: &str) -> Report {
-    let mut report = Report::default();
+fn run(tests: &str) -> TestReport {
+    let mut report = TestReport::default();
     for test in tests.split_whitespace() {
         let (group, name) = test.trim_start_matches('-').split_once('/').expect("a group");
         report.add(if test.starts_with('-') { Skipped } else { Passed }, group, name, 1);

@@ -18,7 +18,7 @@ fn judges_new_file(old: Files<'_>, path: &str, head: &str, alone: &[&str], for_p
         let whole = format!("{head}{text}\n");
         let new = [old, &[(path, &whole)]].concat();
         let before = compared(old, &new, |it| it.lenient(), |it| it.weakenings());
-        let found = compared(old, &new, |it| it.covering(), |it| it.weakenings());
+        let found = compared(old, &new, |it| it.with_level12_rules(), |it| it.weakenings());
         (found.is_empty() != is_alone || !before.is_empty()).then(|| format!("{text:?}: {before:?}, {found:?}"))
     }));
 }
@@ -55,9 +55,13 @@ fn a_go_test_may_end_with_an_assertion_that_declares_its_value() {
 fn names_the_stub_and_its_line() {
     let old = [("test_a.py", PYTHON)];
     let new = [old[0], ("test_b.py", "import shop\n\nshop.total = lambda prices: 30\n")];
-    let found = compared(&old, &new, |it| it.covering(), |it| it.weakenings());
+    let found = compared(&old, &new, |it| it.with_level12_rules(), |it| it.weakenings());
     assert_eq!(found, ["test_b.py replaces shop.total in line 3, which can affect old tests"]);
-    assert_eq!(compared(&[], &new, |it| it.covering(), |it| it.weakenings()), [""; 0], "there is no old test");
+    assert_eq!(
+        compared(&[], &new, |it| it.with_level12_rules(), |it| it.weakenings()),
+        [""; 0],
+        "there is no old test"
+    );
 }
 
 #[test]
@@ -279,7 +283,7 @@ const C: &str = "static int failures;\nvoid test_a(void);\nint main(void) {\n   
 fn c_may_get_a_test_with_its_call_and_assertions() {
     let with_test = |body: &str, edit: &str| {
         let new = format!("{}/* New. */\nvoid test_b(void) {{\n    {body}\n}}\n", edited(C, edit));
-        compared(&[("test.c", C)], &[("test.c", &new)], |it| it.covering(), |it| it.weakened()).is_none()
+        compared(&[("test.c", C)], &[("test.c", &new)], |it| it.with_level12_rules(), |it| it.weakened()).is_none()
     };
     let call = "    test_a(); => §\n    test_b();";
     for edit in [call, "int main => void test_b(void);\n§", "    test_a(); =>     run_test(test_b, \"b\");\n§"] {
