@@ -1,5 +1,4 @@
-//! The size limits of an *extraction*: the text, symbols, used names, imports and citations that a parser finds in a
-//! file.
+//! Limits the size of what a parser finds in a file: its text, symbols, used names, imports and citations.
 //!
 //! Parsers run in a sandboxed child process, which applies the limits before it replies. The parent process does not
 //! trust the child, so it applies them to the reply again. This file also has helpers that the parsers share.
@@ -39,7 +38,7 @@ pub(crate) fn line_count(text: &[u8]) -> u32 {
 /// The beginning of `text` on one line, with single spaces and without control characters.
 pub(crate) fn one_line(text: &str) -> String {
     let mut line = String::new();
-    for word in text.split(|it: char| it.is_whitespace() || it.is_control()).filter(|it| !it.is_empty()) {
+    for word in text.split(|letter: char| letter.is_whitespace() || letter.is_control()).filter(|it| !it.is_empty()) {
         if !line.is_empty() {
             line.push(' ');
         }
@@ -60,21 +59,26 @@ pub(crate) fn section(name: &str, first: u32, last: u32) -> Symbol {
 
 /// The headings of a document. A section ends before the next heading of its own or a higher level.
 #[derive(Default)]
-pub(crate) struct Outline {
+pub(crate) struct DocumentOutline {
     sections: Vec<Symbol>,
-    /// Level and index of the sections that have not ended.
-    open: Vec<(u8, usize)>,
+    open: Vec<OpenSection>,
 }
 
-impl Outline {
+/// A section that has not ended.
+struct OpenSection {
+    level: u8,
+    index: usize,
+}
+
+impl DocumentOutline {
     /// Begins a section. Level 1 is the highest.
     pub(crate) fn begin(&mut self, level: u8, name: &str, line: u32) {
-        while let Some((_, at)) = self.open.pop_if(|(open_level, _)| *open_level >= level) {
-            let lines = &mut self.sections[at].lines;
+        while let Some(ended) = self.open.pop_if(|open| open.level >= level) {
+            let lines = &mut self.sections[ended.index].lines;
             lines.last = line.saturating_sub(1).max(lines.first);
         }
         if self.sections.len() <= ITEMS_MAX && !name.trim().is_empty() {
-            self.open.push((level, self.sections.len()));
+            self.open.push(OpenSection { level, index: self.sections.len() });
             self.sections.push(section(name, line, u32::MAX));
         }
     }
@@ -90,12 +94,12 @@ pub(crate) fn too_much_text() -> Extraction {
     Extraction::empty(Outcome::Unsupported, format!("too large: its text has more than {} MiB", TEXT_BYTES_MAX >> 20))
 }
 
-fn is_plain(text: &str, bytes_max: usize) -> bool {
+fn is_printable_within(text: &str, bytes_max: usize) -> bool {
     (1..=bytes_max).contains(&text.len()) && !text.contains(char::is_control)
 }
 
 /// Keeps the first `ITEMS_MAX` valid items. Returns whether any item was removed.
-fn keep<T>(list: &mut Vec<T>, is_valid: impl FnMut(&mut T) -> bool) -> bool {
+fn retain_valid<T>(list: &mut Vec<T>, is_valid: impl FnMut(&mut T) -> bool) -> bool {
     let before = list.len();
     list.retain_mut(is_valid);
     list.truncate(ITEMS_MAX);
@@ -117,24 +121,26 @@ pub(crate) fn apply(mut extraction: Extraction, bytes: &[u8]) -> Extraction {
     if extraction.text.as_ref().is_some_and(|it| it.len() > TEXT_BYTES_MAX) {
         return too_much_text();
     }
-    let last = line_count(extraction.text.as_ref().map_or(bytes, String::as_bytes));
-    let all_lines = Lines { first: 1, last };
-    let mut has_lost_items = keep(&mut extraction.symbols, |it| {
-        it.lines.last = it.lines.last.min(last).max(it.lines.first);
-        it.signature = one_line(&it.signature);
-        all_lines.contains(it.lines.first) && is_plain(&it.name, NAME_BYTES_MAX)
+    let last_line = line_count(extraction.text.as_ref().map_or(bytes, String::as_bytes));
+    let all_lines = Lines { first: 1, last: last_line };
+    let mut has_lost_items = retain_valid(&mut extraction.symbols, |symbol| {
+        symbol.lines.last = symbol.lines.last.min(last_line).max(symbol.lines.first);
+        symbol.signature = one_line(&symbol.signature);
+        all_lines.contains(symbol.lines.first) && is_printable_within(&symbol.name, NAME_BYTES_MAX)
     });
-    has_lost_items |= keep(&mut extraction.references, |it| {
-        it.lines.retain(|line| all_lines.contains(*line));
-        it.lines.sort_unstable();
-        it.lines.dedup();
-        it.lines.truncate(USES_MAX);
-        !it.lines.is_empty() && is_plain(&it.name, NAME_BYTES_MAX)
+    has_lost_items |= retain_valid(&mut extraction.references, |reference| {
+        reference.lines.retain(|line| all_lines.contains(*line));
+        reference.lines.sort_unstable();
+        reference.lines.dedup();
+        reference.lines.truncate(USES_MAX);
+        !reference.lines.is_empty() && is_printable_within(&reference.name, NAME_BYTES_MAX)
     });
-    has_lost_items |=
-        keep(&mut extraction.imports, |it| all_lines.contains(it.line) && is_plain(&it.target, TARGET_BYTES_MAX));
-    has_lost_items |=
-        keep(&mut extraction.citations, |it| all_lines.contains(it.line) && is_plain(&it.text, TARGET_BYTES_MAX));
+    has_lost_items |= retain_valid(&mut extraction.imports, |import| {
+        all_lines.contains(import.line) && is_printable_within(&import.target, TARGET_BYTES_MAX)
+    });
+    has_lost_items |= retain_valid(&mut extraction.citations, |citation| {
+        all_lines.contains(citation.line) && is_printable_within(&citation.text, TARGET_BYTES_MAX)
+    });
     extraction.symbols.sort_by_key(|it| it.lines.first);
     extraction.references.sort_by(|one, other| one.name.cmp(&other.name));
     extraction.references.dedup_by(|one, other| one.name == other.name);

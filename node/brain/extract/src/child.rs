@@ -1,12 +1,9 @@
-//! The sandboxed child process that parses files, and the messages that it exchanges with its parent, `Parsers`.
-//!
-//! The first message is a `Task`, which says what kind of child to be. Each later message is a `Job`: one file to
-//! parse.
+//! The sandboxed child process that parses files, and the messages that it exchanges with its parent, `ParserPool`.
 //!
 //! ```text
-//!   parent ── Task ─▶ child enters its sandbox ── missing protections ─▶ parent
-//!   Task::Parse   parent ── Job ─▶ child ── Extraction ─▶ parent, until the input ends
-//!   Task::Pdf     the child becomes pdftotext, and the pipes carry one PDF and its text
+//!   parent ── ChildMode ─▶ child enters its sandbox ── missing protections ─▶ parent
+//!   ChildMode::Parse   parent ── ParseRequest ─▶ child ── Extraction ─▶ parent, until the input ends
+//!   ChildMode::Pdf     the child becomes pdftotext, and the pipes carry one PDF and its text
 //! ```
 
 use std::fs::File;
@@ -18,43 +15,42 @@ use minicbor::{Decode, Encode};
 use redlatch_brain_model::Extractor;
 
 use crate::process::{decode, receive, send};
-use crate::provider::InProcess;
+use crate::provider::InProcessExtractor;
 use crate::{pdf, sandbox};
 
 /// What a child is started for.
 #[derive(Clone, Copy, Encode, Decode)]
 #[cbor(index_only)]
-pub(crate) enum Task {
+pub(crate) enum ChildMode {
     #[n(0)]
     Parse,
     #[n(1)]
     Pdf,
 }
 
-/// A file to read.
 #[derive(Encode, Decode)]
-pub(crate) struct Job<'a> {
+pub(crate) struct ParseRequest<'a> {
     #[b(0)]
     pub(crate) path: &'a str,
     #[cbor(b(1), with = "minicbor::bytes")]
     pub(crate) bytes: &'a [u8],
 }
 
-/// Enters the sandbox, and parses the files that [`Parsers`](crate::Parsers) sends, until standard input ends.
+/// Enters the sandbox, and parses the files that [`crate::ParserPool`] sends, until standard input ends.
 ///
 /// Call it before any other thread starts, because the sandbox covers only the calling thread. Afterwards the process
 /// can do little but exit.
 ///
 /// # Errors
-/// If a pipe breaks, or if the input does not come from `Parsers`.
+/// If a pipe breaks, or if the input does not come from `ParserPool`.
 pub fn serve() -> io::Result<()> {
     // Write to a copy of the descriptor, because `io::stdout()` would flush at each line break.
-    serve_on(File::from(io::stdout().as_fd().try_clone_to_owned()?), &InProcess)
+    serve_on(File::from(io::stdout().as_fd().try_clone_to_owned()?), &InProcessExtractor)
 }
 
 pub(crate) fn serve_on(mut output: File, extractor: &dyn Extractor) -> io::Result<()> {
     let mut input = io::stdin().lock();
-    if let Task::Pdf = decode(&receive(&mut input)?)? {
+    if let ChildMode::Pdf = decode(&receive(&mut input)?)? {
         let program = pdf::program().ok_or_else(|| io::Error::other("pdftotext is not installed"))?;
         send(&mut output, &sandbox::enter(Some(program)))?;
         // `exec` replaces this process, and returns only if it fails.
@@ -66,7 +62,7 @@ pub(crate) fn serve_on(mut output: File, extractor: &dyn Extractor) -> io::Resul
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(()),
             frame => frame?,
         };
-        let job: Job<'_> = decode(&frame)?;
-        send(&mut output, &extractor.extract(job.path, job.bytes)?)?;
+        let request: ParseRequest<'_> = decode(&frame)?;
+        send(&mut output, &extractor.extract(request.path, request.bytes)?)?;
     }
 }

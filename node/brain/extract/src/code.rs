@@ -46,24 +46,24 @@ fn parse_within(language: Language, source: &[u8], mut reports_left: usize) -> R
 
 pub(crate) fn read(language: Language, text: &str) -> Extraction {
     // Some macros of C++ confuse the parser. They are blanked out for the parse, and still recorded as used names.
-    let prepared = (language == Language::Cpp).then(|| cpp::without_marks(text));
-    let (cleaned_source, blanked_macros) = prepared.unzip();
-    let tree = match parse(language, cleaned_source.as_deref().unwrap_or(text.as_bytes())) {
+    let blanked = (language == Language::Cpp).then(|| cpp::blank_annotations(text));
+    let tree = match parse(language, blanked.as_ref().map_or(text.as_bytes(), |it| it.bytes.as_slice())) {
         Ok(tree) => tree,
         Err(reason) => {
             return Extraction::empty(Outcome::Degraded, format!("words without structure: {reason}"));
         }
     };
-    let mut extraction = walk::read(language, &tree, text, &blanked_macros.unwrap_or_default());
+    let blanked_macros = blanked.map(|it| it.macros).unwrap_or_default();
+    let mut extraction = walk::read(language, &tree, text, blanked_macros);
     if tree.root_node().has_error() {
         extraction.outcome = Outcome::Degraded;
-        extraction.reason = format!("syntax error on line {}", first_error(&tree));
+        extraction.reason = format!("syntax error on line {}", first_error_line(&tree));
     }
     extraction
 }
 
-/// The line of the first syntax error. Descends into the first child with an error, until no child has an error.
-fn first_error(tree: &Tree) -> u32 {
+/// Descends into the first child with an error, until no child has an error.
+fn first_error_line(tree: &Tree) -> u32 {
     let mut cursor = tree.walk();
     loop {
         let line = line_after(cursor.node().start_position().row);

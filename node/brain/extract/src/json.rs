@@ -11,13 +11,13 @@ pub(crate) fn read(text: &str) -> Extraction {
         Ok(_) => Extraction::empty(Outcome::Ingested, "parsed"),
         Err(error) => Extraction::empty(Outcome::Degraded, format!("syntax error on line {}", error.line())),
     };
-    extraction.symbols = keys(text);
+    extraction.symbols = key_sections(text);
     extraction
 }
 
 /// Returns a section for each top-level key. The scan tolerates comments and invalid JSON, because many configuration
 /// files have them.
-fn keys(text: &str) -> Vec<Symbol> {
+fn key_sections(text: &str) -> Vec<Symbol> {
     let mut sections: Vec<Symbol> = Vec::new();
     let mut lines = LineFinder::new(text);
     let mut at = 0;
@@ -61,16 +61,20 @@ fn token_length(rest: &[u8]) -> usize {
     let length = match rest {
         [b'/', b'/', ..] => rest.iter().position(|it| *it == b'\n'),
         [b'/', b'*', inner @ ..] => inner.windows(2).position(|it| it == b"*/").map(|it| it + 4),
-        [b'"', inner @ ..] => {
-            let mut is_escaped = false;
-            let end = inner.iter().position(|it| {
-                let ends = !is_escaped && *it == b'"';
-                is_escaped = !is_escaped && *it == b'\\';
-                ends
-            });
-            end.map(|it| it + 2)
-        }
+        [b'"', inner @ ..] => closing_quote(inner).map(|it| it + 2),
         _ => Some(1),
     };
     length.unwrap_or(rest.len())
+}
+
+/// The offset of the first quote that is not escaped.
+fn closing_quote(bytes: &[u8]) -> Option<usize> {
+    let mut is_escaped = false;
+    for (offset, byte) in bytes.iter().enumerate() {
+        if !is_escaped && *byte == b'"' {
+            return Some(offset);
+        }
+        is_escaped = !is_escaped && *byte == b'\\';
+    }
+    None
 }

@@ -3,7 +3,7 @@
 use pulldown_cmark::{Event, LinkType, Options, Parser, Tag, TagEnd};
 use redlatch_brain_model::{Citation, CitationKind, Extraction, Outcome};
 
-use crate::bounds::{self, Outline};
+use crate::bounds::{self, DocumentOutline};
 use crate::text::LineFinder;
 
 /// The extensions that make inline code such as `a.b` a file name. With any other ending, `b` is a member of `a`.
@@ -14,7 +14,7 @@ pub(crate) fn read(text: &str) -> Extraction {
     let options = Options::ENABLE_TABLES | Options::ENABLE_FOOTNOTES | Options::ENABLE_YAML_STYLE_METADATA_BLOCKS;
     let mut extraction = Extraction::empty(Outcome::Ingested, "parsed");
     let mut lines = LineFinder::new(text);
-    let mut outline = Outline::default();
+    let mut outline = DocumentOutline::default();
     // While inside a heading: its line, and its text so far.
     let mut heading: Option<(u32, String)> = None;
     for (event, range) in Parser::new_ext(text, options).into_offset_iter() {
@@ -54,8 +54,8 @@ fn is_local(target: &str) -> bool {
 /// Whether a piece of inline code cites a path or a symbol. Returns `None` if it looks like neither. A plain word gives
 /// `None` too, because it is just as often a command or a value.
 fn kind_of_code(code: &str) -> Option<CitationKind> {
-    let is_path_like =
-        code.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) && code.contains(char::is_alphabetic);
+    let is_path_like = code.chars().all(|letter| letter.is_alphanumeric() || "/._-".contains(letter))
+        && code.contains(char::is_alphabetic);
     let has_extension = code.rsplit_once('.').is_some_and(|(stem, ending)| {
         !stem.is_empty() && EXTENSIONS.split(' ').any(|it| it.eq_ignore_ascii_case(ending))
     });
@@ -65,8 +65,8 @@ fn kind_of_code(code: &str) -> Option<CitationKind> {
     }
     let name = code.trim_end_matches("()").trim_end_matches('!');
     let is_identifier = |part: &str| {
-        part.starts_with(|it: char| it.is_alphabetic() || it == '_')
-            && part.chars().all(|it| it.is_alphanumeric() || it == '_')
+        part.starts_with(|first: char| first.is_alphabetic() || first == '_')
+            && part.chars().all(|letter| letter.is_alphanumeric() || letter == '_')
     };
     let is_name = name.split("::").flat_map(|it| it.split('.')).all(is_identifier);
     let has_both_cases = name.contains(char::is_uppercase) && name.contains(char::is_lowercase);

@@ -6,8 +6,8 @@ use std::process::Command;
 
 use redlatch_brain_model::{Extraction, Outcome};
 
-use crate::bounds::{self, Outline, TEXT_BYTES_MAX, line_after};
-use crate::process::Process;
+use crate::bounds::{self, DocumentOutline, TEXT_BYTES_MAX, line_after};
+use crate::process::{ConversionOutput, ParserProcess};
 
 /// Where to look for `pdftotext`. `PATH` is not searched, because it may lead into the repository.
 const PROGRAMS: [&str; 3] = ["/usr/bin/pdftotext", "/usr/local/bin/pdftotext", "/opt/homebrew/bin/pdftotext"];
@@ -31,7 +31,7 @@ pub(crate) fn command(program: &Path) -> Command {
 pub(crate) fn read(
     program: Option<&Path>,
     bytes: &[u8],
-    start: impl FnOnce(&Path) -> io::Result<Process>,
+    start: impl FnOnce(&Path) -> io::Result<ParserProcess>,
 ) -> io::Result<Extraction> {
     let Some(program) = program else {
         return Ok(Extraction::empty(
@@ -40,17 +40,17 @@ pub(crate) fn read(
         ));
     };
     let mut process = start(program)?;
-    let (output, status) = match process.convert(bytes, TEXT_BYTES_MAX) {
+    let ConversionOutput { stdout, status } = match process.convert(bytes, TEXT_BYTES_MAX) {
         Ok(ended) => ended,
         Err(error) if error.kind() == io::ErrorKind::FileTooLarge => {
             return Ok(bounds::too_much_text());
         }
         Err(error) => return Ok(process.failure(&error)),
     };
-    let complaints = process.complaints();
+    let stderr = process.stderr_text();
     Ok(match status.code() {
-        Some(0) => pages(&String::from_utf8_lossy(&output), complaints.contains("Syntax Error")),
-        Some(CANNOT_OPEN) if complaints.contains("password") || complaints.contains("security handler") => {
+        Some(0) => extract_pages(&String::from_utf8_lossy(&stdout), stderr.contains("Syntax Error")),
+        Some(CANNOT_OPEN) if stderr.contains("password") || stderr.contains("security handler") => {
             Extraction::empty(Outcome::Unsupported, "encrypted")
         }
         Some(NOT_PERMITTED) => Extraction::empty(Outcome::Unsupported, "encrypted: its text may not be copied"),
@@ -60,10 +60,10 @@ pub(crate) fn read(
 }
 
 /// Builds the extraction from the output of `pdftotext`. `is_damaged` says that the program reported syntax errors.
-fn pages(output: &str, is_damaged: bool) -> Extraction {
+fn extract_pages(output: &str, is_damaged: bool) -> Extraction {
     let mut text = String::new();
     let mut line_count = 0;
-    let mut outline = Outline::default();
+    let mut outline = DocumentOutline::default();
     // A form feed ends each page.
     for (number, page) in output.split('\u{c}').map(str::trim).enumerate().filter(|(_, page)| !page.is_empty()) {
         outline.begin(1, &format!("Page {}", number + 1), line_after(line_count));

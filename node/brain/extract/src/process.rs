@@ -1,7 +1,4 @@
 //! Talks to a parser's child process through pipes, with a deadline on every read and write.
-//!
-//! A *frame* is one message on a pipe: its length, and then its CBOR. A process's *complaints* are the first bytes that
-//! it wrote to standard error.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::fd::AsFd;
@@ -18,7 +15,7 @@ use rustix::io::Errno;
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 /// The largest frame. It has room for any file that is parsed, and for any extraction within the limits of `bounds`.
 const FRAME_BYTES_MAX: u32 = 64 << 20;
-const COMPLAINT_BYTES_MAX: usize = 4096;
+const STDERR_BYTES_MAX: usize = 4096;
 
 /// Writes a message as CBOR, after its length in four bytes.
 pub(crate) fn send(output: &mut impl Write, message: &impl Encode<()>) -> io::Result<()> {
@@ -42,41 +39,51 @@ pub(crate) fn receive(input: &mut impl Read) -> io::Result<Vec<u8>> {
     Ok(frame)
 }
 
-/// Decodes a message.
 pub(crate) fn decode<'a, T: minicbor::Decode<'a, ()>>(frame: &'a [u8]) -> io::Result<T> {
     minicbor::decode(frame).map_err(|error| io::Error::new(ErrorKind::InvalidData, error.to_string()))
 }
 
+/// The result of [`ParserProcess::convert`].
+pub(crate) struct ConversionOutput {
+    pub(crate) stdout: Vec<u8>,
+    pub(crate) status: ExitStatus,
+}
+
 /// A running child process. Reading and writing fail with [`ErrorKind::TimedOut`] after the deadline. Dropping kills
 /// the process.
-pub(crate) struct Process {
+pub(crate) struct ParserProcess {
     child: Child,
     input: Option<ChildStdin>,
     output: ChildStdout,
-    /// Its standard error. `None` after the process has closed it.
-    errors: Option<ChildStderr>,
-    /// The beginning of its standard error.
-    complaints: Vec<u8>,
+    /// `None` after the process has closed it.
+    stderr: Option<ChildStderr>,
+    stderr_start: Vec<u8>,
     deadline: Instant,
 }
 
-impl Process {
+impl ParserProcess {
     /// Starts a command with an empty environment.
-    pub(crate) fn start(mut command: Command, timeout: Duration) -> io::Result<Process> {
+    pub(crate) fn start(mut command: Command, timeout: Duration) -> io::Result<ParserProcess> {
         let mut child =
             command.env_clear().stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         let output = child.stdout.take().ok_or(ErrorKind::BrokenPipe)?;
         let input = child.stdin.take();
-        let errors = child.stderr.take();
-        let process =
-            Process { child, input, output, errors, complaints: Vec::new(), deadline: Instant::now() + timeout };
+        let stderr = child.stderr.take();
+        let process = ParserProcess {
+            child,
+            input,
+            output,
+            stderr,
+            stderr_start: Vec::new(),
+            deadline: Instant::now() + timeout,
+        };
         // A blocking write would wait until the child has read everything.
         process.input.iter().try_for_each(|it| fcntl_setfl(it, OFlags::NONBLOCK))?;
         Ok(process)
     }
 
     /// Sets the deadline to `timeout` from this moment.
-    pub(crate) fn allow(&mut self, timeout: Duration) {
+    pub(crate) fn reset_deadline(&mut self, timeout: Duration) {
         self.deadline = Instant::now() + timeout;
     }
 
@@ -84,14 +91,14 @@ impl Process {
         matches!(self.child.try_wait(), Ok(None))
     }
 
-    pub(crate) fn complaints(&self) -> String {
-        String::from_utf8_lossy(&self.complaints).into_owned()
+    pub(crate) fn stderr_text(&self) -> String {
+        String::from_utf8_lossy(&self.stderr_start).into_owned()
     }
 
     /// Gives the process its whole input, and returns its whole output and its exit status. Fails with `FileTooLarge`
     /// if the output exceeds `bytes_max`. The process must read all its input before it writes, or both sides may
     /// block.
-    pub(crate) fn convert(&mut self, input: &[u8], bytes_max: usize) -> io::Result<(Vec<u8>, ExitStatus)> {
+    pub(crate) fn convert(&mut self, input: &[u8], bytes_max: usize) -> io::Result<ConversionOutput> {
         match self.write_all(input) {
             Err(error) if error.kind() != ErrorKind::BrokenPipe => return Err(error),
             // Close the input. A broken pipe is not an error here: the exit status says why the process stopped
@@ -104,9 +111,9 @@ impl Process {
         }
         // Read standard error to its end. Then poll for the exit status, which appears shortly after the pipes close.
         loop {
-            let is_stderr_open = self.errors.is_some();
+            let is_stderr_open = self.stderr.is_some();
             if !is_stderr_open && let Some(status) = self.child.try_wait()? {
-                return Ok((output, status));
+                return Ok(ConversionOutput { stdout: output, status });
             }
             self.poll(PollFlags::empty(), if is_stderr_open { Duration::MAX } else { Duration::from_millis(1) })?;
         }
@@ -134,10 +141,10 @@ impl Process {
             PollFlags::OUT => self.input.as_ref().map(AsFd::as_fd),
             _ => None,
         };
-        let pipe = pipe.map(|it| PollFd::from_borrowed_fd(it, wanted));
+        let pipe = pipe.map(|descriptor| PollFd::from_borrowed_fd(descriptor, wanted));
         let has_pipe = pipe.is_some();
-        let errors = self.errors.as_ref().map(|it| PollFd::new(it, PollFlags::IN));
-        let mut watched: Vec<_> = pipe.into_iter().chain(errors).collect();
+        let stderr = self.stderr.as_ref().map(|it| PollFd::new(it, PollFlags::IN));
+        let mut watched: Vec<_> = pipe.into_iter().chain(stderr).collect();
         match poll(&mut watched, Some(&timeout)) {
             Ok(_) | Err(Errno::INTR) => {}
             Err(error) => return Err(error.into()),
@@ -145,15 +152,15 @@ impl Process {
         // `watched` has the wanted pipe first, if there is one, and then standard error.
         let is_ready = |at: usize| watched.get(at).is_some_and(|it| !it.revents().is_empty());
         let is_pipe_ready = has_pipe && is_ready(0);
-        let has_complaint = is_ready(usize::from(has_pipe));
-        if let Some(errors) = self.errors.as_mut()
-            && has_complaint
+        let is_stderr_ready = is_ready(usize::from(has_pipe));
+        if let Some(stderr) = self.stderr.as_mut()
+            && is_stderr_ready
         {
-            let mut part = [0; COMPLAINT_BYTES_MAX];
-            match errors.read(&mut part)? {
-                0 => self.errors = None,
+            let mut part = [0; STDERR_BYTES_MAX];
+            match stderr.read(&mut part)? {
+                0 => self.stderr = None,
                 length => {
-                    self.complaints.extend(part[..length].iter().take(COMPLAINT_BYTES_MAX - self.complaints.len()))
+                    self.stderr_start.extend(part[..length].iter().take(STDERR_BYTES_MAX - self.stderr_start.len()))
                 }
             }
         }
@@ -161,14 +168,14 @@ impl Process {
     }
 }
 
-impl Read for Process {
+impl Read for ParserProcess {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while !self.poll(PollFlags::IN, Duration::MAX)? {}
         self.output.read(buffer)
     }
 }
 
-impl Write for Process {
+impl Write for ParserProcess {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         loop {
             match self.input.as_mut().ok_or(ErrorKind::BrokenPipe)?.write(bytes) {
@@ -183,7 +190,7 @@ impl Write for Process {
     }
 }
 
-impl Drop for Process {
+impl Drop for ParserProcess {
     fn drop(&mut self) {
         #[expect(clippy::let_underscore_must_use, reason = "fails only if the process has already ended")]
         let _ = self.child.kill();

@@ -1,5 +1,5 @@
-//! Selects the *provider* of a file, which is the parser for its format, and runs that parser in the calling process.
-//! The sandboxed child calls this code for each file that it receives.
+//! Selects the parser for a file's format, and runs it in the calling process. The sandboxed child calls this code for
+//! each file that it receives.
 
 use std::borrow::Cow;
 use std::io;
@@ -8,12 +8,12 @@ use std::path::Path;
 use redlatch_brain_model::{Extraction, Extractor, FILE_BYTES_MAX, Outcome};
 
 use crate::code::{self, Language};
-use crate::process::{Process, TIMEOUT};
+use crate::process::{ParserProcess, TIMEOUT};
 use crate::{bounds, json, markdown, office, pdf, text, xml};
 
-/// The parser that reads a file.
+/// Each format has one parser.
 #[derive(Clone, Copy)]
-pub(crate) enum Provider {
+pub(crate) enum FileFormat {
     Code(Language),
     /// A `.h` file, whose content decides whether it is C or C++.
     Header,
@@ -26,59 +26,59 @@ pub(crate) enum Provider {
     Text,
 }
 
-impl Provider {
-    pub(crate) fn of(path: &str) -> Provider {
+impl FileFormat {
+    pub(crate) fn of(path: &str) -> FileFormat {
         let extension = path.rsplit_once('.').map_or("", |it| it.1);
         match extension.to_ascii_lowercase().as_str() {
-            "rs" => Provider::Code(Language::Rust),
-            "py" | "pyi" => Provider::Code(Language::Python),
-            "go" => Provider::Code(Language::Go),
-            "js" | "jsx" | "mjs" | "cjs" => Provider::Code(Language::JavaScript),
-            "ts" | "mts" | "cts" => Provider::Code(Language::TypeScript),
-            "tsx" => Provider::Code(Language::Tsx),
-            "java" => Provider::Code(Language::Java),
-            "c" => Provider::Code(Language::C),
-            "h" => Provider::Header,
-            "cc" | "cpp" | "cxx" | "hh" | "hpp" | "hxx" | "inl" | "ipp" | "tpp" => Provider::Code(Language::Cpp),
-            "cs" => Provider::Code(Language::CSharp),
-            "rb" | "rake" | "ru" => Provider::Code(Language::Ruby),
-            "kt" | "kts" => Provider::Code(Language::Kotlin),
-            "php" | "phtml" => Provider::Code(Language::Php),
-            "md" | "markdown" | "mdx" => Provider::Markdown,
-            "json" | "jsonc" => Provider::Json,
-            "xml" | "xsd" | "xsl" | "xslt" | "svg" => Provider::Xml,
-            "docx" | "docm" | "xlsx" | "xlsm" | "pptx" | "pptm" | "odt" | "ods" | "odp" => Provider::Office,
-            "pdf" => Provider::Pdf(pdf::program()),
-            _ if path.rsplit('/').next() == Some("Rakefile") => Provider::Code(Language::Ruby),
-            _ => Provider::Text,
+            "rs" => FileFormat::Code(Language::Rust),
+            "py" | "pyi" => FileFormat::Code(Language::Python),
+            "go" => FileFormat::Code(Language::Go),
+            "js" | "jsx" | "mjs" | "cjs" => FileFormat::Code(Language::JavaScript),
+            "ts" | "mts" | "cts" => FileFormat::Code(Language::TypeScript),
+            "tsx" => FileFormat::Code(Language::Tsx),
+            "java" => FileFormat::Code(Language::Java),
+            "c" => FileFormat::Code(Language::C),
+            "h" => FileFormat::Header,
+            "cc" | "cpp" | "cxx" | "hh" | "hpp" | "hxx" | "inl" | "ipp" | "tpp" => FileFormat::Code(Language::Cpp),
+            "cs" => FileFormat::Code(Language::CSharp),
+            "rb" | "rake" | "ru" => FileFormat::Code(Language::Ruby),
+            "kt" | "kts" => FileFormat::Code(Language::Kotlin),
+            "php" | "phtml" => FileFormat::Code(Language::Php),
+            "md" | "markdown" | "mdx" => FileFormat::Markdown,
+            "json" | "jsonc" => FileFormat::Json,
+            "xml" | "xsd" | "xsl" | "xslt" | "svg" => FileFormat::Xml,
+            "docx" | "docm" | "xlsx" | "xlsm" | "pptx" | "pptm" | "odt" | "ods" | "odp" => FileFormat::Office,
+            "pdf" => FileFormat::Pdf(pdf::program()),
+            _ if path.rsplit('/').next() == Some("Rakefile") => FileFormat::Code(Language::Ruby),
+            _ => FileFormat::Text,
         }
     }
 
-    /// The provider's name and version, which a snapshot stores with each file. Raise the version whenever the provider
+    /// The parser's name and version, which a snapshot stores with each file. Raise the version whenever the parser
     /// reads any file differently, so that the next ingest parses its files again.
-    pub(crate) fn name(self) -> &'static str {
+    pub(crate) fn parser_version(self) -> &'static str {
         match self {
-            Provider::Code(Language::Rust) => "rust/1",
-            Provider::Code(Language::Python) => "python/1",
-            Provider::Code(Language::Go) => "go/1",
-            Provider::Code(Language::JavaScript) => "javascript/1",
-            Provider::Code(Language::TypeScript) => "typescript/1",
-            Provider::Code(Language::Tsx) => "tsx/1",
-            Provider::Code(Language::Java) => "java/1",
-            Provider::Code(Language::C) => "c/1",
-            Provider::Code(Language::Cpp) => "cpp/1",
-            Provider::Code(Language::CSharp) => "csharp/1",
-            Provider::Code(Language::Ruby) => "ruby/1",
-            Provider::Code(Language::Kotlin) => "kotlin/1",
-            Provider::Code(Language::Php) => "php/1",
-            Provider::Header => "header/1",
-            Provider::Markdown => "markdown/1",
-            Provider::Json => "json/1",
-            Provider::Xml => "xml/1",
-            Provider::Office => "office/1",
-            Provider::Pdf(Some(_)) => "pdf/1",
-            Provider::Pdf(None) => "pdf-unavailable/1",
-            Provider::Text => "text/1",
+            FileFormat::Code(Language::Rust) => "rust/1",
+            FileFormat::Code(Language::Python) => "python/1",
+            FileFormat::Code(Language::Go) => "go/1",
+            FileFormat::Code(Language::JavaScript) => "javascript/1",
+            FileFormat::Code(Language::TypeScript) => "typescript/1",
+            FileFormat::Code(Language::Tsx) => "tsx/1",
+            FileFormat::Code(Language::Java) => "java/1",
+            FileFormat::Code(Language::C) => "c/1",
+            FileFormat::Code(Language::Cpp) => "cpp/1",
+            FileFormat::Code(Language::CSharp) => "csharp/1",
+            FileFormat::Code(Language::Ruby) => "ruby/1",
+            FileFormat::Code(Language::Kotlin) => "kotlin/1",
+            FileFormat::Code(Language::Php) => "php/1",
+            FileFormat::Header => "header/1",
+            FileFormat::Markdown => "markdown/1",
+            FileFormat::Json => "json/1",
+            FileFormat::Xml => "xml/1",
+            FileFormat::Office => "office/1",
+            FileFormat::Pdf(Some(_)) => "pdf/1",
+            FileFormat::Pdf(None) => "pdf-unavailable/1",
+            FileFormat::Text => "text/1",
         }
     }
 
@@ -88,12 +88,14 @@ impl Provider {
             return Ok(extraction);
         }
         let extraction = match self {
-            Provider::Pdf(program) => pdf::read(program, bytes, |it| Process::start(pdf::command(it), TIMEOUT))?,
-            Provider::Office => office::read(bytes),
+            FileFormat::Pdf(program) => {
+                pdf::read(program, bytes, |path| ParserProcess::start(pdf::command(path), TIMEOUT))?
+            }
+            FileFormat::Office => office::read(bytes),
             _ => match text::decode(bytes) {
                 None => Extraction::empty(Outcome::Unsupported, "binary"),
                 Some(Cow::Borrowed(text)) => self.read_text(text),
-                // The text was converted, so the extraction must carry it: its line numbers refer to this text.
+                // The text was converted, so the extraction must include it: its line numbers refer to this text.
                 Some(Cow::Owned(text)) => {
                     let parsed = self.read_text(&text);
                     Extraction { text: Some(text), ..parsed }
@@ -104,14 +106,14 @@ impl Provider {
     }
 
     fn read_text(self, text: &str) -> Extraction {
-        match (self, text::machine_made(text)) {
+        match (self, text::generated_reason(text)) {
             // Markdown is parsed even if it is generated, because links point to the headings of generated pages too.
-            (Provider::Markdown, _) => markdown::read(text),
+            (FileFormat::Markdown, _) => markdown::read(text),
             (_, Some(reason)) => Extraction::empty(Outcome::Degraded, reason),
-            (Provider::Code(language), None) => code::read(language, text),
-            (Provider::Header, None) => code::read(header_language(text), text),
-            (Provider::Json, None) => json::read(text),
-            (Provider::Xml, None) => xml::read(text),
+            (FileFormat::Code(language), None) => code::read(language, text),
+            (FileFormat::Header, None) => code::read(header_language(text), text),
+            (FileFormat::Json, None) => json::read(text),
+            (FileFormat::Xml, None) => xml::read(text),
             _ => Extraction::empty(Outcome::Degraded, "words without structure: no parser knows this kind of file"),
         }
     }
@@ -133,28 +135,28 @@ pub(crate) fn without_parser(bytes: &[u8]) -> Option<Extraction> {
             format!("too large: more than {} MiB", FILE_BYTES_MAX >> 20),
         ));
     }
-    text::placeholder(bytes).map(|reason| Extraction::empty(Outcome::Unsupported, reason))
+    text::unreadable_reason(bytes).map(|reason| Extraction::empty(Outcome::Unsupported, reason))
 }
 
 /// Reads files in the calling process, without a sandbox. It is for tests and trusted files.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct InProcess;
+pub struct InProcessExtractor;
 
-impl Extractor for InProcess {
+impl Extractor for InProcessExtractor {
     fn provider(&self, path: &str) -> &'static str {
-        Provider::of(path).name()
+        FileFormat::of(path).parser_version()
     }
 
     fn extract(&self, path: &str, bytes: &[u8]) -> io::Result<Extraction> {
-        Provider::of(path).read(bytes)
+        FileFormat::of(path).read(bytes)
     }
 }
 
 /// Runs only tree-sitter on a file, in the calling process, as the baseline of a benchmark. Returns whether it built a tree.
 pub fn parse_only(path: &str, bytes: &[u8]) -> bool {
-    match Provider::of(path) {
-        Provider::Code(language) => code::parse(language, bytes).is_ok(),
-        Provider::Header => code::parse(header_language(&String::from_utf8_lossy(bytes)), bytes).is_ok(),
+    match FileFormat::of(path) {
+        FileFormat::Code(language) => code::parse(language, bytes).is_ok(),
+        FileFormat::Header => code::parse(header_language(&String::from_utf8_lossy(bytes)), bytes).is_ok(),
         _ => false,
     }
 }

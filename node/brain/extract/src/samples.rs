@@ -6,7 +6,7 @@ use redlatch_brain_model::{Extraction, Extractor};
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
-use crate::InProcess;
+use crate::InProcessExtractor;
 
 pub(crate) const RUST: &str = "mod wire;
 use crate::store::{self, Store, disk::{load as read}, all::*};
@@ -257,13 +257,15 @@ pub(crate) const JSON: &str =
 pub(crate) const XML: &str = "<?xml version=\"1.0\"?>\n<p:project>\n  <target name=\"a &amp; b\">\n    <inner>&lt;&#65;</inner>\n  </target>\n  <empty/>\n</p:project>\n";
 
 pub(crate) fn read(path: &str, bytes: impl AsRef<[u8]>) -> Extraction {
-    InProcess.extract(path, bytes.as_ref()).unwrap()
+    InProcessExtractor.extract(path, bytes.as_ref()).unwrap()
 }
 
 /// Kind, name and lines of each symbol.
 pub(crate) fn outline(read: &Extraction) -> String {
-    let symbols =
-        read.symbols.iter().map(|it| format!("{:?} {} {}-{}", it.kind, it.name, it.lines.first, it.lines.last));
+    let symbols = read
+        .symbols
+        .iter()
+        .map(|symbol| format!("{:?} {} {}-{}", symbol.kind, symbol.name, symbol.lines.first, symbol.lines.last));
     symbols.collect::<Vec<_>>().join(", ")
 }
 

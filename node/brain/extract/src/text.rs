@@ -5,12 +5,11 @@ use std::borrow::Cow;
 
 use crate::bounds::line_after;
 
-/// The length of a file's *head*: the first bytes, by which the file is classified. Git searches the same number of
-/// bytes for a zero to recognise a binary file.
-const HEAD_BYTES: usize = 8000;
+/// How many of its first bytes classify a file. Git searches as many for a zero to recognise a binary file.
+const CLASSIFIED_BYTES: usize = 8000;
 const MINIFIED_BYTES_MIN: usize = 2048;
 const MINIFIED_AVERAGE_LINE_BYTES: usize = 500;
-const ENCRYPTED: [&[u8]; 5] = [
+const ENCRYPTED_PREFIXES: [&[u8]; 5] = [
     b"\0GITCRYPT",
     b"-----BEGIN PGP MESSAGE-----",
     b"-----BEGIN AGE ENCRYPTED FILE-----",
@@ -19,11 +18,11 @@ const ENCRYPTED: [&[u8]; 5] = [
 ];
 
 /// If the bytes are a Git LFS pointer or are encrypted, returns the reason why the real content cannot be read.
-pub(crate) fn placeholder(bytes: &[u8]) -> Option<&'static str> {
+pub(crate) fn unreadable_reason(bytes: &[u8]) -> Option<&'static str> {
     if bytes.len() < 1024 && bytes.starts_with(b"version https://git-lfs.github.com/spec/") {
         return Some("a Git LFS pointer: the content is not in the repository");
     }
-    ENCRYPTED.iter().any(|it| bytes.starts_with(it)).then_some("encrypted")
+    ENCRYPTED_PREFIXES.iter().any(|it| bytes.starts_with(it)).then_some("encrypted")
 }
 
 /// The text without a byte-order mark, or `None` for a binary file. The text is borrowed if the file is valid UTF-8 and
@@ -34,14 +33,14 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<Cow<'_, str>> {
         [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
         _ if is_wide_ascii(bytes, u16::from_le_bytes) => utf16(bytes, u16::from_le_bytes),
         _ if is_wide_ascii(bytes, u16::from_be_bytes) => utf16(bytes, u16::from_be_bytes),
-        _ if head(bytes).contains(&0) => return None,
+        _ if first_bytes(bytes).contains(&0) => return None,
         [0xef, 0xbb, 0xbf, rest @ ..] | rest => str::from_utf8(rest).map_or_else(|_| latin1(rest), Cow::Borrowed),
     };
-    // A converted text counts as binary if more than 2 % of its head are control characters.
+    // A converted text counts as binary if more than 2 % of its first bytes are control characters.
     if matches!(text, Cow::Owned(_)) {
-        let head = head(text.as_bytes());
-        let controls = head.iter().filter(|it| it.is_ascii_control() && !it.is_ascii_whitespace());
-        if controls.count() * 50 > head.len() {
+        let start = first_bytes(text.as_bytes());
+        let controls = start.iter().filter(|byte| byte.is_ascii_control() && !byte.is_ascii_whitespace());
+        if controls.count() * 50 > start.len() {
             return None;
         }
     }
@@ -49,19 +48,19 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<Cow<'_, str>> {
     Some(if has_lone_return { Cow::Owned(text.replace("\r\n", "\n").replace('\r', "\n")) } else { text })
 }
 
-fn head(bytes: &[u8]) -> &[u8] {
-    &bytes[..bytes.len().min(HEAD_BYTES)]
+fn first_bytes(bytes: &[u8]) -> &[u8] {
+    &bytes[..bytes.len().min(CLASSIFIED_BYTES)]
 }
 
 /// Whether the bytes begin like UTF-16 without a byte-order mark.
 fn is_wide_ascii(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> bool {
     let (units, rest) = bytes.as_chunks();
-    units.len() >= 4 && rest.is_empty() && units.iter().take(16).all(|it| matches!(unit(*it), 9..=13 | 32..=255))
+    units.len() >= 4 && rest.is_empty() && units.iter().take(16).all(|pair| matches!(unit(*pair), 9..=13 | 32..=255))
 }
 
 fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Cow<'static, str> {
     let letters = char::decode_utf16(bytes.as_chunks().0.iter().map(|it| unit(*it)));
-    letters.map(|it| it.unwrap_or(char::REPLACEMENT_CHARACTER)).collect()
+    letters.map(|decoded| decoded.unwrap_or(char::REPLACEMENT_CHARACTER)).collect()
 }
 
 /// Decodes each byte that is not valid UTF-8 as Latin-1. The valid parts are kept, because one stray byte must not
@@ -76,7 +75,7 @@ fn latin1(bytes: &[u8]) -> Cow<'static, str> {
 }
 
 /// If the text looks minified or generated, returns the reason for reading only its words.
-pub(crate) fn machine_made(text: &str) -> Option<&'static str> {
+pub(crate) fn generated_reason(text: &str) -> Option<&'static str> {
     let count = |byte| text.bytes().filter(|it| *it == byte).count();
     let has_long_lines =
         text.len() >= MINIFIED_BYTES_MIN && text.len() / (count(b'\n') + 1) > MINIFIED_AVERAGE_LINE_BYTES;
@@ -84,16 +83,16 @@ pub(crate) fn machine_made(text: &str) -> Option<&'static str> {
     if has_long_lines && count(b' ') * 10 < text.len() {
         return Some("minified: only its words are read");
     }
-    let lines = || text[..text.floor_char_boundary(HEAD_BYTES)].lines().map(str::trim);
+    let lines = || text[..text.floor_char_boundary(CLASSIFIED_BYTES)].lines().map(str::trim);
     let is_comment = |line: &&str| {
         line.is_empty() || ["//", "/*", "*", "#", "<!--", "<?", "--", ";"].iter().any(|it| line.starts_with(it))
     };
-    let is_lock_file = lines().take(5).any(|it| it.starts_with("\"lockfileVersion\":"));
-    let is_generated = is_lock_file || lines().take_while(is_comment).any(is_generator_mark);
+    let is_lock_file = lines().take(5).any(|line| line.starts_with("\"lockfileVersion\":"));
+    let is_generated = is_lock_file || lines().take_while(is_comment).any(is_generator_notice);
     is_generated.then_some("generated: only its words are read")
 }
 
-fn is_generator_mark(comment: &str) -> bool {
+fn is_generator_notice(comment: &str) -> bool {
     let comment = comment.to_ascii_lowercase();
     let has_any = |words: &[&str]| words.iter().any(|it| comment.contains(it));
     has_any(&["generated"])

@@ -10,8 +10,11 @@ use crate::bounds::{self, ITEMS_MAX, one_line, section};
 use crate::text::LineFinder;
 
 /// One piece of an XML document. The names of elements are given without their namespace prefix.
-pub(crate) enum Item<'a> {
-    Open(&'a str, &'a BytesStart<'a>),
+pub(crate) enum XmlItem<'a> {
+    Open {
+        name: &'a str,
+        tag: &'a BytesStart<'a>,
+    },
     Close(&'a str),
     Text(&'a str),
     /// A reference to an entity that XML itself does not define.
@@ -20,7 +23,7 @@ pub(crate) enum Item<'a> {
 
 /// Calls `visit` with each item and the offset of its first byte. At a syntax error, stops and returns the error's
 /// offset as `Err`.
-pub(crate) fn walk(text: &str, mut visit: impl FnMut(Item<'_>, usize)) -> Result<(), usize> {
+pub(crate) fn walk(text: &str, mut visit: impl FnMut(XmlItem<'_>, usize)) -> Result<(), usize> {
     let mut reader = Reader::from_str(text);
     reader.config_mut().expand_empty_elements = true;
     let mut depth = 0_usize;
@@ -29,17 +32,17 @@ pub(crate) fn walk(text: &str, mut visit: impl FnMut(Item<'_>, usize)) -> Result
         match reader.read_event().map_err(|_| at)? {
             Event::Start(tag) => {
                 depth += 1;
-                visit(Item::Open(tag.local_name().into_inner(), &tag), at);
+                visit(XmlItem::Open { name: tag.local_name().into_inner(), tag: &tag }, at);
             }
             Event::End(tag) => {
                 depth = depth.checked_sub(1).ok_or(at)?;
-                visit(Item::Close(tag.local_name().into_inner()), at);
+                visit(XmlItem::Close(tag.local_name().into_inner()), at);
             }
-            Event::Text(part) => visit(Item::Text(&part), at),
-            Event::CData(part) => visit(Item::Text(&part), at),
+            Event::Text(part) => visit(XmlItem::Text(&part), at),
+            Event::CData(part) => visit(XmlItem::Text(&part), at),
             Event::GeneralRef(name) => match name.resolve_char_ref().map_err(|_| at)? {
-                Some(letter) => visit(Item::Text(letter.encode_utf8(&mut [0; 4])), at),
-                None => visit(resolve_xml_entity(&name).map_or(Item::Entity, Item::Text), at),
+                Some(letter) => visit(XmlItem::Text(letter.encode_utf8(&mut [0; 4])), at),
+                None => visit(resolve_xml_entity(&name).map_or(XmlItem::Entity, XmlItem::Text), at),
             },
             Event::Eof if depth > 0 => return Err(at),
             Event::Eof => return Ok(()),
@@ -57,7 +60,7 @@ pub(crate) fn find_attribute(tag: &BytesStart<'_>, is_wanted: impl Fn(&str) -> b
 
 /// The value of the attribute `name`, whatever its namespace prefix is.
 pub(crate) fn attribute(tag: &BytesStart<'_>, name: &str) -> Option<String> {
-    find_attribute(tag, |it| it.rsplit(':').next() == Some(name))
+    find_attribute(tag, |full_name| full_name.rsplit(':').next() == Some(name))
 }
 
 /// Extracts the root element and its direct children as sections. A section is named by its attribute `id` or `name`,
@@ -70,7 +73,7 @@ pub(crate) fn read(text: &str) -> Extraction {
     let mut open = Vec::new();
     let mut has_entity = false;
     let walked = walk(text, |item, at| match item {
-        Item::Open(element, tag) => {
+        XmlItem::Open { name: element, tag } => {
             depth += 1;
             if depth <= 2 && extraction.symbols.len() <= ITEMS_MAX {
                 let name = attribute(tag, "id").or_else(|| attribute(tag, "name")).filter(|it| !it.trim().is_empty());
@@ -81,7 +84,7 @@ pub(crate) fn read(text: &str) -> Extraction {
                 bounds::push(&mut extraction.symbols, part);
             }
         }
-        Item::Close(_) => {
+        XmlItem::Close(_) => {
             if let Some((_, index)) = open.pop_if(|(opened_at, _)| *opened_at == depth) {
                 // For `<a/>`, the offset of the close is just past the element, so step back by one byte.
                 let is_empty = text.as_bytes().get(..at).is_some_and(|it| it.ends_with(b"/>"));
@@ -89,8 +92,8 @@ pub(crate) fn read(text: &str) -> Extraction {
             }
             depth -= 1;
         }
-        Item::Entity => has_entity = true,
-        Item::Text(_) => {}
+        XmlItem::Entity => has_entity = true,
+        XmlItem::Text(_) => {}
     });
     if let Err(at) = walked {
         extraction.outcome = Outcome::Degraded;

@@ -1,6 +1,6 @@
 //! Keeps the latest snapshots of a clone in a folder, for programs that answer one question and end.
 //!
-//! Each snapshot of a commit is a file named `GENERATION-COMMIT`, where the *generation* counts the ingests. No file is
+//! Each snapshot of a commit is a file named `GENERATION-COMMIT`, and each ingest raises the generation. No file is
 //! synced to disk, because a damaged snapshot fails the check of its digests, and is then built again.
 //!
 //! The latest snapshot of a work tree has a separate file. So uncommitted edits neither push the snapshot of a commit
@@ -11,44 +11,51 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use crate::error::Error;
-use crate::git::{ObjectId, Repository};
-use crate::ingest::{Plan, ingest};
+use crate::git::{IndexedRepository, ObjectId};
+use crate::ingest::{IngestPlan, ingest};
 use crate::snapshot::Snapshot;
 
 /// Enough for a few branches.
 const SNAPSHOTS_KEPT: usize = 4;
 /// The file to which a snapshot is written before it is renamed.
-const PARTIAL: &str = "partial";
-/// The file with the snapshot of a work tree.
-const UNCOMMITTED: &str = "uncommitted";
+const PARTIAL_FILE: &str = "partial";
+const WORK_TREE_FILE: &str = "uncommitted";
 
 /// The snapshot of a commit.
-pub struct Cached {
+pub struct CachedSnapshot {
     /// The snapshot.
     pub snapshot: Snapshot,
     /// The number of ingests up to this one.
     pub generation: u64,
     /// The error that kept the snapshot from being saved, such as a full disk. The snapshot is then only in memory.
-    pub unsaved: Option<io::Error>,
+    pub save_error: Option<io::Error>,
+}
+
+/// The file with the snapshot of a commit. Files are ordered by generation first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct SnapshotFile {
+    generation: u64,
+    commit: ObjectId,
+    path: PathBuf,
 }
 
 /// A folder of snapshots. Several processes may use it at once.
-pub struct Cache {
+pub struct SnapshotCache {
     folder: PathBuf,
 }
 
-impl Cache {
+impl SnapshotCache {
     /// The snapshots below `folder`. The folder need not exist.
-    pub fn new(folder: &Path) -> Cache {
-        Cache { folder: folder.join("snapshots") }
+    pub fn new(folder: &Path) -> SnapshotCache {
+        SnapshotCache { folder: folder.join("snapshots") }
     }
 
     /// The stored snapshot for `plan`, or else a new one. `plan.previous` is not used.
-    pub fn get(&self, repository: &Repository, plan: &Plan<'_>) -> Result<Cached, Error> {
-        // There is an overlay if the plan is for the temporary commit of a work tree.
-        if let Some(overlay) = repository.overlay(plan.commit) {
-            let base = overlay.base.map(|commit| self.get(repository, &Plan { commit, ..*plan })).transpose()?;
-            let stored = open_current(&self.folder.join(UNCOMMITTED), repository, plan);
+    pub fn get(&self, repository: &IndexedRepository, plan: &IngestPlan<'_>) -> Result<CachedSnapshot, Error> {
+        if let Some(work_tree) = repository.work_tree_commit(plan.commit) {
+            let base =
+                work_tree.base.map(|commit| self.get(repository, &IngestPlan { commit, ..*plan })).transpose()?;
+            let stored = open_current(&self.folder.join(WORK_TREE_FILE), repository, plan);
             return match self.work_tree_snapshot(base, stored, repository, plan) {
                 Err(Error::Corrupt) => self.rebuild(repository, plan),
                 other => other,
@@ -62,23 +69,23 @@ impl Cache {
         if let Some(cached) = self.find(repository, plan) {
             return Ok(cached);
         }
-        let previous = self.list().first().and_then(|(_, _, path)| Snapshot::open(path).ok());
-        let built = match ingest(repository, &Plan { previous: previous.as_ref(), ..*plan }) {
-            Err(Error::Corrupt) => ingest(repository, &Plan { previous: None, ..*plan }),
+        let previous = self.list().first().and_then(|it| Snapshot::open(&it.path).ok());
+        let built = match ingest(repository, &IngestPlan { previous: previous.as_ref(), ..*plan }) {
+            Err(Error::Corrupt) => ingest(repository, &IngestPlan { previous: None, ..*plan }),
             other => other,
         };
-        let (snapshot, _) = built?;
-        self.publish(snapshot, &lock)
+        self.publish(built?.snapshot, &lock)
     }
 
-    /// Like [`Cache::get`], but trusts no stored snapshot. Call it after a query has met [`Error::Corrupt`].
-    pub fn rebuild(&self, repository: &Repository, plan: &Plan<'_>) -> Result<Cached, Error> {
-        if let Some(overlay) = repository.overlay(plan.commit) {
-            let base = overlay.base.map(|commit| self.rebuild(repository, &Plan { commit, ..*plan })).transpose()?;
+    /// Like [`SnapshotCache::get`], but trusts no stored snapshot. Call it after a query has met [`Error::Corrupt`].
+    pub fn rebuild(&self, repository: &IndexedRepository, plan: &IngestPlan<'_>) -> Result<CachedSnapshot, Error> {
+        if let Some(work_tree) = repository.work_tree_commit(plan.commit) {
+            let base =
+                work_tree.base.map(|commit| self.rebuild(repository, &IngestPlan { commit, ..*plan })).transpose()?;
             return self.work_tree_snapshot(base, None, repository, plan);
         }
         let lock = self.lock();
-        let (snapshot, _) = ingest(repository, &Plan { previous: None, ..*plan })?;
+        let snapshot = ingest(repository, &IngestPlan { previous: None, ..*plan })?.snapshot;
         self.publish(snapshot, &lock)
     }
 
@@ -86,36 +93,41 @@ impl Cache {
     /// is the snapshot of `HEAD`, and tries to save it.
     fn work_tree_snapshot(
         &self,
-        base: Option<Cached>,
+        base: Option<CachedSnapshot>,
         stored: Option<Snapshot>,
-        repository: &Repository,
-        plan: &Plan<'_>,
-    ) -> Result<Cached, Error> {
+        repository: &IndexedRepository,
+        plan: &IngestPlan<'_>,
+    ) -> Result<CachedSnapshot, Error> {
         let generation = base.as_ref().map_or(0, |it| it.generation);
         if let Some(snapshot) = stored {
-            return Ok(Cached { snapshot, generation, unsaved: None });
+            return Ok(CachedSnapshot { snapshot, generation, save_error: None });
         }
-        let (snapshot, _) = ingest(repository, &Plan { previous: base.as_ref().map(|it| &it.snapshot), ..*plan })?;
+        let snapshot =
+            ingest(repository, &IngestPlan { previous: base.as_ref().map(|it| &it.snapshot), ..*plan })?.snapshot;
         let bytes = snapshot.bytes()?;
-        let unsaved = self.lock().and_then(|_lock| self.save(&bytes, UNCOMMITTED)).err();
-        Ok(Cached { snapshot, generation, unsaved })
+        let save_error = self.lock().and_then(|_lock| self.save(&bytes, WORK_TREE_FILE)).err();
+        Ok(CachedSnapshot { snapshot, generation, save_error })
     }
 
-    /// Generation, commit and file of each snapshot, newest first.
-    fn list(&self) -> Vec<(u64, ObjectId, PathBuf)> {
+    /// Newest first.
+    fn list(&self) -> Vec<SnapshotFile> {
         let parse = |entry: fs::DirEntry| {
             let name = entry.file_name();
             let (generation, commit) = name.to_str()?.split_once('-')?;
-            Some((generation.parse().ok()?, ObjectId::parse(commit)?, entry.path()))
+            Some(SnapshotFile {
+                generation: generation.parse().ok()?,
+                commit: ObjectId::parse(commit)?,
+                path: entry.path(),
+            })
         };
         let mut all: Vec<_> = fs::read_dir(&self.folder).into_iter().flatten().flatten().filter_map(parse).collect();
         all.sort_unstable_by(|a, b| b.cmp(a));
         all
     }
 
-    fn find(&self, repository: &Repository, plan: &Plan<'_>) -> Option<Cached> {
-        let (generation, _, path) = self.list().into_iter().find(|(_, commit, _)| *commit == plan.commit)?;
-        Some(Cached { snapshot: open_current(&path, repository, plan)?, generation, unsaved: None })
+    fn find(&self, repository: &IndexedRepository, plan: &IngestPlan<'_>) -> Option<CachedSnapshot> {
+        let SnapshotFile { generation, path, .. } = self.list().into_iter().find(|it| it.commit == plan.commit)?;
+        Some(CachedSnapshot { snapshot: open_current(&path, repository, plan)?, generation, save_error: None })
     }
 
     fn lock(&self) -> io::Result<fs::File> {
@@ -126,16 +138,16 @@ impl Cache {
     }
 
     /// Saves a commit's snapshot as the next generation, and removes the oldest snapshots. If the lock could not be
-    /// taken or saving fails, the snapshot is still returned, with the error in `unsaved`.
-    fn publish(&self, snapshot: Snapshot, lock: &io::Result<fs::File>) -> Result<Cached, Error> {
+    /// taken or saving fails, the snapshot is still returned, with the error in `save_error`.
+    fn publish(&self, snapshot: Snapshot, lock: &io::Result<fs::File>) -> Result<CachedSnapshot, Error> {
         let older = self.list();
-        let generation = older.first().map_or(1, |(latest, ..)| latest.saturating_add(1));
-        let unsaved = match lock {
+        let generation = older.first().map_or(1, |it| it.generation.saturating_add(1));
+        let save_error = match lock {
             Ok(_) => self.save(&snapshot.bytes()?, &format!("{generation}-{}", snapshot.commit())).err(),
             Err(error) => Some(io::Error::new(error.kind(), error.to_string())),
         };
-        if unsaved.is_none() {
-            for (_, _, path) in older.iter().skip(SNAPSHOTS_KEPT - 1) {
+        if save_error.is_none() {
+            for SnapshotFile { path, .. } in older.iter().skip(SNAPSHOTS_KEPT - 1) {
                 #[expect(
                     clippy::let_underscore_must_use,
                     reason = "what is left does no harm, and may be gone already"
@@ -143,11 +155,11 @@ impl Cache {
                 let _ = fs::remove_file(path);
             }
         }
-        Ok(Cached { snapshot, generation, unsaved })
+        Ok(CachedSnapshot { snapshot, generation, save_error })
     }
 
     fn save(&self, bytes: &[u8], name: &str) -> io::Result<()> {
-        let partial = self.folder.join(PARTIAL);
+        let partial = self.folder.join(PARTIAL_FILE);
         fs::File::create(&partial)
             .and_then(|mut file| file.write_all(bytes))
             .and_then(|()| fs::rename(&partial, self.folder.join(name)))
@@ -157,7 +169,7 @@ impl Cache {
 
 /// Opens the snapshot in a file, if it is the one that `plan` would build. A snapshot with a shallow history is
 /// outdated once the clone has its full history.
-fn open_current(path: &Path, repository: &Repository, plan: &Plan<'_>) -> Option<Snapshot> {
+fn open_current(path: &Path, repository: &IndexedRepository, plan: &IngestPlan<'_>) -> Option<Snapshot> {
     let snapshot = Snapshot::open(path).ok()?;
     let is_current = snapshot.commit() == plan.commit
         && snapshot.patterns() == plan.paths.patterns()

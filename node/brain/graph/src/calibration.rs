@@ -1,8 +1,7 @@
 //! Fits the thresholds of `seek` to a repository's history, and measures how often each verdict was right.
 //!
-//! A *verdict* (`act`, `verify` or `abstain`) says how far to trust an answer. To calibrate the verdicts, an ingest
-//! picks one recent commit as the *base*, and replays older commits on its snapshot. Each such *task* asks `seek` with
-//! the commit's subject line. It is a *hit* if the commit modified one of the five best files.
+//! An ingest picks one recent commit as the base, and replays older commits on its snapshot. A replay asks `seek` with
+//! the commit's subject line, and is a hit if the commit modified one of the five best files.
 //!
 //! ```text
 //!   latest commits ─▶ base commit ─▶ its snapshot ─▶ replay of earlier subjects ─▶ thresholds, hit rates
@@ -19,23 +18,23 @@ use crate::git::ObjectId;
 
 /// The base is the commit with the lowest id among this many of the latest, so it changes about once in 32 commits.
 const BASE_WINDOW: usize = 64;
-/// With fewer tasks, nothing is measured.
-const TASKS_MIN: usize = 50;
-/// The hit rate of a verdict has a percentage only if at least this many tasks got that verdict.
+/// With fewer replays, nothing is measured.
+const REPLAYS_MIN: usize = 50;
+/// The hit rate of a verdict has a percentage only if at least this many replays got that verdict.
 const ANSWERS_MIN: u32 = 10;
 /// A history with fewer commits is short. There, a question may well be about the repository even if no commit
 /// resembles it.
 pub(crate) const SHORT_HISTORY: usize = 100;
-/// The threshold of support is fitted so that about this share of a repository's own tasks gets `abstain`.
+/// The threshold of support is fitted so that about this share of a repository's own replays gets `abstain`.
 const ABSTAINED_PERCENT: usize = 5;
 /// The threshold of confidence is fitted so that less than this share of the `act` verdicts is wrong.
 const WRONG_ACTS_PERCENT: usize = 2;
 /// The range for the threshold of support. Subjects in a uniform style resemble each other, so they all get a high
 /// support. Without the upper end, the threshold would rise so far that plainly worded questions got `abstain`.
-const SUPPORT: RangeInclusive<i64> = -2_000..=-500;
+const SUPPORT_RANGE: RangeInclusive<i64> = -2_000..=-500;
 /// The range for the threshold of confidence. It is narrow, because the fit depends on only a few wrong answers, and
 /// chance must not move the threshold far.
-const CONFIDENCE: RangeInclusive<i64> = 2_500..=3_200;
+const CONFIDENCE_RANGE: RangeInclusive<i64> = 2_500..=3_200;
 
 /// What the verdict for a question depends on. The log odds are in thousandths. Where a fixed rule decides, they are
 /// `i64::MIN` or `i64::MAX`, which fail or pass every threshold.
@@ -47,6 +46,13 @@ pub(crate) struct Odds {
     pub(crate) confidence: i64,
     /// Whether only the best file defines a name in the question, and every word of the question occurs in some file.
     pub(crate) is_unique: bool,
+}
+
+/// The result of replaying one commit.
+#[derive(Clone, Copy)]
+pub(crate) struct ReplayOutcome {
+    pub(crate) odds: Odds,
+    pub(crate) is_hit: bool,
 }
 
 /// The lowest support that gets an answer instead of `abstain`, and the lowest confidence that gets `act`.
@@ -62,18 +68,21 @@ pub(crate) struct Thresholds {
 impl Thresholds {
     const UNMEASURED: Thresholds = Thresholds { support: -1_200, confidence: None };
 
-    /// Fits the thresholds to earlier tasks. Each trial has the odds of one task, and whether the task was a hit.
-    fn fit(trials: &[(Odds, bool)]) -> Thresholds {
-        let mut supports: Vec<i64> = trials.iter().map(|(odds, _)| odds.support).collect();
+    fn fit(replays: &[ReplayOutcome]) -> Thresholds {
+        let mut supports: Vec<i64> = replays.iter().map(|it| it.odds.support).collect();
         supports.sort_unstable();
-        let support = supports.get(trials.len() * ABSTAINED_PERCENT / 100).copied().unwrap_or_default();
-        let support = support.clamp(*SUPPORT.start(), *SUPPORT.end());
+        let support = supports.get(replays.len() * ABSTAINED_PERCENT / 100).copied().unwrap_or_default();
+        let support = support.clamp(*SUPPORT_RANGE.start(), *SUPPORT_RANGE.end());
         let with_confidence = |confidence| Thresholds { support, confidence: Some(confidence) };
         let is_reliable = |thresholds: &Thresholds| {
-            let acts = trials.iter().filter(|(odds, _)| thresholds.verdict(*odds) == Verdict::Act);
-            100 * acts.clone().filter(|(_, is_hit)| !is_hit).count() < WRONG_ACTS_PERCENT * acts.count()
+            let acts = replays.iter().filter(|replay| thresholds.verdict(replay.odds) == Verdict::Act);
+            100 * acts.clone().filter(|it| !it.is_hit).count() < WRONG_ACTS_PERCENT * acts.count()
         };
-        CONFIDENCE.step_by(100).map(with_confidence).find(is_reliable).unwrap_or(with_confidence(*CONFIDENCE.end()))
+        CONFIDENCE_RANGE
+            .step_by(100)
+            .map(with_confidence)
+            .find(is_reliable)
+            .unwrap_or(with_confidence(*CONFIDENCE_RANGE.end()))
     }
 
     pub(crate) fn verdict(&self, odds: Odds) -> Verdict {
@@ -90,7 +99,7 @@ impl Thresholds {
 /// What the history says about the verdicts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Calibration {
-    /// Not measured, because the history has too few tasks.
+    /// Not measured, because the history has too few commits to replay.
     #[default]
     #[n(0)]
     ShortHistory,
@@ -98,12 +107,12 @@ pub(crate) enum Calibration {
     #[n(1)]
     MissingFiles,
     #[n(2)]
-    Measured(#[n(0)] Measurement),
+    Measured(#[n(0)] MeasuredVerdicts),
 }
 
-/// The fitted thresholds, and a pair for each verdict: how many tasks got the verdict, and how many of those were hits.
+/// The fitted thresholds, and a pair for each verdict: how many replays got it, and how many of those were hits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Measurement {
+pub(crate) struct MeasuredVerdicts {
     #[n(0)]
     thresholds: Thresholds,
     #[n(1)]
@@ -115,35 +124,34 @@ pub(crate) struct Measurement {
 }
 
 impl Calibration {
-    /// How many of the latest commits are candidates for the base, given the number of small commits in the history,
-    /// `changes`. Returns 0 if the history is too short.
-    pub(crate) fn window(changes: usize) -> usize {
-        changes.saturating_sub(SHORT_HISTORY + TASKS_MIN).div_ceil(4).min(BASE_WINDOW)
+    /// How many of the latest commits are candidates for the base. Returns 0 if the history is too short.
+    pub(crate) fn window(small_commits: usize) -> usize {
+        small_commits.saturating_sub(SHORT_HISTORY + REPLAYS_MIN).div_ceil(4).min(BASE_WINDOW)
     }
 
-    /// Fits the thresholds to the replayed tasks, and counts the hits of each verdict.
-    pub(crate) fn of(trials: &[(Odds, bool)]) -> Calibration {
-        if trials.len() < TASKS_MIN {
+    /// Fits the thresholds to the replays, and counts the hits of each verdict.
+    pub(crate) fn of(replays: &[ReplayOutcome]) -> Calibration {
+        if replays.len() < REPLAYS_MIN {
             return Calibration::ShortHistory;
         }
-        let thresholds = Thresholds::fit(trials);
+        let thresholds = Thresholds::fit(replays);
         let [act, verify, abstain] = [Verdict::Act, Verdict::Verify, Verdict::Abstain].map(|verdict| {
-            let given = trials.iter().filter(|(odds, _)| thresholds.verdict(*odds) == verdict);
-            given.fold((0, 0), |(answers, hits), &(_, is_hit)| (answers + 1, hits + u32::from(is_hit)))
+            let given = replays.iter().filter(|replay| thresholds.verdict(replay.odds) == verdict);
+            given.fold((0, 0), |(answers, hits), replay| (answers + 1, hits + u32::from(replay.is_hit)))
         });
-        Calibration::Measured(Measurement { thresholds, act, verify, abstain })
+        Calibration::Measured(MeasuredVerdicts { thresholds, act, verify, abstain })
     }
 
     pub(crate) fn thresholds(&self) -> Thresholds {
         match self {
-            Calibration::Measured(it) => it.thresholds,
+            Calibration::Measured(measurement) => measurement.thresholds,
             Calibration::ShortHistory | Calibration::MissingFiles => Thresholds::UNMEASURED,
         }
     }
 
     pub(crate) fn hit_rate(&self, verdict: Verdict) -> HitRate {
         let cause = match self {
-            Calibration::Measured(it) => return it.hit_rate(verdict),
+            Calibration::Measured(measurement) => return measurement.hit_rate(verdict),
             Calibration::ShortHistory => "the history is too short",
             Calibration::MissingFiles => "the clone lacks the files of earlier commits",
         };
@@ -151,7 +159,7 @@ impl Calibration {
     }
 }
 
-impl Measurement {
+impl MeasuredVerdicts {
     fn hit_rate(&self, verdict: Verdict) -> HitRate {
         let tasks = self.act.0 + self.verify.0 + self.abstain.0;
         let ((answers, hits), files) = match verdict {
@@ -169,9 +177,9 @@ impl Measurement {
     }
 }
 
-/// What a calibration depends on, besides the permitted paths and the providers.
+/// What a calibration depends on, besides the permitted paths and the parsers.
 #[derive(Clone, Copy, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Base {
+pub(crate) struct CalibrationBase {
     #[n(0)]
     pub(crate) commit: ObjectId,
     /// In a shallow clone, the number of commits from the base to the oldest commit. `None` in a complete clone.
@@ -187,7 +195,9 @@ mod tests {
     fn thresholds_follow_the_history_within_their_ranges() {
         let fit = |least_support: i64, misses: i64| {
             let odds = |it: i64| Odds { support: least_support + it, confidence: 2_400 + 10 * it, is_unique: false };
-            let fitted = Thresholds::fit(&Vec::from_iter((0..100).map(|it| (odds(it), it >= misses))));
+            let fitted = Thresholds::fit(&Vec::from_iter(
+                (0..100).map(|it| ReplayOutcome { odds: odds(it), is_hit: it >= misses }),
+            ));
             (fitted.support, fitted.confidence.unwrap())
         };
         assert_eq!(fit(-1_000, 40), (-995, 2_800));

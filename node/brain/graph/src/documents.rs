@@ -1,7 +1,5 @@
-//! Answers `redlatch brain documents`: checks whether the *citations* in Markdown documents are still valid. A citation
-//! is a link, a path or a symbol. The report is called the `Truth`.
-//!
-//! A citation is *fresh* if its target exists, and has not changed since the document last changed.
+//! Answers `redlatch brain documents`: checks that the links, paths and symbols that Markdown documents cite still
+//! exist, and have not changed since the document last changed.
 //!
 //! ```text
 //!   citation ─▶ today's snapshot ─┬─ one file ──▶ as at the document's last change? ─▶ fresh, changed
@@ -17,15 +15,16 @@ mod tests;
 use redlatch_brain_model::report::{Documents, Finding, FindingState, Truth};
 use redlatch_brain_model::{Answer, CitationKind, Limit, LimitKind, Verdict};
 
-use self::check::{Checker, Judgement};
-use self::past::Past;
+use self::check::{CitationChecker, CitationValidity, CitedSymbol};
+use self::past::DocumentHistory;
 use crate::error::Error;
-use crate::kinds::{self, Role};
+use crate::kinds::{self, FileRole};
 use crate::snapshot::FileId;
 use crate::view::{View, bounded, check_question, counted};
 
 /// Documents and folders with these names are skipped by default, because they cite the past on purpose.
-const CHRONICLES: [&str; 7] = ["changelog", "changelogs", "changes", "history", "news", "releases", "release-notes"];
+const CHANGELOG_NAMES: [&str; 7] =
+    ["changelog", "changelogs", "changes", "history", "news", "releases", "release-notes"];
 
 impl View<'_> {
     /// Checks what Markdown documents cite. Changelogs are checked only if the request names them.
@@ -45,15 +44,15 @@ impl View<'_> {
             }
         }
         let symbols = citing.iter().flat_map(|(_, citations)| citations).filter(|it| it.kind == CitationKind::Symbol);
-        let names = symbols.map(|it| check::name_of(&it.text)).map(|(_, name)| name).collect();
-        let past = Past::read(*self, citing.iter().map(|(document, _)| self.path(*document)), names)?;
-        let mut checker = Checker::new(*self, past);
+        let names = symbols.map(|it| CitedSymbol::parse(&it.text).name).collect();
+        let history = DocumentHistory::read(*self, citing.iter().map(|(document, _)| self.path(*document)), names)?;
+        let mut checker = CitationChecker::new(*self, history);
         for (document, citations) in &citing {
             for citation in citations {
                 match checker.judge(*document, citation)? {
-                    Judgement::Fresh => truth.fresh += 1,
-                    Judgement::Unchecked => truth.unchecked += 1,
-                    Judgement::Found(state, reason) => {
+                    CitationValidity::Fresh => truth.fresh += 1,
+                    CitationValidity::Unchecked => truth.unchecked += 1,
+                    CitationValidity::Invalid { state, reason } => {
                         match state {
                             FindingState::Missing => truth.missing += 1,
                             FindingState::Changed => truth.changed += 1,
@@ -96,12 +95,13 @@ impl View<'_> {
                     .strip_prefix(requested.as_str())
                     .filter(|rest| requested.is_empty() || rest.is_empty() || rest.starts_with('/'))
             });
-            let is_chronicle =
-                |rest: &str| rest.split('/').any(|it| CHRONICLES.contains(&kinds::stem(it).to_lowercase().as_str()));
-            file.role == Role::Document
+            let is_changelog = |rest: &str| {
+                rest.split('/').any(|part| CHANGELOG_NAMES.contains(&kinds::stem(part).to_lowercase().as_str()))
+            };
+            file.role == FileRole::Document
                 && file.outcome.is_read()
                 && check::is_markdown(&file.path)
-                && relative_path.is_some_and(|it| !is_chronicle(it))
+                && relative_path.is_some_and(|it| !is_changelog(it))
         };
         let chosen: Vec<FileId> = (0..self.snapshot.files().len()).filter(is_chosen).collect();
         // If the path is a file of another format, that is no error. The file just cites nothing that the brain can

@@ -20,8 +20,7 @@ pub enum Error {
     /// The request is malformed, or over a limit.
     #[error("{0}")]
     Invalid(String),
-    /// An anchor (a place in the code, such as `PATH` or `PATH:SYMBOL`) matches nothing in the snapshot, or is
-    /// ambiguous.
+    /// An anchor such as `PATH` or `PATH:SYMBOL` matches nothing in the snapshot, or is ambiguous.
     #[error("{0}")]
     NoAnchor(String),
     /// Git has failed.

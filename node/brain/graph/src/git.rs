@@ -1,4 +1,4 @@
-//! The brain's access to a git repository. Ingests and queries read commits, trees and blobs through `Repository`.
+//! The brain's access to a git repository. Ingests and queries read commits, trees and blobs through it.
 //!
 //! It uses git's plumbing commands. It runs no hook or other code from the repository, and fetches nothing.
 
@@ -20,18 +20,18 @@ use crate::error::Error;
 /// another repository or configuration.
 const FOREIGN_VARIABLES: [&str; 5] = ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_COMMON_DIR", "GIT_CONFIG"];
 
-const HEADS: [&str; 7] =
+const FIXED_REVISIONS: [&str; 7] =
     ["HEAD", "FETCH_HEAD", "ORIG_HEAD", "MERGE_HEAD", "REBASE_HEAD", "REVERT_HEAD", "CHERRY_PICK_HEAD"];
 
 /// Whether `spec` is based on one of git's fixed names, as `HEAD^` is. Such a text means a revision in every
 /// repository.
 pub(crate) fn is_head(spec: &str) -> bool {
-    spec.split(['~', '^', '@']).next().is_some_and(|it| HEADS.contains(&it))
+    spec.split(['~', '^', '@']).next().is_some_and(|it| FIXED_REVISIONS.contains(&it))
 }
 
 /// The uncommitted changes of a work tree, as a temporary commit. Its objects are in a temporary folder, so that the
-/// repository stays unchanged. It is unrelated to the overlay of a check.
-pub(crate) struct Overlay {
+/// repository stays unchanged.
+pub(crate) struct WorkTreeCommit {
     pub(crate) folder: TempDir,
     pub(crate) commit: ObjectId,
     /// The commit of `HEAD`. `None` if the branch has no commit yet.
@@ -46,7 +46,7 @@ pub struct ObjectId {
     #[cbor(n(0), with = "minicbor::bytes")]
     bytes: [u8; 32],
     #[n(1)]
-    is_long: bool,
+    is_sha256: bool,
 }
 
 impl ObjectId {
@@ -54,15 +54,15 @@ impl ObjectId {
     pub fn parse(text: impl AsRef<[u8]>) -> Option<ObjectId> {
         let text = text.as_ref();
         let mut bytes = [0; 32];
-        let is_long = text.len() == 64;
-        hex::decode_to_slice(text, &mut bytes[..if is_long { 32 } else { 20 }]).ok()?;
-        Some(ObjectId { bytes, is_long })
+        let is_sha256 = text.len() == 64;
+        hex::decode_to_slice(text, &mut bytes[..if is_sha256 { 32 } else { 20 }]).ok()?;
+        Some(ObjectId { bytes, is_sha256 })
     }
 }
 
 impl fmt::Display for ObjectId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&hex::encode(&self.bytes[..if self.is_long { 32 } else { 20 }]))
+        f.write_str(&hex::encode(&self.bytes[..if self.is_sha256 { 32 } else { 20 }]))
     }
 }
 
@@ -72,34 +72,40 @@ impl fmt::Debug for ObjectId {
     }
 }
 
-/// What an entry of a tree is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mode {
+pub(crate) enum EntryMode {
     File,
     Link,
     Submodule,
 }
 
-impl Mode {
-    fn parse(mode: &[u8]) -> Mode {
+impl EntryMode {
+    fn parse(mode: &[u8]) -> EntryMode {
         match mode {
-            b"120000" => Mode::Link,
-            b"160000" => Mode::Submodule,
-            _ => Mode::File,
+            b"120000" => EntryMode::Link,
+            b"160000" => EntryMode::Submodule,
+            _ => EntryMode::File,
         }
     }
 }
 
 /// An entry of a commit's tree.
-pub(crate) struct Entry {
+pub(crate) struct CommitEntry {
     pub(crate) path: String,
-    pub(crate) mode: Mode,
+    pub(crate) mode: EntryMode,
     pub(crate) blob: ObjectId,
+}
+
+/// Two commits to compare.
+#[derive(Clone, Copy)]
+pub(crate) struct CommitPair {
+    pub(crate) old: ObjectId,
+    pub(crate) new: ObjectId,
 }
 
 /// A path that differs between two trees, with its blob in each. `old` is `None` for an added file, and `new` is `None`
 /// for a deleted file.
-pub(crate) struct Difference {
+pub(crate) struct PathDifference {
     pub(crate) path: String,
     pub(crate) old: Option<ObjectId>,
     pub(crate) new: Option<ObjectId>,
@@ -116,19 +122,19 @@ pub enum Blob {
 }
 
 /// A clone, bare or with a work tree.
-pub struct Repository {
+pub struct IndexedRepository {
     git_dir: PathBuf,
     common_dir: PathBuf,
     work_tree: Option<PathBuf>,
     is_shallow: bool,
     /// The git process that reads blobs. It starts on first use.
     reader: Mutex<Option<BlobReader>>,
-    pub(crate) overlay: Option<Overlay>,
+    pub(crate) work_tree_commit: Option<WorkTreeCommit>,
 }
 
-impl Repository {
+impl IndexedRepository {
     /// Opens the repository that contains the folder `path`.
-    pub fn open(path: &Path) -> Result<Repository, Error> {
+    pub fn open(path: &Path) -> Result<IndexedRepository, Error> {
         let output = command()
             .arg("-C")
             .arg(path)
@@ -138,15 +144,15 @@ impl Repository {
             .map_err(Error::io("start git"))?;
         // The exit status is ignored: in a bare repository, git prints three lines and then fails at `--show-toplevel`.
         let mut lines = output.stdout.split(|it| *it == b'\n').filter(|it| !it.is_empty());
-        let mut next = || lines.next().map(|it| PathBuf::from(OsStr::from_bytes(it)));
+        let mut next = || lines.next().map(|line| PathBuf::from(OsStr::from_bytes(line)));
         match (next(), next(), next()) {
-            (Some(git_dir), Some(common_dir), Some(shallow)) => Ok(Repository {
+            (Some(git_dir), Some(common_dir), Some(shallow)) => Ok(IndexedRepository {
                 git_dir,
                 common_dir,
                 work_tree: next(),
                 is_shallow: shallow == Path::new("true"),
                 reader: Mutex::default(),
-                overlay: None,
+                work_tree_commit: None,
             }),
             _ => Err(Error::NoRepository { path: path.to_owned(), cause: first_line(&output.stderr) }),
         }
@@ -177,31 +183,32 @@ impl Repository {
     pub fn git(&self) -> Command {
         let mut git = command();
         git.arg("--git-dir").arg(&self.git_dir);
-        git.envs(self.overlay.iter().map(|it| ("GIT_OBJECT_DIRECTORY", it.folder.path())));
+        git.envs(self.work_tree_commit.iter().map(|temporary| ("GIT_OBJECT_DIRECTORY", temporary.folder.path())));
         git
     }
 
-    /// The same repository, with a reader of its own and no overlay.
-    pub(crate) fn reopen(&self) -> Repository {
-        Repository {
+    /// The same repository, with a reader of its own and without uncommitted changes.
+    pub(crate) fn reopen(&self) -> IndexedRepository {
+        IndexedRepository {
             git_dir: self.git_dir.clone(),
             common_dir: self.common_dir.clone(),
             work_tree: self.work_tree.clone(),
             is_shallow: self.is_shallow,
             reader: Mutex::default(),
-            overlay: None,
+            work_tree_commit: None,
         }
     }
 
     /// The uncommitted changes, if `commit` is their temporary commit.
-    pub(crate) fn overlay(&self, commit: ObjectId) -> Option<&Overlay> {
-        self.overlay.as_ref().filter(|it| it.commit == commit)
+    pub(crate) fn work_tree_commit(&self, commit: ObjectId) -> Option<&WorkTreeCommit> {
+        self.work_tree_commit.as_ref().filter(|it| it.commit == commit)
     }
 
     /// The commit id to show in an answer. This is `commit` itself, unless that is the temporary commit of a work tree.
     /// Then it is the id of `HEAD`, or all zeros if the branch has no commit yet.
-    pub fn committed(&self, commit: ObjectId) -> ObjectId {
-        self.overlay(commit).map_or(commit, |it| it.base.unwrap_or(ObjectId { bytes: [0; 32], ..commit }))
+    pub fn shown_commit(&self, commit: ObjectId) -> ObjectId {
+        self.work_tree_commit(commit)
+            .map_or(commit, |temporary| temporary.base.unwrap_or(ObjectId { bytes: [0; 32], ..commit }))
     }
 
     /// The commit that `revision` names.
@@ -228,8 +235,8 @@ impl Repository {
     /// # Errors
     /// [`Error::Io`] if git does not answer.
     pub fn read(&self, blob: ObjectId) -> Result<Blob, Error> {
-        let mut slot = self.reader.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut reader = match slot.take() {
+        let mut idle_reader = self.reader.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reader = match idle_reader.take() {
             Some(reader) => reader,
             None => BlobReader::start(self.git()).map_err(Error::io("start git"))?,
         };
@@ -237,34 +244,34 @@ impl Repository {
         // Keep the reader only after a complete read. Ending git is quicker than skipping a blob that is too large, and
         // after a missing blob git may have ended by itself.
         if matches!(content, Blob::Bytes(_)) {
-            *slot = Some(reader);
+            *idle_reader = Some(reader);
         }
         Ok(content)
     }
 
     /// All entries of a commit, sorted by path.
-    pub(crate) fn entries(&self, commit: ObjectId) -> Result<Vec<Entry>, Error> {
+    pub(crate) fn entries(&self, commit: ObjectId) -> Result<Vec<CommitEntry>, Error> {
         let output = self.run(&["ls-tree", "-r", "-z", "--full-tree", &commit.to_string()], &[])?;
         // A record is `MODE TYPE ID`, a tab, and the path.
         let entry = |record: &[u8]| {
-            let (head, path) = record.split_at(record.iter().position(|it| *it == b'\t')?);
-            let mut words = head.split(|it| *it == b' ');
-            let mode = Mode::parse(words.next()?);
+            let (metadata, path) = record.split_at(record.iter().position(|it| *it == b'\t')?);
+            let mut words = metadata.split(|it| *it == b' ');
+            let mode = EntryMode::parse(words.next()?);
             let blob = ObjectId::parse(words.nth(1)?)?;
-            Some(Entry { path: path_text(&path[1..]), mode, blob })
+            Some(CommitEntry { path: path_text(&path[1..]), mode, blob })
         };
-        let mut entries: Vec<Entry> = output.split(|it| *it == 0).filter_map(entry).collect();
+        let mut entries: Vec<CommitEntry> = output.split(|it| *it == 0).filter_map(entry).collect();
         entries.sort_by(|a, b| a.path.cmp(&b.path));
         entries.dedup_by(|a, b| a.path == b.path);
         Ok(entries)
     }
 
-    /// For each pair of commits, old and new, the paths that differ.
-    pub(crate) fn differences(&self, pairs: &[(ObjectId, ObjectId)]) -> Result<Vec<Vec<Difference>>, Error> {
+    /// For each pair of commits, the paths that differ.
+    pub(crate) fn differences(&self, pairs: &[CommitPair]) -> Result<Vec<Vec<PathDifference>>, Error> {
         if pairs.is_empty() {
             return Ok(Vec::new());
         }
-        let input: String = pairs.iter().map(|(old, new)| format!("{new} {old}\n")).collect();
+        let input: String = pairs.iter().map(|CommitPair { old, new }| format!("{new} {old}\n")).collect();
         let arguments = [
             "diff-tree",
             "--stdin",
@@ -277,18 +284,22 @@ impl Repository {
             "--ignore-submodules=none",
         ];
         let output = self.run(&arguments, input.as_bytes())?;
-        let mut all: Vec<Vec<Difference>> = Vec::new();
+        let mut all: Vec<Vec<PathDifference>> = Vec::new();
         let mut records = output.split(|it| *it == 0).filter(|it| !it.is_empty());
         while let Some(record) = records.next() {
             // Git prints the commit's id, and then `:MODE MODE OLD NEW STATUS` and a path for each difference.
-            let (Some(head), Some(current_pair)) = (record.strip_prefix(b":"), all.last_mut()) else {
+            let (Some(metadata), Some(current_pair)) = (record.strip_prefix(b":"), all.last_mut()) else {
                 // This record is a commit's id, so the differences of the next pair begin.
                 all.push(Vec::new());
                 continue;
             };
-            let mut ids = head.split(|it| *it == b' ').skip(2);
+            let mut ids = metadata.split(|it| *it == b' ').skip(2);
             let mut id = || ids.next().and_then(ObjectId::parse).filter(|it| it.bytes != [0; 32]);
-            current_pair.push(Difference { old: id(), new: id(), path: path_text(records.next().unwrap_or_default()) });
+            current_pair.push(PathDifference {
+                old: id(),
+                new: id(),
+                path: path_text(records.next().unwrap_or_default()),
+            });
         }
         if all.len() != pairs.len() {
             let cause = format!("it has compared {} of {} commits", all.len(), pairs.len());

@@ -1,9 +1,6 @@
-//! An *ingest* builds the snapshot of a commit: the index of its files, words, references and history that queries
-//! read.
+//! Builds the snapshot of a commit: the index of its files, words, references and history that queries read.
 //!
-//! The *extractor* parses each file, with a *provider* (a parser) for its format. The snapshot is made of *pages*, and
-//! its word index is split into *segments* that each cover some of the files. Unchanged pages are copied from the
-//! previous snapshot.
+//! The module `snapshot` describes the layout. Unchanged pages are copied from the previous snapshot.
 //!
 //! ```text
 //!   tree ─▶ changed blobs ─▶ extractor ─▶ content ─┬─▶ changed segments of the word index ─┐
@@ -29,11 +26,11 @@ use std::time::{Duration, Instant};
 
 use redlatch_brain_model::{Extractor, Outcome};
 
-use crate::calibration::{Base, Calibration};
+use crate::calibration::{Calibration, CalibrationBase};
 use crate::error::Error;
-use crate::git::{Entry, Mode, ObjectId, Repository};
+use crate::git::{CommitEntry, EntryMode, IndexedRepository, ObjectId};
 use crate::kinds;
-use crate::pages::{Page, Pages};
+use crate::pages::{SnapshotPage, SnapshotPages};
 use crate::snapshot::{self, BUCKETS, Content, FIRST_FILE_PAGE, FIRST_INDEX_PAGE, File, Head, LINK_GROUP, Snapshot};
 use crate::words::Splitter;
 
@@ -43,21 +40,21 @@ const THREADS_MAX: usize = 8;
 
 /// The paths that may enter a snapshot.
 #[derive(Clone)]
-pub struct Paths {
+pub struct PermittedPaths {
     patterns: Vec<String>,
     permits: Arc<dyn Fn(&str) -> bool + Send + Sync>,
 }
 
-impl Paths {
+impl PermittedPaths {
     /// Every path.
-    pub fn all() -> Paths {
-        Paths::new(vec!["**".to_owned()], |_| true)
+    pub fn all() -> PermittedPaths {
+        PermittedPaths::new(vec!["**".to_owned()], |_| true)
     }
 
     /// The paths that `permits` accepts. Snapshots identify this selection by `patterns` alone, so equal patterns must
     /// come with equal functions. If `patterns` is empty, no path is permitted.
-    pub fn new(patterns: Vec<String>, permits: impl Fn(&str) -> bool + Send + Sync + 'static) -> Paths {
-        Paths { patterns, permits: Arc::new(permits) }
+    pub fn new(patterns: Vec<String>, permits: impl Fn(&str) -> bool + Send + Sync + 'static) -> PermittedPaths {
+        PermittedPaths { patterns, permits: Arc::new(permits) }
     }
 
     /// The patterns.
@@ -73,7 +70,7 @@ impl Paths {
 
 /// How many of the changed files an ingest has read.
 #[derive(Clone, Copy, Debug)]
-pub struct Progress {
+pub struct IngestProgress {
     /// The number of files read so far.
     pub done: usize,
     /// The number of files to read in all.
@@ -82,22 +79,22 @@ pub struct Progress {
 
 /// What to ingest.
 #[derive(Clone, Copy)]
-pub struct Plan<'a> {
+pub struct IngestPlan<'a> {
     /// The commit.
     pub commit: ObjectId,
     /// The permitted paths.
-    pub paths: &'a Paths,
+    pub paths: &'a PermittedPaths,
     /// Any earlier snapshot of this repository.
     pub previous: Option<&'a Snapshot>,
     /// Reads the files.
     pub extractor: &'a dyn Extractor,
     /// Is called before each file, from several threads. `Break` cancels the ingest.
-    pub progress: &'a (dyn Fn(Progress) -> ControlFlow<()> + Sync),
+    pub progress: &'a (dyn Fn(IngestProgress) -> ControlFlow<()> + Sync),
 }
 
 /// Where the time of an ingest went.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Timing {
+pub struct IngestTiming {
     /// Listing, parsing and indexing the files.
     pub files: Duration,
     /// Reading the history, and calibrating on it.
@@ -106,6 +103,14 @@ pub struct Timing {
     pub references: Duration,
     /// The number of files that were parsed.
     pub parsed: usize,
+}
+
+/// The result of [`ingest`].
+pub struct IngestOutput {
+    /// The new snapshot.
+    pub snapshot: Snapshot,
+    /// How long each step took.
+    pub timing: IngestTiming,
 }
 
 /// The number of threads that read files.
@@ -117,33 +122,35 @@ pub fn threads() -> usize {
 ///
 /// # Errors
 /// [`Error::Cancelled`], [`Error::Corrupt`] for a damaged previous snapshot, and failures of git or the extractor.
-pub fn ingest(repository: &Repository, plan: &Plan<'_>) -> Result<(Snapshot, Timing), Error> {
-    let (snapshot, mut timing) = build(repository, plan)?;
+pub fn ingest(repository: &IndexedRepository, plan: &IngestPlan<'_>) -> Result<IngestOutput, Error> {
+    let IngestOutput { snapshot, mut timing } = build(repository, plan)?;
     // Measure a calibration only if the history has a base commit, and `build` could not inherit one.
-    let Some(base) = snapshot.head.base.filter(|_| inherited(plan, snapshot.head.base).is_none()) else {
-        return Ok((snapshot, timing));
+    let Some(base) = snapshot.head.base.filter(|_| inherited_calibration(plan, snapshot.head.base).is_none()) else {
+        return Ok(IngestOutput { snapshot, timing });
     };
     let began = Instant::now();
     // The calibration needs a second snapshot, of the base commit. While that is built, keep reporting the finished
     // count of files, so that the caller can still cancel but does not see its progress start again.
-    let progress = |_| (plan.progress)(Progress { done: timing.parsed, total: timing.parsed });
-    let base_plan = Plan { commit: base.commit, previous: Some(&snapshot), progress: &progress, ..*plan };
-    let calibration = replay::calibrate(repository, &build(repository, &base_plan)?.0)?;
+    let progress = |_| (plan.progress)(IngestProgress { done: timing.parsed, total: timing.parsed });
+    let base_plan = IngestPlan { commit: base.commit, previous: Some(&snapshot), progress: &progress, ..*plan };
+    let calibration = replay::calibrate(repository, &build(repository, &base_plan)?.snapshot)?;
     // Store the calibration by replacing the first page.
-    let mut pages: Vec<_> = (0..snapshot.pages.count()).map(|it| snapshot.pages.copy(it)).collect::<Result<_, _>>()?;
-    pages[0] = Page::of(&Head { calibration, ..snapshot.head });
+    let mut pages: Vec<_> =
+        (0..snapshot.pages.count()).map(|it| snapshot.pages.read_unverified(it)).collect::<Result<_, _>>()?;
+    pages[0] = SnapshotPage::of(&Head { calibration, ..snapshot.head });
     timing.history += began.elapsed();
-    Ok((Snapshot::of_pages(Pages::join(&pages)?)?, timing))
+    Ok(IngestOutput { snapshot: Snapshot::of_pages(SnapshotPages::join(&pages)?)?, timing })
 }
 
-/// The calibration of the previous snapshot, if measuring at `base` would give the same.
-fn inherited(plan: &Plan<'_>, base: Option<Base>) -> Option<Calibration> {
-    let previous = plan.previous.filter(|it| it.head.base == base && it.patterns() == plan.paths.patterns())?;
+/// The previous snapshot's calibration, if measuring at `base` would give the same.
+fn inherited_calibration(plan: &IngestPlan<'_>, base: Option<CalibrationBase>) -> Option<Calibration> {
+    let previous =
+        plan.previous.filter(|snapshot| snapshot.head.base == base && snapshot.patterns() == plan.paths.patterns())?;
     previous.has_providers_of(plan.extractor).then_some(previous.head.calibration)
 }
 
 /// Like [`ingest`], but measures no calibration.
-fn build(repository: &Repository, plan: &Plan<'_>) -> Result<(Snapshot, Timing), Error> {
+fn build(repository: &IndexedRepository, plan: &IngestPlan<'_>) -> Result<IngestOutput, Error> {
     let began = Instant::now();
     let mut entries = repository.entries(plan.commit)?;
     entries.retain(|it| plan.paths.permits(&it.path));
@@ -153,11 +160,11 @@ fn build(repository: &Repository, plan: &Plan<'_>) -> Result<(Snapshot, Timing),
             entries.len()
         )));
     }
-    let providers = providers(&entries, plan.extractor);
-    let (files, file_pages, is_new) = read_files(repository, plan, &entries)?;
+    let providers = parser_versions(&entries, plan.extractor);
+    let CommitFiles { files, pages: file_pages, is_new } = read_files(repository, plan, &entries)?;
     let contents: Vec<Content<'_>> =
         file_pages.iter().map(|it| minicbor::decode(&it.bytes)).collect::<Result<_, _>>()?;
-    let index = index(&files, &contents, &is_new, plan.previous)?;
+    let index = build_index(&files, &contents, &is_new, plan.previous)?;
 
     let resolving = Instant::now();
     // Verify the reused pages. The links are computed from them, so damage would otherwise get into new pages with
@@ -168,32 +175,32 @@ fn build(repository: &Repository, plan: &Plan<'_>) -> Result<(Snapshot, Timing),
         }
     }
     let links = resolve::links(&files, &contents);
-    let links: Vec<Page<'_>> = links.chunks(LINK_GROUP).map(|it| Page::of(&it)).collect();
+    let links: Vec<SnapshotPage<'_>> = links.chunks(LINK_GROUP).map(|it| SnapshotPage::of(&it)).collect();
     let references = resolving.elapsed();
 
     let reading = Instant::now();
-    let past = history::read(repository, plan, &files)?;
+    let history_pages = history::read(repository, plan, &files)?;
     let history = reading.elapsed();
 
     let head = Head {
         commit: plan.commit,
         patterns: plan.paths.patterns.clone(),
-        is_shallow: past.is_shallow,
+        is_shallow: history_pages.is_shallow,
         providers,
         files,
-        base: past.base,
-        calibration: inherited(plan, past.base).unwrap_or_default(),
+        base: history_pages.base,
+        calibration: inherited_calibration(plan, history_pages.base).unwrap_or_default(),
     };
-    let mut pages = vec![Page::of(&head), past.commits, past.changes];
+    let mut pages = vec![SnapshotPage::of(&head), history_pages.commits, history_pages.changes];
     pages.extend(index.into_iter().chain(file_pages).chain(links));
-    let snapshot = Snapshot::of_pages(Pages::join(&pages)?)?;
+    let snapshot = Snapshot::of_pages(SnapshotPages::join(&pages)?)?;
     let parsed = is_new.iter().filter(|it| **it).count();
     let files = began.elapsed().saturating_sub(history + references);
-    Ok((snapshot, Timing { files, history, references, parsed }))
+    Ok(IngestOutput { snapshot, timing: IngestTiming { files, history, references, parsed } })
 }
 
-/// For each extension, one example path and the name of the provider that reads it.
-fn providers(entries: &[Entry], extractor: &dyn Extractor) -> Vec<(String, String)> {
+/// For each extension, one example path and the name of the parser that reads it.
+fn parser_versions(entries: &[CommitEntry], extractor: &dyn Extractor) -> Vec<(String, String)> {
     let mut samples = BTreeMap::new();
     for entry in entries {
         samples.entry(kinds::extension(&entry.path)).or_insert(&entry.path);
@@ -201,59 +208,74 @@ fn providers(entries: &[Entry], extractor: &dyn Extractor) -> Vec<(String, Strin
     samples.into_values().map(|path| (path.clone(), extractor.provider(path).to_owned())).collect()
 }
 
-/// The file and its page in the previous snapshot, if blob and provider are the same.
-fn reuse<'a>(plan: &Plan<'a>, entry: &Entry) -> Result<Option<(File, Page<'a>)>, Error> {
-    let Some((previous, id)) = plan.previous.and_then(|it| Some((it, it.find(&entry.path)?))) else {
+struct FileWithPage<'a> {
+    file: File,
+    page: SnapshotPage<'a>,
+}
+
+/// The file and its page in the previous snapshot, if blob and parser are the same.
+fn reuse<'a>(plan: &IngestPlan<'a>, entry: &CommitEntry) -> Result<Option<FileWithPage<'a>>, Error> {
+    let Some((previous, id)) = plan.previous.and_then(|snapshot| Some((snapshot, snapshot.find(&entry.path)?))) else {
         return Ok(None);
     };
     let file = &previous.files()[id];
     // A file that failed is read again, because its parser may have timed out only because the machine was busy.
-    if file.blob != entry.blob || entry.mode != Mode::File || file.outcome == Outcome::Failed {
+    if file.blob != entry.blob || entry.mode != EntryMode::File || file.outcome == Outcome::Failed {
         return Ok(None);
     }
-    let page = previous.pages.copy(FIRST_FILE_PAGE + id)?;
+    let page = previous.pages.read_unverified(FIRST_FILE_PAGE + id)?;
     let is_same = minicbor::decode::<Content<'_>>(&page.bytes)?.provider == plan.extractor.provider(&entry.path);
-    Ok(is_same.then(|| (file.clone(), page)))
+    Ok(is_same.then(|| FileWithPage { file: file.clone(), page }))
 }
 
-/// Three lists in the same order: the files, their pages, and whether each file was read anew instead of reused.
-type Files<'a> = (Vec<File>, Vec<Page<'a>>, Vec<bool>);
+/// The files of a commit, as three lists in the same order.
+struct CommitFiles<'a> {
+    files: Vec<File>,
+    pages: Vec<SnapshotPage<'a>>,
+    /// Whether the file was read anew instead of reused.
+    is_new: Vec<bool>,
+}
 
-fn read_files<'a>(repository: &Repository, plan: &Plan<'a>, entries: &[Entry]) -> Result<Files<'a>, Error> {
-    let mut slots: Vec<_> = entries.iter().map(|it| reuse(plan, it)).collect::<Result<_, _>>()?;
-    let is_new: Vec<bool> = slots.iter().map(Option::is_none).collect();
+fn read_files<'a>(
+    repository: &IndexedRepository,
+    plan: &IngestPlan<'a>,
+    entries: &[CommitEntry],
+) -> Result<CommitFiles<'a>, Error> {
+    let mut all_files: Vec<_> = entries.iter().map(|it| reuse(plan, it)).collect::<Result<_, _>>()?;
+    let is_new: Vec<bool> = all_files.iter().map(Option::is_none).collect();
     let pending: Vec<usize> = (0..entries.len()).filter(|it| is_new[*it]).collect();
     let read = in_parallel(pending.len(), |done, splitter| {
-        if (plan.progress)(Progress { done, total: pending.len() }).is_break() {
+        if (plan.progress)(IngestProgress { done, total: pending.len() }).is_break() {
             return Err(Error::Cancelled);
         }
         content::read(repository, plan.extractor, &entries[pending[done]], splitter)
     })?;
     for (at, file) in pending.iter().zip(read) {
-        slots[*at] = Some(file);
+        all_files[*at] = Some(file);
     }
-    let (files, pages) = slots.into_iter().flatten().unzip();
-    Ok((files, pages, is_new))
+    let (files, pages) = all_files.into_iter().flatten().map(|FileWithPage { file, page }| (file, page)).unzip();
+    Ok(CommitFiles { files, pages, is_new })
 }
 
 /// The pages of the word index. A segment with the same files as before is copied.
-fn index<'a>(
+fn build_index<'a>(
     files: &[File],
     contents: &[Content<'_>],
     is_new: &[bool],
     previous: Option<&'a Snapshot>,
-) -> Result<Vec<Page<'a>>, Error> {
+) -> Result<Vec<SnapshotPage<'a>>, Error> {
     let segments = snapshot::segments(files);
     let pages = in_parallel(segments.len(), |segment, splitter| {
         let members = &segments[segment];
         // A reused file was in this segment before. So the segment is unchanged if it has no new file and the same
         // size.
-        match previous.filter(|it| it.segments[segment].len() == members.len() && members.iter().all(|id| !is_new[*id]))
-        {
-            Some(previous) => {
-                (0..BUCKETS).map(|it| previous.pages.copy(FIRST_INDEX_PAGE + segment * BUCKETS + it)).collect()
-            }
-            None => Ok(content::segment(members.iter().map(|id| (&files[*id], &contents[*id])), splitter)),
+        match previous.filter(|snapshot| {
+            snapshot.segments[segment].len() == members.len() && members.iter().all(|id| !is_new[*id])
+        }) {
+            Some(previous) => (0..BUCKETS)
+                .map(|bucket| previous.pages.read_unverified(FIRST_INDEX_PAGE + segment * BUCKETS + bucket))
+                .collect(),
+            None => Ok(content::segment_pages(members.iter().map(|id| (&files[*id], &contents[*id])), splitter)),
         }
     })?;
     Ok(pages.into_iter().flatten().collect())

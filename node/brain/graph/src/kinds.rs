@@ -1,5 +1,5 @@
-//! Classifies a file by its path: its language, and its *role*, such as code, test or document. Ingests and queries
-//! also use the helpers here to split and join paths. All paths start at the top of the repository.
+//! Classifies a file by its path: its language, and whether it is code, a test or a document. Ingests and queries also
+//! use the helpers here to split and join paths. All paths start at the top of the repository.
 
 use minicbor::{Decode, Encode};
 
@@ -50,7 +50,7 @@ impl Language {
 /// The purpose of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
-pub enum Role {
+pub enum FileRole {
     /// Source code.
     #[n(0)]
     Code,
@@ -102,9 +102,9 @@ const DOCUMENTS: [&str; 12] =
 const TEST_FOLDERS: [&str; 6] = ["test", "tests", "__tests__", "spec", "testdata", "e2e"];
 const TEST_ENDINGS: [&str; 9] = ["_test", "-test", "_unittest", "_tests", ".test", ".spec", "Test", "Tests", "_spec"];
 
-impl Role {
+impl FileRole {
     /// The role of a file. `reason` is the reason in its extraction, which reveals a generated or minified file.
-    pub(crate) fn of(path: &str, reason: &str) -> Role {
+    pub(crate) fn of(path: &str, reason: &str) -> FileRole {
         let has_folder = |names: &[&str]| folder(path).split('/').any(|it| names.contains(&it));
         let extension = extension(path);
         let stem = stem(path);
@@ -112,18 +112,18 @@ impl Role {
             || reason.starts_with("minified")
             || has_folder(&["vendor", "node_modules", "third_party"])
         {
-            Role::Generated
+            FileRole::Generated
         } else if DOCUMENTS.contains(&extension.as_str()) {
-            Role::Document
+            FileRole::Document
         } else if Language::of(path).is_none() && unparsed_language(path).is_none_or(|it| it == SHELL) {
-            Role::Other
+            FileRole::Other
         } else if folder(path).split('/').any(is_test_folder)
             || matches!(stem, "test" | "tests")
             || tested_stem(path) != stem
         {
-            Role::Test
+            FileRole::Test
         } else {
-            Role::Code
+            FileRole::Code
         }
     }
 }
@@ -181,16 +181,16 @@ mod tests {
     #[test]
     fn tells_tests_from_code_by_the_customs_of_each_language() {
         for path in ["tests/a.rs", "src/tests.rs", "a_test.go", "test_a.py", "a.spec.ts", "ATest.java"] {
-            assert_eq!(Role::of(path, ""), Role::Test, "{path}");
+            assert_eq!(FileRole::of(path, ""), FileRole::Test, "{path}");
         }
         for path in ["Shop.Tests/A.cs", "src/jvmTest/A.kt", "a_spec.rb", "a_unittest.cc", "a-test.cpp", "ATest.php"] {
-            assert_eq!(Role::of(path, ""), Role::Test, "{path}");
+            assert_eq!(FileRole::of(path, ""), FileRole::Test, "{path}");
         }
-        assert_eq!(["Rakefile", "a.swift"].map(|it| Role::of(it, "")), [Role::Code; 2]);
-        assert_eq!(["Gemfile", "build.gradle.kts", "a.sh"].map(|it| Role::of(it, "")), [Role::Other; 3]);
-        assert_eq!(Role::of("src/LATEST.RS", ""), Role::Code);
-        assert_eq!(Role::of("vendor/a.go", ""), Role::Generated);
-        assert_eq!(Role::of("tests/README.md", ""), Role::Document);
+        assert_eq!(["Rakefile", "a.swift"].map(|it| FileRole::of(it, "")), [FileRole::Code; 2]);
+        assert_eq!(["Gemfile", "build.gradle.kts", "a.sh"].map(|it| FileRole::of(it, "")), [FileRole::Other; 3]);
+        assert_eq!(FileRole::of("src/LATEST.RS", ""), FileRole::Code);
+        assert_eq!(FileRole::of("vendor/a.go", ""), FileRole::Generated);
+        assert_eq!(FileRole::of("tests/README.md", ""), FileRole::Document);
     }
 
     #[test]

@@ -1,15 +1,14 @@
 //! `redlatch-brain-graph`, the snapshots of a git repository and the queries on them.
 //!
 //! ```text
-//!   Repository ─▶ ingest ─▶ Snapshot ─▶ View: seek, impact, context, north ─▶ Answer
-//!                   ▲          ▲ ▼
-//!               Extractor     Cache
+//!   IndexedRepository ─▶ ingest ─▶ Snapshot ─▶ View: seek, impact, context, north ─▶ Answer
+//!                          ▲          ▲ ▼
+//!                      Extractor  SnapshotCache
 //! ```
 //!
-//! A *snapshot* is the index of one commit, and an *ingest* builds it. The caller supplies an `Extractor`, which parses
-//! each file with the *provider* (the parser) for its format.
+//! An ingest builds the snapshot of one commit. The caller supplies an `Extractor`, which parses the files.
 //!
-//! A snapshot depends only on a commit, its latest ancestors, the permitted paths and the providers' versions. This crate
+//! A snapshot depends only on a commit, its latest ancestors, the permitted paths and the parsers' versions. This crate
 //! must not link a parser, know about an organism, or write to a repository. No answer depends on a clock.
 
 #![forbid(unsafe_code)]
@@ -34,11 +33,11 @@ pub mod words;
 mod work_tree;
 mod xray;
 
-pub use cache::{Cache, Cached};
+pub use cache::{CachedSnapshot, SnapshotCache};
 pub use error::Error;
-pub use git::{Blob, ObjectId, Repository, path_text};
-pub use ingest::{FILES_MAX, Paths, Plan, Progress, Timing, ingest, threads};
-pub use query::{Weights, commits_of};
+pub use git::{Blob, IndexedRepository, ObjectId, path_text};
+pub use ingest::{FILES_MAX, IngestOutput, IngestPlan, IngestProgress, IngestTiming, PermittedPaths, ingest, threads};
+pub use query::{RevisionRange, Weights, commits_of};
 pub use snapshot::{Change, File, FileId, Link, Snapshot};
 pub use spelling::Folder;
 pub use view::{Place, QUESTION_BYTES_MAX, View, digest_of, lines_of, text_of};

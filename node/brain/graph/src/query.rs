@@ -11,7 +11,7 @@ mod seek;
 #[cfg(test)]
 mod tests;
 
-pub use impact::commits_of;
+pub use impact::{RevisionRange, commits_of};
 
 use crate::rank;
 pub use crate::rank::Weights;

@@ -1,9 +1,7 @@
-//! The rules that tell the module `walk` what the syntax nodes of each language mean.
+//! The rules that tell the module `walk` what tree-sitter's syntax nodes mean in each language.
 //!
-//! In tree-sitter, each node has a *kind*, such as `function_item`, and may fill a *field* of its parent, such as
-//! `name`. The rules give a node a *class* by its kind, and a *role* by its *place*: its parent's kind and the field it
-//! fills. The rules are written with the names of kinds and fields. On first use, they are turned into a table of
-//! tree-sitter's numbers, which the walk uses.
+//! The rules name node kinds, such as `function_item`, and the fields of a parent node, such as `name`. On first use,
+//! they are turned into a table of tree-sitter's numbers, which the walk uses.
 
 use std::num::NonZero;
 use std::sync::OnceLock;
@@ -28,23 +26,22 @@ pub(crate) enum Language {
     Php,
 }
 
-/// What a kind of node is.
+/// What all nodes of one kind are, wherever they stand.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Class {
+pub(super) enum NodeClass {
     #[default]
     Other,
     /// A name that may be a local variable.
     Name,
     /// The name of a type.
     TypeName,
-    /// The name of a field or method. Unless its place gives it a role, it is a reference only where it is called.
+    /// The name of a field or method. Unless its parent gives it a role, it is a reference only where it is called.
     Member,
     /// A function, which has local variables.
-    Scope,
+    Function,
     /// The body of a type, whose variables are fields.
-    Body,
-    /// A module of Rust.
-    Namespace,
+    TypeBody,
+    RustModule,
     /// A pattern or declarator, which passes its own role on to the names inside it.
     Pattern,
     /// An import statement, which the module `imports` splits into its targets.
@@ -52,22 +49,22 @@ pub(super) enum Class {
     /// An expression that may load a file, such as `require`.
     Loader,
     /// Ruby's `:name`.
-    Symbol,
+    RubySymbol,
     /// A node that the walk skips with all its children, such as a comment or a string.
-    Opaque,
+    Skipped,
 }
 
-/// What a node is for its parent.
+/// What a node does in its parent, such as defining or using a name. It depends on the parent's kind and field.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Role {
+pub(super) enum NodeRole {
     /// No rule gives the node a role, so its class decides.
-    Plain,
+    ByClass,
     /// A name that is neither a definition nor a reference.
     Ignored,
     /// Always a reference.
     Used,
     /// A local variable or a parameter.
-    Bound,
+    Local,
     /// A declared variable. It becomes a symbol of the file, unless it is local to a function or is a field.
     Declared,
     /// The name in a definition of this kind of symbol.
@@ -77,7 +74,7 @@ pub(super) enum Role {
     /// A definition if the parent assigns a function.
     Assigned,
     /// A token in the arguments of a macro.
-    Token,
+    MacroToken,
     /// The quoted target of an import.
     Imported,
     /// The namespace or package of the file.
@@ -86,13 +83,12 @@ pub(super) enum Role {
     Attribute,
 }
 
-/// The rules of one language. Each string in `classes` and `places` is a list, with spaces between its entries.
-pub(super) struct Rules {
+/// The rules of one language. Each string in `classes` and `roles` is a list, with spaces between its entries.
+pub(super) struct LanguageRules {
     /// Each class, with the kinds of node that belong to it.
-    pub(super) classes: &'static [(Class, &'static str)],
-    /// Each role, with the places that give it. A place is written `parent.field`, or only `parent` for the children
-    /// that fill no field.
-    pub(super) places: &'static [(Role, &'static str)],
+    pub(super) classes: &'static [(NodeClass, &'static str)],
+    /// Each role, with the children that have it: `parent.field`, or only `parent` for those that fill no field.
+    pub(super) roles: &'static [(NodeRole, &'static str)],
     /// The prefixes of comment, attribute and decorator lines. Such lines directly above a definition are part of it.
     pub(super) preamble: &'static [&'static str],
 }
@@ -102,332 +98,334 @@ const OUTSIDE_PATTERN: [&str; 7] = ["type", "value", "right", "size", "parameter
 /// The `preamble` of the languages whose comments look like those of C.
 const COMMENTS: &[&str] = &["//", "/*", "* ", "*/", "@"];
 
-const RUST: Rules = Rules {
+const RUST: LanguageRules = LanguageRules {
     classes: &[
-        (Class::Name, "identifier shorthand_field_identifier"),
-        (Class::TypeName, "type_identifier"),
-        (Class::Member, "field_identifier"),
-        (Class::Scope, "function_item function_signature_item closure_expression"),
-        (Class::Namespace, "mod_item"),
+        (NodeClass::Name, "identifier shorthand_field_identifier"),
+        (NodeClass::TypeName, "type_identifier"),
+        (NodeClass::Member, "field_identifier"),
+        (NodeClass::Function, "function_item function_signature_item closure_expression"),
+        (NodeClass::RustModule, "mod_item"),
         (
-            Class::Pattern,
+            NodeClass::Pattern,
             "tuple_pattern tuple_struct_pattern struct_pattern field_pattern slice_pattern ref_pattern \
             mut_pattern reference_pattern or_pattern captured_pattern match_pattern",
         ),
-        (Class::Import, "use_declaration extern_crate_declaration"),
-        (Class::Opaque, "line_comment block_comment string_literal raw_string_literal lifetime label"),
+        (NodeClass::Import, "use_declaration extern_crate_declaration"),
+        (NodeClass::Skipped, "line_comment block_comment string_literal raw_string_literal lifetime label"),
     ],
-    places: &[
-        (Role::Defines(Function), "function_item.name function_signature_item.name macro_definition.name"),
+    roles: &[
+        (NodeRole::Defines(Function), "function_item.name function_signature_item.name macro_definition.name"),
         (
-            Role::Defines(Type),
+            NodeRole::Defines(Type),
             "struct_item.name enum_item.name union_item.name trait_item.name type_item.name associated_type.name",
         ),
-        (Role::Defines(Constant), "const_item.name static_item.name enum_variant.name"),
-        (Role::Defines(Module), "mod_item.name"),
+        (NodeRole::Defines(Constant), "const_item.name static_item.name enum_variant.name"),
+        (NodeRole::Defines(Module), "mod_item.name"),
         (
-            Role::Bound,
+            NodeRole::Local,
             "parameter.pattern let_declaration.pattern let_condition.pattern for_expression.pattern \
             match_arm.pattern closure_parameters",
         ),
-        (Role::Used, "macro_invocation.macro"),
+        (NodeRole::Used, "macro_invocation.macro"),
         (
-            Role::Token,
+            NodeRole::MacroToken,
             "token_tree token_repetition scoped_identifier.path scoped_identifier.name scoped_type_identifier.path",
         ),
-        (Role::Ignored, "attribute"),
+        (NodeRole::Ignored, "attribute"),
     ],
     preamble: &["///", "// ", "#[", "/*", "* ", "*/"],
 };
 
-const PYTHON: Rules = Rules {
+const PYTHON: LanguageRules = LanguageRules {
     classes: &[
-        (Class::Name, "identifier"),
-        (Class::Scope, "function_definition lambda"),
-        (Class::Body, "class_definition"),
+        (NodeClass::Name, "identifier"),
+        (NodeClass::Function, "function_definition lambda"),
+        (NodeClass::TypeBody, "class_definition"),
         (
-            Class::Pattern,
+            NodeClass::Pattern,
             "pattern_list tuple_pattern list_pattern list_splat_pattern dictionary_splat_pattern \
             typed_parameter default_parameter typed_default_parameter",
         ),
-        (Class::Import, "import_statement import_from_statement"),
-        (Class::Opaque, "future_import_statement string_content"),
+        (NodeClass::Import, "import_statement import_from_statement"),
+        (NodeClass::Skipped, "future_import_statement string_content"),
     ],
-    places: &[
-        (Role::Defines(Function), "function_definition.name"),
-        (Role::Defines(Type), "class_definition.name"),
-        (Role::Declared, "assignment.left"),
+    roles: &[
+        (NodeRole::Defines(Function), "function_definition.name"),
+        (NodeRole::Defines(Type), "class_definition.name"),
+        (NodeRole::Declared, "assignment.left"),
         (
-            Role::Bound,
+            NodeRole::Local,
             "parameters lambda_parameters for_statement.left for_in_clause.left as_pattern_target named_expression.name",
         ),
-        (Role::Used, "attribute.attribute"),
-        (Role::Ignored, "keyword_argument.name"),
+        (NodeRole::Used, "attribute.attribute"),
+        (NodeRole::Ignored, "keyword_argument.name"),
     ],
     preamble: &["@", "# ", "#:"],
 };
 
-const GO: Rules = Rules {
+const GO: LanguageRules = LanguageRules {
     classes: &[
-        (Class::Name, "identifier"),
-        (Class::TypeName, "type_identifier"),
-        (Class::Member, "field_identifier"),
-        (Class::Scope, "function_declaration method_declaration func_literal"),
-        (Class::Pattern, "expression_list"),
-        (Class::Opaque, "interpreted_string_literal raw_string_literal"),
+        (NodeClass::Name, "identifier"),
+        (NodeClass::TypeName, "type_identifier"),
+        (NodeClass::Member, "field_identifier"),
+        (NodeClass::Function, "function_declaration method_declaration func_literal"),
+        (NodeClass::Pattern, "expression_list"),
+        (NodeClass::Skipped, "interpreted_string_literal raw_string_literal"),
     ],
-    places: &[
-        (Role::Defines(Function), "function_declaration.name method_declaration.name method_elem.name"),
-        (Role::Defines(Type), "type_spec.name type_alias.name"),
-        (Role::Declared, "const_spec.name var_spec.name"),
+    roles: &[
+        (NodeRole::Defines(Function), "function_declaration.name method_declaration.name method_elem.name"),
+        (NodeRole::Defines(Type), "type_spec.name type_alias.name"),
+        (NodeRole::Declared, "const_spec.name var_spec.name"),
         (
-            Role::Bound,
+            NodeRole::Local,
             "parameter_declaration.name variadic_parameter_declaration.name short_var_declaration.left \
             range_clause.left type_switch_statement.alias receive_statement.left",
         ),
-        (Role::Used, "selector_expression.field"),
-        (Role::Imported, "import_spec.path"),
+        (NodeRole::Used, "selector_expression.field"),
+        (NodeRole::Imported, "import_spec.path"),
     ],
     preamble: COMMENTS,
 };
 
 /// JavaScript, TypeScript and TSX. Each grammar has only some of these kinds.
-const SCRIPT: Rules = Rules {
+const SCRIPT: LanguageRules = LanguageRules {
     classes: &[
-        (Class::Name, "identifier shorthand_property_identifier shorthand_property_identifier_pattern import"),
-        (Class::TypeName, "type_identifier"),
-        (Class::Member, "property_identifier private_property_identifier"),
+        (NodeClass::Name, "identifier shorthand_property_identifier shorthand_property_identifier_pattern import"),
+        (NodeClass::TypeName, "type_identifier"),
+        (NodeClass::Member, "property_identifier private_property_identifier"),
         (
-            Class::Scope,
+            NodeClass::Function,
             "function_declaration generator_function_declaration function_expression generator_function \
             arrow_function method_definition",
         ),
-        (Class::Pattern, "object_pattern array_pattern rest_pattern assignment_pattern object_assignment_pattern"),
-        (Class::Opaque, "string regex jsx_closing_element"),
+        (NodeClass::Pattern, "object_pattern array_pattern rest_pattern assignment_pattern object_assignment_pattern"),
+        (NodeClass::Skipped, "string regex jsx_closing_element"),
     ],
-    places: &[
+    roles: &[
         (
-            Role::Defines(Function),
+            NodeRole::Defines(Function),
             "function_declaration.name generator_function_declaration.name method_definition.name \
             function_signature.name method_signature.name abstract_method_signature.name",
         ),
         (
-            Role::Defines(Type),
+            NodeRole::Defines(Type),
             "class_declaration.name class.name abstract_class_declaration.name interface_declaration.name \
             type_alias_declaration.name enum_declaration.name",
         ),
-        (Role::Defines(Module), "internal_module.name module.name"),
-        (Role::Defines(Constant), "enum_body.name enum_assignment.name"),
-        (Role::Declared, "variable_declarator.name"),
-        (Role::Assigned, "assignment_expression.left pair.key field_definition.property public_field_definition.name"),
+        (NodeRole::Defines(Module), "internal_module.name module.name"),
+        (NodeRole::Defines(Constant), "enum_body.name enum_assignment.name"),
+        (NodeRole::Declared, "variable_declarator.name"),
         (
-            Role::Bound,
+            NodeRole::Assigned,
+            "assignment_expression.left pair.key field_definition.property public_field_definition.name",
+        ),
+        (
+            NodeRole::Local,
             "formal_parameters required_parameter.pattern optional_parameter.pattern arrow_function.parameter \
             catch_clause.parameter for_in_statement.left pair_pattern.value function_expression.name",
         ),
-        (Role::Used, "member_expression.property import_specifier.name export_specifier.name"),
-        (Role::Ignored, "import_specifier.alias export_specifier.alias"),
-        (Role::Imported, "import_statement.source export_statement.source import_require_clause.source"),
+        (NodeRole::Used, "member_expression.property import_specifier.name export_specifier.name"),
+        (NodeRole::Ignored, "import_specifier.alias export_specifier.alias"),
+        (NodeRole::Imported, "import_statement.source export_statement.source import_require_clause.source"),
     ],
     preamble: COMMENTS,
 };
 
-const JAVA: Rules = Rules {
+const JAVA: LanguageRules = LanguageRules {
     classes: &[
-        (Class::Name, "identifier"),
-        (Class::TypeName, "type_identifier"),
-        (Class::Scope, "method_declaration constructor_declaration lambda_expression static_initializer"),
-        (Class::Body, "class_body interface_body enum_body annotation_type_body"),
-        (Class::Pattern, "inferred_parameters"),
-        (Class::Import, "import_declaration"),
-        (Class::Opaque, "package_declaration string_literal"),
+        (NodeClass::Name, "identifier"),
+        (NodeClass::TypeName, "type_identifier"),
+        (NodeClass::Function, "method_declaration constructor_declaration lambda_expression static_initializer"),
+        (NodeClass::TypeBody, "class_body interface_body enum_body annotation_type_body"),
+        (NodeClass::Pattern, "inferred_parameters"),
+        (NodeClass::Import, "import_declaration"),
+        (NodeClass::Skipped, "package_declaration string_literal"),
     ],
-    places: &[
-        (Role::Defines(Function), "method_declaration.name annotation_type_element_declaration.name"),
+    roles: &[
+        (NodeRole::Defines(Function), "method_declaration.name annotation_type_element_declaration.name"),
         (
-            Role::Defines(Type),
+            NodeRole::Defines(Type),
             "class_declaration.name interface_declaration.name enum_declaration.name record_declaration.name \
             annotation_type_declaration.name",
         ),
-        (Role::Defines(Constant), "enum_constant.name"),
-        (Role::Declared, "variable_declarator.name"),
+        (NodeRole::Defines(Constant), "enum_constant.name"),
+        (NodeRole::Declared, "variable_declarator.name"),
         (
-            Role::Bound,
+            NodeRole::Local,
             "formal_parameter.name catch_formal_parameter.name enhanced_for_statement.name resource.name \
             lambda_expression.parameters instanceof_expression.name",
         ),
-        (Role::Used, "method_invocation.name field_access.field"),
-        (Role::Ignored, "constructor_declaration.name element_value_pair.key"),
+        (NodeRole::Used, "method_invocation.name field_access.field"),
+        (NodeRole::Ignored, "constructor_declaration.name element_value_pair.key"),
     ],
     preamble: COMMENTS,
 };
 
-const C: Rules = Rules {
+const C: LanguageRules = LanguageRules {
     classes: &[
-        (Class::Name, "identifier"),
-        (Class::TypeName, "type_identifier"),
-        (Class::Member, "field_identifier"),
-        (Class::Scope, "function_definition"),
+        (NodeClass::Name, "identifier"),
+        (NodeClass::TypeName, "type_identifier"),
+        (NodeClass::Member, "field_identifier"),
+        (NodeClass::Function, "function_definition"),
         (
-            Class::Pattern,
+            NodeClass::Pattern,
             "init_declarator pointer_declarator array_declarator function_declarator parenthesized_declarator \
             attributed_declarator",
         ),
-        (Class::Opaque, "string_literal preproc_params"),
+        (NodeClass::Skipped, "string_literal preproc_params"),
     ],
-    places: &[
-        (Role::Defines(Function), "function_definition.declarator preproc_function_def.name"),
-        (Role::Defines(Type), "type_definition.declarator"),
-        (Role::DefinesWithBody(Type), "struct_specifier.name union_specifier.name enum_specifier.name"),
-        (Role::Defines(Constant), "preproc_def.name enumerator.name"),
-        (Role::Declared, "declaration.declarator"),
-        (Role::Bound, "parameter_declaration.declarator"),
-        (Role::Imported, "preproc_include.path"),
+    roles: &[
+        (NodeRole::Defines(Function), "function_definition.declarator preproc_function_def.name"),
+        (NodeRole::Defines(Type), "type_definition.declarator"),
+        (NodeRole::DefinesWithBody(Type), "struct_specifier.name union_specifier.name enum_specifier.name"),
+        (NodeRole::Defines(Constant), "preproc_def.name enumerator.name"),
+        (NodeRole::Declared, "declaration.declarator"),
+        (NodeRole::Local, "parameter_declaration.declarator"),
+        (NodeRole::Imported, "preproc_include.path"),
     ],
     preamble: COMMENTS,
 };
 
-const CPP: Rules = Rules {
+const CPP: LanguageRules = LanguageRules {
     classes: &[
-        (Class::Name, "identifier"),
-        (Class::TypeName, "type_identifier namespace_identifier"),
-        (Class::Member, "field_identifier"),
-        (Class::Scope, "function_definition lambda_expression compound_statement"),
-        (Class::Body, "field_declaration_list"),
+        (NodeClass::Name, "identifier"),
+        (NodeClass::TypeName, "type_identifier namespace_identifier"),
+        (NodeClass::Member, "field_identifier"),
+        (NodeClass::Function, "function_definition lambda_expression compound_statement"),
+        (NodeClass::TypeBody, "field_declaration_list"),
         (
-            Class::Pattern,
+            NodeClass::Pattern,
             "init_declarator pointer_declarator array_declarator function_declarator parenthesized_declarator \
             attributed_declarator reference_declarator variadic_declarator structured_binding_declarator \
             qualified_identifier template_function nested_namespace_specifier destructor_name",
         ),
-        (Class::Opaque, "string_literal raw_string_literal preproc_params"),
+        (NodeClass::Skipped, "string_literal raw_string_literal preproc_params"),
     ],
-    places: &[
-        (Role::Defines(Function), "function_definition.declarator preproc_function_def.name"),
-        (Role::Defines(Type), "type_definition.declarator alias_declaration.name concept_definition.name"),
+    roles: &[
+        (NodeRole::Defines(Function), "function_definition.declarator preproc_function_def.name"),
+        (NodeRole::Defines(Type), "type_definition.declarator alias_declaration.name concept_definition.name"),
         (
-            Role::DefinesWithBody(Type),
+            NodeRole::DefinesWithBody(Type),
             "class_specifier.name struct_specifier.name union_specifier.name enum_specifier.name",
         ),
-        (Role::Defines(Module), "namespace_definition.name"),
-        (Role::Defines(Constant), "preproc_def.name enumerator.name"),
-        (Role::Declared, "declaration.declarator field_declaration.declarator"),
+        (NodeRole::Defines(Module), "namespace_definition.name"),
+        (NodeRole::Defines(Constant), "preproc_def.name enumerator.name"),
+        (NodeRole::Declared, "declaration.declarator field_declaration.declarator"),
         (
-            Role::Bound,
+            NodeRole::Local,
             "parameter_declaration.declarator optional_parameter_declaration.declarator \
             variadic_parameter_declaration.declarator for_range_loop.declarator",
         ),
-        (Role::Used, "qualified_identifier.scope template_method.name"),
-        (Role::Imported, "preproc_include.path"),
+        (NodeRole::Used, "qualified_identifier.scope template_method.name"),
+        (NodeRole::Imported, "preproc_include.path"),
     ],
     preamble: COMMENTS,
 };
 
-const CSHARP: Rules = Rules {
+const CSHARP: LanguageRules = LanguageRules {
     classes: &[
-        (Class::Name, "identifier implicit_parameter"),
-        (Class::Scope, "method_declaration constructor_declaration lambda_expression block global_statement"),
-        (Class::Body, "declaration_list"),
-        (Class::Import, "using_directive"),
-        (Class::Opaque, "string_literal raw_string_literal documentation_comment"),
+        (NodeClass::Name, "identifier implicit_parameter"),
+        (NodeClass::Function, "method_declaration constructor_declaration lambda_expression block global_statement"),
+        (NodeClass::TypeBody, "declaration_list"),
+        (NodeClass::Import, "using_directive"),
+        (NodeClass::Skipped, "string_literal raw_string_literal documentation_comment"),
     ],
-    places: &[
-        (Role::Defines(Function), "method_declaration.name local_function_statement.name"),
+    roles: &[
+        (NodeRole::Defines(Function), "method_declaration.name local_function_statement.name"),
         (
-            Role::Defines(Type),
+            NodeRole::Defines(Type),
             "class_declaration.name struct_declaration.name interface_declaration.name enum_declaration.name \
             record_declaration.name delegate_declaration.name",
         ),
-        (Role::Defines(Constant), "enum_member_declaration.name property_declaration.name event_declaration.name"),
-        (Role::Declared, "variable_declarator.name"),
+        (NodeRole::Defines(Constant), "enum_member_declaration.name property_declaration.name event_declaration.name"),
+        (NodeRole::Declared, "variable_declarator.name"),
         (
-            Role::Bound,
+            NodeRole::Local,
             "parameter.name lambda_expression.parameters foreach_statement.left catch_declaration.name \
             declaration_expression.name declaration_pattern.name parenthesized_variable_designation.name",
         ),
-        (Role::Used, "member_access_expression.name member_binding_expression.name"),
-        (Role::Attribute, "attribute.name"),
-        (Role::Ignored, "constructor_declaration.name argument.name type_parameter.name"),
-        (Role::Package, "namespace_declaration.name file_scoped_namespace_declaration.name"),
+        (NodeRole::Used, "member_access_expression.name member_binding_expression.name"),
+        (NodeRole::Attribute, "attribute.name"),
+        (NodeRole::Ignored, "constructor_declaration.name argument.name type_parameter.name"),
+        (NodeRole::Package, "namespace_declaration.name file_scoped_namespace_declaration.name"),
     ],
     preamble: COMMENTS,
 };
 
-const RUBY: Rules = Rules {
+const RUBY: LanguageRules = LanguageRules {
     classes: &[
-        (Class::Name, "identifier constant"),
-        (Class::Symbol, "simple_symbol"),
-        (Class::Scope, "method singleton_method block do_block lambda"),
+        (NodeClass::Name, "identifier constant"),
+        (NodeClass::RubySymbol, "simple_symbol"),
+        (NodeClass::Function, "method singleton_method block do_block lambda"),
         (
-            Class::Pattern,
+            NodeClass::Pattern,
             "scope_resolution setter left_assignment_list rest_assignment destructured_parameter optional_parameter \
             keyword_parameter splat_parameter hash_splat_parameter block_parameter",
         ),
-        (Class::Loader, "call"),
+        (NodeClass::Loader, "call"),
     ],
-    places: &[
-        (Role::Defines(Function), "method.name singleton_method.name alias.name"),
-        (Role::Defines(Type), "class.name"),
-        (Role::Defines(Module), "module.name"),
-        (Role::Declared, "assignment.left operator_assignment.left"),
-        (Role::Bound, "method_parameters block_parameters lambda_parameters exception_variable for.pattern"),
-        (Role::Used, "call.method scope_resolution.scope alias.alias block_argument"),
+    roles: &[
+        (NodeRole::Defines(Function), "method.name singleton_method.name alias.name"),
+        (NodeRole::Defines(Type), "class.name"),
+        (NodeRole::Defines(Module), "module.name"),
+        (NodeRole::Declared, "assignment.left operator_assignment.left"),
+        (NodeRole::Local, "method_parameters block_parameters lambda_parameters exception_variable for.pattern"),
+        (NodeRole::Used, "call.method scope_resolution.scope alias.alias block_argument"),
     ],
     preamble: &["# "],
 };
 
-const KOTLIN: Rules = Rules {
+const KOTLIN: LanguageRules = LanguageRules {
     classes: &[
-        (Class::Name, "simple_identifier interpolated_identifier"),
-        (Class::TypeName, "type_identifier"),
+        (NodeClass::Name, "simple_identifier interpolated_identifier"),
+        (NodeClass::TypeName, "type_identifier"),
         (
-            Class::Scope,
+            NodeClass::Function,
             "function_declaration secondary_constructor anonymous_initializer anonymous_function lambda_literal \
             getter setter",
         ),
-        (Class::Body, "class_body enum_class_body"),
-        (Class::Pattern, "variable_declaration"),
-        (Class::Import, "import_header"),
+        (NodeClass::TypeBody, "class_body enum_class_body"),
+        (NodeClass::Pattern, "variable_declaration"),
+        (NodeClass::Import, "import_header"),
     ],
-    places: &[
-        (Role::Defines(Function), "function_declaration"),
-        (Role::Defines(Type), "class_declaration object_declaration companion_object type_alias"),
-        (Role::Defines(Constant), "enum_entry"),
-        (Role::Declared, "property_declaration"),
-        (Role::Bound, "parameter class_parameter parameter_with_optional_type catch_block"),
-        (Role::Used, "navigation_suffix"),
-        (Role::Package, "package_header"),
+    roles: &[
+        (NodeRole::Defines(Function), "function_declaration"),
+        (NodeRole::Defines(Type), "class_declaration object_declaration companion_object type_alias"),
+        (NodeRole::Defines(Constant), "enum_entry"),
+        (NodeRole::Declared, "property_declaration"),
+        (NodeRole::Local, "parameter class_parameter parameter_with_optional_type catch_block"),
+        (NodeRole::Used, "navigation_suffix"),
+        (NodeRole::Package, "package_header"),
     ],
     preamble: COMMENTS,
 };
 
 /// PHP's variables begin with `$`, so they cannot shadow a function or type. These rules therefore need no scopes.
-const PHP: Rules = Rules {
+const PHP: LanguageRules = LanguageRules {
     classes: &[
-        (Class::Name, "name"),
-        (Class::Import, "namespace_use_declaration qualified_name"),
-        (Class::Loader, "require_expression require_once_expression include_expression include_once_expression"),
-        (Class::Opaque, "variable_name"),
+        (NodeClass::Name, "name"),
+        (NodeClass::Import, "namespace_use_declaration qualified_name"),
+        (NodeClass::Loader, "require_expression require_once_expression include_expression include_once_expression"),
+        (NodeClass::Skipped, "variable_name"),
     ],
-    places: &[
-        (Role::Defines(Function), "function_definition.name method_declaration.name"),
+    roles: &[
+        (NodeRole::Defines(Function), "function_definition.name method_declaration.name"),
         (
-            Role::Defines(Type),
+            NodeRole::Defines(Type),
             "class_declaration.name interface_declaration.name trait_declaration.name enum_declaration.name",
         ),
-        (Role::Defines(Constant), "const_element enum_case.name"),
-        (Role::Ignored, "argument.name member_access_expression.name nullsafe_member_access_expression.name"),
-        (Role::Package, "namespace_definition.name"),
+        (NodeRole::Defines(Constant), "const_element enum_case.name"),
+        (NodeRole::Ignored, "argument.name member_access_expression.name nullsafe_member_access_expression.name"),
+        (NodeRole::Package, "namespace_definition.name"),
     ],
     preamble: COMMENTS,
 };
 
-/// The rules for one kind of node.
 #[derive(Clone, Default)]
-pub(super) struct Kind {
-    pub(super) class: Class,
+pub(super) struct KindRules {
+    pub(super) class: NodeClass,
     /// The roles of its children, by the number of the field. `None` stands for the children that fill no field.
-    pub(super) places: Vec<(Option<NonZero<u16>>, Role)>,
+    pub(super) child_roles: Vec<(Option<NonZero<u16>>, NodeRole)>,
 }
 
 impl Language {
@@ -453,7 +451,7 @@ impl Language {
         matches!(self, Language::JavaScript | Language::TypeScript | Language::Tsx)
     }
 
-    pub(super) fn rules(self) -> &'static Rules {
+    pub(super) fn rules(self) -> &'static LanguageRules {
         match self {
             Language::Rust => &RUST,
             Language::Python => &PYTHON,
@@ -469,39 +467,39 @@ impl Language {
         }
     }
 
-    /// The rules, indexed by the number of the kind.
-    pub(super) fn kinds(self) -> &'static [Kind] {
-        static TABLES: [OnceLock<Vec<Kind>>; 13] = [const { OnceLock::new() }; 13];
-        TABLES[self as usize].get_or_init(|| table(&self.grammar(), self.rules()))
+    /// Indexed by tree-sitter's number of the node kind.
+    pub(super) fn rules_by_kind(self) -> &'static [KindRules] {
+        static TABLES: [OnceLock<Vec<KindRules>>; 13] = [const { OnceLock::new() }; 13];
+        TABLES[self as usize].get_or_init(|| build_table(&self.grammar(), self.rules()))
     }
 }
 
-/// Splits the lists of `Rules::classes` or `Rules::places`, and pairs each entry with its class or role.
+/// Splits the lists of `LanguageRules::classes` or `LanguageRules::roles`, and pairs each entry with its class or role.
 pub(super) fn entries<T: Copy>(lists: &'static [(T, &'static str)]) -> impl Iterator<Item = (T, &'static str)> {
     lists.iter().flat_map(|(meaning, list)| list.split_whitespace().map(|it| (*meaning, it)))
 }
 
 /// Turns the rules into a table that is indexed by the grammar's number for each kind of node.
-fn table(grammar: &tree_sitter::Language, rules: &Rules) -> Vec<Kind> {
-    let mut kinds = vec![Kind::default(); grammar.node_kind_count()];
+fn build_table(grammar: &tree_sitter::Language, rules: &LanguageRules) -> Vec<KindRules> {
+    let mut rules_by_kind = vec![KindRules::default(); grammar.node_kind_count()];
     let is_named_node = true;
     // A kind that this grammar lacks gets the number 0. No node has that number, so the rule has no effect.
     let number = |name| usize::from(grammar.id_for_node_kind(name, is_named_node));
-    for (role, place) in entries(rules.places) {
-        let (parent, field) = match place.split_once('.') {
+    for (role, child) in entries(rules.roles) {
+        let (parent, field) = match child.split_once('.') {
             Some((parent, field)) => (parent, grammar.field_id_for_name(field)),
-            None => (place, None),
+            None => (child, None),
         };
-        kinds[number(parent)].places.push((field, role));
+        rules_by_kind[number(parent)].child_roles.push((field, role));
     }
     let outside = OUTSIDE_PATTERN.iter().filter_map(|it| grammar.field_id_for_name(it));
-    let outside: Vec<_> = outside.map(|it| (Some(it), Role::Plain)).collect();
+    let outside: Vec<_> = outside.map(|it| (Some(it), NodeRole::ByClass)).collect();
     for (class, name) in entries(rules.classes) {
-        let kind = &mut kinds[number(name)];
+        let kind = &mut rules_by_kind[number(name)];
         kind.class = class;
-        if class == Class::Pattern {
-            kind.places.extend(&outside);
+        if class == NodeClass::Pattern {
+            kind.child_roles.extend(&outside);
         }
     }
-    kinds
+    rules_by_kind
 }

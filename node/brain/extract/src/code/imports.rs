@@ -1,6 +1,6 @@
-//! Splits the import statements that the module `walk` finds into *targets*, one for each imported thing.
+//! Splits the import statements that the module `walk` finds into one path for each imported thing.
 //!
-//! In every language, a target is written as a path with slashes: `use a::{b, c}` gives `a/b` and `a/c`. Two special
+//! In every language, the path is written with slashes: `use a::{b, c}` gives `a/b` and `a/c`. Two special
 //! forms do not refer to a file. `namespace:a/b` is the file's own namespace or package in C#, Kotlin and PHP, and
 //! `global:a/b` is a `global using` of C#.
 
@@ -9,7 +9,7 @@ use tree_sitter::Node;
 use crate::bounds::{self, TARGET_BYTES_MAX};
 
 /// One imported thing.
-pub(super) struct Target<'t> {
+pub(super) struct ImportTarget<'t> {
     /// The parts of the imported path, joined by `/`.
     pub(super) path: String,
     /// The name of the imported item. `None` if a whole module is imported.
@@ -17,20 +17,19 @@ pub(super) struct Target<'t> {
     pub(super) node: Node<'t>,
 }
 
-/// The text of a node.
-pub(super) fn source<'t>(node: Node<'_>, text: &'t str) -> &'t str {
+pub(super) fn node_text<'t>(node: Node<'_>, text: &'t str) -> &'t str {
     text.get(node.byte_range()).unwrap_or_default()
 }
 
 /// The targets of an import. In Rust, `modules` are the inline modules that contain the import, outermost first.
-pub(super) fn targets<'t>(import: Node<'t>, text: &'t str, modules: &[&str]) -> Vec<Target<'t>> {
+pub(super) fn targets<'t>(import: Node<'t>, text: &'t str, modules: &[&str]) -> Vec<ImportTarget<'t>> {
     match import.kind() {
-        "import_declaration" | "import_header" => java(import, text).into_iter().collect(),
-        "import_statement" | "import_from_statement" => python(import, text),
-        "using_directive" => csharp(import, text).into_iter().collect(),
-        "namespace_use_declaration" => php(import, text),
+        "import_declaration" | "import_header" => java_target(import, text).into_iter().collect(),
+        "import_statement" | "import_from_statement" => python_targets(import, text),
+        "using_directive" => csharp_target(import, text).into_iter().collect(),
+        "namespace_use_declaration" => php_targets(import, text),
         "qualified_name" => vec![php_name("", import, text)],
-        _ => rust(import, text, modules),
+        _ => rust_targets(import, text, modules),
     }
 }
 
@@ -56,31 +55,31 @@ pub(super) fn join(prefix: &str, name: &str) -> String {
 
 fn parts(name: &str) -> impl DoubleEndedIterator<Item = &str> {
     let parts = name.split([':', '.', '\\']).map(|it| it.trim().trim_start_matches("r#"));
-    parts.filter(|it| !matches!(*it, "" | "*"))
+    parts.filter(|part| !matches!(*part, "" | "*"))
 }
 
-/// The target of an import in Java or Kotlin.
-fn java<'t>(import: Node<'t>, text: &'t str) -> Option<Target<'t>> {
+/// Kotlin has the same form.
+fn java_target<'t>(import: Node<'t>, text: &'t str) -> Option<ImportTarget<'t>> {
     let node = import.named_children(&mut import.walk()).find(|it| it.kind().ends_with("identifier"))?;
-    let name = source(node, text);
+    let name = node_text(node, text);
     let is_wildcard =
-        import.named_children(&mut import.walk()).any(|it| matches!(it.kind(), "asterisk" | "wildcard_import"));
-    Some(Target { path: join("", name), name: parts(name).next_back().filter(|_| !is_wildcard), node })
+        import.named_children(&mut import.walk()).any(|child| matches!(child.kind(), "asterisk" | "wildcard_import"));
+    Some(ImportTarget { path: join("", name), name: parts(name).next_back().filter(|_| !is_wildcard), node })
 }
 
-fn csharp<'t>(import: Node<'t>, text: &'t str) -> Option<Target<'t>> {
+fn csharp_target<'t>(import: Node<'t>, text: &'t str) -> Option<ImportTarget<'t>> {
     let node = import.named_children(&mut import.walk()).filter(|it| !it.is_extra()).last()?;
     let has = |word| import.children(&mut import.walk()).any(|it| it.kind() == word);
-    let name = source(node, text).trim_start_matches("global::").split(['<', '(', '[']).next()?;
+    let name = node_text(node, text).trim_start_matches("global::").split(['<', '(', '[']).next()?;
     let path = format!("{}{}", if has("global") { "global:" } else { "" }, join("", name));
     // Only `using static` and an alias refer to a single item. A plain `using` imports a whole namespace.
-    Some(Target { path, name: parts(name).next_back().filter(|_| has("static") || has("=")), node })
+    Some(ImportTarget { path, name: parts(name).next_back().filter(|_| has("static") || has("=")), node })
 }
 
-fn php<'t>(import: Node<'t>, text: &'t str) -> Vec<Target<'t>> {
+fn php_targets<'t>(import: Node<'t>, text: &'t str) -> Vec<ImportTarget<'t>> {
     // In `use A\{B, C}`, the braces are the group, and the first child is the prefix that its names share.
     let group = import.child_by_field_name("body");
-    let prefix = join("", group.and(import.named_child(0)).map_or("", |it| source(it, text)));
+    let prefix = join("", group.and(import.named_child(0)).map_or("", |it| node_text(it, text)));
     let list = group.unwrap_or(import);
     let mut cursor = list.walk();
     let names = list.named_children(&mut cursor).filter_map(|it| it.named_child(0));
@@ -89,23 +88,23 @@ fn php<'t>(import: Node<'t>, text: &'t str) -> Vec<Target<'t>> {
 
 /// The target for one name of PHP. A name without a namespace, such as `\strlen`, gets an empty path, so that it is
 /// recorded as a used name but not as an import.
-fn php_name<'t>(prefix: &str, node: Node<'t>, text: &'t str) -> Target<'t> {
-    let name = source(node, text);
+fn php_name<'t>(prefix: &str, node: Node<'t>, text: &'t str) -> ImportTarget<'t> {
+    let name = node_text(node, text);
     let path = join(prefix, name);
-    Target { path: if path.contains('/') { path } else { String::new() }, name: parts(name).next_back(), node }
+    ImportTarget { path: if path.contains('/') { path } else { String::new() }, name: parts(name).next_back(), node }
 }
 
 /// The file that an expression of Ruby or PHP loads, without its extension. A path that is relative to the loading file
 /// begins with `./` or `../`. Returns `None` if the expression loads no file, or computes the name at run time.
-pub(super) fn loaded(node: Node<'_>, text: &str) -> Option<String> {
-    let method = node.child_by_field_name("method").map(|it| source(it, text));
+pub(super) fn loaded_file(node: Node<'_>, text: &str) -> Option<String> {
+    let method = node.child_by_field_name("method").map(|it| node_text(it, text));
     let is_ruby_loader = matches!(method, Some("require" | "require_relative" | "autoload" | "load"))
         && node.child_by_field_name("receiver").is_none();
     if (node.kind() == "call" && !is_ruby_loader) || node.byte_range().len() > TARGET_BYTES_MAX {
         return None;
     }
     // The expression must contain exactly one quoted string.
-    let [before, path, after] = source(node, text).split(['"', '\'']).collect::<Vec<_>>()[..] else {
+    let [before, path, after] = node_text(node, text).split(['"', '\'']).collect::<Vec<_>>()[..] else {
         return None;
     };
     let path = path.trim_start_matches('/');
@@ -126,8 +125,8 @@ pub(super) fn loaded(node: Node<'_>, text: &str) -> Option<String> {
     Some(if path.starts_with("../") { path.to_owned() } else { format!("./{}", path.trim_start_matches("./")) })
 }
 
-fn python<'t>(import: Node<'t>, text: &'t str) -> Vec<Target<'t>> {
-    let module = import.child_by_field_name("module_name").map_or("", |it| source(it, text));
+fn python_targets<'t>(import: Node<'t>, text: &'t str) -> Vec<ImportTarget<'t>> {
+    let module = import.child_by_field_name("module_name").map_or("", |it| node_text(it, text));
     let leading_dots = module.len() - module.trim_start_matches('.').len();
     let prefix = match leading_dots {
         0 => String::new(),
@@ -137,20 +136,20 @@ fn python<'t>(import: Node<'t>, text: &'t str) -> Vec<Target<'t>> {
     let prefix = join(&prefix, module);
     let mut targets = Vec::new();
     for node in import.children_by_field_name("name", &mut import.walk()) {
-        let name = source(node.child_by_field_name("name").unwrap_or(node), text);
+        let name = node_text(node.child_by_field_name("name").unwrap_or(node), text);
         bounds::push(
             &mut targets,
-            Target { path: join(&prefix, name), name: (!module.is_empty()).then_some(name), node },
+            ImportTarget { path: join(&prefix, name), name: (!module.is_empty()).then_some(name), node },
         );
     }
     // `from a import *` lists no name, and imports the whole module.
     if targets.is_empty() {
-        targets.push(Target { path: prefix, name: None, node: import });
+        targets.push(ImportTarget { path: prefix, name: None, node: import });
     }
     targets
 }
 
-fn rust<'t>(import: Node<'t>, text: &'t str, modules: &[&str]) -> Vec<Target<'t>> {
+fn rust_targets<'t>(import: Node<'t>, text: &'t str, modules: &[&str]) -> Vec<ImportTarget<'t>> {
     let root = import.child_by_field_name("argument").or_else(|| import.child_by_field_name("name"));
     let mut pending: Vec<_> = root.map(|it| (it, String::new())).into_iter().collect();
     let mut targets = Vec::new();
@@ -158,23 +157,28 @@ fn rust<'t>(import: Node<'t>, text: &'t str, modules: &[&str]) -> Vec<Target<'t>
         match node.kind() {
             "use_list" => {
                 let before = pending.len();
-                for child in node.named_children(&mut node.walk()).filter(|it| !it.is_extra() && !it.is_error()) {
+                for child in
+                    node.named_children(&mut node.walk()).filter(|child| !child.is_extra() && !child.is_error())
+                {
                     bounds::push(&mut pending, (child, prefix.clone()));
                 }
                 // `pending` is a stack, so reversing the new entries keeps the targets in the order of the source.
                 pending[before..].reverse();
             }
             "scoped_use_list" => {
-                let path = node.child_by_field_name("path").map_or("", |it| source(it, text));
+                let path = node.child_by_field_name("path").map_or("", |it| node_text(it, text));
                 pending.extend(node.child_by_field_name("list").map(|it| (it, join(&prefix, path))));
             }
             "use_as_clause" => pending.extend(node.child_by_field_name("path").map(|it| (it, prefix))),
             kind => {
-                let path = source(node, text);
+                let path = node_text(node, text);
                 let name = parts(path)
                     .next_back()
-                    .filter(|it| kind != "use_wildcard" && !matches!(*it, "self" | "super" | "crate"));
-                bounds::push(&mut targets, Target { path: from_file(join(&prefix, path), modules), name, node });
+                    .filter(|last_part| kind != "use_wildcard" && !matches!(*last_part, "self" | "super" | "crate"));
+                bounds::push(
+                    &mut targets,
+                    ImportTarget { path: relative_to_file(join(&prefix, path), modules), name, node },
+                );
             }
         }
     }
@@ -182,7 +186,7 @@ fn rust<'t>(import: Node<'t>, text: &'t str, modules: &[&str]) -> Vec<Target<'t>
 }
 
 /// Rewrites a path inside inline modules, so that `self` and `super` start from the file's own module.
-pub(super) fn from_file(path: String, modules: &[&str]) -> String {
+pub(super) fn relative_to_file(path: String, modules: &[&str]) -> String {
     let parts: Vec<&str> = path.split('/').collect();
     if modules.is_empty() || !matches!(parts[0], "self" | "super") {
         return path;

@@ -229,8 +229,8 @@ fn every_rule_names_a_kind_and_a_field_of_its_grammar() {
     let single = [Rust, Python, Go, Java, C, Cpp, CSharp, Ruby, Kotlin, Php];
     for family in single.chunks(1).chain([&[JavaScript, TypeScript, Tsx][..]]) {
         let rules = family[0].rules();
-        let places = entries(rules.places).map(|it| it.1);
-        for entry in entries(rules.classes).map(|it| it.1).chain(places) {
+        let roles = entries(rules.roles).map(|it| it.1);
+        for entry in entries(rules.classes).map(|it| it.1).chain(roles) {
             let mut parts = entry.split('.');
             let (kind, field) = (parts.next().unwrap(), parts.next());
             let is_known = family.iter().map(|it| it.grammar()).any(|grammar| {

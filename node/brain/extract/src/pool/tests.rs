@@ -8,8 +8,8 @@ use std::time::Duration;
 use redlatch_brain_model::{Extraction, Extractor, Import, Outcome};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
-use super::Parsers;
-use crate::InProcess;
+use super::ParserPool;
+use crate::InProcessExtractor;
 use crate::bounds::section;
 use crate::child::serve_on;
 use crate::samples::{self, read};
@@ -23,7 +23,7 @@ struct Faulty(File);
 
 impl Extractor for Faulty {
     fn provider(&self, path: &str) -> &'static str {
-        InProcess.provider(path)
+        InProcessExtractor.provider(path)
     }
 
     fn extract(&self, path: &str, bytes: &[u8]) -> io::Result<Extraction> {
@@ -42,14 +42,14 @@ impl Extractor for Faulty {
             }),
             #[cfg(target_os = "linux")]
             "probe" => report(linux::allowed(str::from_utf8(bytes).unwrap())),
-            _ => InProcess.extract(path, bytes),
+            _ => InProcessExtractor.extract(path, bytes),
         }
     }
 }
 
 /// `setup` is a shell command that runs before the child.
-fn parsers_after(setup: &'static str) -> Parsers {
-    Parsers::new(move || {
+fn parsers_after(setup: &'static str) -> ParserPool {
+    ParserPool::new(move || {
         let mut command = Command::new("/bin/sh");
         let script = format!("{setup} \"$0\" --exact {CHILD} as-child 3>&1 >/dev/null");
         command.env("SECRET", "1").args(["-c", &script]).arg(std::env::current_exe().unwrap());
@@ -57,11 +57,11 @@ fn parsers_after(setup: &'static str) -> Parsers {
     })
 }
 
-fn parsers() -> Parsers {
+fn parsers() -> ParserPool {
     parsers_after("exec")
 }
 
-fn child_id(parsers: &Parsers) -> Pid {
+fn child_id(parsers: &ParserPool) -> Pid {
     Pid::from_raw(parsers.extract("id", b"a").unwrap().reason.parse().unwrap()).unwrap()
 }
 
@@ -70,7 +70,7 @@ fn await_end(child: Pid) {
     waitid(WaitId::Pid(child), WaitIdOptions::EXITED | WaitIdOptions::NOWAIT).unwrap();
 }
 
-fn assert_reads_every_format(parsers: &Parsers) {
+fn assert_reads_every_format(parsers: &ParserPool) {
     let mut files: Vec<_> = samples::CODE.iter().map(|(path, text)| (*path, Vec::from(*text))).collect();
     files.extend([
         ("a.md", samples::MARKDOWN.repeat(500).into_bytes()),
@@ -158,7 +158,7 @@ fn the_parent_bounds_a_reply() {
 fn a_child_that_cannot_start_is_an_error() {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("missing");
-    let missing = Parsers::new(move || Command::new(&program));
+    let missing = ParserPool::new(move || Command::new(&program));
     assert_eq!(missing.extract("a.rs", b"a").unwrap_err().kind(), io::ErrorKind::NotFound);
     assert!(missing.extract("a.rs", b"").is_ok());
     let error = parsers_after("echo no such command >&2; exit 2;").extract("a.rs", b"a").unwrap_err().to_string();
@@ -172,7 +172,7 @@ mod linux {
 
     use super::*;
     use crate::Protection;
-    use crate::child::Job;
+    use crate::child::ParseRequest;
     use crate::process::send;
 
     /// What this process can do, with a folder that holds the file `old`.
@@ -225,7 +225,7 @@ mod linux {
         let parsers = parsers();
         let child = child_id(&parsers);
         let mut process = super::super::lock(&parsers.idle).pop().unwrap();
-        send(&mut process, &Job { path: "hang", bytes: b"a" }).unwrap();
+        send(&mut process, &ParseRequest { path: "hang", bytes: b"a" }).unwrap();
         drop(parsers);
         await_end(child);
         assert!(!process.is_running());

@@ -6,7 +6,7 @@ use proptest::test_runner::{Config, RngSeed};
 use redlatch_brain_model::Outcome::{self, Degraded, Failed, Ingested, Unsupported};
 use redlatch_brain_model::{Extractor, FILE_BYTES_MAX};
 
-use super::{InProcess, Provider};
+use super::{FileFormat, InProcessExtractor};
 use crate::bounds::ITEMS_MAX;
 use crate::samples::{self, outline, page, pdf, read};
 
@@ -154,9 +154,9 @@ fn reads_the_pages_of_a_pdf() {
 
 #[test]
 fn without_pdftotext_a_pdf_is_unsupported_under_another_provider() {
-    let read = Provider::Pdf(None).read(&pdf(&[&page("Tea")], "")).unwrap();
+    let read = FileFormat::Pdf(None).read(&pdf(&[&page("Tea")], "")).unwrap();
     assert!(read.outcome == Unsupported && read.reason.contains("poppler-utils"), "{read:?}");
-    assert_ne!(Provider::Pdf(None).name(), InProcess.provider("a.pdf"));
+    assert_ne!(FileFormat::Pdf(None).parser_version(), InProcessExtractor.provider("a.pdf"));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The Linux parts of the parser's sandbox: Landlock restricts access to files, and seccomp restricts system calls.
 //!
-//! The seccomp filter lists the allowed calls. Every other call fails with *operation not permitted*. A child that will
-//! execute a *program*, which is `pdftotext`, gets the additional files and calls that the program needs.
+//! The seccomp filter lists the allowed calls. Every other call fails with `EPERM`. A child that will execute
+//! `pdftotext` gets the additional files and calls that this program needs.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -27,7 +27,7 @@ const PROGRAM_FILES: [&str; 8] = [
 ];
 
 /// What a parser needs: its pipes, memory, and a way to end.
-const COMPUTING: &[i64] = &[
+const PARSER_CALLS: &[i64] = &[
     libc::SYS_read,
     libc::SYS_readv,
     libc::SYS_write,
@@ -55,7 +55,7 @@ const COMPUTING: &[i64] = &[
 ];
 
 /// What a program also needs to start, and to read its data.
-const LOADING: &[i64] = &[
+const PROGRAM_CALLS: &[i64] = &[
     libc::SYS_execve,
     libc::SYS_dup3,
     libc::SYS_fstat,
@@ -80,7 +80,7 @@ const LOADING: &[i64] = &[
 ];
 
 /// The calls that open a file, each with the index of the argument that holds its flags.
-const OPENING: &[(i64, u8)] = &[
+const OPEN_CALLS: &[(i64, u8)] = &[
     (libc::SYS_openat, 2),
     #[cfg(target_arch = "x86_64")]
     (libc::SYS_open, 1),
@@ -90,7 +90,8 @@ const OPENING: &[(i64, u8)] = &[
 /// kernel enforces the rules. Partial enforcement is enough, because the seccomp filter denies what Landlock ABI 1
 /// cannot.
 pub(super) fn restrict_files(program: Option<&Path>) -> Result<bool, RulesetError> {
-    let readable = program.into_iter().flat_map(|it| PROGRAM_FILES.into_iter().map(Path::new).chain([it]));
+    let readable =
+        program.into_iter().flat_map(|executable| PROGRAM_FILES.into_iter().map(Path::new).chain([executable]));
     let status = Ruleset::default()
         .handle_access(AccessFs::from_all(ABI::V3))?
         .create()?
@@ -110,15 +111,15 @@ fn filter(runs_program: bool) -> Result<BpfProgram, BackendError> {
         SeccompRule::new(vec![condition]).map(|it| vec![it])
     };
     // An empty list of rules allows the call with any arguments.
-    let mut allowed: BTreeMap<_, _> = COMPUTING.iter().map(|it| (*it, Vec::new())).collect();
+    let mut allowed: BTreeMap<_, _> = PARSER_CALLS.iter().map(|it| (*it, Vec::new())).collect();
     // Allow `fcntl` only if its command (argument 1) is at most F_GETFL. Some higher commands, such as F_SETOWN, can
     // direct signals at other processes.
     allowed.insert(libc::SYS_fcntl, only_if(1, SeccompCmpOp::Le, libc::F_GETFL)?);
     if runs_program {
-        allowed.extend(LOADING.iter().map(|it| (*it, Vec::new())));
+        allowed.extend(PROGRAM_CALLS.iter().map(|it| (*it, Vec::new())));
         let writing = (libc::O_WRONLY | libc::O_RDWR | libc::O_CREAT | libc::O_TRUNC).unsigned_abs();
         // A file may be opened only if none of the writing flags is set.
-        for (call, flags_argument) in OPENING {
+        for (call, flags_argument) in OPEN_CALLS {
             allowed.insert(*call, only_if(*flags_argument, SeccompCmpOp::MaskedEq(writing.into()), 0)?);
         }
     }

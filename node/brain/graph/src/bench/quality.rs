@@ -1,22 +1,21 @@
 //! The benchmark of quality: asks the brain about past commits, and scores its answers.
 //!
-//! A *task* is a past commit, and its *subject* is the first line of its message. The questions go to the snapshot of
-//! the commit's parent, so the brain cannot see the solution. The right answer is the source files that the commit
-//! modified. Simpler methods, the *baselines*, get the same questions: ripgrep, BM25 (ranking by words alone) and
-//! co-change (ranking by how often files changed together). Each question with its scores is a *sample*.
+//! The questions go to the snapshot of the commit's parent, so the brain cannot see the solution. The right answer is
+//! the source files that the commit modified. Three baselines get the same questions: ripgrep, BM25 (ranking by words
+//! alone) and co-change (ranking by how often files changed together).
 
 use std::collections::BTreeSet;
 
 use redlatch_brain_model::{HitKind, Impact, Seek, SymbolKind, Verdict};
 use serde::{Deserialize, Serialize};
 
-use super::Bench;
+use super::BrainBench;
 use super::ripgrep::Ripgrep;
-use super::tasks::{self, Task, is_source};
+use super::tasks::{self, BenchTask, is_source};
 use crate::error::Error;
 
-use crate::ingest::Paths;
-use crate::kinds::Role;
+use crate::ingest::PermittedPaths;
+use crate::kinds::FileRole;
 use crate::query::Weights;
 use crate::snapshot::{self, FileId, Snapshot};
 use crate::view::View;
@@ -32,7 +31,7 @@ const DELETED_PER_TASK: usize = 3;
 /// The kind of question that a sample asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Question {
+pub enum QuestionKind {
     /// `seek` with the task's subject.
     Subject,
     /// `impact` of one modified file.
@@ -45,9 +44,9 @@ pub enum Question {
 
 /// One question and its result.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Sample {
+pub struct QualitySample {
     /// The kind of the question.
-    pub question: Question,
+    pub question: QuestionKind,
     /// The task's commit. The answer comes from the snapshot of its parent.
     pub commit: String,
     /// The words of a `seek`, or the file of an `impact`.
@@ -78,7 +77,7 @@ pub struct Sample {
 
 /// The samples of one clone.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Run {
+pub struct QualityRun {
     /// The clone's name.
     pub name: String,
     /// The newest commit that the benchmark looked at.
@@ -86,24 +85,24 @@ pub struct Run {
     /// The number of files in the last snapshot.
     pub files: usize,
     /// The samples, oldest task first.
-    pub samples: Vec<Sample>,
+    pub samples: Vec<QualitySample>,
 }
 
-impl Bench<'_> {
+impl BrainBench<'_> {
     /// Runs the newest `count` tasks. `unrelated` is a clone of another project. Its subjects are asked too, as
     /// questions on which the brain should abstain.
     ///
     /// # Errors
     /// [`Error::Invalid`] if a clone has no task, or if the two clones share history. Failures of `rg` and of an
     /// ingest.
-    pub fn quality(&self, name: &str, count: usize, unrelated: Option<&Bench<'_>>) -> Result<Run, Error> {
-        let tasks = tasks::newest(self.repository, self.head, count)?;
+    pub fn quality(&self, name: &str, count: usize, unrelated: Option<&BrainBench<'_>>) -> Result<QualityRun, Error> {
+        let tasks = tasks::newest(self.repository, self.tip, count)?;
         let unrelated_tasks = match unrelated {
-            Some(other) => tasks::newest(other.repository, other.head, count)?,
+            Some(other) => tasks::newest(other.repository, other.tip, count)?,
             None => Vec::new(),
         };
         if let Some(shared) =
-            unrelated_tasks.first().filter(|it| self.repository.resolve(&it.commit.to_string()).is_ok())
+            unrelated_tasks.first().filter(|task| self.repository.resolve(&task.commit.to_string()).is_ok())
         {
             return Err(Error::Invalid(format!(
                 "{name} and the unrelated clone both have the commit {}: name another project",
@@ -116,52 +115,52 @@ impl Bench<'_> {
         let mut asked_names = BTreeSet::new();
         for (done, task) in tasks.iter().enumerate() {
             (self.progress)(done, tasks.len());
-            let (snapshot, _) = self.ingest(task.parent, &Paths::all(), previous.as_ref())?;
+            let snapshot = self.ingest(task.parent, &PermittedPaths::all(), previous.as_ref())?.snapshot;
             ripgrep.copy(self.repository, snapshot.files().iter().filter(|it| is_source(&it.path)))?;
             let view =
                 View { repository: self.repository, snapshot: &snapshot, generation: 1, extractor: self.extractor };
-            let exam = Exam { view, task, ripgrep: &ripgrep };
-            samples.push(exam.subject()?);
-            samples.extend(exam.impact()?);
+            let scorer = TaskScorer { view, task, ripgrep: &ripgrep };
+            samples.push(scorer.ask_subject()?);
+            samples.extend(scorer.ask_impact()?);
             if let Some(previous) = &previous {
-                samples.extend(exam.deleted(previous, &mut asked_names)?);
+                samples.extend(scorer.ask_deleted(previous, &mut asked_names)?);
             }
             if let Some(other) = unrelated_tasks.get(done) {
-                samples.push(exam.seek(Question::Unrelated, &other.subject, &[])?);
+                samples.push(scorer.ask_seek(QuestionKind::Unrelated, &other.subject, &[])?);
             }
             previous = Some(snapshot);
         }
         let files = previous.map_or(0, |it| it.files().len());
-        Ok(Run { name: name.to_owned(), commit: self.head.to_string(), files, samples })
+        Ok(QualityRun { name: name.to_owned(), commit: self.tip.to_string(), files, samples })
     }
 }
 
-/// One task with the snapshot of its parent.
-struct Exam<'a> {
+/// Asks the questions of one task on the snapshot of its parent, and scores the answers.
+struct TaskScorer<'a> {
     view: View<'a>,
-    task: &'a Task,
+    task: &'a BenchTask,
     ripgrep: &'a Ripgrep,
 }
 
-impl Exam<'_> {
+impl TaskScorer<'_> {
     fn first_sources(&self, ranking: Vec<(FileId, u32)>, count: usize) -> Vec<String> {
         let paths = ranking.into_iter().map(|(file, _)| self.view.path(file));
         paths.filter(|it| is_source(it)).take(count).map(str::to_owned).collect()
     }
 
     /// The source files that rank highest for `words` under `weights`.
-    fn best(&self, words: &str, weights: &Weights) -> Result<Vec<String>, Error> {
+    fn best_sources(&self, words: &str, weights: &Weights) -> Result<Vec<String>, Error> {
         Ok(self.first_sources(self.view.ranking(words, weights)?, SEEK_FILES as usize))
     }
 
-    fn seek(&self, question: Question, words: &str, expected: &[String]) -> Result<Sample, Error> {
+    fn ask_seek(&self, question: QuestionKind, words: &str, expected: &[String]) -> Result<QualitySample, Error> {
         let answer = self.view.seek(&Seek { words: words.to_owned(), limit: Some(SEEK_FILES) })?;
-        let found = self.best(words, &Weights::MIXED)?;
+        let found = self.best_sources(words, &Weights::MIXED)?;
         let is_right = match answer.verdict {
             Verdict::Abstain => expected.is_empty(),
             Verdict::Act | Verdict::Verify => found.iter().any(|it| expected.contains(it)),
         };
-        Ok(Sample {
+        Ok(QualitySample {
             question,
             commit: self.task.commit.to_string(),
             input: words.to_owned(),
@@ -179,20 +178,20 @@ impl Exam<'_> {
     }
 
     /// Asks `seek` with the task's subject, and adds the scores of BM25 and ripgrep.
-    fn subject(&self) -> Result<Sample, Error> {
-        let Task { subject, modified, .. } = self.task;
-        let is_bm25_right = self.best(subject, &Weights::BM25)?.iter().any(|it| modified.contains(it));
+    fn ask_subject(&self) -> Result<QualitySample, Error> {
+        let BenchTask { subject, modified, .. } = self.task;
+        let is_bm25_right = self.best_sources(subject, &Weights::BM25)?.iter().any(|it| modified.contains(it));
         let is_ripgrep_right = self
             .ripgrep
             .ranking(subject)?
             .iter()
             .take(SEEK_FILES as usize)
             .any(|path| modified.iter().any(|it| it == path));
-        Ok(Sample {
+        Ok(QualitySample {
             baseline: Some(is_bm25_right.into()),
             ripgrep: self.ripgrep.is_installed.then_some(is_ripgrep_right.into()),
             is_findable: self.is_findable()?,
-            ..self.seek(Question::Subject, subject, modified)?
+            ..self.ask_seek(QuestionKind::Subject, subject, modified)?
         })
     }
 
@@ -212,7 +211,7 @@ impl Exam<'_> {
     /// is no other file, or if the snapshot lacks the chosen file.
     ///
     /// A hash of the commit's id chooses the file, so that neither code nor tests are preferred.
-    fn impact(&self) -> Result<Option<Sample>, Error> {
+    fn ask_impact(&self) -> Result<Option<QualitySample>, Error> {
         let commit = self.task.commit.to_string();
         let mut expected = self.task.modified.clone();
         let input = expected.remove(snapshot::slot(&commit, expected.len()));
@@ -226,15 +225,15 @@ impl Exam<'_> {
         let answer = self.view.impact(&Impact { target: input.clone(), limit: None })?;
         let verdict = answer.verdict;
         let mut hits = answer.hits;
-        hits.retain(|it| it.kind != HitKind::Target && is_source(&it.anchor.path));
+        hits.retain(|hit| hit.kind != HitKind::Target && is_source(&hit.anchor.path));
         hits.sort_by_key(|it| std::cmp::Reverse(it.score));
         let found = Vec::from_iter(hits.into_iter().take(IMPACT_FILES).map(|it| it.anchor.path));
         let sources = self.view.snapshot.files().iter().filter(|it| is_source(&it.path)).count();
         // Leave tests out of `reached`: almost nothing depends on a test, so the median would look too good.
-        let is_test = self.view.snapshot.files()[file].role == Role::Test;
+        let is_test = self.view.snapshot.files()[file].role == FileRole::Test;
         let reached = if is_test { None } else { Some(self.view.reached_sources(file)?) };
-        Ok(Some(Sample {
-            question: Question::Impact,
+        Ok(Some(QualitySample {
+            question: QuestionKind::Impact,
             printed_rate: None,
             score: if verdict == Verdict::Abstain { 0.0 } else { recall(&found) },
             baseline: Some(recall(&by_history)),
@@ -252,7 +251,11 @@ impl Exam<'_> {
 
     /// Asks `seek` for functions and types that the `previous` snapshot defined, and that no source file mentions any
     /// more. The brain should abstain. `asked_names` keeps a name from being asked twice in one run.
-    fn deleted(&self, previous: &Snapshot, asked_names: &mut BTreeSet<String>) -> Result<Vec<Sample>, Error> {
+    fn ask_deleted(
+        &self,
+        previous: &Snapshot,
+        asked_names: &mut BTreeSet<String>,
+    ) -> Result<Vec<QualitySample>, Error> {
         let snapshot = self.view.snapshot;
         let mut samples = Vec::new();
         for (id, file) in previous.files().iter().enumerate().filter(|(_, file)| is_source(&file.path)) {
@@ -269,9 +272,9 @@ impl Exam<'_> {
                     && !asked_names.contains(&name)
                     && current_symbols.iter().all(|it| it.name != name)
                     && snapshot.definitions(&name)?.is_empty()
-                    && !self.ripgrep.has(&name)?
+                    && !self.ripgrep.contains(&name)?
                 {
-                    samples.push(self.seek(Question::Deleted, &name, &[])?);
+                    samples.push(self.ask_seek(QuestionKind::Deleted, &name, &[])?);
                     asked_names.insert(name);
                 }
             }

@@ -12,7 +12,7 @@ use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
 use crate::error::Error;
-use crate::git::{Blob, ObjectId, Repository};
+use crate::git::{Blob, IndexedRepository, ObjectId};
 use crate::snapshot::File;
 use crate::words;
 
@@ -20,10 +20,16 @@ use crate::words;
 /// left out too.
 const FILLERS: [&str; 12] = ["and", "are", "for", "from", "into", "not", "that", "the", "this", "when", "with", "use"];
 
+struct FileCopy {
+    /// Its name in the folder.
+    number: usize,
+    blob: ObjectId,
+}
+
 pub(super) struct Ripgrep {
     folder: TempDir,
-    /// For each path, the number of its copy and its blob.
-    copies: BTreeMap<String, (usize, ObjectId)>,
+    /// By path in the repository.
+    copies: BTreeMap<String, FileCopy>,
     /// How many copies have been written. It gives each new path an unused number.
     written: usize,
     /// Whether `rg` is installed. If it is not, the benchmark leaves out the comparison with it.
@@ -43,16 +49,16 @@ impl Ripgrep {
     /// Makes the folder hold exactly these files.
     pub(super) fn copy<'a>(
         &mut self,
-        repository: &Repository,
+        repository: &IndexedRepository,
         files: impl Iterator<Item = &'a File>,
     ) -> Result<(), Error> {
         let mut previous_copies = std::mem::take(&mut self.copies);
         for file in files {
             let number = match previous_copies.remove(&file.path) {
-                Some((number, blob)) if blob == file.blob => number,
+                Some(FileCopy { number, blob }) if blob == file.blob => number,
                 other => {
                     self.written += 1;
-                    let number = other.map_or(self.written, |(number, _)| number);
+                    let number = other.map_or(self.written, |it| it.number);
                     let bytes = match repository.read(file.blob)? {
                         Blob::Bytes(bytes) => bytes,
                         Blob::TooLarge | Blob::Missing => Vec::new(),
@@ -62,9 +68,9 @@ impl Ripgrep {
                     number
                 }
             };
-            self.copies.insert(file.path.clone(), (number, file.blob));
+            self.copies.insert(file.path.clone(), FileCopy { number, blob: file.blob });
         }
-        for (number, _) in previous_copies.into_values() {
+        for FileCopy { number, .. } in previous_copies.into_values() {
             let copy = self.folder.path().join(number.to_string());
             fs::remove_file(copy).map_err(Error::io("remove a temporary file"))?;
         }
@@ -72,8 +78,8 @@ impl Ripgrep {
     }
 
     /// Whether any of the files contains `text`, in the same letter case.
-    pub(super) fn has(&self, text: &str) -> Result<bool, Error> {
-        for (number, _) in self.copies.values() {
+    pub(super) fn contains(&self, text: &str) -> Result<bool, Error> {
+        for FileCopy { number, .. } in self.copies.values() {
             let bytes =
                 fs::read(self.folder.path().join(number.to_string())).map_err(Error::io("read a temporary file"))?;
             if String::from_utf8_lossy(&bytes).contains(text) {
@@ -92,7 +98,7 @@ impl Ripgrep {
         });
         let counts: BTreeMap<usize, u64> = counts.collect();
         let mut found: Vec<_> =
-            self.copies.iter().filter_map(|(path, (number, _))| Some((path.as_str(), *counts.get(number)?))).collect();
+            self.copies.iter().filter_map(|(path, copy)| Some((path.as_str(), *counts.get(&copy.number)?))).collect();
         found.sort_by_key(|&(_, count)| Reverse(count));
         Ok(found.into_iter().map(|(path, _)| path).collect())
     }
@@ -100,8 +106,11 @@ impl Ripgrep {
     /// Runs `rg`, which prints the number of matches in each file.
     pub(super) fn search(&self, question: &str) -> Result<String, Error> {
         let all: Vec<&str> = words::identifiers(question).collect();
-        let meaningful: Vec<&str> =
-            all.iter().copied().filter(|it| it.len() > 2 && !FILLERS.contains(&it.to_lowercase().as_str())).collect();
+        let meaningful: Vec<&str> = all
+            .iter()
+            .copied()
+            .filter(|word| word.len() > 2 && !FILLERS.contains(&word.to_lowercase().as_str()))
+            .collect();
         if !self.is_installed || all.is_empty() || self.copies.is_empty() {
             return Ok(String::new());
         }

@@ -1,7 +1,6 @@
 //! The benchmark of speed. It times each query as a whole process, and compares an ingest with parsing alone.
 //!
-//! The queries are the subject lines of past commits, the *tasks*. A *first* ingest has no previous snapshot to reuse.
-//! A *warm* query finds its snapshot already in the cache. A *gate* is a target for one measure.
+//! The queries are the subject lines of past commits, and run with a warm cache.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,24 +9,24 @@ use std::{fmt, fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use super::Bench;
-use super::report::{Gate, write_gates, write_table};
+use super::BrainBench;
+use super::report::{BenchGoal, GoalResult, write_goals, write_table};
 use super::ripgrep::Ripgrep;
 use super::statistics::percentile;
-use super::tasks::{self, Task, is_source};
+use super::tasks::{self, BenchTask, is_source};
 use crate::error::Error;
 use crate::git::Blob;
-use crate::ingest::{Paths, Timing, threads};
+use crate::ingest::{IngestOutput, PermittedPaths, threads};
 use crate::snapshot::Snapshot;
 
 /// How many commits that change a single file are timed. The median is reported.
 const SMALL_COMMITS: usize = 5;
 
 /// Steps that the caller supplies, because they need a new process or a parser, which this crate does not link.
-pub struct Programs<'a> {
+pub struct SpeedCallbacks<'a> {
     /// Runs the program with a query, `seek` or `north`, and its words. All calls share one cache.
     pub query: &'a dyn Fn(&str, &str) -> io::Result<()>,
-    /// Runs [`Bench::cost`] in a new process.
+    /// Runs [`BrainBench::cost`] in a new process.
     pub cost: &'a dyn Fn(usize) -> io::Result<Cost>,
     /// Only parses a file, given its path and its bytes.
     pub parse: fn(&str, &[u8]) -> bool,
@@ -49,7 +48,8 @@ pub struct Cost {
 }
 
 impl Cost {
-    fn of((snapshot, timing): &(Snapshot, Timing)) -> Cost {
+    fn of(output: &IngestOutput) -> Cost {
+        let IngestOutput { snapshot, timing } = output;
         Cost {
             files: snapshot.files().len(),
             total_ms: millis(timing.files + timing.history + timing.references),
@@ -62,12 +62,12 @@ impl Cost {
 
 /// The times of one clone.
 #[derive(Debug, Serialize)]
-pub struct Speed {
-    /// The targets.
-    pub gates: Vec<Gate>,
+pub struct SpeedReport {
+    /// The goals, each met or missed.
+    pub gates: Vec<BenchGoal>,
     /// The threads of an ingest, and of parsing alone.
     pub threads: usize,
-    /// The first ingest.
+    /// The first ingest, which has no previous snapshot to reuse.
     pub first: Cost,
     /// The first ingest of every tenth file.
     pub tenth: Cost,
@@ -97,22 +97,23 @@ fn peak_kib(process: &str) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
     let own: u64 = status.split_once("VmHWM:")?.1.split_whitespace().next()?.parse().ok()?;
     let threads = fs::read_dir(format!("/proc/{process}/task")).ok()?.flatten();
-    let children: String = threads.filter_map(|it| fs::read_to_string(it.path().join("children")).ok()).collect();
+    let children: String =
+        threads.filter_map(|thread| fs::read_to_string(thread.path().join("children")).ok()).collect();
     Some(own + children.split_whitespace().filter_map(peak_kib).sum::<u64>())
 }
 
-impl Bench<'_> {
+impl BrainBench<'_> {
     /// Measures a first ingest of every n-th file, where n is `every`. The peak memory covers the whole life of the
     /// process, so it is meaningful only in a new process.
     pub fn cost(&self, every: usize) -> Result<Cost, Error> {
         let paths = if every > 1 {
             let chosen: BTreeSet<String> =
-                self.repository.entries(self.head)?.into_iter().step_by(every).map(|it| it.path).collect();
-            Paths::new(vec![format!("1 of {every}")], move |path| chosen.contains(path))
+                self.repository.entries(self.tip)?.into_iter().step_by(every).map(|it| it.path).collect();
+            PermittedPaths::new(vec![format!("1 of {every}")], move |path| chosen.contains(path))
         } else {
-            Paths::all()
+            PermittedPaths::all()
         };
-        let cost = Cost::of(&self.ingest(self.head, &paths, None)?);
+        let cost = Cost::of(&self.ingest(self.tip, &paths, None)?);
         Ok(Cost { peak_kib: peak_kib("self"), ..cost })
     }
 
@@ -120,20 +121,20 @@ impl Bench<'_> {
     ///
     /// # Errors
     /// [`Error::Invalid`] if the clone has no task. Failures of `rg`, of the programs and of an ingest.
-    pub fn speed(&self, count: usize, programs: &Programs<'_>) -> Result<Speed, Error> {
-        let tasks = tasks::newest(self.repository, self.head, count)?;
+    pub fn speed(&self, count: usize, programs: &SpeedCallbacks<'_>) -> Result<SpeedReport, Error> {
+        let tasks = tasks::newest(self.repository, self.tip, count)?;
         let failed = Error::io("run the brain");
         // This ingest is not timed. It also loads git's files into the system's cache for the timed ingests.
-        let (snapshot, _) = self.ingest(self.head, &Paths::all(), None)?;
+        let snapshot = self.ingest(self.tip, &PermittedPaths::all(), None)?.snapshot;
         let mut ripgrep = Ripgrep::new()?;
         ripgrep.copy(self.repository, snapshot.files().iter().filter(|it| it.outcome.is_read()))?;
-        let mut speed = Speed {
+        let mut speed = SpeedReport {
             gates: Vec::new(),
             threads: threads(),
             first: (programs.cost)(1).map_err(&failed)?,
             tenth: (programs.cost)(10).map_err(&failed)?,
             parse_ms: self.parse_time(&snapshot, programs)?,
-            one_file: self.one_file(&tasks, snapshot)?,
+            one_file: self.one_file_cost(&tasks, snapshot)?,
             seek_ms: Vec::new(),
             north_ms: Vec::new(),
             ripgrep_ms: Vec::new(),
@@ -150,13 +151,13 @@ impl Bench<'_> {
             }
             speed.north_ms.push(query("north")?);
         }
-        speed.gates = speed.judge();
+        speed.gates = speed.check_goals();
         Ok(speed)
     }
 
-    fn parse_time(&self, snapshot: &Snapshot, programs: &Programs<'_>) -> Result<f64, Error> {
+    fn parse_time(&self, snapshot: &Snapshot, programs: &SpeedCallbacks<'_>) -> Result<f64, Error> {
         let mut files = Vec::new();
-        for file in snapshot.files().iter().filter(|it| it.outcome.is_read() && is_source(&it.path)) {
+        for file in snapshot.files().iter().filter(|file| file.outcome.is_read() && is_source(&file.path)) {
             if let Blob::Bytes(bytes) = self.repository.read(file.blob)? {
                 files.push((file.path.clone(), bytes));
             }
@@ -178,11 +179,11 @@ impl Bench<'_> {
     }
 
     /// The median cost of ingesting a commit that changes a single file. Returns `None` if no task is such a commit.
-    fn one_file(&self, tasks: &[Task], mut snapshot: Snapshot) -> Result<Option<Cost>, Error> {
-        let paths = Paths::all();
+    fn one_file_cost(&self, tasks: &[BenchTask], mut snapshot: Snapshot) -> Result<Option<Cost>, Error> {
+        let paths = PermittedPaths::all();
         let mut costs = Vec::new();
-        for task in tasks.iter().rev().filter(|it| it.touched == 1).take(SMALL_COMMITS) {
-            snapshot = self.ingest(task.parent, &paths, Some(&snapshot))?.0;
+        for task in tasks.iter().rev().filter(|it| it.changed_files == 1).take(SMALL_COMMITS) {
+            snapshot = self.ingest(task.parent, &paths, Some(&snapshot))?.snapshot;
             costs.push(Cost::of(&self.ingest(task.commit, &paths, Some(&snapshot))?));
         }
         costs.sort_by(|a, b| a.total_ms.total_cmp(&b.total_ms));
@@ -190,13 +191,13 @@ impl Bench<'_> {
     }
 }
 
-impl Speed {
-    pub(super) fn judge(&self) -> Vec<Gate> {
+impl SpeedReport {
+    pub(super) fn check_goals(&self) -> Vec<BenchGoal> {
         let at_most = |measure, value: Option<f64>, bound: f64, unit| {
-            Gate::new(
+            BenchGoal::new(
                 measure,
                 &format!("at most {bound} {unit}"),
-                value.map(|it| (format!("{it:.1} {unit}"), it <= bound)),
+                value.map(|value| GoalResult { text: format!("{value:.1} {unit}"), is_met: value <= bound }),
             )
         };
         let medians = percentile(&self.seek_ms, 50).zip(percentile(&self.ripgrep_ms, 50));
@@ -204,17 +205,20 @@ impl Speed {
         let tenth = self.tenth;
         let memory_ratio = first.peak_kib.zip(tenth.peak_kib).map(|(all, part)| all as f64 / part as f64);
         vec![
-            Gate::new(
+            BenchGoal::new(
                 "warm seek beside rg, median",
                 "faster",
-                medians.map(|(seek, rg)| (format!("{seek:.1} ms beside {rg:.1} ms"), seek < rg)),
+                medians.map(|(seek, rg)| GoalResult {
+                    text: format!("{seek:.1} ms beside {rg:.1} ms"),
+                    is_met: seek < rg,
+                }),
             ),
             at_most("warm seek, p95", percentile(&self.seek_ms, 95), 100.0, "ms"),
             at_most("warm north, p95", percentile(&self.north_ms, 95), 500.0, "ms"),
             at_most("first ingest beside parsing alone", Some(first.total_ms / self.parse_ms), 3.0, "times"),
             at_most(
                 "one-file commit beside the first ingest",
-                self.one_file.map(|it| 100.0 * it.total_ms / first.total_ms),
+                self.one_file.map(|cost| 100.0 * cost.total_ms / first.total_ms),
                 5.0,
                 "%",
             ),
@@ -224,7 +228,7 @@ impl Speed {
     }
 }
 
-impl fmt::Display for Speed {
+impl fmt::Display for SpeedReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let row = |name: &str, cost: Cost| {
             let mut cells = vec![name.to_owned(), cost.files.to_string()];
@@ -242,6 +246,6 @@ impl fmt::Display for Speed {
             self.threads,
             self.seek_ms.len()
         )?;
-        write_gates(f, &self.gates)
+        write_goals(f, &self.gates)
     }
 }

@@ -2,13 +2,13 @@
 
 use super::*;
 use crate::testing::Project;
-use crate::{Paths, ingest};
+use crate::{PermittedPaths, ingest};
 
 const CODE: &str = "pub fn read_file() {}\n\npub fn write_file() {}\n\npub fn old_name() {}\n";
 const GUIDE: &str = "# Set up & run\n\nOne.\n\n# Usage\n\nTwo.\n\n# Usage\n\n<a id=\"later\"></a>\n";
 
-fn check(project: &Project, paths: &Paths, path: Option<&str>) -> Truth {
-    let snapshot = ingest(&project.repository, &project.plan(paths)).unwrap().0;
+fn check(project: &Project, paths: &PermittedPaths, path: Option<&str>) -> Truth {
+    let snapshot = ingest(&project.repository, &project.plan(paths)).unwrap().snapshot;
     let request = Documents { path: path.map(str::to_owned), limit: None };
     project.view(&snapshot).documents(&request).unwrap().truth.unwrap()
 }
@@ -36,7 +36,7 @@ fn tells_fresh_changed_missing_and_ambiguous_citations_apart() {
     project.git(&["mv", "src/gone.rs", "src/a.rs"]);
     let code = "use a::b;\r\n\r\npub fn read_file() {}\r\n\r\npub fn write_file() { todo() }\r\n";
     project.commit("Change", &[("src/io.rs", code), ("docs/my guide.md", &GUIDE.replace("Two", "Three"))]);
-    let truth = check(&project, &Paths::all(), None);
+    let truth = check(&project, &PermittedPaths::all(), None);
     let missing = ["Missing old_name", "Missing src/gone.rs", "Missing docs/my%20guide.md#nowhere"];
     let changed = ["Changed write_file", "Changed src/io.rs", "Changed docs/my%20guide.md#usage"];
     assert_eq!(findings(&truth), [&missing[..], &changed, &["Ambiguous shared_name()"]].concat());
@@ -45,7 +45,7 @@ fn tells_fresh_changed_missing_and_ambiguous_citations_apart() {
 
     // An edit of the document answers the changes, but brings nothing back.
     project.commit("Edit", &[("README.md", &format!("{readme}\nMore.\n"))]);
-    let truth = check(&project, &Paths::all(), Some("./README.md"));
+    let truth = check(&project, &PermittedPaths::all(), Some("./README.md"));
     assert_eq!((truth.documents, truth.changed), (1, 0));
     assert!(findings(&truth).contains(&"Missing src/gone.rs".to_owned()));
 }
@@ -59,11 +59,11 @@ fn raises_no_alarm_for_what_never_was_in_the_repository() {
         "Start",
         &[("README.md", readme), ("io.rs", CODE), ("guide.md", GUIDE), ("CHANGELOG.md", "[a](old.md)\n")],
     );
-    let truth = check(&project, &Paths::all(), None);
+    let truth = check(&project, &PermittedPaths::all(), None);
     assert_eq!(findings(&truth), ["Missing Guide.md", "Missing never.md"]);
     assert_eq!(truth.findings[0].reason, "the letter case differs from guide.md");
     assert_eq!((truth.unchecked, truth.fresh), (7, 3));
-    assert_eq!(findings(&check(&project, &Paths::all(), Some("CHANGELOG.md"))), ["Missing old.md"]);
+    assert_eq!(findings(&check(&project, &PermittedPaths::all(), Some("CHANGELOG.md"))), ["Missing old.md"]);
 }
 
 #[test]
@@ -73,8 +73,8 @@ fn says_nothing_about_paths_that_are_not_permitted() {
     project.commit("Start", &[("open/README.md", readme), ("secret/io.rs", CODE), ("secret/gone.rs", "")]);
     project.git(&["rm", "--quiet", "secret/gone.rs"]);
     project.commit("Change", &[("secret/io.rs", "\n")]);
-    assert_eq!(check(&project, &Paths::all(), None).findings.len(), 4);
-    let truth = check(&project, &Paths::new(vec!["open".to_owned()], |it| it.starts_with("open/")), None);
+    assert_eq!(check(&project, &PermittedPaths::all(), None).findings.len(), 4);
+    let truth = check(&project, &PermittedPaths::new(vec!["open".to_owned()], |it| it.starts_with("open/")), None);
     assert_eq!((findings(&truth), truth.unchecked), (Vec::new(), 4));
 }
 

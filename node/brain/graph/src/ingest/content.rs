@@ -1,9 +1,8 @@
-//! Two steps of an ingest: `read` parses one file into its page of the snapshot, and `segment` builds a part of the
-//! word index from such pages.
+//! Two steps of an ingest: `read` parses one file into its page of the snapshot, and `segment_pages` builds a part of
+//! the word index from such pages.
 //!
-//! The index maps each *key* to the files that have it. A key is a *term* (a normalized word) or a name, behind a
-//! prefix that says where it occurs. Files are spread over *segments* by their paths. Within a segment, keys are spread
-//! over *buckets* by their hashes, and each bucket is one page.
+//! The word index maps normalized words and names to the files that have them. A key's prefix says where the word
+//! occurs. The module `snapshot` describes the segments and buckets.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -12,31 +11,32 @@ use minicbor::Encoder;
 use redlatch_brain_model::{CitationKind, Extraction, Extractor, FILE_BYTES_MAX, Outcome, SymbolKind};
 use rustc_hash::FxHashMap;
 
+use super::FileWithPage;
 use crate::error::Error;
-use crate::git::{Blob, Entry, Mode, Repository};
-use crate::kinds::Role;
-use crate::pages::Page;
+use crate::git::{Blob, CommitEntry, EntryMode, IndexedRepository};
+use crate::kinds::FileRole;
+use crate::pages::SnapshotPage;
 use crate::snapshot::{BUCKETS, Content, Field, File, SEGMENTS, slot};
 use crate::words::{self, Splitter, identifiers};
 
-/// The provider that is recorded for a symbolic link, a submodule or a missing blob. It matches no real provider, so
+/// The parser that is recorded for a symbolic link, a submodule or a missing blob. It matches no real parser, so
 /// the next ingest looks at the file again.
-const NO_PROVIDER: &str = "none";
+const NO_PARSER: &str = "none";
 
-/// Reads and parses one file. Returns its entry for the snapshot's list of files, and its page.
+/// Reads and parses one file.
 pub(super) fn read(
-    repository: &Repository,
+    repository: &IndexedRepository,
     extractor: &dyn Extractor,
-    entry: &Entry,
+    entry: &CommitEntry,
     splitter: &mut Splitter,
-) -> Result<(File, Page<'static>), Error> {
+) -> Result<FileWithPage<'static>, Error> {
     let unread = |provider, outcome, reason: &str| (provider, Extraction::empty(outcome, reason), Vec::new());
     let provider = extractor.provider(&entry.path);
     let (provider, mut extraction, bytes) = match entry.mode {
-        Mode::Link => unread(NO_PROVIDER, Outcome::Unsupported, "a symbolic link"),
-        Mode::Submodule => unread(NO_PROVIDER, Outcome::Unsupported, "a submodule"),
-        Mode::File => match repository.read(entry.blob)? {
-            Blob::Missing => unread(NO_PROVIDER, Outcome::Failed, "the clone lacks its content"),
+        EntryMode::Link => unread(NO_PARSER, Outcome::Unsupported, "a symbolic link"),
+        EntryMode::Submodule => unread(NO_PARSER, Outcome::Unsupported, "a submodule"),
+        EntryMode::File => match repository.read(entry.blob)? {
+            Blob::Missing => unread(NO_PARSER, Outcome::Failed, "the clone lacks its content"),
             Blob::TooLarge => {
                 unread(provider, Outcome::Unsupported, &format!("larger than {} MiB", FILE_BYTES_MAX >> 20))
             }
@@ -51,40 +51,44 @@ pub(super) fn read(
         extraction = Extraction::empty(extraction.outcome, extraction.reason);
         "".into()
     };
-    let (page, length) = page(provider, &extraction, &text, splitter);
+    let ContentPage { page, term_count } = content_page(provider, &extraction, &text, splitter);
     let file = File {
         path: entry.path.clone(),
         blob: entry.blob,
         outcome: extraction.outcome,
-        role: Role::of(&entry.path, &extraction.reason),
-        length,
+        role: FileRole::of(&entry.path, &extraction.reason),
+        length: term_count,
         segment: slot(&entry.path, SEGMENTS),
     };
-    Ok((file, page))
+    Ok(FileWithPage { file, page })
 }
 
 /// The distinct items in sorted order, one on each line.
-fn list<'a>(items: impl Iterator<Item = &'a str>) -> String {
-    let items: BTreeSet<&str> = items.filter(|it| !it.is_empty() && !it.contains(['\n', '\r'])).collect();
+fn sorted_lines<'a>(items: impl Iterator<Item = &'a str>) -> String {
+    let items: BTreeSet<&str> = items.filter(|item| !item.is_empty() && !item.contains(['\n', '\r'])).collect();
     items.into_iter().flat_map(|it| [it, "\n"]).collect()
 }
 
-/// The page of a file, and the number of its terms.
-fn page(provider: &str, extraction: &Extraction, text: &str, splitter: &mut Splitter) -> (Page<'static>, u32) {
+struct ContentPage {
+    page: SnapshotPage<'static>,
+    term_count: u32,
+}
+
+fn content_page(provider: &str, extraction: &Extraction, text: &str, splitter: &mut Splitter) -> ContentPage {
     let symbols = &extraction.symbols;
     let citations = &extraction.citations;
-    let defines = list(symbols.iter().filter(|it| it.kind != SymbolKind::Section).map(|it| it.name.as_str()));
+    let defines = sorted_lines(symbols.iter().filter(|it| it.kind != SymbolKind::Section).map(|it| it.name.as_str()));
     let cited_symbols =
         citations.iter().filter(|it| it.kind == CitationKind::Symbol).filter_map(|it| identifiers(&it.text).last());
-    let uses = list(extraction.references.iter().map(|it| it.name.as_str()).chain(cited_symbols));
+    let uses = sorted_lines(extraction.references.iter().map(|it| it.name.as_str()).chain(cited_symbols));
 
     let mut keys = String::new();
     let mut add =
         |field: Field, term: &str, count: u32| writeln!(keys, "{}{term} {count}", field.prefix()).unwrap_or_default();
-    let mut length = 0_u32;
+    let mut term_count = 0_u32;
     for (term, count) in splitter.count(identifiers(text)) {
         add(Field::Text, term, count);
-        length = length.saturating_add(count);
+        term_count = term_count.saturating_add(count);
     }
     for (term, count) in splitter.count(symbols.iter().flat_map(|it| identifiers(&it.name))) {
         add(Field::Names, term, count);
@@ -94,24 +98,24 @@ fn page(provider: &str, extraction: &Extraction, text: &str, splitter: &mut Spli
     }
     uses.lines().for_each(|name| add(Field::Uses, name, 1));
 
-    let page = Page::of(&Content {
+    let page = SnapshotPage::of(&Content {
         provider,
         keys: &keys,
         defines: &defines,
         uses: &uses,
-        imports: &list(extraction.imports.iter().map(|it| it.target.as_str())),
-        cites: &list(citations.iter().filter(|it| it.kind != CitationKind::Symbol).map(|it| it.text.as_str())),
+        imports: &sorted_lines(extraction.imports.iter().map(|it| it.target.as_str())),
+        cites: &sorted_lines(citations.iter().filter(|it| it.kind != CitationKind::Symbol).map(|it| it.text.as_str())),
         extraction: &minicbor::to_vec(extraction).unwrap_or_default(),
     });
-    (page, length)
+    ContentPage { page, term_count }
 }
 
 /// Builds the pages of one segment, one for each bucket. A page lists its keys in sorted order. After each key comes a
 /// pair for every file that has the key: the file's position in the segment, and how often the key occurs there.
-pub(super) fn segment<'a>(
+pub(super) fn segment_pages<'a>(
     files: impl Iterator<Item = (&'a File, &'a Content<'a>)>,
     splitter: &mut Splitter,
-) -> Vec<Page<'static>> {
+) -> Vec<SnapshotPage<'static>> {
     let mut keys_by_file = Vec::new();
     for (file, content) in files {
         let terms = splitter.count(identifiers(&file.path));
@@ -136,5 +140,5 @@ pub(super) fn segment<'a>(
         #[expect(clippy::let_underscore_must_use, reason = "encoding into memory cannot fail")]
         let _ = encoder.bytes(key.as_bytes()).and_then(|it| it.bytes(&files));
     }
-    buckets.into_iter().map(Page::new).collect()
+    buckets.into_iter().map(SnapshotPage::new).collect()
 }

@@ -1,16 +1,15 @@
 //! The step of an ingest that links each file to the files that it uses. It goes by imports and names, without a
 //! compiler, so links can be wrong or missing.
 //!
-//! An import gives a *certain* link. So does a used name, to each file that defines the name and is imported or in the
-//! same package. If there is no such file, the name can still give *uncertain* links. If only a few files define the
-//! name, and it is not a plain word such as `open`, it links to those files. Otherwise it links to the defining files
-//! that an imported package exports.
+//! An import gives a link with `Link::is_certain`. So does a used name, to each file that defines it and is imported or
+//! in the same package. Without such a file, the links are uncertain: to the few files that define the name, unless it
+//! is a plain word such as `open`, or else to the defining files that an imported package exports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::FxHashMap;
 
-use crate::kinds::{self, Language, Role, folder};
+use crate::kinds::{self, FileRole, Language, folder};
 use crate::snapshot::{Content, File, FileId, Link, Links};
 use crate::words::{fold, is_compound};
 
@@ -19,14 +18,20 @@ const DEFINITIONS_MAX: usize = 3;
 /// If an import matches more modules than this, it links to none of them.
 const MODULES_MAX: usize = 64;
 /// The weight of an import, or of a name with one definition.
-const UNIT: u32 = 12;
+const FULL_WEIGHT: u32 = 12;
 /// The two values of `Link::is_certain`.
 const CERTAIN: bool = true;
 const UNCERTAIN: bool = false;
 /// The stems of files that are the module of their whole folder, such as `mod.rs` and `index.ts`.
 const FOLDER_FILES: [&str; 5] = ["mod", "lib", "main", "__init__", "index"];
 
-struct Resolver<'a> {
+/// A `global using` of C#.
+struct GlobalUsing<'a> {
+    project_folder: &'a str,
+    namespace: &'a str,
+}
+
+struct LinkResolver<'a> {
     files: &'a [File],
     languages: Vec<Option<Language>>,
     /// The files that define a name, ascending.
@@ -39,15 +44,14 @@ struct Resolver<'a> {
     packages: FxHashMap<&'a str, Vec<FileId>>,
     /// The files of C#, Java, Kotlin and PHP in each namespace.
     namespaces: FxHashMap<&'a str, Vec<FileId>>,
-    /// Each `global using` of C#: the folder of its project, and the namespace.
-    global_imports: Vec<(&'a str, &'a str)>,
+    global_imports: Vec<GlobalUsing<'a>>,
     /// What each of the [`FOLDER_FILES`] imports, and so may export.
     exports: FxHashMap<FileId, Vec<FileId>>,
 }
 
 /// The links of each file in both directions, in the order of `files`.
 pub(super) fn links(files: &[File], contents: &[Content<'_>]) -> Vec<Links> {
-    let resolver = Resolver::new(files, contents);
+    let resolver = LinkResolver::new(files, contents);
     let mut all = vec![Links::default(); files.len()];
     for (id, content) in contents.iter().enumerate() {
         for link in resolver.dependencies(id, content) {
@@ -60,12 +64,12 @@ pub(super) fn links(files: &[File], contents: &[Content<'_>]) -> Vec<Links> {
 
 /// `a/b/c`, `b/c` and `c`.
 fn endings(path: &str) -> impl Iterator<Item = &str> {
-    std::iter::successors(Some(path), |it| it.split_once('/').map(|(_, rest)| rest))
+    std::iter::successors(Some(path), |ending| ending.split_once('/').map(|(_, rest)| rest))
 }
 
 /// `a/b/c`, `a/b` and `a`.
 fn beginnings(path: &str) -> impl Iterator<Item = &str> {
-    std::iter::successors(Some(path), |it| it.rsplit_once('/').map(|(parent, _)| parent))
+    std::iter::successors(Some(path), |beginning| beginning.rsplit_once('/').map(|(parent, _)| parent))
 }
 
 fn module(path: &str, language: Option<Language>) -> &str {
@@ -89,12 +93,12 @@ fn namespaces<'a>(path: &'a str, language: Option<Language>, content: &Content<'
     }
 }
 
-impl<'a> Resolver<'a> {
-    fn new(files: &'a [File], contents: &[Content<'a>]) -> Resolver<'a> {
+impl<'a> LinkResolver<'a> {
+    fn new(files: &'a [File], contents: &[Content<'a>]) -> LinkResolver<'a> {
         let languages: Vec<_> = files.iter().map(|it| Language::of(&it.path)).collect();
         let modules: Vec<&str> =
             files.iter().zip(&languages).map(|(file, language)| module(&file.path, *language)).collect();
-        let mut resolver = Resolver {
+        let mut resolver = LinkResolver {
             files,
             languages,
             modules,
@@ -121,11 +125,11 @@ impl<'a> Resolver<'a> {
             for name in namespaces(&files[id].path, Some(language), content) {
                 resolver.namespaces.entry(name).or_default().push(id);
             }
-            let project = folder(&files[id].path).trim_end_matches("Properties").trim_end_matches('/');
+            let project_folder = folder(&files[id].path).trim_end_matches("Properties").trim_end_matches('/');
             let global = content.imports.lines().filter_map(|it| it.strip_prefix("global:"));
-            resolver.global_imports.extend(global.map(|it| (project, it)));
+            resolver.global_imports.extend(global.map(|namespace| GlobalUsing { project_folder, namespace }));
         }
-        for id in (0..files.len()).filter(|it| FOLDER_FILES.contains(&kinds::stem(&files[*it].path))) {
+        for id in (0..files.len()).filter(|file| FOLDER_FILES.contains(&kinds::stem(&files[*file].path))) {
             let imported = contents[id].imports.lines().flat_map(|it| resolver.imported(id, it));
             let imported = Vec::from_iter(BTreeSet::from_iter(imported));
             resolver.exports.insert(id, imported);
@@ -146,14 +150,14 @@ impl<'a> Resolver<'a> {
         imported.sort_unstable();
         imported.dedup();
         for file in &imported {
-            add(*file, UNIT, CERTAIN);
+            add(*file, FULL_WEIGHT, CERTAIN);
         }
         let mut scopes = self.visible_packages(id, content);
         scopes.extend(self.visible_namespaces(id, content));
         scopes.push(&imported);
         // Follow the exports of the imported files two levels deep.
         let exports = |file: &FileId| self.exports.get(file).into_iter().flatten();
-        let exported = imported.iter().flat_map(exports).flat_map(|it| exports(it).chain([it]));
+        let exported = imported.iter().flat_map(exports).flat_map(|reexporter| exports(reexporter).chain([reexporter]));
         let exported = Vec::from_iter(BTreeSet::from_iter(exported.copied()));
 
         let defined_here: Vec<&str> = content.defines.lines().collect();
@@ -161,16 +165,21 @@ impl<'a> Resolver<'a> {
             let Some(defining) = self.definitions.get(name) else {
                 continue;
             };
-            let mut found: Vec<FileId> =
-                scopes.iter().flat_map(|scope| common(scope, defining)).filter(|it| self.may_use(id, *it)).collect();
+            let mut found: Vec<FileId> = scopes
+                .iter()
+                .flat_map(|scope| intersection(scope, defining))
+                .filter(|it| self.may_use(id, *it))
+                .collect();
             found.sort_unstable();
             found.dedup();
             // A package can have many methods of one name. Then keep only files that are imported or have that name.
             if found.len() > DEFINITIONS_MAX {
-                found.retain(|it| imported.binary_search(it).is_ok() || kinds::stem(&self.files[*it].path) == name);
+                found.retain(|file| {
+                    imported.binary_search(file).is_ok() || kinds::stem(&self.files[*file].path) == name
+                });
             }
             for file in &found {
-                add(*file, share(found.len()), CERTAIN);
+                add(*file, shared_weight(found.len()), CERTAIN);
             }
             // In C, keep looking even after a match, because a header only declares what another file defines.
             let keeps_looking = found.is_empty() || self.languages[id] == Some(Language::C);
@@ -182,12 +191,12 @@ impl<'a> Resolver<'a> {
             } else if defining.len() <= DEFINITIONS_MAX && (is_distinctive(name) || !found.is_empty()) {
                 defining.clone()
             } else {
-                common(&exported, defining).collect()
+                intersection(&exported, defining).collect()
             };
             if likely.len() <= DEFINITIONS_MAX {
-                let others = likely.iter().filter(|it| self.may_use(id, **it) && !found.contains(it));
+                let others = likely.iter().filter(|file| self.may_use(id, **file) && !found.contains(file));
                 for file in others {
-                    add(*file, share(2 * likely.len()), UNCERTAIN);
+                    add(*file, shared_weight(2 * likely.len()), UNCERTAIN);
                 }
             }
         }
@@ -203,7 +212,7 @@ impl<'a> Resolver<'a> {
         if first.len() <= DEFINITIONS_MAX || defining.len() > MODULES_MAX || !name.starts_with(char::is_uppercase) {
             return first;
         }
-        let named = usable.filter(|it| fold(kinds::stem(&self.files[*it].path)) == fold(name));
+        let named = usable.filter(|file| fold(kinds::stem(&self.files[*file].path)) == fold(name));
         self.nearest(&self.files[id].path, named.collect())
     }
 
@@ -212,8 +221,8 @@ impl<'a> Resolver<'a> {
     fn may_use(&self, user: FileId, used: FileId) -> bool {
         let user_role = self.files[user].role;
         let used_role = self.files[used].role;
-        let is_language_compatible = user_role == Role::Document || self.languages[user] == self.languages[used];
-        is_language_compatible && user != used && (used_role != Role::Test || user_role != Role::Code)
+        let is_language_compatible = user_role == FileRole::Document || self.languages[user] == self.languages[used];
+        is_language_compatible && user != used && (used_role != FileRole::Test || user_role != FileRole::Code)
     }
 
     /// The file's own package, and those that it imports whole.
@@ -241,16 +250,16 @@ impl<'a> Resolver<'a> {
         if self.languages[id] == Some(Language::CSharp) {
             names.extend(own.into_iter().flat_map(beginnings));
             let is_in = |project: &str| project.is_empty() || beginnings(path).any(|it| it == project);
-            let global = self.global_imports.iter().filter(|(project, _)| is_in(project));
-            names.extend(global.map(|&(_, namespace)| namespace));
+            let global = self.global_imports.iter().filter(|it| is_in(it.project_folder));
+            names.extend(global.map(|it| it.namespace));
         }
-        names.into_iter().filter_map(|it| self.namespaces.get(it).map(Vec::as_slice)).collect()
+        names.into_iter().filter_map(|name| self.namespaces.get(name).map(Vec::as_slice)).collect()
     }
 
     /// For `a/b/C`, the files that define `C` in the namespace `a/b`.
-    fn members(&self, id: FileId, target: &str) -> Option<Vec<FileId>> {
+    fn namespace_members(&self, id: FileId, target: &str) -> Option<Vec<FileId>> {
         let (namespace, name) = target.rsplit_once('/')?;
-        let found = common(self.namespaces.get(namespace)?, self.definitions.get(name)?);
+        let found = intersection(self.namespaces.get(namespace)?, self.definitions.get(name)?);
         let usable = Vec::from_iter(found.filter(|file| self.may_use(id, *file)));
         (!usable.is_empty()).then_some(usable)
     }
@@ -261,18 +270,18 @@ impl<'a> Resolver<'a> {
         let path = &self.files[id].path;
         let language = self.languages[id];
         let (first, rest) = target.split_once('/').unwrap_or((target, ""));
-        if let Some(files) = self.members(id, target)
+        if let Some(files) = self.namespace_members(id, target)
             && !path.ends_with(".java")
         {
             return files;
         }
         let own = self.modules[id];
-        // A relative import is *anchored*: it can be turned into a path from the top of the repository.
-        let anchored = match (language, first) {
+        // A relative import can be turned into a path from the top of the repository.
+        let path_from_top = match (language, first) {
             (Some(Language::Go | Language::CSharp) | None, _) => return Vec::new(),
             (Some(Language::Rust), "self" | ".") => kinds::join(own, rest),
             (Some(Language::Rust), "super") => {
-                let parts = Vec::from_iter(target.split('/').map(|it| if it == "super" { ".." } else { it }));
+                let parts = Vec::from_iter(target.split('/').map(|part| if part == "super" { ".." } else { part }));
                 kinds::join(own, &parts.join("/"))
             }
             (Some(Language::Rust), "crate") => {
@@ -281,7 +290,7 @@ impl<'a> Resolver<'a> {
             (_, "." | "..") => kinds::join(folder(path), target),
             _ => None,
         };
-        let target = anchored.as_deref().unwrap_or(target);
+        let target = path_from_top.as_deref().unwrap_or(target);
         // TypeScript imports `a.ts` as `a.js`.
         let target = if language == Some(Language::Script) {
             target.trim_end_matches(".js").trim_end_matches(".ts").trim_end_matches("/index").trim_start_matches("@/")
@@ -294,26 +303,27 @@ impl<'a> Resolver<'a> {
         };
         for name in beginnings(target).take(tries) {
             let candidates = self.by_ending.get(name).filter(|it| it.len() <= MODULES_MAX);
-            let is_meant =
-                |it: &&FileId| self.may_use(id, **it) && self.is_importable(id, **it, name, anchored.is_some());
+            let is_meant = |file: &&FileId| {
+                self.may_use(id, **file) && self.is_importable(id, **file, name, path_from_top.is_some())
+            };
             let found: Vec<FileId> = candidates.into_iter().flatten().filter(is_meant).copied().collect();
             if !found.is_empty() {
                 return self.nearest(path, found);
             }
         }
-        self.members(id, target).unwrap_or_default()
+        self.namespace_members(id, target).unwrap_or_default()
     }
 
     /// Whether an import of `name` in `user` can refer to `file`, whose module ends with `name`.
     ///
-    /// An anchored name must be the whole module. A name of only one part must also be in a folder from which the
+    /// A name from the top must be the whole module. A name of only one part must also be in a folder from which the
     /// language would load it, so `json` does not refer to `flask/json`.
-    fn is_importable(&self, user: FileId, file: FileId, name: &str, is_anchored: bool) -> bool {
+    fn is_importable(&self, user: FileId, file: FileId, name: &str, is_from_top: bool) -> bool {
         let root = self.modules[file].strip_suffix(name).unwrap_or_default().trim_end_matches('/');
         if root.is_empty() {
             return true;
         }
-        if is_anchored {
+        if is_from_top {
             return false;
         }
         name.contains('/')
@@ -342,14 +352,14 @@ impl<'a> Resolver<'a> {
 }
 
 /// The files that are in both sorted lists.
-fn common<'a>(one: &'a [FileId], other: &'a [FileId]) -> impl Iterator<Item = FileId> + 'a {
+fn intersection<'a>(one: &'a [FileId], other: &'a [FileId]) -> impl Iterator<Item = FileId> + 'a {
     let (short, long) = if one.len() < other.len() { (one, other) } else { (other, one) };
     short.iter().copied().filter(move |it| long.binary_search(it).is_ok())
 }
 
 /// The weight of a link to one of several definitions.
-fn share(definitions: usize) -> u32 {
-    u32::try_from(definitions).map_or(1, |it| (UNIT / it).max(1))
+fn shared_weight(definitions: usize) -> u32 {
+    u32::try_from(definitions).map_or(1, |it| (FULL_WEIGHT / it).max(1))
 }
 
 /// Whether a name is specific enough for a link without an import. A plain word in lower case is not, because a library

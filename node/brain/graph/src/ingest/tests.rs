@@ -9,12 +9,12 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use redlatch_brain_model::{Extraction, FILE_BYTES_MAX, LimitKind, Outcome, Verdict};
 
 use super::*;
-use crate::Cache;
+use crate::SnapshotCache;
 use crate::testing::{Project, git};
 
-fn after(project: &Project, previous: &Snapshot) -> (Snapshot, Timing) {
-    let paths = Paths::all();
-    ingest(&project.repository, &Plan { previous: Some(previous), ..project.plan(&paths) }).unwrap()
+fn after(project: &Project, previous: &Snapshot) -> IngestOutput {
+    let paths = PermittedPaths::all();
+    ingest(&project.repository, &IngestPlan { previous: Some(previous), ..project.plan(&paths) }).unwrap()
 }
 
 fn dependencies<'a>(snapshot: &'a Snapshot, path: &str) -> Vec<&'a str> {
@@ -49,7 +49,7 @@ fn incremental_and_full_ingest_give_the_same_digest_along_random_commits() {
                 _ => project.commit("Write a helper", &[(&path, &text)]),
             }
             project.commit(&format!("Step {step}"), &[]);
-            previous = after(&project, &previous).0;
+            previous = after(&project, &previous).snapshot;
             prop_assert_eq!(previous.digest(), project.snapshot().digest());
         }
         Ok(())
@@ -62,7 +62,11 @@ fn a_later_ingest_parses_only_changed_blobs_and_those_of_another_provider() {
     struct Newer;
     impl Extractor for Newer {
         fn provider(&self, path: &str) -> &'static str {
-            if path.ends_with(".py") { "python/next" } else { redlatch_brain_extract::InProcess.provider(path) }
+            if path.ends_with(".py") {
+                "python/next"
+            } else {
+                redlatch_brain_extract::InProcessExtractor.provider(path)
+            }
         }
         fn extract(&self, _: &str, _: &[u8]) -> std::io::Result<Extraction> {
             Ok(Extraction::empty(Outcome::Failed, "it has crashed"))
@@ -72,13 +76,13 @@ fn a_later_ingest_parses_only_changed_blobs_and_those_of_another_provider() {
     project.commit("Begin", &[("a.py", "def alpha(): pass"), ("b.rs", "fn b() {}"), ("c.rs", "fn c() {}")]);
     let first = project.snapshot();
     project.commit("Change b", &[("b.rs", "fn beta() {}")]);
-    let (second, timing) = after(&project, &first);
+    let IngestOutput { snapshot: second, timing } = after(&project, &first);
     assert_eq!(timing.parsed, 1);
 
     assert!(!second.has_providers_of(&Newer));
-    let paths = Paths::all();
-    let plan = Plan { previous: Some(&second), extractor: &Newer, ..project.plan(&paths) };
-    let (third, timing) = ingest(&project.repository, &plan).unwrap();
+    let paths = PermittedPaths::all();
+    let plan = IngestPlan { previous: Some(&second), extractor: &Newer, ..project.plan(&paths) };
+    let IngestOutput { snapshot: third, timing } = ingest(&project.repository, &plan).unwrap();
     assert_eq!((timing.parsed, third.files()[0].outcome), (1, Outcome::Failed));
     assert!(third.mentions("alpha").unwrap().is_empty(), "nothing of a failed file enters the graph");
 }
@@ -119,14 +123,16 @@ fn nothing_of_a_forbidden_path_enters_a_snapshot_and_an_empty_list_permits_nothi
     project.commit("Begin", &[("open/a.py", "def visible(): pass")]);
     project.commit("Rotate the walrus", &[("closed/narwhal.py", "def platypus(): pass")]);
     let wide = project.snapshot();
-    let paths = Paths::new(vec!["open".to_owned()], |it| it.starts_with("open/"));
-    let (narrow, _) = ingest(&project.repository, &Plan { previous: Some(&wide), ..project.plan(&paths) }).unwrap();
+    let paths = PermittedPaths::new(vec!["open".to_owned()], |it| it.starts_with("open/"));
+    let narrow =
+        ingest(&project.repository, &IngestPlan { previous: Some(&wide), ..project.plan(&paths) }).unwrap().snapshot;
     let has = |snapshot: &Snapshot, word: &str| String::from_utf8_lossy(&snapshot.bytes().unwrap()).contains(word);
     for word in ["walrus", "narwhal", "platypus"] {
         assert!(has(&wide, word) && !has(&narrow, word), "{word}");
     }
     assert!(has(&narrow, "visible"));
-    let (empty, _) = ingest(&project.repository, &project.plan(&Paths::new(Vec::new(), |_| true))).unwrap();
+    let empty =
+        ingest(&project.repository, &project.plan(&PermittedPaths::new(Vec::new(), |_| true))).unwrap().snapshot;
     assert!(empty.files().is_empty());
 }
 
@@ -197,7 +203,7 @@ fn a_moved_file_keeps_its_history() {
 fn an_empty_repository_and_a_plain_folder_are_named_as_the_cause() {
     assert!(matches!(Project::new().repository.resolve("HEAD"), Err(Error::NoCommit(_))));
     let folder = tempfile::tempdir().unwrap();
-    assert!(matches!(Repository::open(folder.path()), Err(Error::NoRepository { .. })));
+    assert!(matches!(IndexedRepository::open(folder.path()), Err(Error::NoRepository { .. })));
 }
 
 #[test]
@@ -208,8 +214,8 @@ fn a_shallow_clone_is_a_limit_until_it_has_its_history() {
         folder.path(),
         &["clone", "--quiet", "--bare", "--depth=2", &format!("file://{}", project.path().display()), "."],
     );
-    let (cache, paths) = (Cache::new(&folder.path().join("brain")), Paths::all());
-    let get = || cache.get(&Repository::open(folder.path()).unwrap(), &project.plan(&paths)).unwrap().snapshot;
+    let (cache, paths) = (SnapshotCache::new(&folder.path().join("brain")), PermittedPaths::all());
+    let get = || cache.get(&IndexedRepository::open(folder.path()).unwrap(), &project.plan(&paths)).unwrap().snapshot;
     assert_eq!(project.view(&get()).answer(Verdict::Verify, "").limits[0].kind, LimitKind::ShallowHistory);
     git(folder.path(), &["fetch", "--quiet", "--unshallow"]);
     assert_eq!(get().digest(), project.snapshot().digest());
@@ -222,26 +228,26 @@ fn a_clone_without_old_trees_is_a_limit_and_no_error() {
     git(project.path(), &["config", "uploadpack.allowFilter", "true"]);
     let source = format!("file://{}", project.path().display());
     git(folder.path(), &["clone", "--quiet", "--filter=tree:0", &source, "."]);
-    let (cache, paths) = (Cache::new(&folder.path().join("brain")), Paths::all());
-    let cached = cache.get(&Repository::open(folder.path()).unwrap(), &project.plan(&paths));
+    let (cache, paths) = (SnapshotCache::new(&folder.path().join("brain")), PermittedPaths::all());
+    let cached = cache.get(&IndexedRepository::open(folder.path()).unwrap(), &project.plan(&paths));
     assert!(cached.unwrap().snapshot.is_shallow());
 }
 
 #[test]
 fn progress_counts_the_files_and_can_cancel() {
-    let (project, paths) = (Project::new(), Paths::all());
+    let (project, paths) = (Project::new(), PermittedPaths::all());
     project.commit("Begin", &[("a.py", ""), ("b.py", "")]);
-    let progress = |it: Progress| {
+    let progress = |it: IngestProgress| {
         if (it.done, it.total) == (1, 2) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     };
-    let result = ingest(&project.repository, &Plan { progress: &progress, ..project.plan(&paths) });
+    let result = ingest(&project.repository, &IngestPlan { progress: &progress, ..project.plan(&paths) });
     assert!(matches!(result, Err(Error::Cancelled)));
 }
 
 #[test]
 fn the_cache_counts_generations_and_replaces_a_damaged_snapshot() {
-    let (project, folder, paths) = (Project::new(), tempfile::tempdir().unwrap(), Paths::all());
-    let cache = Cache::new(folder.path());
+    let (project, folder, paths) = (Project::new(), tempfile::tempdir().unwrap(), PermittedPaths::all());
+    let cache = SnapshotCache::new(folder.path());
     let get = || cache.get(&project.repository, &project.plan(&paths)).unwrap();
     project.commit("Begin", &[("a.py", "def aardvark(): pass")]);
     assert_eq!((get().generation, get().generation), (1, 1));
@@ -259,8 +265,8 @@ fn the_cache_counts_generations_and_replaces_a_damaged_snapshot() {
 
 #[test]
 fn the_cache_answers_from_memory_if_it_cannot_write() {
-    let (project, file, paths) = (Project::new(), tempfile::NamedTempFile::new().unwrap(), Paths::all());
+    let (project, file, paths) = (Project::new(), tempfile::NamedTempFile::new().unwrap(), PermittedPaths::all());
     project.commit("Begin", &[("a.py", "")]);
-    let cached = Cache::new(file.path()).get(&project.repository, &project.plan(&paths)).unwrap();
-    assert!(cached.unsaved.is_some() && cached.snapshot.find("a.py").is_some());
+    let cached = SnapshotCache::new(file.path()).get(&project.repository, &project.plan(&paths)).unwrap();
+    assert!(cached.save_error.is_some() && cached.snapshot.find("a.py").is_some());
 }

@@ -1,7 +1,7 @@
 //! The queries `seek` and `north`, which find the files that best fit the words of a question.
 //!
-//! The module `rank` gathers the *evidence* and orders the files. This module picks the best symbol or section in each
-//! file, and adds the *verdict*, which says how far to trust the hits: `act`, `verify` or `abstain`.
+//! The module `rank` orders the files. This module picks the best symbol or section in each file, and adds the verdict:
+//! `act`, `verify` or `abstain`.
 
 use redlatch_brain_model::{
     Answer, Context, Hit, HitKind, Limit, LimitKind, North, Request, Seek, Symbol, SymbolKind, Verdict,
@@ -20,6 +20,11 @@ const WEAK_HITS_MAX: usize = 3;
 /// Only this many lines at the start of a file are searched for the best symbol.
 const SEARCHED_LINES_MAX: usize = 20_000;
 
+struct ExplainedVerdict {
+    verdict: Verdict,
+    reason: String,
+}
+
 impl View<'_> {
     /// Finds files, symbols and sections.
     ///
@@ -31,15 +36,17 @@ impl View<'_> {
         let mut evidence = Evidence::gather(self.snapshot, &request.words)?;
         let mut ranked = evidence.rank(self.snapshot, &Weights::MIXED)?;
         let named = self.named_file(&request.words, &mut ranked)?;
-        let (verdict, reason) = match named {
-            Some(file) => (Verdict::Act, format!("the question names {}", self.path(file))),
+        let ExplainedVerdict { verdict, reason } = match named {
+            Some(file) => {
+                ExplainedVerdict { verdict: Verdict::Act, reason: format!("the question names {}", self.path(file)) }
+            }
             None => self.judge(&evidence, &ranked),
         };
         let mut answer = self.answer(verdict, reason);
         answer.hit_rate = Some(self.snapshot.head.calibration.hit_rate(verdict));
-        for name in evidence.names.iter().filter(|it| it.is_certain && it.definitions.len() > 1) {
-            let places: Vec<Place> = name.definitions.iter().copied().map(Place::whole).collect();
-            answer.limits.push(Limit { kind: LimitKind::AmbiguousName, text: self.ambiguity(&name.text, &places) });
+        for name in evidence.names.iter().filter(|name| name.is_certain && name.definitions.len() > 1) {
+            let locations: Vec<Place> = name.definitions.iter().copied().map(Place::whole).collect();
+            answer.limits.push(Limit { kind: LimitKind::AmbiguousName, text: self.ambiguity(&name.text, &locations) });
         }
         let (hits, count) = if verdict == Verdict::Abstain {
             (&mut answer.weak_hits, limit.min(WEAK_HITS_MAX))
@@ -49,7 +56,7 @@ impl View<'_> {
             (&mut answer.hits, limit)
         };
         for (file, score) in ranked.into_iter().take(count) {
-            hits.push(Hit { score, ..self.best_place(&evidence, file, named == Some(file))? });
+            hits.push(Hit { score, ..self.best_hit(&evidence, file, named == Some(file))? });
         }
         Ok(answer)
     }
@@ -76,8 +83,7 @@ impl View<'_> {
         Ok(Some(file))
     }
 
-    /// The verdict for a ranking, and the reason to show with it.
-    fn judge(&self, evidence: &Evidence, ranked: &[(FileId, u32)]) -> (Verdict, String) {
+    fn judge(&self, evidence: &Evidence, ranked: &[(FileId, u32)]) -> ExplainedVerdict {
         let verdict = self.snapshot.head.calibration.thresholds().verdict(evidence.odds(ranked));
         let unknown = some_of(evidence.names.iter().filter(|it| evidence.is_unknown(it)).map(|it| it.text.as_str()));
         let unique = ranked.first().and_then(|&(file, _)| Some((self.path(file), evidence.unique_name(file)?)));
@@ -92,30 +98,30 @@ impl View<'_> {
             (Verdict::Act, true, None) => "these files fit the words closely".to_owned(),
             (Verdict::Verify, true, _) => "these files fit the words: read them first".to_owned(),
         };
-        (verdict, reason)
+        ExplainedVerdict { verdict, reason }
     }
 
     /// The hit for one file: the symbol or section that fits the question best. It is the whole file if no symbol fits,
     /// or if the question is the file's path (`is_named`).
-    fn best_place(&self, evidence: &Evidence, file: FileId, is_named: bool) -> Result<Hit, Error> {
+    fn best_hit(&self, evidence: &Evidence, file: FileId, is_named: bool) -> Result<Hit, Error> {
         let text = self.text(file)?;
         let symbols = self.snapshot.extraction(file)?.symbols;
-        let defined = evidence.names.iter().filter(|it| it.is_certain && it.definitions.contains(&file));
+        let defined = evidence.names.iter().filter(|name| name.is_certain && name.definitions.contains(&file));
         let by_name = defined.min_by_key(|it| it.definitions.len()).and_then(|name| {
             let exact = symbols.iter().find(|it| it.name == name.text);
-            exact.or_else(|| symbols.iter().find(|it| words::fold(&it.name) == words::fold(&name.text)))
+            exact.or_else(|| symbols.iter().find(|symbol| words::fold(&symbol.name) == words::fold(&name.text)))
         });
         let mut reasons = Vec::from_iter(by_name.map(|it| format!("defines {}", it.name)));
         let file_has_word = |word: &&str| {
             words::terms(word).last().is_some_and(|term| {
-                evidence.terms.iter().any(|it| it.text == *term && it.files.binary_search(&file).is_ok())
+                evidence.terms.iter().any(|asked| asked.text == *term && asked.files.binary_search(&file).is_ok())
             })
         };
         let other_words = evidence
             .names
             .iter()
             .map(|it| it.text.as_str())
-            .filter(|it| by_name.is_none_or(|symbol| symbol.name != *it));
+            .filter(|word| by_name.is_none_or(|symbol| symbol.name != *word));
         let found = some_of(other_words.filter(file_has_word));
         if !found.is_empty() {
             reasons.push(format!("has {found}"));
@@ -126,7 +132,8 @@ impl View<'_> {
             reasons.push(reason.to_owned());
         }
         let reason = reasons.join("; ");
-        let best_symbol = if is_named { None } else { by_name.or_else(|| by_words(evidence, &symbols, &text)) };
+        let best_symbol =
+            if is_named { None } else { by_name.or_else(|| best_symbol_by_words(evidence, &symbols, &text)) };
         Ok(match best_symbol {
             Some(symbol) => {
                 let kind = if symbol.kind == SymbolKind::Section { HitKind::Section } else { HitKind::Symbol };
@@ -139,7 +146,7 @@ impl View<'_> {
 
 /// The symbol whose name and lines contain the most terms of the question, where rare terms weigh more. A long symbol
 /// needs more matches than a short one. Returns `None` if no symbol has any term.
-fn by_words<'a>(evidence: &Evidence, symbols: &'a [Symbol], text: &str) -> Option<&'a Symbol> {
+fn best_symbol_by_words<'a>(evidence: &Evidence, symbols: &'a [Symbol], text: &str) -> Option<&'a Symbol> {
     if symbols.is_empty() {
         return None;
     }
@@ -149,7 +156,7 @@ fn by_words<'a>(evidence: &Evidence, symbols: &'a [Symbol], text: &str) -> Optio
         if line_ends.len() == SEARCHED_LINES_MAX { &lower[..line_ends[SEARCHED_LINES_MAX - 1]] } else { &lower };
     // A stem is the beginning of its word, except that `retry` becomes `retri`.
     let stems: Vec<(&str, u64)> =
-        evidence.terms.iter().map(|it| (it.text.strip_suffix('i').unwrap_or(&it.text), it.rarity)).collect();
+        evidence.terms.iter().map(|term| (term.text.strip_suffix('i').unwrap_or(&term.text), term.rarity)).collect();
     let line_at = |offset: usize| line_ends.partition_point(|end| *end < offset) + 1;
     let lines_with = |stem: &str| Vec::from_iter(searched.match_indices(stem).map(|(offset, _)| line_at(offset)));
     let lines: Vec<Vec<usize>> = stems.iter().map(|(stem, _)| lines_with(stem)).collect();

@@ -6,7 +6,7 @@ use redlatch_brain_model::{Answer, HitRate, Seek, Verdict};
 
 use super::*;
 use crate::testing::Project;
-use crate::{Paths, Plan, ingest};
+use crate::{IngestPlan, PermittedPaths, ingest};
 
 /// Each of 180 commits appends a line to one of eight files. `change` gives subject and line for a commit's number.
 fn history(change: impl Fn(usize) -> (String, String)) -> Project {
@@ -49,8 +49,10 @@ fn acts_on_plain_words_only_after_a_measurement_and_gives_each_verdict_its_own_r
     assert_eq!((verdict, rate.percent, rate.answers), (Verdict::Abstain, None, 0));
 
     // Commits of other paths are no history, whatever the previous snapshot has measured.
-    let paths = Paths::new(vec!["part3.py".to_owned()], |it| it == "part3.py");
-    let served = ingest(&project.repository, &Plan { previous: Some(&snapshot), ..project.plan(&paths) }).unwrap().0;
+    let paths = PermittedPaths::new(vec!["part3.py".to_owned()], |it| it == "part3.py");
+    let served = ingest(&project.repository, &IngestPlan { previous: Some(&snapshot), ..project.plan(&paths) })
+        .unwrap()
+        .snapshot;
     let (verdict, rate) = seek(&project, &served, words);
     assert_eq!((verdict, rate.text.as_str()), (Verdict::Verify, "not measured, because the history is too short"));
 }
@@ -64,10 +66,10 @@ fn a_commit_is_not_found_by_its_own_subject_its_new_words_or_a_later_changelog()
 
 #[test]
 fn an_incremental_ingest_copies_the_calibration_until_the_base_changes() {
-    let (project, paths) = (predictable(), Paths::all());
+    let (project, paths) = (predictable(), PermittedPaths::all());
     let at = |revision: &str, previous: Option<&Snapshot>| {
         let commit = project.repository.resolve(revision).unwrap();
-        ingest(&project.repository, &Plan { commit, previous, ..project.plan(&paths) }).unwrap().0
+        ingest(&project.repository, &IngestPlan { commit, previous, ..project.plan(&paths) }).unwrap().snapshot
     };
     let (mut full, old) = (project.snapshot(), at("HEAD~12", None));
     assert_ne!(old.head.calibration, full.head.calibration);

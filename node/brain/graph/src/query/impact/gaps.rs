@@ -1,30 +1,30 @@
-//! Collects the *gaps* of an `impact`: files that no parser has fully read, so that their users may be missing.
+//! Collects the files that no parser has fully read, so that an `impact` may miss their users.
 //!
-//! A changed file of unparsed code makes the answer abstain. Other gaps mostly add a *limit*, which is a warning in the
-//! answer. A file of an unknown kind is treated as code.
+//! A changed file of unparsed code makes the answer abstain. The others mostly add a warning. A file of an unknown kind
+//! is treated as code.
 
 use std::collections::BTreeSet;
 
 use redlatch_brain_model::{Answer, Extraction, Limit, LimitKind, Outcome, Verdict};
 
-use crate::kinds::{self, Language, Role};
+use crate::kinds::{self, FileRole, Language};
 use crate::snapshot::{File, Snapshot};
 use crate::view::{counted, some_of};
 
 /// The extensions of data files, which define nothing that code could call. A file without an extension is listed by
 /// its whole name.
-const DATA: &str = "json jsonc jsonl yaml yml toml ini cfg conf properties env xml xsd csv tsv txt lock sum mod snap golden \
+const DATA_EXTENSIONS: &str = "json jsonc jsonl yaml yml toml ini cfg conf properties env xml xsd csv tsv txt lock sum mod snap golden \
     po pot pem crt der svg png jpg jpeg gif ico webp woff woff2 ttf otf mp3 mp4 gitignore gitattributes gitkeep \
     dockerignore editorconfig mailmap codeowners license copying notice authors readme changelog changes news version";
 
-/// The extension, or else the name, in lower case.
-fn kind(path: &str) -> String {
+/// In lower case.
+fn extension_or_name(path: &str) -> String {
     kinds::file_name(path).rsplit('.').next().unwrap_or_default().to_ascii_lowercase()
 }
 
 fn is_data(path: &str) -> bool {
-    let kind = kind(path);
-    DATA.split(' ').any(|it| it == kind) && kinds::file_name(path) != "CMakeLists.txt"
+    let kind = extension_or_name(path);
+    DATA_EXTENSIONS.split(' ').any(|it| it == kind) && kinds::file_name(path) != "CMakeLists.txt"
 }
 
 /// The language of a file, by its extension or by the program in its first line.
@@ -32,7 +32,8 @@ fn language(path: &str, text: &str) -> String {
     let extension = kinds::extension(path);
     let name = kinds::file_name(path);
     let command = text.lines().next().and_then(|it| it.strip_prefix("#!")).unwrap_or_default();
-    let program = command.split_whitespace().map(kinds::file_name).find(|it| *it != "env" && !it.starts_with('-'));
+    let program =
+        command.split_whitespace().map(kinds::file_name).find(|word| *word != "env" && !word.starts_with('-'));
     let known = Language::of(path).map(|language| match language {
         Language::Rust => "Rust",
         Language::Python => "Python",
@@ -59,7 +60,7 @@ fn language(path: &str, text: &str) -> String {
 
 /// The changed files that no parser has read completely, each with its language.
 #[derive(Default)]
-pub(super) struct Gaps {
+pub(super) struct UnparsedFiles {
     /// Code in which the brain found no structure, or for which it has no parser.
     code: BTreeSet<String>,
     /// Data files. The brain does not know which code reads them.
@@ -72,9 +73,9 @@ fn listed(files: &BTreeSet<String>) -> String {
     some_of(files.iter().map(String::as_str))
 }
 
-impl Gaps {
-    /// Records a changed file if it is a gap. A document is never a gap, because no code calls it.
-    pub(super) fn note(&mut self, path: &str, text: &str, extraction: &Extraction) {
+impl UnparsedFiles {
+    /// Records a changed file if it was not fully parsed. A document is never recorded, because no code calls it.
+    pub(super) fn record(&mut self, path: &str, text: &str, extraction: &Extraction) {
         let language = language(path, text);
         let is_script = text.starts_with("#!");
         if Language::of(path).is_some() {
@@ -84,33 +85,33 @@ impl Gaps {
             if extraction.outcome != Outcome::Ingested {
                 files.insert(format!("{path} ({language}: {})", extraction.reason));
             }
-        } else if is_script || Role::of(kinds::file_name(path), "") != Role::Document {
+        } else if is_script || FileRole::of(kinds::file_name(path), "") != FileRole::Document {
             let files = if is_data(path) && !is_script { &mut self.data } else { &mut self.code };
             files.insert(format!("{path} ({language})"));
         }
     }
 
-    /// Like `note`, for a deleted file. The users of a deleted file are found by its symbols, so a file that defined no
-    /// symbol is a gap too.
-    pub(super) fn note_deleted(&mut self, path: &str, text: &str, extraction: &Extraction) {
-        self.note(path, text, extraction);
+    /// Like `record`, for a deleted file. The users of a deleted file are found by its symbols, so a file that defined
+    /// no symbol is recorded too.
+    pub(super) fn record_deleted(&mut self, path: &str, text: &str, extraction: &Extraction) {
+        self.record(path, text, extraction);
         if extraction.outcome == Outcome::Ingested && extraction.symbols.is_empty() {
             self.partial.insert(format!("{path} (deleted, and defined no name)"));
         }
     }
 
     /// Records a source file whose old version was not fully parsed, because some removed symbols may then be unknown.
-    pub(super) fn note_old_version(&mut self, path: &str, extraction: &Extraction) {
+    pub(super) fn record_old_version(&mut self, path: &str, extraction: &Extraction) {
         if Language::of(path).is_some() && extraction.outcome != Outcome::Ingested {
             self.partial.insert(format!("the old version of {path}"));
         }
     }
 
-    /// Adds the gaps to `answer`. Unparsed code changes the verdict to `abstain`.
+    /// Adds the files to `answer`. Unparsed code changes the verdict to `abstain`.
     ///
     /// A data file does so too if `is_named`, which means that the question names a file or symbol and not two commits.
-    /// Between commits, a data file only adds a limit, because most commits change some data.
-    pub(super) fn qualify(mut self, answer: &mut Answer, is_named: bool) {
+    /// Between commits, a data file only adds a warning, because most commits change some data.
+    pub(super) fn add_to(mut self, answer: &mut Answer, is_named: bool) {
         if is_named {
             self.code.append(&mut self.data);
         }
@@ -131,15 +132,15 @@ impl Gaps {
     }
 }
 
-/// A limit that lists the snapshot's unparsed source files, because they may contain callers that the brain cannot see.
-/// Returns `None` if there is no such file.
+/// Warns of the snapshot's unparsed source files, because they may contain callers that the brain cannot see. Returns
+/// `None` if there is no such file.
 pub(super) fn unparsed_callers(snapshot: &Snapshot) -> Option<Limit> {
-    let is_unparsed = |it: &&File| match Language::of(&it.path) {
-        Some(_) => !it.outcome.is_read() || (it.role == Role::Generated && it.outcome == Outcome::Degraded),
-        None => kinds::unparsed_language(&it.path).is_some(),
+    let is_unparsed = |file: &&File| match Language::of(&file.path) {
+        Some(_) => !file.outcome.is_read() || (file.role == FileRole::Generated && file.outcome == Outcome::Degraded),
+        None => kinds::unparsed_language(&file.path).is_some(),
     };
     let mut files = Vec::from_iter(snapshot.files().iter().filter(is_unparsed));
-    files.sort_by_key(|it| it.role != Role::Code);
+    files.sort_by_key(|it| it.role != FileRole::Code);
     let languages = Vec::from_iter(BTreeSet::from_iter(files.iter().map(|it| language(&it.path, "")))).join(", ");
     let count = counted(files.len(), "file");
     let paths = some_of(files.iter().map(|it| it.path.as_str()));

@@ -1,29 +1,28 @@
 //! The main search of `impact`: walks from the changed symbols to the symbols that use them, then to their users, and
 //! so on.
 //!
-//! Each step into a using file is a *hop*, and that file is then *reached*. The walk follows only *confirmed* uses:
-//! those for which [`Source`] finds more evidence than an equal name.
+//! The walk follows a use only if [`ParsedSource`] finds more evidence for it than an equal name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use redlatch_brain_model::{Extraction, Lines, Symbol};
 
-use super::reach::{HOPS, Reached};
-use super::source::Source;
+use super::reach::{HOPS_MAX, ReachedFile};
+use super::source::ParsedSource;
 use crate::error::Error;
-use crate::kinds::{self, Language, Role};
+use crate::kinds::{self, FileRole, Language};
 use crate::snapshot::{FileId, Link};
 use crate::view::{Place, View};
 use crate::xray::crate_name;
 
-/// A reached file is a *hub* if it leads to more new files than this. The walk stops at a hub, because it would
-/// otherwise reach most of the program.
+/// The walk stops at a file that leads to more new files than this. Beyond such a hub, it would reach most of the
+/// program.
 pub(super) const USERS_MAX: usize = 5;
 
 /// What has happened to the [`AffectedSymbols`].
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Extent {
+enum ChangeExtent {
     Changed,
     Removed,
     /// Anything in the file may have changed, so an import of the file is a use.
@@ -32,16 +31,31 @@ enum Extent {
 
 /// Symbols of one file whose users are reached.
 struct AffectedSymbols {
-    source: Rc<Source>,
+    source: Rc<ParsedSource>,
     /// Indices into the symbols of `source`.
     symbols: BTreeSet<usize>,
-    extent: Extent,
+    extent: ChangeExtent,
+}
+
+/// The result of a walk.
+pub(super) struct ConfirmedUsers {
+    /// The source files within [`HOPS_MAX`] of the start.
+    pub(super) reached: BTreeMap<FileId, ReachedFile>,
+    /// The files at which the walk stopped, because they have more than [`USERS_MAX`] new users.
+    pub(super) hubs: BTreeSet<FileId>,
+}
+
+/// A file that uses [`AffectedSymbols`].
+struct UsingFile {
+    reached: ReachedFile,
+    /// The indices of its own symbols that contain a use.
+    symbols: Vec<usize>,
 }
 
 /// A walk from the changed symbols to their users.
-pub(super) struct Walk<'a> {
+pub(super) struct ConfirmedUseWalk<'a> {
     view: View<'a>,
-    sources: BTreeMap<FileId, Rc<Source>>,
+    sources: BTreeMap<FileId, Rc<ParsedSource>>,
     /// The name of each Rust crate, by its manifest.
     crates: BTreeMap<FileId, String>,
     /// The file and index of each symbol that the walk has already taken up.
@@ -50,24 +64,30 @@ pub(super) struct Walk<'a> {
     next: Vec<AffectedSymbols>,
 }
 
-impl<'a> Walk<'a> {
-    pub(super) fn new(view: View<'a>) -> Walk<'a> {
-        Walk { view, sources: BTreeMap::new(), crates: BTreeMap::new(), followed: BTreeSet::new(), next: Vec::new() }
+impl<'a> ConfirmedUseWalk<'a> {
+    pub(super) fn new(view: View<'a>) -> ConfirmedUseWalk<'a> {
+        ConfirmedUseWalk {
+            view,
+            sources: BTreeMap::new(),
+            crates: BTreeMap::new(),
+            followed: BTreeSet::new(),
+            next: Vec::new(),
+        }
     }
 
-    /// Builds the `Source` for one version of a file. The nearest `Cargo.toml` gives the name of its crate.
-    fn read(&mut self, path: &str, text: &str, extraction: Extraction) -> Result<Rc<Source>, Error> {
+    /// Reads one version of a file. The nearest `Cargo.toml` gives the name of its crate.
+    fn read(&mut self, path: &str, text: &str, extraction: Extraction) -> Result<Rc<ParsedSource>, Error> {
         let snapshot = self.view.snapshot;
         let mut folders = path.rmatch_indices('/').map(|(slash, _)| &path[..=slash]).chain([""]);
-        let manifest = folders.find_map(|it| snapshot.find(&format!("{it}Cargo.toml")));
+        let manifest = folders.find_map(|folder| snapshot.find(&format!("{folder}Cargo.toml")));
         if let Some(manifest) = manifest.filter(|it| !self.crates.contains_key(it)) {
             self.crates.insert(manifest, crate_name(&self.view.text(manifest)?).unwrap_or_default());
         }
         let package = manifest.map_or("", |it| &self.crates[&it]);
-        Ok(Rc::new(Source::new(snapshot.find(path), path, text, extraction, package)))
+        Ok(Rc::new(ParsedSource::new(snapshot.find(path), path, text, extraction, package)))
     }
 
-    fn source(&mut self, file: FileId) -> Result<Rc<Source>, Error> {
+    fn source(&mut self, file: FileId) -> Result<Rc<ParsedSource>, Error> {
         if let Some(source) = self.sources.get(&file) {
             return Ok(source.clone());
         }
@@ -84,8 +104,8 @@ impl<'a> Walk<'a> {
         is_changed: impl Fn(&Symbol) -> bool,
     ) -> Result<(), Error> {
         let source = self.source(file)?;
-        let changed = source.symbols().iter().enumerate().filter(|(_, it)| is_whole || is_changed(it));
-        let extent = if is_whole { Extent::WholeFile } else { Extent::Changed };
+        let changed = source.symbols().iter().enumerate().filter(|(_, symbol)| is_whole || is_changed(symbol));
+        let extent = if is_whole { ChangeExtent::WholeFile } else { ChangeExtent::Changed };
         self.follow(file, changed.map(|(at, _)| at).collect(), extent)
     }
 
@@ -101,28 +121,33 @@ impl<'a> Walk<'a> {
             return Ok(());
         }
         let source = self.read(path, text, extraction.clone())?;
-        let removed = (0..source.symbols().len()).filter(|it| names.contains(&source.symbols()[*it].name));
-        let symbols = removed.filter(|it| !source.is_namespace(*it) && source.called_as(*it) == *it).collect();
-        self.next.push(AffectedSymbols { source, symbols, extent: Extent::Removed });
+        let removed = (0..source.symbols().len()).filter(|at| names.contains(&source.symbols()[*at].name));
+        let symbols = removed.filter(|at| !source.is_namespace(*at) && source.called_as(*at) == *at).collect();
+        self.next.push(AffectedSymbols { source, symbols, extent: ChangeExtent::Removed });
         Ok(())
     }
 
     /// Queues the symbols in `pending` for the next hop, together with their users in the same file. Those users are
     /// needed because a private function affects other files only through its callers.
-    fn follow(&mut self, file: FileId, mut pending: Vec<usize>, extent: Extent) -> Result<(), Error> {
+    fn follow(&mut self, file: FileId, mut pending: Vec<usize>, extent: ChangeExtent) -> Result<(), Error> {
         let source = self.source(file)?;
         let mut symbols = BTreeSet::new();
         while let Some(at) = pending.pop().map(|it| source.called_as(it)) {
             if !source.is_namespace(at) && self.followed.insert((file, at)) {
                 symbols.insert(at);
-                if extent != Extent::WholeFile {
+                if extent != ChangeExtent::WholeFile {
                     // A file counts as linked to itself.
                     let is_linked = true;
-                    pending.extend(source.uses(&source, at, is_linked).into_iter().filter_map(|it| source.around(it)));
+                    pending.extend(
+                        source
+                            .lines_using(&source, at, is_linked)
+                            .into_iter()
+                            .filter_map(|it| source.symbol_at_line(it)),
+                    );
                 }
             }
         }
-        if extent == Extent::WholeFile || !symbols.is_empty() {
+        if extent == ChangeExtent::WholeFile || !symbols.is_empty() {
             self.next.push(AffectedSymbols { source, symbols, extent });
         }
         Ok(())
@@ -135,7 +160,7 @@ impl<'a> Walk<'a> {
             Some(file) => snapshot.dependants(file)?,
             None => Vec::new(),
         };
-        if affected.extent == Extent::Removed {
+        if affected.extent == ChangeExtent::Removed {
             for at in &affected.symbols {
                 let users = snapshot.users(&affected.source.symbols()[*at].name)?;
                 links.extend(users.into_iter().map(|file| Link { file, weight: 0, is_certain: false }));
@@ -143,28 +168,27 @@ impl<'a> Walk<'a> {
         }
         links.sort_by_key(|it| it.file);
         links.dedup_by_key(|it| it.file);
-        links.retain(|it| Language::of(self.view.path(it.file)).is_some());
+        links.retain(|link| Language::of(self.view.path(link.file)).is_some());
         Ok(links)
     }
 
-    /// Runs the walk. Returns the source files within [`HOPS`] of the start, and the hubs at which the walk stopped.
-    pub(super) fn finish(mut self) -> Result<(BTreeMap<FileId, Reached>, BTreeSet<FileId>), Error> {
-        let mut all = BTreeMap::<FileId, Reached>::new();
+    pub(super) fn run(mut self) -> Result<ConfirmedUsers, Error> {
+        let mut reached_files = BTreeMap::<FileId, ReachedFile>::new();
         let mut hubs = BTreeSet::new();
         let files = self.view.snapshot.files();
-        for hops in 1..=HOPS {
+        for hops in 1..=HOPS_MAX {
             let mut users = BTreeMap::<FileId, Vec<usize>>::new();
-            let continues_from = |file: FileId| hops < HOPS && files[file].role != Role::Test;
+            let continues_from = |file: FileId| hops < HOPS_MAX && files[file].role != FileRole::Test;
             'frontier: for affected in std::mem::take(&mut self.next) {
                 let mut found = Vec::new();
                 let mut new_files = 0;
                 for link in self.candidates(&affected)? {
                     // A file is new if no earlier hop has reached it.
-                    let is_new = all.get(&link.file).is_none_or(|it| it.hops == hops);
+                    let is_new = reached_files.get(&link.file).is_none_or(|it| it.hops == hops);
                     if is_new || continues_from(link.file) {
-                        let visit = affected.visit(&*self.source(link.file)?, link, hops);
-                        new_files += usize::from(is_new && visit.is_some());
-                        found.extend(visit);
+                        let using_file = affected.find_uses(&*self.source(link.file)?, link, hops);
+                        new_files += usize::from(is_new && using_file.is_some());
+                        found.extend(using_file);
                     }
                     // Drop all users of a hub. The first hop has no such limit, so direct users are always reached.
                     if hops > 1 && new_files > USERS_MAX {
@@ -172,51 +196,53 @@ impl<'a> Walk<'a> {
                         continue 'frontier;
                     }
                 }
-                for (reached, symbols) in found {
-                    let file = reached.place.file;
+                for UsingFile { reached, symbols } in found {
+                    let file = reached.location.file;
                     // Keep the way with the fewest hops, and among those the one with the strongest link.
-                    if all.get(&file).is_none_or(|it| it.hops == hops && it.weight < reached.weight) {
-                        all.insert(file, reached);
+                    if reached_files
+                        .get(&file)
+                        .is_none_or(|earlier| earlier.hops == hops && earlier.weight < reached.weight)
+                    {
+                        reached_files.insert(file, reached);
                     }
                     users.entry(file).or_default().extend(symbols.into_iter().filter(|_| continues_from(file)));
                 }
             }
             for (file, symbols) in users {
-                self.follow(file, symbols, Extent::Changed)?;
+                self.follow(file, symbols, ChangeExtent::Changed)?;
             }
         }
-        Ok((all, hubs))
+        Ok(ConfirmedUsers { reached: reached_files, hubs })
     }
 }
 
 impl AffectedSymbols {
-    /// Checks whether the file `user` uses these symbols. Returns the use to show in the answer, and the indices of the
-    /// user's own symbols that contain a use. Returns `None` if the file is not reached.
-    fn visit(&self, user: &Source, link: Link, hops: u32) -> Option<(Reached, Vec<usize>)> {
+    /// Returns `None` unless the file `user` uses these symbols.
+    fn find_uses(&self, user: &ParsedSource, link: Link, hops: u32) -> Option<UsingFile> {
         let source = &*self.source;
         let file = link.file;
         let mut uses = Vec::new();
         for at in &self.symbols {
-            let lines = user.uses(source, *at, link.is_certain).into_iter();
-            uses.extend(lines.map(|line| (&source.symbols()[*at].name, user.around(line), line)));
+            let lines = user.lines_using(source, *at, link.is_certain).into_iter();
+            uses.extend(lines.map(|line| (&source.symbols()[*at].name, user.symbol_at_line(line), line)));
         }
         // In a language with packages, a link can be certain without any import. There, look for the import itself.
         let mut imports = user.extraction.imports.iter().map(|it| kinds::file_name(&it.target));
         let is_imported =
             link.is_certain && (!user.has_packages() || imports.any(|it| it == kinds::stem(&source.path)));
-        if uses.is_empty() && !(self.extent == Extent::WholeFile && is_imported) {
+        if uses.is_empty() && !(self.extent == ChangeExtent::WholeFile && is_imported) {
             return None;
         }
         // Show a use inside a symbol rather than an import line, and among those the use of the longest name.
         let shown = uses.iter().rev().max_by_key(|(name, symbol, _)| (symbol.is_some(), name.len()));
-        let place = shown.map_or(Place::whole(file), |&(_, symbol, line)| match symbol {
+        let location = shown.map_or(Place::whole(file), |&(_, symbol, line)| match symbol {
             Some(at) => Place::of(file, &user.symbols()[at]),
             None => Place { file, lines: Some(Lines { first: line, last: line }), name: None },
         });
         // A use of a removed name is the strongest link.
         let (through, weight) =
-            if self.extent == Extent::Removed { (None, u32::from(u16::MAX)) } else { (source.file, link.weight) };
-        let reached = Reached { place, hops, through, name: shown.map(|&(name, _, _)| name.clone()), weight };
-        Some((reached, uses.iter().filter_map(|&(_, symbol, _)| symbol).collect()))
+            if self.extent == ChangeExtent::Removed { (None, u32::from(u16::MAX)) } else { (source.file, link.weight) };
+        let reached = ReachedFile { location, hops, through, name: shown.map(|&(name, _, _)| name.clone()), weight };
+        Some(UsingFile { reached, symbols: uses.iter().filter_map(|&(_, symbol, _)| symbol).collect() })
     }
 }

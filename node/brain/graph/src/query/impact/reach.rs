@@ -1,25 +1,23 @@
 //! The looser search of `impact`: finds the users of a change by equal names alone, among the files that link to it.
 //!
-//! A *target* is what has changed in one file. A file that uses a name of a target is *reached* in one *hop*, and
-//! becomes a target for the next hop. Unlike the module `hops`, this search needs no proof that the name means the same
-//! symbol.
-//! So it also finds calls on values of unknown type, but many of its matches are coincidences.
+//! Unlike the module `hops`, this search needs no proof that the name means the same symbol. So it also finds calls on
+//! values of unknown type, but many of its matches are coincidences.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_brain_model::{CitationKind, Extraction, Lines, Symbol, SymbolKind};
 
 use crate::error::Error;
-use crate::kinds::Role;
+use crate::kinds::FileRole;
 use crate::snapshot::{FileId, Snapshot};
 use crate::view::Place;
 use crate::words;
 
-/// The most hops for which references are followed.
-pub(super) const HOPS: u32 = 3;
+/// References are followed through at most this many files. A direct user is one hop away.
+pub(super) const HOPS_MAX: u32 = 3;
 
 /// What has changed in one file.
-pub(in crate::query) struct Target {
+pub(in crate::query) struct ImpactTarget {
     /// `None` for symbols that no longer exist.
     pub(super) file: Option<FileId>,
     pub(super) names: BTreeSet<String>,
@@ -28,9 +26,9 @@ pub(in crate::query) struct Target {
 }
 
 /// A file that a change reaches.
-pub(in crate::query) struct Reached {
+pub(in crate::query) struct ReachedFile {
     /// The use that the answer shows.
-    pub(in crate::query) place: Place,
+    pub(in crate::query) location: Place,
     pub(super) hops: u32,
     /// The file that the reached file uses. `None` if it uses a removed symbol.
     pub(super) through: Option<FileId>,
@@ -40,18 +38,24 @@ pub(in crate::query) struct Reached {
     pub(in crate::query) weight: u32,
 }
 
-impl Target {
-    pub(super) fn of(snapshot: &Snapshot, place: &Place) -> Result<Target, Error> {
-        let extraction = snapshot.extraction(place.file)?;
+impl ImpactTarget {
+    pub(super) fn of(snapshot: &Snapshot, location: &Place) -> Result<ImpactTarget, Error> {
+        let extraction = snapshot.extraction(location.file)?;
         let names: BTreeSet<String> =
-            extraction.symbols.iter().filter(|it| is_inside(place, it)).map(|it| it.name.clone()).collect();
-        let is_whole = place.lines.is_none() || names.is_empty() || snapshot.files()[place.file].role == Role::Document;
-        Ok(Target::new(place.file, &extraction, names, is_whole))
+            extraction.symbols.iter().filter(|it| is_inside(location, it)).map(|it| it.name.clone()).collect();
+        let is_whole =
+            location.lines.is_none() || names.is_empty() || snapshot.files()[location.file].role == FileRole::Document;
+        Ok(ImpactTarget::new(location.file, &extraction, names, is_whole))
     }
 
     /// Builds the target for the changed `names`, and adds the symbols of the same file that use them, directly or not.
     /// Those are needed because a private function affects other files only through its callers.
-    pub(super) fn new(file: FileId, extraction: &Extraction, mut names: BTreeSet<String>, is_whole: bool) -> Target {
+    pub(super) fn new(
+        file: FileId,
+        extraction: &Extraction,
+        mut names: BTreeSet<String>,
+        is_whole: bool,
+    ) -> ImpactTarget {
         if is_whole {
             names.extend(extraction.symbols.iter().map(|it| it.name.clone()));
         }
@@ -61,16 +65,20 @@ impl Target {
                 continue;
             };
             let users = extraction.references[at].lines.iter().filter_map(|line| innermost(&extraction.symbols, *line));
-            pending.extend(users.filter(|it| names.insert(it.name.clone())).map(|it| it.name.clone()));
+            for user in users {
+                if names.insert(user.name.clone()) {
+                    pending.push(user.name.clone());
+                }
+            }
         }
-        Target { file: Some(file), names, is_whole }
+        ImpactTarget { file: Some(file), names, is_whole }
     }
 }
 
-/// Whether a place includes a symbol of its file. A range of lines includes every symbol that it overlaps. A place that
-/// is itself a symbol includes only the symbols that lie entirely inside it.
-pub(super) fn is_inside(place: &Place, symbol: &Symbol) -> bool {
-    match (place.lines, &place.name) {
+/// A range of lines includes every symbol that it overlaps. A location that is itself a symbol includes only the
+/// symbols that lie entirely inside it.
+pub(super) fn is_inside(location: &Place, symbol: &Symbol) -> bool {
+    match (location.lines, &location.name) {
         (None, _) => true,
         (Some(lines), None) => lines.overlaps(symbol.lines),
         (Some(lines), Some(_)) => lines.contains(symbol.lines.first) && lines.contains(symbol.lines.last),
@@ -83,30 +91,45 @@ fn innermost(symbols: &[Symbol], line: u32) -> Option<&Symbol> {
     symbols[..started].iter().rev().find(|it| it.lines.contains(line))
 }
 
-/// The lines of a file that use or cite one of the names, each with the name.
-fn uses<'a>(extraction: &'a Extraction, names: &BTreeSet<String>) -> Vec<(u32, &'a str)> {
+struct NameMention<'a> {
+    name: &'a str,
+    line: u32,
+}
+
+/// Where a file uses or cites one of the names.
+fn mentions<'a>(extraction: &'a Extraction, names: &BTreeSet<String>) -> Vec<NameMention<'a>> {
     let mut found = Vec::new();
     for reference in extraction.references.iter().filter(|it| names.contains(&it.name)) {
-        found.extend(reference.lines.iter().map(|line| (*line, reference.name.as_str())));
+        found.extend(reference.lines.iter().map(|line| NameMention { name: &reference.name, line: *line }));
     }
     for citation in extraction.citations.iter().filter(|it| it.kind == CitationKind::Symbol) {
         if let Some(name) = words::identifiers(&citation.text).last()
             && names.contains(name)
         {
-            found.push((citation.line, name));
+            found.push(NameMention { name, line: citation.line });
         }
     }
     found
 }
 
-/// The files that may use a target, each with the weight of its link.
-fn candidates(snapshot: &Snapshot, target: &Target) -> Result<Vec<(FileId, u32)>, Error> {
+/// A link from a file to a target that it may use.
+struct TargetLink<'a> {
+    user: FileId,
+    target: &'a ImpactTarget,
+    weight: u32,
+}
+
+fn links_to<'a>(snapshot: &Snapshot, target: &'a ImpactTarget) -> Result<Vec<TargetLink<'a>>, Error> {
     match target.file {
-        Some(file) => Ok(snapshot.dependants(file)?.iter().map(|it| (it.file, it.weight)).collect()),
+        Some(file) => {
+            let links = snapshot.dependants(file)?;
+            Ok(links.iter().map(|link| TargetLink { user: link.file, target, weight: link.weight }).collect())
+        }
         None => {
             let users: Vec<Vec<FileId>> = target.names.iter().map(|it| snapshot.users(it)).collect::<Result<_, _>>()?;
             // A use of a removed name is the strongest link.
-            Ok(users.into_iter().flatten().map(|it| (it, u32::from(u16::MAX))).collect())
+            let weight = u32::from(u16::MAX);
+            Ok(users.into_iter().flatten().map(|user| TargetLink { user, target, weight }).collect())
         }
     }
 }
@@ -114,9 +137,9 @@ fn candidates(snapshot: &Snapshot, target: &Target) -> Result<Vec<(FileId, u32)>
 /// The files within `hops_max` references of the targets, without the targets' own files.
 pub(super) fn dependants(
     snapshot: &Snapshot,
-    targets: &[Target],
+    targets: &[ImpactTarget],
     hops_max: u32,
-) -> Result<BTreeMap<FileId, Reached>, Error> {
+) -> Result<BTreeMap<FileId, ReachedFile>, Error> {
     let mut reached = BTreeMap::new();
     // The names that are already followed, for each file. A file may be visited again, because a longer way can reach
     // other symbols in it.
@@ -124,27 +147,29 @@ pub(super) fn dependants(
     for target in targets {
         followed.extend(target.file.map(|it| (it, target.names.clone())));
     }
-    let mut next: Vec<Target> = Vec::new();
+    let mut next: Vec<ImpactTarget> = Vec::new();
     for hops in 1..=hops_max {
         let frontier = std::mem::take(&mut next);
-        let mut users = BTreeMap::<FileId, Vec<(&Target, u32)>>::new();
+        let mut users = BTreeMap::<FileId, Vec<TargetLink<'_>>>::new();
         for target in if hops == 1 { targets } else { &frontier } {
-            for (file, weight) in candidates(snapshot, target)? {
-                users.entry(file).or_default().push((target, weight));
+            for link in links_to(snapshot, target)? {
+                users.entry(link.user).or_default().push(link);
             }
         }
         // The search does not continue from a test or a document, because a change to those breaks no other file.
-        let continues_from =
-            |file: FileId| hops < hops_max && matches!(snapshot.files()[file].role, Role::Code | Role::Generated);
+        let continues_from = |file: FileId| {
+            hops < hops_max && matches!(snapshot.files()[file].role, FileRole::Code | FileRole::Generated)
+        };
         users.retain(|file, _| continues_from(*file) || !reached.contains_key(file));
-        for (file, used) in users {
+        for (file, links) in users {
             let extraction = snapshot.extraction(file)?;
-            let Some((first, mut target)) = visit(file, &extraction, &used, hops) else {
+            let Some(NameMatch { shown, next_target: mut target }) = find_uses(file, &extraction, &links, hops) else {
                 continue;
             };
-            reached.entry(file).or_insert(first);
+            reached.entry(file).or_insert(shown);
             let followed_names = followed.entry(file).or_default();
-            target.names.retain(|name| followed_names.insert(name.clone()));
+            target.names.retain(|name| !followed_names.contains(name));
+            followed_names.extend(target.names.iter().cloned());
             if continues_from(file) && !target.names.is_empty() {
                 next.push(target);
             }
@@ -156,18 +181,23 @@ pub(super) fn dependants(
     Ok(reached)
 }
 
-/// Checks whether `file` uses any target in `used`, which lists each target with the weight of its link. Returns the
-/// use to show in the answer, and the file's own affected symbols as a target for the next hop. Returns `None` if the
-/// file is not reached.
-fn visit(file: FileId, extraction: &Extraction, used: &[(&Target, u32)], hops: u32) -> Option<(Reached, Target)> {
-    let mut best = None::<Reached>;
+/// How a file uses the names of targets.
+struct NameMatch {
+    shown: ReachedFile,
+    /// The file's own affected symbols, for the next hop.
+    next_target: ImpactTarget,
+}
+
+/// Returns `None` unless `file` uses one of the targets that it links to.
+fn find_uses(file: FileId, extraction: &Extraction, links: &[TargetLink<'_>], hops: u32) -> Option<NameMatch> {
+    let mut best = None::<ReachedFile>;
     let mut names = BTreeSet::new();
-    for (target, weight) in used {
-        let uses = uses(extraction, &target.names);
+    for TargetLink { target, weight, .. } in links {
+        let uses = mentions(extraction, &target.names);
         if uses.is_empty() && !target.is_whole {
             continue;
         }
-        let users = uses.iter().filter_map(|&(line, _)| innermost(&extraction.symbols, line));
+        let users = uses.iter().filter_map(|used| innermost(&extraction.symbols, used.line));
         names.extend(users.filter(|user| user.kind != SymbolKind::Section).map(|user| user.name.clone()));
         if best.as_ref().is_some_and(|it| it.weight >= *weight) {
             continue;
@@ -175,14 +205,14 @@ fn visit(file: FileId, extraction: &Extraction, used: &[(&Target, u32)], hops: u
         // Show the use of the longest name, which is least likely a coincidence. Among those, prefer a use inside a
         // symbol to an import line.
         let shown =
-            uses.iter().rev().max_by_key(|(line, name)| (name.len(), innermost(&extraction.symbols, *line).is_some()));
-        let place = shown.map_or(Place::whole(file), |(line, _)| match innermost(&extraction.symbols, *line) {
+            uses.iter().rev().max_by_key(|used| (used.name.len(), innermost(&extraction.symbols, used.line).is_some()));
+        let location = shown.map_or(Place::whole(file), |used| match innermost(&extraction.symbols, used.line) {
             Some(symbol) => Place::of(file, symbol),
-            None => Place { file, lines: Some(Lines { first: *line, last: *line }), name: None },
+            None => Place { file, lines: Some(Lines { first: used.line, last: used.line }), name: None },
         });
-        let name = shown.map(|&(_, name)| name.to_owned());
-        best = Some(Reached { place, hops, through: target.file, name, weight: *weight });
+        let name = shown.map(|it| it.name.to_owned());
+        best = Some(ReachedFile { location, hops, through: target.file, name, weight: *weight });
     }
     let is_whole = false;
-    Some((best?, Target::new(file, extraction, names, is_whole)))
+    Some(NameMatch { shown: best?, next_target: ImpactTarget::new(file, extraction, names, is_whole) })
 }

@@ -1,14 +1,13 @@
-//! Scores the files that may have to change together with a *target*, a changed file. `impact` lists them by this
-//! score.
+//! Scores the files that may have to change together with the targets of an `impact`, which lists them by this score.
 //!
-//! A *signal* is one kind of evidence, from the history, the links or the paths. Each signal gives a file a fixed-point
-//! number from 0 to [`ONE`], and the score is a weighted sum of the signals.
+//! The score is a weighted sum of signals from the history, the links and the paths. Each signal is a fixed-point
+//! number from 0 to [`ONE`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::reach::Reached;
+use super::reach::ReachedFile;
 use crate::error::Error;
-use crate::kinds::{self, Role};
+use crate::kinds::{self, FileRole};
 use crate::query::rank::{self, ONE};
 use crate::snapshot::{Field, FileId, Snapshot};
 use crate::words;
@@ -21,23 +20,22 @@ const FOLDER_STEMS: [&str; 6] = ["index", "mod", "__init__", "lib", "main", "tes
 
 /// The evidence that a file has to change too. With several targets, each signal has its highest value for any of them.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Signals {
+pub(super) struct ImpactSignals {
     /// The share of the target's commits that have changed the file too. This is the benchmark's baseline.
     pub(super) co_change: u64,
-    /// The target with which the file has changed most often, and how often.
-    pub(super) partner: Option<(FileId, usize)>,
+    pub(super) partner: Option<CoChangePartner>,
     /// Like `co_change`, but small commits count most.
-    close_change: u64,
+    small_co_change: u64,
     /// Like `co_change`, but the target's last commits count most.
-    late_change: u64,
+    recent_co_change: u64,
     /// The share of the file's commits that have changed the target too.
-    loyalty: u64,
+    reverse_co_change: u64,
     /// The file has changed often.
     activity: u64,
     /// The file has changed in the last few commits.
-    heat: u64,
+    recent_activity: u64,
     /// The file uses a target, directly or through other files. The value falls with each step in between.
-    reach: u64,
+    closeness: u64,
     /// Only some symbols of the targets have changed, and the file uses one of them. This outweighs the history, which
     /// only knows whole files.
     pub(super) uses_symbol: bool,
@@ -46,26 +44,32 @@ pub(super) struct Signals {
     /// The file's share of all that the target uses.
     dependency: u64,
     /// The file uses the same files as the target. Files that have few other users count more.
-    kinship: u64,
+    shared_dependencies: u64,
     /// The file's name suggests that it is the target's test or header, or the file that the target tests.
-    pub(super) is_twin: bool,
+    pub(super) is_named_alike: bool,
     /// The share of the target's path that is in the file's path. Rare words count more.
-    path: u64,
+    path_overlap: u64,
     /// How likely a file of this role changes with the targets. A test gets `ONE` if any target is not a test, and 0
     /// otherwise, because a test rarely changes with another test. Other files get a fixed value.
-    roles: u64,
+    role_prior: u64,
     /// The file and the target are linked, and exactly one of them is a test.
     test_link: u64,
 }
 
-/// The commits that have changed both a target and another file: their number, and three weighted sums. `weight` is for
-/// the signals `co_change` and `loyalty`, `close` is for `close_change`, and `late` is for `late_change`.
+/// The target with which a file has changed most often.
+#[derive(Clone, Copy)]
+pub(super) struct CoChangePartner {
+    pub(super) target: FileId,
+    pub(super) commits: usize,
+}
+
+/// The commits that have changed both a target and another file: their number, and three weighted sums.
 #[derive(Default)]
-struct Commits {
+struct SharedCommits {
     count: usize,
     weight: u64,
-    close: u64,
-    late: u64,
+    small_weight: u64,
+    recent_weight: u64,
 }
 
 fn raise(signal: &mut u64, value: u64) {
@@ -73,33 +77,38 @@ fn raise(signal: &mut u64, value: u64) {
 }
 
 /// The square root of `part / whole`, as a fixed-point number. The root gives small shares more weight.
-fn root(part: u64, whole: u64) -> u64 {
+fn share_root(part: u64, whole: u64) -> u64 {
     (part * ONE * ONE / whole).isqrt()
 }
 
-impl Signals {
+impl ImpactSignals {
     /// The weighted sum of the signals, reduced by a third for a file that is neither code nor a test. The weights are
     /// fitted on the benchmark's training repositories.
-    pub(super) fn score(&self, role: Role) -> u32 {
-        let history = 20 * self.close_change + 12 * self.late_change + 24 * self.loyalty;
-        let links = self.reach + 7 * self.usage + 11 * self.dependency + 11 * self.kinship + 8 * self.test_link;
-        let paths = 16 * self.path + 9 * self.roles + ONE * u64::from(self.is_twin);
-        let sum =
-            history + links + paths + 23 * self.activity + 9 * self.heat + 100 * ONE * u64::from(self.uses_symbol);
-        let is_source = matches!(role, Role::Code | Role::Test);
+    pub(super) fn score(&self, role: FileRole) -> u32 {
+        let history = 20 * self.small_co_change + 12 * self.recent_co_change + 24 * self.reverse_co_change;
+        let links =
+            self.closeness + 7 * self.usage + 11 * self.dependency + 11 * self.shared_dependencies + 8 * self.test_link;
+        let paths = 16 * self.path_overlap + 9 * self.role_prior + ONE * u64::from(self.is_named_alike);
+        let sum = history
+            + links
+            + paths
+            + 23 * self.activity
+            + 9 * self.recent_activity
+            + 100 * ONE * u64::from(self.uses_symbol);
+        let is_source = matches!(role, FileRole::Code | FileRole::Test);
         u32::try_from(if is_source { sum } else { sum * 2 / 3 }).unwrap_or(u32::MAX)
     }
 
     /// How the file resembles a target, or `None` if it does not. This is the reason shown for a file that is neither
     /// reached nor has a commit in common with a target.
-    pub(super) fn likeness(&self) -> Option<&'static str> {
+    pub(super) fn similarity_reason(&self) -> Option<&'static str> {
         let reasons = [
-            (self.is_twin, "is named like a target"),
+            (self.is_named_alike, "is named like a target"),
             (self.dependency > 0, "a target may use it"),
             (self.usage > 0, "has a name in common with a target"),
-            (self.path > ONE / 3, "has a path like that of a target"),
-            (self.kinship > 0, "uses the same files as a target"),
-            (self.activity + self.heat > ONE / 2, "has changed lately"),
+            (self.path_overlap > ONE / 3, "has a path like that of a target"),
+            (self.shared_dependencies > 0, "uses the same files as a target"),
+            (self.activity + self.recent_activity > ONE / 2, "has changed lately"),
         ];
         reasons.into_iter().find(|(applies, _)| *applies).map(|(_, reason)| reason)
     }
@@ -109,24 +118,24 @@ impl Signals {
 pub(super) fn gather(
     snapshot: &Snapshot,
     targets: &BTreeSet<FileId>,
-    reached: &BTreeMap<FileId, Reached>,
-) -> Result<Vec<Signals>, Error> {
-    let mut all = vec![Signals::default(); snapshot.files().len()];
+    reached: &BTreeMap<FileId, ReachedFile>,
+) -> Result<Vec<ImpactSignals>, Error> {
+    let mut all = vec![ImpactSignals::default(); snapshot.files().len()];
     add_history(snapshot, targets, &mut all)?;
-    for (file, it) in reached {
-        all[*file].reach = ONE / u64::from(it.hops * it.hops);
+    for (file, found) in reached {
+        all[*file].closeness = ONE / u64::from(found.hops * found.hops);
         // The user of a removed name must change, so it outranks all others.
-        all[*file].usage = 20 * ONE * u64::from(it.through.is_none());
+        all[*file].usage = 20 * ONE * u64::from(found.through.is_none());
     }
     for target in targets.iter().take(COMPARED_TARGETS_MAX) {
         add_links(snapshot, *target, &mut all)?;
         add_path(snapshot, *target, &mut all)?;
     }
     let names = BTreeSet::from_iter(targets.iter().map(|it| topic(&snapshot.files()[*it].path)));
-    let has_code = targets.iter().any(|it| snapshot.files()[*it].role != Role::Test);
+    let has_code = targets.iter().any(|target| snapshot.files()[*target].role != FileRole::Test);
     for (file, signals) in snapshot.files().iter().zip(&mut all) {
-        signals.roles = if file.role == Role::Test { ONE * u64::from(has_code) } else { ONE * 4 / 9 };
-        signals.is_twin = names.contains(&topic(&file.path));
+        signals.role_prior = if file.role == FileRole::Test { ONE * u64::from(has_code) } else { ONE * 4 / 9 };
+        signals.is_named_alike = names.contains(&topic(&file.path));
     }
     Ok(all)
 }
@@ -137,11 +146,11 @@ fn topic(path: &str) -> String {
     words::fold(if FOLDER_STEMS.contains(&stem) { kinds::file_name(kinds::folder(path)) } else { stem })
 }
 
-fn add_history(snapshot: &Snapshot, targets: &BTreeSet<FileId>, all: &mut [Signals]) -> Result<(), Error> {
+fn add_history(snapshot: &Snapshot, targets: &BTreeSet<FileId>, all: &mut [ImpactSignals]) -> Result<(), Error> {
     // The weight of all commits of each file. It starts above zero, so that a single commit does not give a full share.
     let mut totals = vec![ONE / 2; all.len()];
     // Keyed by target and file. The entry of a target with itself covers all commits of that target.
-    let mut shared = BTreeMap::<(FileId, FileId), Commits>::new();
+    let mut shared = BTreeMap::<(FileId, FileId), SharedCommits>::new();
     for (age, change) in snapshot.changes()?.iter().enumerate() {
         let size = change.files.len() as u64;
         let recency = rank::recency(age);
@@ -149,7 +158,7 @@ fn add_history(snapshot: &Snapshot, targets: &BTreeSet<FileId>, all: &mut [Signa
         let weight = recency * 10 / (size + 8);
         for file in &change.files {
             totals[*file] += weight;
-            all[*file].heat += ONE * 4 / (age as u64 + 2).pow(2);
+            all[*file].recent_activity += ONE * 4 / (age as u64 + 2).pow(2);
         }
         for target in change.files.iter().filter(|it| targets.contains(it)) {
             let later_target_commits = shared.get(&(*target, *target)).map_or(0, |it| it.count as u64);
@@ -157,45 +166,46 @@ fn add_history(snapshot: &Snapshot, targets: &BTreeSet<FileId>, all: &mut [Signa
                 let commits = shared.entry((*target, *file)).or_default();
                 commits.count += 1;
                 commits.weight += weight;
-                commits.close += recency * 2 / size.max(2);
-                commits.late += ONE * 40 / ((later_target_commits + 2).pow(2) * (size + 8));
+                commits.small_weight += recency * 2 / size.max(2);
+                commits.recent_weight += ONE * 40 / ((later_target_commits + 2).pow(2) * (size + 8));
             }
         }
     }
     for (&(target, file), commits) in &shared {
         let signals = &mut all[file];
         let of_target = &shared[&(target, target)];
-        let share = root(commits.weight, totals[target]).max(1);
+        let share = share_root(commits.weight, totals[target]).max(1);
         if share > signals.co_change {
             signals.co_change = share;
-            signals.partner = Some((target, commits.count));
+            signals.partner = Some(CoChangePartner { target, commits: commits.count });
         }
-        raise(&mut signals.close_change, root(commits.close, of_target.close + ONE / 2));
-        raise(&mut signals.late_change, root(commits.late, of_target.late + ONE / 2));
-        raise(&mut signals.loyalty, root(commits.weight, totals[file]));
+        raise(&mut signals.small_co_change, share_root(commits.small_weight, of_target.small_weight + ONE / 2));
+        raise(&mut signals.recent_co_change, share_root(commits.recent_weight, of_target.recent_weight + ONE / 2));
+        raise(&mut signals.reverse_co_change, share_root(commits.weight, totals[file]));
     }
     for (signals, activity) in all.iter_mut().zip(rank::activity(snapshot)?) {
         signals.activity = activity;
-        signals.heat = signals.heat.min(ONE);
+        signals.recent_activity = signals.recent_activity.min(ONE);
     }
     Ok(())
 }
 
-fn add_links(snapshot: &Snapshot, target: FileId, all: &mut [Signals]) -> Result<(), Error> {
+fn add_links(snapshot: &Snapshot, target: FileId, all: &mut [ImpactSignals]) -> Result<(), Error> {
     let users = snapshot.dependants(target)?;
     let used = snapshot.dependencies(target)?;
-    let [incoming, outgoing] = [&users, &used].map(|links| links.iter().fold(24, |sum, it| sum + u64::from(it.weight)));
-    let is_test = |file: FileId| snapshot.files()[file].role == Role::Test;
-    for link in users.iter().chain(&used).filter(|it| is_test(it.file) != is_test(target)) {
+    let [incoming, outgoing] =
+        [&users, &used].map(|links| links.iter().fold(24, |sum, link| sum + u64::from(link.weight)));
+    let is_test = |file: FileId| snapshot.files()[file].role == FileRole::Test;
+    for link in users.iter().chain(&used).filter(|link| is_test(link.file) != is_test(target)) {
         raise(&mut all[link.file].test_link, ONE * u64::from(link.weight) / (u64::from(link.weight) + 48));
     }
     for link in &users {
-        raise(&mut all[link.file].usage, root(link.weight.into(), incoming));
+        raise(&mut all[link.file].usage, share_root(link.weight.into(), incoming));
     }
     let mut shared = BTreeMap::<FileId, u64>::new();
     let mut total = ONE / 10;
     for link in used {
-        raise(&mut all[link.file].dependency, root(link.weight.into(), outgoing));
+        raise(&mut all[link.file].dependency, share_root(link.weight.into(), outgoing));
         let others = snapshot.dependants(link.file)?;
         let rarity = ONE / others.len().max(1) as u64;
         for other in &others {
@@ -204,12 +214,12 @@ fn add_links(snapshot: &Snapshot, target: FileId, all: &mut [Signals]) -> Result
         total += rarity;
     }
     for (file, sum) in shared {
-        raise(&mut all[file].kinship, ONE * sum / total);
+        raise(&mut all[file].shared_dependencies, ONE * sum / total);
     }
     Ok(())
 }
 
-fn add_path(snapshot: &Snapshot, target: FileId, all: &mut [Signals]) -> Result<(), Error> {
+fn add_path(snapshot: &Snapshot, target: FileId, all: &mut [ImpactSignals]) -> Result<(), Error> {
     let path = &snapshot.files()[target].path;
     let mut shared = BTreeMap::<FileId, u64>::new();
     let mut total = 1;
@@ -225,7 +235,7 @@ fn add_path(snapshot: &Snapshot, target: FileId, all: &mut [Signals]) -> Result<
         total += rarity;
     }
     for (file, sum) in shared {
-        raise(&mut all[file].path, ONE * sum / total);
+        raise(&mut all[file].path_overlap, ONE * sum / total);
     }
     Ok(())
 }

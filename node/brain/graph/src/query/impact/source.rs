@@ -1,30 +1,26 @@
 //! Decides whether a name that one file uses refers to a particular symbol. The walk of `impact` follows only such
 //! confirmed uses. An equal name alone is never enough.
 //!
-//! A file *sees* another file through an import, a shared package or a global namespace. A *qualifier* is the word
-//! before `.`, `::` or `->` in a use. A member's *owner* is its type. A *compound* name has several words, as
-//! `open_file` has.
-//!
-//! | symbol | the user must see its file, and |
+//! | symbol | the user must see its file (`FileVisibility`), and |
 //! |---|---|
 //! | at the top level | use the name bare, or behind the name of its module |
-//! | a member of a type | name the type or a function that makes it; a compound name needs only an import or one package |
+//! | a member of a type | name the type or a function that makes it; for a name like `open_file`, `Direct` is enough |
 //! | a constructor, or a method such as `__len__` | use the type |
 
 use std::collections::BTreeSet;
 
 use redlatch_brain_model::{Extraction, Outcome, Symbol, SymbolKind};
 
-use crate::kinds::{self, Language, Role};
+use crate::kinds::{self, FileRole, Language};
 use crate::snapshot::FileId;
 use crate::words::{fold, identifiers, is_compound};
 
-/// Qualifiers that mean the type around the use.
+/// Before `.`, `::` or `->`, these words mean the type around the use.
 const OWN_TYPE: [&str; 5] = ["self", "Self", "this", "cls", "static"];
 
 /// How a file sees another one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Sight {
+enum FileVisibility {
     /// Only through a qualifier.
     None,
     /// It imports a package around the file, or the language has one global namespace.
@@ -34,7 +30,7 @@ enum Sight {
 }
 
 /// One version of a file.
-pub(super) struct Source {
+pub(super) struct ParsedSource {
     /// `None` for a deleted file.
     pub(super) file: Option<FileId>,
     pub(super) path: String,
@@ -45,8 +41,8 @@ pub(super) struct Source {
     modules: BTreeSet<String>,
     /// For each symbol, the index of the symbol that encloses it.
     parents: Vec<Option<usize>>,
-    /// For each symbol that is a member, the name of its type.
-    owners: Vec<Option<String>>,
+    /// By symbol. `None` for a symbol that is no member.
+    owning_types: Vec<Option<String>>,
 }
 
 fn is_word(letter: char) -> bool {
@@ -58,38 +54,47 @@ fn last_word(text: &str) -> &str {
 }
 
 /// The type for which a line of Rust begins an `impl` block: `B` for `impl<T> A<T> for b::B<T> where T: C {`.
-fn implemented(line: &str) -> Option<String> {
-    let head = line.trim_start().trim_start_matches("unsafe ").strip_prefix("impl")?;
-    if !head.starts_with([' ', '<']) {
+fn impl_type(line: &str) -> Option<String> {
+    let after_impl = line.trim_start().trim_start_matches("unsafe ").strip_prefix("impl")?;
+    if !after_impl.starts_with([' ', '<']) {
         return None;
     }
     // Keep only the text outside angle brackets.
     let mut depth = 0;
-    let mut outside = head.replace("->", "");
-    outside.retain(|it| {
-        depth += i32::from(it == '<') - i32::from(it == '>');
-        depth == 0
-    });
+    let mut outside = String::new();
+    for letter in after_impl.replace("->", "").chars() {
+        depth += i32::from(letter == '<') - i32::from(letter == '>');
+        if depth == 0 {
+            outside.push(letter);
+        }
+    }
     identifiers(outside.split('{').next()?).take_while(|it| *it != "where").last().map(str::to_owned)
 }
 
-impl Source {
+impl ParsedSource {
     /// `package` is the name by which other crates import the file's crate.
-    pub(super) fn new(file: Option<FileId>, path: &str, text: &str, extraction: Extraction, package: &str) -> Source {
+    pub(super) fn new(
+        file: Option<FileId>,
+        path: &str,
+        text: &str,
+        extraction: Extraction,
+        package: &str,
+    ) -> ParsedSource {
         let symbols = &extraction.symbols;
         let mut parents = Vec::<Option<usize>>::new();
         for (at, symbol) in symbols.iter().enumerate() {
             // If two symbols have the same lines, the earlier one encloses the later only if it is a type or a module.
-            let is_group = |it: &Symbol| matches!(it.kind, SymbolKind::Type | SymbolKind::Module);
-            let is_around =
-                |it: &Symbol| it.lines.last >= symbol.lines.last && (it.lines != symbol.lines || is_group(it));
+            let is_group = |outer: &Symbol| matches!(outer.kind, SymbolKind::Type | SymbolKind::Module);
+            let is_around = |outer: &Symbol| {
+                outer.lines.last >= symbol.lines.last && (outer.lines != symbol.lines || is_group(outer))
+            };
             let mut earlier = std::iter::successors(at.checked_sub(1), |it| parents[*it]);
             parents.push(earlier.find(|it| is_around(&symbols[*it])));
         }
         let package_declarations =
-            text.lines().filter_map(|it| it.strip_prefix("namespace ").or(it.strip_prefix("package ")));
+            text.lines().filter_map(|line| line.strip_prefix("namespace ").or(line.strip_prefix("package ")));
         let modules = kinds::folder(path).split('/').chain([kinds::stem(path), package]);
-        let mut source = Source {
+        let mut source = ParsedSource {
             file,
             path: path.to_owned(),
             language: Language::of(path),
@@ -101,9 +106,9 @@ impl Source {
                 .collect(),
             extraction,
             parents,
-            owners: Vec::new(),
+            owning_types: Vec::new(),
         };
-        source.owners = (0..source.parents.len()).map(|it| source.owner(it)).collect();
+        source.owning_types = (0..source.parents.len()).map(|it| source.owning_type(it)).collect();
         source
     }
 
@@ -123,12 +128,12 @@ impl Source {
     ///
     /// Usually this is the enclosing symbol. Go, Rust and C++ define methods outside their type, so there the name
     /// comes from the receiver, the `impl` line or the qualifier.
-    fn owner(&self, at: usize) -> Option<String> {
+    fn owning_type(&self, at: usize) -> Option<String> {
         let symbol = &self.symbols()[at];
         let is_ruby = self.language == Some(Language::Ruby);
-        let owns = |it: &&Symbol| matches!(it.kind, SymbolKind::Type | SymbolKind::Constant) || is_ruby;
+        let has_members = |parent: &&Symbol| matches!(parent.kind, SymbolKind::Type | SymbolKind::Constant) || is_ruby;
         let is_c_constant = self.language == Some(Language::C) && symbol.kind == SymbolKind::Constant;
-        if let Some(parent) = self.parent(at).filter(owns) {
+        if let Some(parent) = self.parent(at).filter(has_members) {
             return (!is_c_constant).then(|| parent.name.clone());
         }
         match self.language? {
@@ -142,9 +147,9 @@ impl Source {
                 let first_line = self.line(symbol.lines.first);
                 let above =
                     (1..symbol.lines.first).rev().take_while(|_| indent(first_line) > 0).map(|it| self.line(it));
-                let mut outer =
-                    above.filter(|it| indent(it) < indent(first_line) && !matches!(it.trim(), "" | "{" | "where"));
-                implemented(first_line).or_else(|| implemented(outer.next()?))
+                let mut outer = above
+                    .filter(|line| indent(line) < indent(first_line) && !matches!(line.trim(), "" | "{" | "where"));
+                impl_type(first_line).or_else(|| impl_type(outer.next()?))
             }
             Language::C => {
                 let (before, _) = symbol.signature.split_once(&format!("::{}(", symbol.name))?;
@@ -156,9 +161,9 @@ impl Source {
     }
 
     /// The index of the smallest symbol that contains a line.
-    pub(super) fn around(&self, line: u32) -> Option<usize> {
+    pub(super) fn symbol_at_line(&self, line: u32) -> Option<usize> {
         let last = self.symbols().partition_point(|it| it.lines.first <= line).checked_sub(1);
-        std::iter::successors(last, |it| self.parents[*it]).find(|it| self.symbols()[*it].lines.contains(line))
+        std::iter::successors(last, |it| self.parents[*it]).find(|at| self.symbols()[*at].lines.contains(line))
     }
 
     /// The symbol whose name a caller writes to reach the symbol `at`. For a local symbol this is the outermost
@@ -176,7 +181,8 @@ impl Source {
         // Trust the nesting only after a clean parse: a syntax error can make one function seem to contain the next
         // ones.
         let is_exact = self.extraction.outcome == Outcome::Ingested;
-        let function = outer.filter(|it| is_exact && self.symbols()[*it].kind == SymbolKind::Function).last();
+        let function =
+            outer.filter(|outer_at| is_exact && self.symbols()[*outer_at].kind == SymbolKind::Function).last();
         function.or(self.parents[at].filter(|_| is_implicit)).unwrap_or(at)
     }
 
@@ -184,7 +190,8 @@ impl Source {
     /// is not followed. A Ruby module with methods is a mixin, and not a namespace.
     pub(super) fn is_namespace(&self, at: usize) -> bool {
         let symbol = &self.symbols()[at];
-        let is_method = |it: usize| self.parents[it] == Some(at) && self.symbols()[it].kind == SymbolKind::Function;
+        let is_method =
+            |member: usize| self.parents[member] == Some(at) && self.symbols()[member].kind == SymbolKind::Function;
         let is_mixin = || self.language == Some(Language::Ruby) && (at..self.parents.len()).any(is_method);
         symbol.kind == SymbolKind::Module && !is_mixin()
     }
@@ -194,22 +201,22 @@ impl Source {
         all.binary_search_by(|it| it.name.as_str().cmp(name)).map_or(&[], |at| &all[at].lines)
     }
 
-    /// The qualifier of each occurrence of `name` in a line. It is `None` for a bare name, and an empty string if the
-    /// name follows an expression, as in `f().name`.
+    /// The word before `.`, `::` or `->` at each occurrence of `name` in a line. It is `None` for a bare name, and an
+    /// empty string if the name follows an expression, as in `f().name`.
     fn qualifiers<'a>(&'a self, line: u32, name: &'a str) -> impl Iterator<Item = Option<&'a str>> {
         let text = self.line(line);
         let sides = text.match_indices(name).map(move |(at, _)| (&text[..at], &text[at + name.len()..]));
         let whole_words = sides.filter(|(before, after)| !before.ends_with(is_word) && !after.starts_with(is_word));
         whole_words.map(|(before, _)| {
             let left = [".", "::", "->"].iter().find_map(|it| before.strip_suffix(it))?;
-            let is_global = before.ends_with("::") && !left.ends_with(|it| is_word(it) || it == '>');
+            let is_global = before.ends_with("::") && !left.ends_with(|letter| is_word(letter) || letter == '>');
             // The name in `..name` and in a global `::name` is bare.
             (!left.ends_with('.') && !is_global).then(|| last_word(left.trim_end_matches(['?', '!', '&'])))
         })
     }
 
     /// Whether this file sees the top-level `name` of `other` without an import of that very file.
-    fn sees(&self, other: &Source, name: &str) -> bool {
+    fn sees_indirectly(&self, other: &ParsedSource, name: &str) -> bool {
         let imports_package = |target: &str| {
             // `Some(module)` if the import has the form `module/name`.
             let module_of_name = target.strip_suffix(name).and_then(|it| it.strip_suffix('/'));
@@ -223,7 +230,7 @@ impl Source {
             let imports_folder = || is_local && kinds::join(kinds::folder(&self.path), module).is_some_and(is_around);
             last.is_some_and(is_its_module) || imports_name() || matches!(module, "crate" | "super") || imports_folder()
         };
-        let is_test = |it: &Source| Role::of(&it.path, "") == Role::Test;
+        let is_test = |source: &ParsedSource| FileRole::of(&source.path, "") == FileRole::Test;
         // Ruby and C have one global namespace, so every file sees every other, except that only tests see tests.
         let is_global =
             matches!(self.language, Some(Language::Ruby | Language::C)) && (is_test(self) || !is_test(other));
@@ -238,9 +245,9 @@ impl Source {
 
     /// The lines of this file that use the symbol `at` of `other`, which may be this file. `is_linked` says that this
     /// file has a certain link to `other`, through an import or a shared package.
-    pub(super) fn uses(&self, other: &Source, at: usize, is_linked: bool) -> Vec<u32> {
+    pub(super) fn lines_using(&self, other: &ParsedSource, at: usize, is_linked: bool) -> Vec<u32> {
         let symbol = &other.symbols()[at];
-        let owner = other.owners[at].as_deref();
+        let owning_type = other.owning_types[at].as_deref();
         let name = symbol.name.as_str();
         let is_same = std::ptr::eq(self, other);
         let lines = self.lines_with(name);
@@ -249,40 +256,42 @@ impl Source {
         if lines.is_empty() || self.language != other.language || is_private {
             return Vec::new();
         }
-        let sight = if is_linked {
-            Sight::Direct
-        } else if self.sees(other, owner.unwrap_or(name)) {
-            Sight::Indirect
+        let visibility = if is_linked {
+            FileVisibility::Direct
+        } else if self.sees_indirectly(other, owning_type.unwrap_or(name)) {
+            FileVisibility::Indirect
         } else {
-            Sight::None
+            FileVisibility::None
         };
         // A symbol of the same name in this file hides the symbol of `other`. C is an exception, because there a file
         // declares what another file defines.
-        let hides = |(local, local_owner): (&Symbol, &Option<String>)| {
-            local.name == name && local_owner.is_some() == owner.is_some()
+        let hides = |(local, local_type): (&Symbol, &Option<String>)| {
+            local.name == name && local_type.is_some() == owning_type.is_some()
         };
         let is_hidden =
-            !is_same && self.language != Some(Language::C) && self.symbols().iter().zip(&self.owners).any(hides);
-        let knows_owner = owner.is_some_and(|it| self.knows(other, it, sight));
-        let is_meant = |line: u32, qualifier: Option<&str>| match (owner, qualifier) {
+            !is_same && self.language != Some(Language::C) && self.symbols().iter().zip(&self.owning_types).any(hides);
+        let holds_type = owning_type.is_some_and(|type_name| self.may_hold_type(other, type_name, visibility));
+        let is_meant = |line: u32, qualifier: Option<&str>| match (owning_type, qualifier) {
             (_, None) if is_hidden => false,
             // A top-level symbol, used by its bare name. Go allows that only within one package.
             (None, None) if self.language == Some(Language::Go) => {
                 kinds::folder(&self.path) == kinds::folder(&other.path)
             }
-            (None, None) => sight > Sight::None,
-            (None, Some(qualifier)) => self.is_module(other, at, qualifier, sight),
+            (None, None) => visibility > FileVisibility::None,
+            (None, Some(qualifier)) => self.matches_qualifier(other, at, qualifier, visibility),
             // A member, used behind a value or a type.
-            (Some(owner), Some(qualifier)) if !OWN_TYPE.contains(&qualifier) => {
+            (Some(owning_type), Some(qualifier)) if !OWN_TYPE.contains(&qualifier) => {
                 let is_other_type = self.language == Some(Language::Rust) && qualifier.starts_with(char::is_uppercase);
-                (fold(qualifier) == fold(owner) && sight > Sight::None)
-                    || (knows_owner && (qualifier == owner || !is_other_type))
+                (fold(qualifier) == fold(owning_type) && visibility > FileVisibility::None)
+                    || (holds_type && (qualifier == owning_type || !is_other_type))
                     || (is_linked && is_compound(name))
             }
             // A member, used by its bare name or behind a word such as `self`.
             (Some(_), _) => {
-                let is_inside = self.around(line).is_some_and(|it| self.owners[it].as_deref() == owner);
-                !is_hidden && (is_same || knows_owner || is_inside || (is_linked && is_compound(name)))
+                let is_inside = self
+                    .symbol_at_line(line)
+                    .is_some_and(|enclosing| self.owning_types[enclosing].as_deref() == owning_type);
+                !is_hidden && (is_same || holds_type || is_inside || (is_linked && is_compound(name)))
             }
         };
         let has_use = |line: u32| self.qualifiers(line, name).any(|qualifier| is_meant(line, qualifier));
@@ -291,10 +300,11 @@ impl Source {
 
     /// Whether `qualifier.name` in this file can refer to the top-level symbol `at` of `other`. Usually the qualifier
     /// must be the symbol's module, or an alias of that module.
-    fn is_module(&self, other: &Source, at: usize, qualifier: &str, sight: Sight) -> bool {
+    fn matches_qualifier(&self, other: &ParsedSource, at: usize, qualifier: &str, visibility: FileVisibility) -> bool {
         let symbol = &other.symbols()[at];
         let is_alias = || {
-            let mut lines = self.extraction.imports.iter().map(|it| (self.line(it.line), kinds::file_name(&it.target)));
+            let mut lines =
+                self.extraction.imports.iter().map(|import| (self.line(import.line), kinds::file_name(&import.target)));
             lines.any(|(line, last)| {
                 other.modules.contains(&fold(kinds::stem(last))) && identifiers(line).any(|it| it == qualifier)
             })
@@ -302,26 +312,30 @@ impl Source {
         // An extension function of Kotlin is called on a value, so any qualifier is possible.
         let is_extension = symbol.signature.contains(&format!(".{}(", symbol.name));
         let needs_import = matches!(self.language, Some(Language::Go | Language::Python | Language::Script));
-        (other.modules.contains(&fold(qualifier)) && (sight > Sight::None || !needs_import))
+        (other.modules.contains(&fold(qualifier)) && (visibility > FileVisibility::None || !needs_import))
             || matches!(qualifier, "crate" | "super")
             || other.parent(at).is_some_and(|it| it.name == qualifier)
-            || (sight == Sight::Direct && is_extension)
+            || (visibility == FileVisibility::Direct && is_extension)
             || is_alias()
     }
 
-    /// Whether this file may hold a value of the type `owner` from `other`. It may if it mentions the type, or uses a
+    /// Whether this file may hold a value of `owning_type` from `other`. It may if it mentions the type, or uses a
     /// top-level symbol of `other` that mentions the type, such as a function that returns it.
     ///
     /// If this file does not see `other`, it must mention the type behind its module or behind `crate`.
-    fn knows(&self, other: &Source, owner: &str, sight: Sight) -> bool {
-        let mut qualifiers = self.lines_with(owner).iter().flat_map(|it| self.qualifiers(*it, owner));
-        if sight == Sight::None {
-            return qualifiers.flatten().any(|it| it == "crate" || other.modules.contains(&fold(it)));
+    fn may_hold_type(&self, other: &ParsedSource, owning_type: &str, visibility: FileVisibility) -> bool {
+        let mut qualifiers = self.lines_with(owning_type).iter().flat_map(|it| self.qualifiers(*it, owning_type));
+        if visibility == FileVisibility::None {
+            return qualifiers
+                .flatten()
+                .any(|qualifier| qualifier == "crate" || other.modules.contains(&fold(qualifier)));
         }
-        let reopens = self.language == Some(Language::Ruby) && self.symbols().iter().any(|it| it.name == owner);
-        let mut makers = other.lines_with(owner).iter().filter_map(|it| other.around(*it));
+        let reopens = self.language == Some(Language::Ruby) && self.symbols().iter().any(|it| it.name == owning_type);
+        let mut makers = other.lines_with(owning_type).iter().filter_map(|it| other.symbol_at_line(*it));
         qualifiers.next().is_some()
             || reopens
-            || makers.any(|it| other.owners[it].is_none() && !self.lines_with(&other.symbols()[it].name).is_empty())
+            || makers.any(|maker| {
+                other.owning_types[maker].is_none() && !self.lines_with(&other.symbols()[maker].name).is_empty()
+            })
     }
 }
