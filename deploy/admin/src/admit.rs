@@ -5,8 +5,8 @@
 //!   install, on the new host ◀── NAME.admission ◀── in force ◀──────┘
 //! ```
 //!
-//! An operator runs the command. The party that joins is the *newcomer*. Its *enrolment*, `NAME.enrol`, holds its role,
-//! name and public keys. Once persons have admitted it, it installs its host from the file `NAME.admission`.
+//! An operator runs the command with the newcomer's enrolment, `NAME.enrol`. Once persons have admitted the newcomer,
+//! it installs its host from the file `NAME.admission`.
 //!
 //! The command can be repeated at any point. If the intent already waits for persons, the command continues with that
 //! intent. If the party is already admitted, the command only writes `NAME.admission` again.
@@ -40,11 +40,12 @@ use redlatch_types::{Name, SubjectId};
 use crate::Advised;
 use crate::found::admission::AdmissionFile;
 use crate::found::enrolment::{Enrolment, PartyRole};
-use crate::found::gather::{self, Public};
+use crate::found::gather::{self, PartyFile};
 use crate::found::install::public_file::PublicFile;
-use change::Newcomer;
-pub use change::Options;
 pub(crate) use change::repositories;
+pub use change::{AdmitOptions, NamedRealm};
+use change::{Newcomer, PreparedAdmission};
+use development::LocalEnrolment;
 pub use first_rules::FirstRules;
 
 /// How often to ask whether the witnesses have signed the new roster.
@@ -63,7 +64,7 @@ pub struct Admit {
     pub files: Vec<PathBuf>,
     /// What the operator says about the newcomer.
     #[command(flatten)]
-    pub options: Options,
+    pub options: AdmitOptions,
     /// File for the newcomer. Default: NAME.admission.
     #[arg(long, value_name = "FILE", conflicts_with = "new")]
     pub out: Option<PathBuf>,
@@ -92,7 +93,7 @@ pub async fn admit(client: &Client, arguments: &Admit, folder: Option<&Path>) ->
     // `local` is set only with `--new`, which also installs the newcomer on this machine.
     let (newcomer, local) = match arguments.new {
         Some(role) => {
-            let (newcomer, local) = development::enrol(
+            let LocalEnrolment { newcomer, local } = development::enrol(
                 folder,
                 &client,
                 role,
@@ -102,7 +103,7 @@ pub async fn admit(client: &Client, arguments: &Admit, folder: Option<&Path>) ->
             )?;
             (newcomer, Some(local))
         }
-        None => (read(&arguments.files)?, None),
+        None => (read_newcomer(&arguments.files)?, None),
     };
     let party = &newcomer.enrolment;
     client.reporter().notice(format!(
@@ -110,25 +111,24 @@ pub async fn admit(client: &Client, arguments: &Admit, folder: Option<&Path>) ->
         party.party(),
         party.fingerprint()
     ));
-    let approvers = local.iter().flat_map(|it| &it.approvers);
-    let approvers = Vec::from_iter(approvers);
-    let decided = get_decided(client.for_call().await?, folder, &newcomer, arguments, &approvers);
+    let approvers = Vec::from_iter(local.iter().flat_map(|it| &it.approvers));
+    let decided = propose_and_await(client.for_call().await?, folder, &newcomer, arguments, &approvers);
     let admitted = await_and_report_stops(&client, decided).await?;
     let until = admitted.record.admission.expires_at;
     let bytes = admitted.to_bytes();
     let public = PublicFile::Admission(Box::new(admitted));
-    let (path, next) = match &local {
+    let NewcomerFile { path, next_step } = match &local {
         Some(local) => local.install(party, &public)?,
         None => {
             let path = arguments.out.clone().unwrap_or_else(|| format!("{}.admission", party.name).into());
             file::replace_file(&path, &bytes, Access::Public)?;
-            let next = format!(
+            let next_step = format!(
                 "send {} to the host of {}, and read the fingerprint aloud; there: redlatch install {}.admission, with the --folder of its enrolment",
                 path.display(),
                 party.name,
                 party.name
             );
-            (path, next)
+            NewcomerFile { path, next_step }
         }
     };
     let answer = Admitted {
@@ -137,11 +137,17 @@ pub async fn admit(client: &Client, arguments: &Admit, folder: Option<&Path>) ->
         file: path.display().to_string(),
         fingerprint: public.fingerprint(),
     };
-    Ok(Advised::new(answer).and(format!("next: {next}")))
+    Ok(Advised::new(answer).and(format!("next: {next_step}")))
+}
+
+/// The file that `admit` has written for the newcomer, and what the user does next.
+struct NewcomerFile {
+    path: PathBuf,
+    next_step: String,
 }
 
 /// What an invited newcomer needs next.
-pub(crate) enum NextStep {
+pub(crate) enum AdmissionStep {
     /// This change must be proposed to the persons.
     Propose(Box<ActionPayload>),
     /// The newcomer is admitted, and a host installs this file.
@@ -156,19 +162,22 @@ pub(crate) fn next_step(
     realms: impl IntoIterator<Item = Name>,
     rules: &InForce,
     invited_at: u64,
-) -> Result<NextStep, Failure> {
+) -> Result<AdmissionStep, Failure> {
     rules.check_admission_level("an invitation")?;
     // If the configuration lacks an address that the newcomer needs, fail before persons decide.
     public_file::contacts(client, None, party.role)?;
     let renew = change::admission_of(&party, rules).is_some_and(|it| it.enrolment.0 == party.to_json());
     // A renewal cannot change the realms, so it lists no realm.
-    let repositories = realms.into_iter().filter(|_| !renew).map(|it| (it, None)).collect();
-    let options = Options { repositories, renew, ..Options::default() };
+    let repositories = realms.into_iter().filter(|_| !renew).map(|name| NamedRealm { name, url: None }).collect();
+    let options = AdmitOptions { repositories, renew, ..AdmitOptions::default() };
     let newcomer = Newcomer::new(party, Vec::new());
-    let (admission, payload) = change::of(&newcomer, &options, rules, client.rosters(), invited_at)?;
+    let PreparedAdmission { admission, payload } =
+        change::prepare(&newcomer, &options, rules, client.rosters(), invited_at)?;
     Ok(match payload {
-        Some(payload) => NextStep::Propose(Box::new(payload)),
-        None => NextStep::Install(public_file::of(client, None, &newcomer.enrolment, rules, admission)?.to_bytes()),
+        Some(payload) => AdmissionStep::Propose(Box::new(payload)),
+        None => {
+            AdmissionStep::Install(public_file::of(client, None, &newcomer.enrolment, rules, admission)?.to_bytes())
+        }
     })
 }
 
@@ -203,13 +212,13 @@ async fn await_and_report_stops(
 }
 
 /// Reads one enrolment, and the passkeys that belong to it.
-fn read(files: &[PathBuf]) -> Result<Newcomer, Failure> {
+fn read_newcomer(files: &[PathBuf]) -> Result<Newcomer, Failure> {
     let mut parties = Vec::new();
     let mut passkeys = Vec::new();
     for path in files {
         match gather::read(path)? {
-            Public::Enrolment(enrolment) => parties.push(*enrolment),
-            Public::Passkey(key) => passkeys.push(*key),
+            PartyFile::Enrolment(enrolment) => parties.push(*enrolment),
+            PartyFile::Passkey(key) => passkeys.push(*key),
         }
     }
     match <[_; 1]>::try_from(parties) {
@@ -221,7 +230,7 @@ fn read(files: &[PathBuf]) -> Result<Newcomer, Failure> {
 
 /// Proposes the admission and waits for the decision, unless the admission is already in force. Returns the file for
 /// the newcomer. In a development organism, this function also approves the intent in the name of `approvers`.
-async fn get_decided(
+async fn propose_and_await(
     mut client: Client,
     folder: Option<&Path>,
     newcomer: &Newcomer,
@@ -237,13 +246,14 @@ async fn get_decided(
         rules.check_admission_level("an admission")?;
         let circumstances = Circumstances::of(&client, &rules).await?;
         let now = client.signed_status().await?.record().state_time;
-        let (admission, payload) = change::of(newcomer, &options, &rules, client.rosters(), now)?;
+        let PreparedAdmission { admission, payload } =
+            change::prepare(newcomer, &options, &rules, client.rosters(), now)?;
         let Some(payload) = payload else {
             client.reporter().notice(format!(
                 "{} is admitted already; --renew asks persons for a later end",
                 newcomer.enrolment.name
             ));
-            return finish(client, folder, newcomer, admission).await;
+            return await_admission_file(client, folder, newcomer, admission).await;
         };
         if let Some(warning) = newcomer.enrolment.refused_build_warning(&rules.kernel, &rules.roster.builds) {
             client.reporter().notice(warning);
@@ -261,12 +271,12 @@ async fn get_decided(
         }
         let approved = crate::approvers::approve(folder, &client, approvers, intent, &rules);
         let Err(failure) = futures::try_join!(await_change(&client, intent, until), approved) else {
-            // The change is in force. If it only added a key, the next round proposes the admission itself.
+            // The change is in force. If it only added a key, the next iteration proposes the admission itself.
             if new_key.is_some() {
                 client.restart_deadline();
                 continue;
             }
-            return finish(client, folder, newcomer, admission).await;
+            return await_admission_file(client, folder, newcomer, admission).await;
         };
         if !circumstances.allow_another_proposal(&client, &failure).await {
             return Err(match failure.code {
@@ -285,22 +295,23 @@ async fn with_tried_check(
     client: &Client,
     folder: Option<&Path>,
     newcomer: &Newcomer,
-    options: &Options,
-) -> Result<Options, Failure> {
-    let [(name, Some(url))] = &options.repositories[..] else {
+    options: &AdmitOptions,
+) -> Result<AdmitOptions, Failure> {
+    let [NamedRealm { name, url: Some(url) }] = &options.repositories[..] else {
         return Ok(options.clone());
     };
     let rules = client.in_force().await?;
     if newcomer.enrolment.role != PartyRole::Gate || repositories(&rules).contains(name) {
         return Ok(options.clone());
     }
-    let tried = options.first_rules.tried((name, url.as_str()), &options.subjects, &rules, folder, client.reporter());
-    Ok(Options { first_rules: tried.await?, ..options.clone() })
+    let trial =
+        options.first_rules.after_trial(name, url.as_str(), &options.subjects, &rules, folder, client.reporter());
+    Ok(AdmitOptions { first_rules: trial.await?, ..options.clone() })
 }
 
 /// Waits until a node reports the admission, and returns the file for the newcomer. If the newcomer is a node or
 /// verifier, the witnesses must also have signed the new roster.
-async fn finish(
+async fn await_admission_file(
     client: Client,
     folder: Option<&Path>,
     newcomer: &Newcomer,

@@ -1,7 +1,7 @@
 //! Approves intents in the name of the persons of a development organism.
 //!
-//! In such an organism, a person's *authenticator*, the device that holds the passkey, can be a file in the organism's
-//! folder. So commands such as `redlatch dev` and `redlatch admit --new` can approve their own proposals.
+//! There, a person's passkey can be in a software authenticator: a file in the organism's folder. So commands such as
+//! `redlatch dev` and `redlatch admit --new` can approve their own proposals.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -37,8 +37,8 @@ pub(crate) fn suffice(organism: &Path, client: &Client, rules: &InForce) -> bool
 
 /// False if the person is revoked, or if all their keys are.
 fn is_active(person: &SubjectId, rules: &InForce) -> bool {
-    rules.subjects.iter().any(|it| it.subject_id == *person && it.revoked_at.is_none())
-        && rules.human_keys.iter().any(|it| it.subject_id == *person && it.revoked_at.is_none())
+    rules.subjects.iter().any(|subject| subject.subject_id == *person && subject.revoked_at.is_none())
+        && rules.human_keys.iter().any(|passkey| passkey.subject_id == *person && passkey.revoked_at.is_none())
 }
 
 fn has_authenticator(organism: &Path, person: &SubjectId) -> bool {
@@ -61,7 +61,7 @@ pub(crate) async fn approve(
     };
     let client_of = |person: &SubjectId| {
         let client = Common::of_folder(organism).client(person.as_str());
-        client.map(|it| it.with_deadline(caller.deadline()).with_reporter(Reporter::default()))
+        client.map(|client| client.with_deadline(caller.deadline()).with_reporter(Reporter::default()))
     };
     // Each group is a set of persons, and the number of approvals that the intent needs from them.
     let mut groups = Vec::new();
@@ -70,13 +70,13 @@ pub(crate) async fn approve(
     }
     let owners = groups.iter().flat_map(|it| &it.persons).filter(|it| has_authenticator(organism, it));
     let available = BTreeSet::from_iter(owners.chain(persons.iter().copied()).cloned());
-    for group in groups.iter().filter(|it| approvals_of(&available, it) < it.approvals) {
+    for group in groups.iter().filter(|group| approvals_of(&available, group) < group.approvals) {
         caller.reporter().notice(format!("this change waits for {group}, who approve {intent} in their console"));
     }
     // The usual number of approvals is one more group: the persons who may decide about the organism.
-    let in_scope = available.iter().filter(|it| rules.answers_in(it.as_str(), ORGANISM_REALM)).cloned();
+    let in_scope = available.iter().filter(|person| rules.answers_in(person.as_str(), ORGANISM_REALM)).cloned();
     groups.push(Owners::new(rules.constitution.human_approvals_required, in_scope));
-    let chosen = necessary(&available, &groups);
+    let chosen = without_surplus(&available, &groups);
     let request = Approve { intent, wait: APPROVAL_TIMEOUT, event_id: None };
     let approvals = chosen.iter().map(async |person| {
         let client = client_of(person)?;
@@ -88,10 +88,11 @@ pub(crate) async fn approve(
 
 /// Returns only those of the `available` persons whose approvals the groups need, because a surplus approval could
 /// arrive after the decision, and would then fail. Persons are dropped in reverse order of their names.
-fn necessary(available: &BTreeSet<SubjectId>, groups: &[Owners]) -> BTreeSet<SubjectId> {
+fn without_surplus(available: &BTreeSet<SubjectId>, groups: &[Owners]) -> BTreeSet<SubjectId> {
     let mut chosen = available.clone();
     for person in available.iter().rev() {
-        if groups.iter().all(|it| !it.persons.contains(person) || approvals_of(&chosen, it) > it.approvals) {
+        if groups.iter().all(|group| !group.persons.contains(person) || approvals_of(&chosen, group) > group.approvals)
+        {
             chosen.remove(person);
         }
     }

@@ -4,9 +4,7 @@
 //! ends, the others continue, as in a real cluster. Ctrl-C or a closed terminal stops all of them. Closing only standard
 //! output stops nothing, so a script can read the addresses from the JSON answer and let the processes run.
 //!
-//! The first start creates the organism. A later start changes it as the options ask, which `grow` does. The *crew* are
-//! the workers and reviewers. A *trial* runs the check on the default branch, to find out whether the check works. In
-//! function names, a *party* is a process that is not a node.
+//! The first start creates the organism. A later start changes it as the options ask.
 
 mod agents;
 mod brain;
@@ -49,6 +47,7 @@ use crate::found::init;
 use crate::found::provider::WORKER;
 use crate::kinds::{BRAIN, EFFECTOR, RELAY, RUNNER, configurations};
 use crate::services::binary;
+use grow::OperatorView;
 use process::{POLL_INTERVAL, run_tool};
 
 pub use crate::kinds::nodes;
@@ -56,9 +55,9 @@ pub use agents::own_agent;
 pub use child::{Child, stop_now};
 pub use first_check::FirstCheck;
 pub use local::local_settings;
-pub use process::{Process, Program, check_sandbox};
+pub use process::{DevProcess, ProcessCommand, check_sandbox};
 #[cfg(feature = "host")]
-pub(crate) use processes::start_parties;
+pub(crate) use processes::start_without_nodes;
 pub use processes::{Processes, start, stop};
 
 /// How long the command waits for the service of a git gate before it prints "ready".
@@ -70,11 +69,11 @@ pub struct DevArguments {
     /// Folder of the organism. If it is empty or does not exist, a new organism is created in it.
     folder: PathBuf,
     #[command(flatten)]
-    shape: init::Shape,
+    init_options: init::InitOptions,
     #[command(flatten)]
-    project: project::Project,
+    project: project::ProjectOptions,
     #[command(flatten)]
-    crew: crew::CrewOptions,
+    agent_services: crew::AgentServiceOptions,
     /// Also run an effector with the definitions in this file or folder. Its realm is `ops`.
     #[arg(long, value_name = "PATH")]
     actions: Option<PathBuf>,
@@ -95,18 +94,22 @@ const EFFECTOR_REALM: &str = "ops";
 /// Runs `redlatch dev`.
 pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     let folder = &arguments.folder;
-    let actions =
-        arguments.actions.as_deref().map(|it| it.canonicalize().map_err(FileError::io("read", it))).transpose()?;
+    let actions = arguments
+        .actions
+        .as_deref()
+        .map(|path| path.canonicalize().map_err(FileError::io("read", path)))
+        .transpose()?;
     let operator = &Common { config: None, dir: Some(folder.to_owned()), subject: None, ..common.clone() };
-    let crew = arguments.crew.members(folder, &environment::text)?;
-    let mut passkeys = arguments.shape.person_keys.iter().map(|it| key_record(it)).collect::<Result<Vec<_>, _>>()?;
+    let agent_services = arguments.agent_services.services(folder, &environment::text)?;
+    let mut passkeys =
+        arguments.init_options.person_keys.iter().map(|it| key_record(it)).collect::<Result<Vec<_>, _>>()?;
     if arguments.project.repo.is_some() || configurations(folder, &RUNNER).is_ok_and(|it| !it.is_empty()) {
         check_sandbox().await?;
     }
-    let is_new = arguments.make_or_check(&crew, operator)?;
+    let is_new = arguments.create_or_check(&agent_services, operator)?;
     output::note(init::WARNING);
     let _lock = lock(folder)?;
-    crew::configure(folder, &crew)?;
+    crew::configure(folder, &agent_services)?;
     if !is_new {
         copy::renew_hooks(folder)?;
     }
@@ -115,14 +118,14 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     processes.start()?;
     output::note(&format!("starting the processes; their logs are in {}", folder.join("logs").display()));
     let ready_within = Duration::from_secs(arguments.ready_within);
-    let mut hold = None;
+    let mut raise_obstacle = None;
     let starting = async {
         supervise_until_ready(&mut processes.started, folder, operator, ready_within).await?;
         check_builds(operator, &binary).await?;
-        hold = level::raise_at_start(operator).await;
+        raise_obstacle = level::raise_at_start(operator).await;
         arguments.project.connect(folder).await?;
         if crew::is_service(folder, RUNNER.role) {
-            arguments.grow(is_new, &crew, &mut processes, operator).await?;
+            arguments.apply_options(is_new, &agent_services, &mut processes, operator).await?;
         }
         let due_trial = trial::DueTrial::prepare(folder, &mut processes, operator).await?;
         persons::add_at_start(folder, &mut passkeys, operator).await?;
@@ -142,15 +145,16 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
     };
     let mut all_ended = false;
     if let Ok(Some(verdict)) = started {
-        let trials = trial::repeat_while_the_head_fails(folder, operator, verdict);
+        let trials = trial::repeat_while_tip_fails(folder, operator, verdict);
         // Adds the passkeys that had to wait for persons, or for the end of a stop.
         let adding = async {
             if let Err(failure) = persons::add(folder, &passkeys, operator).await {
                 output::note(&format!("warning: a passkey of --person-key is not added: {}", failure.text));
             }
         };
-        let background = async { futures::future::join3(trials, adding, level::raise_later(operator, hold)).await.0 };
-        let watching = watch(&mut processes.started);
+        let background =
+            async { futures::future::join3(trials, adding, level::raise_later(operator, raise_obstacle)).await.0 };
+        let watching = report_exits(&mut processes.started);
         // `trials` never returns, so the result is always that of `watching`.
         (all_ended, _) = futures::future::select(pin!(watching), pin!(background)).await.factor_first();
     }
@@ -164,14 +168,14 @@ pub async fn run(arguments: &DevArguments, common: &Common) -> Done {
 impl DevArguments {
     /// Creates the organism as `redlatch dev` does, but starts nothing. [`Processes`] can then run it.
     pub fn create(&self) -> Result<(), Failure> {
-        let crew = self.crew.members(&self.folder, &environment::text)?;
-        self.make_or_check(&crew, &Common::of_folder(&self.folder))?;
-        crew::configure(&self.folder, &crew)
+        let agent_services = self.agent_services.services(&self.folder, &environment::text)?;
+        self.create_or_check(&agent_services, &Common::of_folder(&self.folder))?;
+        crew::configure(&self.folder, &agent_services)
     }
 
     /// Creates the organism if the folder is empty. Otherwise refuses the options that cannot be applied to the
     /// existing organism. Returns whether the organism is new.
-    fn make_or_check(&self, crew: &[crew::Member], operator: &Common) -> Result<bool, Failure> {
+    fn create_or_check(&self, agent_services: &[crew::AgentService], operator: &Common) -> Result<bool, Failure> {
         let folder = &self.folder;
         if self.brain {
             // Fail early if the brain's executable is missing.
@@ -179,17 +183,17 @@ impl DevArguments {
         }
         let is_new = init::is_empty(folder)?;
         if is_new {
-            let mut shape = self.shape.clone();
-            shape.crew = crew::roles(crew);
-            self.project.make(folder, &shape)?;
+            let mut options = self.init_options.clone();
+            options.agent_services = crew::names_and_roles(agent_services);
+            self.project.make(folder, &options)?;
             output::note(&format!(
                 "created an organism, which is one installation of redlatch, in {}",
                 folder.display()
             ));
         } else {
-            self.project.check_existing(folder, !crew.is_empty())?;
+            self.project.check_existing(folder, !agent_services.is_empty())?;
             nodes(folder)?;
-            grow::check_shape(folder, &self.shape, operator)?;
+            grow::check_init_options(folder, &self.init_options, operator)?;
         }
         Ok(is_new)
     }
@@ -202,7 +206,7 @@ impl DevArguments {
             output::note(&note);
         }
         if let Ok(client) = operator.client("operator")
-            && let Some(warning) = record::publish(&self.folder, grow::repository(&client))
+            && let Some(warning) = record::add_to_known_organisms(&self.folder, grow::repository(&client))
         {
             output::note(&warning);
         }
@@ -229,7 +233,7 @@ impl DevArguments {
         }
         processes.start_kinds(&[RELAY, EFFECTOR, BRAIN])?;
         processes.start_gates(operator, GATE_WAIT).await?;
-        if let Some(process) = processes.started.iter_mut().find(|it| self.brain && it.role == BRAIN.role) {
+        if let Some(process) = processes.started.iter_mut().find(|process| self.brain && process.role == BRAIN.role) {
             process.until_ready(Duration::from_secs(self.ready_within)).await?;
             brain::announce(folder, process)?;
         }
@@ -238,10 +242,10 @@ impl DevArguments {
 
     /// Applies the options to a running organism that has a runner: changes its rules and sandboxes, and admits new
     /// workers and reviewers. Then prints what the check does, unless the forge's CI runs the check.
-    async fn grow(
+    async fn apply_options(
         &self,
         is_new: bool,
-        crew: &[crew::Member],
+        agent_services: &[crew::AgentService],
         processes: &mut Processes,
         operator: &Common,
     ) -> Result<(), Failure> {
@@ -250,11 +254,11 @@ impl DevArguments {
         if !is_new {
             grow::change_rules(folder, &self.project, operator).await?;
         }
-        let (client, rules, check) = grow::own_check(operator).await?;
-        let check = check.as_ref().map(Check::of);
+        let OperatorView { client, rules, dev_check } = OperatorView::fetch(operator).await?;
+        let check = dev_check.as_ref().map(Check::of);
         let mut changed_files =
             if is_new { Vec::new() } else { grow::change_sandboxes(folder, &self.project, check.as_ref())? };
-        changed_files.extend(crew::admit_new(folder, crew, operator).await?);
+        changed_files.extend(crew::admit_new(folder, agent_services, operator).await?);
         processes.restart_runners(&changed_files, ready_within).await?;
         let Some(check) = check.filter(|it| it.ci.is_none()) else { return Ok(()) };
         match client.default_branch(&rules, Some(&check.repository)) {
@@ -321,7 +325,7 @@ pub(crate) fn lock(folder: &Path) -> Result<File, Failure> {
 /// Waits until every process is ready. Verifiers, sentinel and actuator end when they learn of an act of the root, so
 /// this function starts them again, as a service manager would.
 async fn supervise_until_ready(
-    processes: &mut [Process],
+    processes: &mut [DevProcess],
     folder: &Path,
     operator: &Common,
     within: Duration,
@@ -330,7 +334,7 @@ async fn supervise_until_ready(
     let _notice = waiting_for("the processes, which are still starting");
     let mut restarts = vec![0; processes.len()];
     while let Err(failure) = until_ready(processes, operator, within.saturating_sub(started.elapsed())).await {
-        let Some(index) = processes.iter_mut().position(Process::is_ended_party) else {
+        let Some(index) = processes.iter_mut().position(DevProcess::is_ended_non_node) else {
             return Err(failure);
         };
         let process = &mut processes[index];
@@ -346,11 +350,11 @@ async fn supervise_until_ready(
 
 /// Waits until every process is ready, except nodes that the roster does not name yet. Fails as soon as a verifier, the
 /// sentinel or the actuator ends, because the others may wait for it.
-async fn until_ready(processes: &mut [Process], operator: &Common, within: Duration) -> Result<(), Failure> {
+async fn until_ready(processes: &mut [DevProcess], operator: &Common, within: Duration) -> Result<(), Failure> {
     let has_admitted_party = processes.iter().any(|it| it.is_admitted);
     let started = Monotonic::now();
     for index in 0..processes.len() {
-        let mut others: Vec<&mut Process> = processes.iter_mut().collect();
+        let mut others: Vec<&mut DevProcess> = processes.iter_mut().collect();
         let process = others.remove(index);
         if process.awaits_roster {
             output::note(&format!("the new node {} waits until persons approve it", process.name));
@@ -359,7 +363,7 @@ async fn until_ready(processes: &mut [Process], operator: &Common, within: Durat
         let name = process.name.clone();
         tokio::select! {
             biased;
-            failure = failure_of_a_party(others) => return Err(failure),
+            failure = first_failure_except_nodes(others) => return Err(failure),
             // An admitted party may have replaced this process.
             () = until_removed(operator, &name), if has_admitted_party => {
                 output::note(&format!("{name} has left the organism: you can delete its folder"));
@@ -386,11 +390,11 @@ async fn until_removed(operator: &Common, name: &str) {
     }
 }
 
-/// Waits until one of these processes ends, and returns why it has ended. Ignores the nodes.
-async fn failure_of_a_party(mut processes: Vec<&mut Process>) -> Failure {
+/// Waits until one of these processes ends, and returns why it has ended.
+async fn first_failure_except_nodes(mut processes: Vec<&mut DevProcess>) -> Failure {
     processes.retain(|it| it.role != "node");
     loop {
-        if let Some(failure) = processes.iter_mut().find_map(|it| it.child.failure(&it.name)) {
+        if let Some(failure) = processes.iter_mut().find_map(|process| process.child.failure(&process.name)) {
             return failure;
         }
         world::sleep(POLL_INTERVAL).await;
@@ -418,15 +422,15 @@ async fn check_builds(common: &Common, binary: &Path) -> Result<(), Failure> {
 fn print_running(
     folder: &Path,
     needs_dir: bool,
-    processes: &[Process],
+    processes: &[DevProcess],
     common: &Common,
 ) -> Result<output::Reader, Failure> {
-    let process_answer = |it: &Process| answer::Process {
-        name: it.name.clone(),
-        role: it.role.to_owned(),
-        pid: it.child.pid(),
-        log: it.child.log().display().to_string(),
-        listen: it.listen.iter().map(|(key, address)| (key.clone(), address.to_string())).collect(),
+    let process_answer = |process: &DevProcess| answer::Process {
+        name: process.name.clone(),
+        role: process.role.to_owned(),
+        pid: process.child.pid(),
+        log: process.child.log().display().to_string(),
+        listen: process.listen.iter().map(|(key, address)| (key.clone(), address.to_string())).collect(),
     };
     let (nodes, parties): (Vec<_>, Vec<_>) = processes.iter().partition(|it| it.role == "node");
     let answer = Running {
@@ -438,15 +442,15 @@ fn print_running(
     output::print(common.output, &answer, |_| {
         let rows: Vec<Vec<String>> = processes
             .iter()
-            .map(|it| {
-                let listens = it.listen.iter();
+            .map(|process| {
+                let listens = process.listen.iter();
                 let addresses = listens.map(|(key, address)| format!("{key} {address}"));
                 vec![
-                    it.name.clone(),
-                    it.role.to_owned(),
-                    it.child.pid().to_string(),
+                    process.name.clone(),
+                    process.role.to_owned(),
+                    process.child.pid().to_string(),
                     addresses.collect::<Vec<_>>().join(", "),
-                    it.child.log().display().to_string(),
+                    process.child.log().display().to_string(),
                 ]
             })
             .collect();
@@ -469,8 +473,8 @@ fn print_running(
 }
 
 /// Reports each process that ends. Returns `true` once all have ended, `false` when the user stops the command.
-async fn watch(processes: &mut [Process]) -> bool {
-    let report_end = async |process: &mut Process| {
+async fn report_exits(processes: &mut [DevProcess]) -> bool {
+    let report_end = async |process: &mut DevProcess| {
         let how = process.child.until_ended().await;
         let next = "To start it again, press Ctrl-C and repeat this command";
         output::note(&format!("{} stopped ({how}); the others continue. {next}", process.name));

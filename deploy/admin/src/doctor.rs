@@ -5,9 +5,6 @@
 //!                └─▶ processes that they call, in parallel ────┴▶ facts ─▶ judge ─▶ findings, the worst first
 //! ```
 //!
-//! The command first gathers *facts*: about each configuration on this host, and about each *peer*, a process that such
-//! a configuration calls. The module `judge` turns the facts into *findings*, which have the type `Trouble`.
-//!
 //! The command changes nothing. It also works before the journal has begun, and while all other hosts are down.
 
 mod access;
@@ -29,8 +26,9 @@ use redlatch_base::{Role, world};
 use redlatch_client::answer::{AskedPeer, Decimal, Diagnosis, Effect, Problem, Severity, Trouble};
 use redlatch_client::{Client, ClientConfig, Failure};
 
-use configuration::{Called, Configuration};
-use judge::{Contact, HostFacts, PeerFacts};
+use configuration::{Configuration, PeerEndpoint};
+use host::HostInspection;
+use judge::{HostFacts, PeerContact, PeerFacts};
 
 /// How long each party may take to answer the request for the organism's status.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -58,10 +56,13 @@ pub async fn diagnose(request: &Doctor) -> Diagnosis {
     if configurations.is_empty() && troubles.is_empty() {
         troubles.push(not_installed(folder));
     }
-    let ((hosts, peers), problems, firewall) =
-        futures::join!(examine(&configurations), organism_problems(&configurations), crate::firewall::trouble(folder));
+    let (GatheredFacts { hosts, peers }, problems, firewall) = futures::join!(
+        gather_facts(&configurations),
+        organism_problems(&configurations),
+        crate::firewall::trouble(folder)
+    );
     troubles.extend(firewall);
-    troubles.extend(problems.into_iter().flatten().filter_map(of_problem));
+    troubles.extend(problems.into_iter().flatten().filter_map(trouble_of));
     let now_ms = world::now_unix_ms();
     troubles.extend(hosts.iter().flat_map(|it| judge::host(it, now_ms)));
     troubles.extend(peers.iter().filter_map(judge::peer));
@@ -85,8 +86,8 @@ async fn organism_problems(configurations: &[Configuration]) -> Option<Vec<Probl
     Some(client.status().await.ok()?.problems)
 }
 
-/// Turns a problem of the organism into a finding. `None` if the organism is only degraded, and so still works.
-fn of_problem(problem: Problem) -> Option<Trouble> {
+/// `None` if the organism is only degraded, and so still works.
+fn trouble_of(problem: Problem) -> Option<Trouble> {
     (problem.effect < Effect::Attention).then(|| Trouble {
         severity: Severity::Broken,
         place: "organism".to_owned(),
@@ -95,31 +96,37 @@ fn of_problem(problem: Problem) -> Option<Trouble> {
     })
 }
 
-/// Gathers the facts about each configuration and each peer. All requests that may take long run concurrently.
-async fn examine(configurations: &[Configuration]) -> (Vec<HostFacts>, Vec<PeerFacts>) {
+struct GatheredFacts {
+    hosts: Vec<HostFacts>,
+    peers: Vec<PeerFacts>,
+}
+
+/// All requests that may take long run concurrently.
+async fn gather_facts(configurations: &[Configuration]) -> GatheredFacts {
     let mut hosts = Vec::new();
     // Several configurations of a host may call the same process.
-    let mut called: BTreeMap<Called, Option<Credentials>> = BTreeMap::new();
+    let mut endpoints: BTreeMap<PeerEndpoint, Option<Credentials>> = BTreeMap::new();
     for configuration in configurations {
-        let (facts, credentials) = host::inspect(configuration);
+        let HostInspection { facts, credentials } = host::inspect(configuration);
         hosts.push(facts);
         let own_role = credentials.as_ref().map(|it| it.identity().role);
-        let calls = match &credentials {
-            Some(own) => configuration.current_calls(own).await,
-            None => configuration.calls(),
+        let named_peers = match &credentials {
+            Some(own) => configuration.current_peers(own).await,
+            None => configuration.configured_peers(),
         };
         let is_agent = is_of_agent(&configuration.path);
-        let calls = calls.into_iter().filter(|it| !is_agent || it.role != Role::Sentinel);
-        for process in calls.filter(|it| is_admitted(own_role, it.role)) {
+        let named_peers = named_peers.into_iter().filter(|peer| !is_agent || peer.role != Role::Sentinel);
+        for peer in named_peers.filter(|it| may_call(own_role, it.role)) {
             // Call the process with the first usable credentials among the configurations that name it.
-            let chosen = called.entry(process).or_default();
+            let chosen = endpoints.entry(peer).or_default();
             *chosen = chosen.take().or_else(|| credentials.clone());
         }
     }
-    let peers = called.into_iter().map(|(process, credentials)| peers::ask(process, credentials));
-    let local = configurations.iter().zip(&mut hosts).map(|(it, facts)| host::ask(it, facts));
+    let peers = endpoints.into_iter().map(|(peer, credentials)| peers::ask(peer, credentials));
+    let local =
+        configurations.iter().zip(&mut hosts).map(|(configuration, facts)| host::add_slow_facts(configuration, facts));
     let (peers, _) = futures::join!(join_all(peers), join_all(local));
-    (hosts, peers)
+    GatheredFacts { hosts, peers }
 }
 
 /// Whether a configuration lies beside the keys of an agent. The sentinel is not tried with such a configuration,
@@ -131,7 +138,7 @@ fn is_of_agent(configuration: &Path) -> bool {
 
 /// Whether a process with the role `called` accepts this caller. The configuration of every subject has the address of
 /// the actuator's hold line, but only gates and operators may call it.
-fn is_admitted(caller: Option<Role>, called: Role) -> bool {
+fn may_call(caller: Option<Role>, called: Role) -> bool {
     called != Role::Actuator || !matches!(caller, Some(Role::Client | Role::Runner))
 }
 
@@ -161,7 +168,7 @@ fn not_installed(folder: &Path) -> Trouble {
 
 fn asked_peer(facts: PeerFacts) -> AskedPeer {
     let (answered, build_id, clock_skew_ms) = match facts.contact {
-        Contact::Answered { build_id, clock_skew_ms } => (true, build_id, clock_skew_ms),
+        PeerContact::Answered { build_id, clock_skew_ms } => (true, build_id, clock_skew_ms),
         _ => (false, None, None),
     };
     AskedPeer {
@@ -187,9 +194,9 @@ mod tests {
 
     #[test]
     fn asks_the_actuator_only_for_callers_that_it_admits() {
-        assert!(!is_admitted(Some(Role::Client), Role::Actuator));
-        assert!(is_admitted(Some(Role::Operator), Role::Actuator));
-        assert!(is_admitted(Some(Role::Sentinel), Role::Actuator));
-        assert!(is_admitted(Some(Role::Client), Role::Sentinel));
+        assert!(!may_call(Some(Role::Client), Role::Actuator));
+        assert!(may_call(Some(Role::Operator), Role::Actuator));
+        assert!(may_call(Some(Role::Sentinel), Role::Actuator));
+        assert!(may_call(Some(Role::Client), Role::Sentinel));
     }
 }

@@ -1,9 +1,6 @@
 //! Builds the change that `redlatch admit` proposes to the persons, from the newcomer's enrolment, the operator's
 //! options and the rules in force. The only I/O is hashing the files of `--dataset` and `--rollback-plan`.
 //!
-//! A newcomer either takes a *seat* in the roster, as a node or verifier, or becomes a *subject*: a client such as an
-//! agent, a person or a git gate. The *scopes* of a subject are the realms in which it may act.
-//!
 //! All times are computed from the beginning of the day. So a command that is repeated on the same day builds the same
 //! change, and finds the intent that already waits.
 
@@ -27,8 +24,8 @@ use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Bytes, Digest, Name, SubjectId};
 
 use super::first_rules::FirstRules;
-use super::subjects::enrolled;
-use crate::found::configs::port;
+use super::subjects::active_subject;
+use crate::found::configs::{NodePorts, port};
 use crate::found::enrolment::{Enrolment, PartyRole};
 use crate::found::{certificates, genesis};
 
@@ -39,14 +36,14 @@ const DAYS_LIMIT: u64 = 3_650;
 
 /// What the operator says about the newcomer.
 #[derive(Args, Clone, Debug)]
-pub struct Options {
+pub struct AdmitOptions {
     /// Repository on which the party acts; may be repeated. Default: the only one, or all for a person or operator. Then a
     /// person governs only if you name `organism` too. With a git gate, NAME=URL adds a new repository.
     #[arg(long = "repository", value_name = "NAME[=URL]", value_parser = repository)]
-    pub repositories: Vec<(Name, Option<Text>)>,
+    pub repositories: Vec<NamedRealm>,
     /// Realm of an effector in which the party acts; may be repeated. With an effector, NAME=HOST:PORT adds its realm.
     #[arg(long = "realm", value_name = "NAME[=HOST:PORT]", value_parser = realm)]
-    pub realms: Vec<(Name, Option<Text>)>,
+    pub realms: Vec<NamedRealm>,
     /// Agent, runner or brain that may act on the new repository or realm; may be repeated. Persons and operators always may.
     #[arg(long = "for", value_name = "SUBJECT")]
     pub subjects: Vec<SubjectId>,
@@ -71,9 +68,9 @@ pub struct Options {
     pub renew: bool,
 }
 
-impl Default for Options {
-    fn default() -> Options {
-        Options {
+impl Default for AdmitOptions {
+    fn default() -> AdmitOptions {
+        AdmitOptions {
             repositories: Vec::new(),
             realms: Vec::new(),
             subjects: Vec::new(),
@@ -87,15 +84,24 @@ impl Default for Options {
     }
 }
 
-impl Options {
-    /// The values of `--repository` and `--realm`. An entry has a URL if the admission adds it to the organism.
-    fn places(&self) -> Vec<(Name, Option<Text>)> {
+impl AdmitOptions {
+    /// The values of `--repository` and `--realm`.
+    fn named_realms(&self) -> Vec<NamedRealm> {
         [&self.repositories[..], &self.realms].concat()
     }
 }
 
+/// One value of `--repository` or `--realm`.
+#[derive(Clone, Debug)]
+pub struct NamedRealm {
+    /// The name of the repository, or of the effector's realm.
+    pub name: Name,
+    /// Set if the admission adds the realm to the organism.
+    pub url: Option<Text>,
+}
+
 /// Parses `NAME[=HOST:PORT]`. The effector's address becomes a URL, so that a realm is stored like a repository.
-fn realm(text: &str) -> Result<(Name, Option<Text>), String> {
+fn realm(text: &str) -> Result<NamedRealm, String> {
     let Some((name, address)) = text.split_once('=') else {
         return repository(text);
     };
@@ -113,33 +119,32 @@ fn is_unfit_url(url: &str) -> bool {
 }
 
 /// Parses `NAME[=URL]`.
-fn repository(text: &str) -> Result<(Name, Option<Text>), String> {
+fn repository(text: &str) -> Result<NamedRealm, String> {
     let (name, url) = text.split_once('=').map_or((text, None), |(name, url)| (name, Some(url)));
     if url.is_some_and(is_unfit_url) {
         return Err(UNFIT_URL.to_owned());
     }
     let url = url.map(Text::new).transpose().map_err(|it| it.to_string())?;
-    Ok((Name::new(name).map_err(|it| it.to_string())?, url))
+    Ok(NamedRealm { name: Name::new(name).map_err(|it| it.to_string())?, url })
 }
 
 /// The public files of a party that joins.
 pub(super) struct Newcomer {
     pub(super) enrolment: Enrolment,
     passkeys: Vec<EnrolledKey>,
-    /// The ports of a node: for other nodes, and for clients.
-    pub(super) node_ports: [u16; 2],
+    pub(super) node_ports: NodePorts,
 }
 
 impl Newcomer {
     pub(super) fn new(enrolment: Enrolment, mut passkeys: Vec<EnrolledKey>) -> Newcomer {
         passkeys.sort_by_key(EnrolledKey::id);
         passkeys.dedup();
-        Newcomer { enrolment, passkeys, node_ports: [port::NODE_PEERS, port::NODE_CLIENTS] }
+        Newcomer { enrolment, passkeys, node_ports: NodePorts::USUAL }
     }
 
     /// If the newcomer is another computer of a person, returns that person. For example, the newcomer `anna-laptop`
     /// belongs to `anna` if its passkeys are those of `anna`.
-    fn owner(&self) -> Option<&SubjectId> {
+    fn existing_person(&self) -> Option<&SubjectId> {
         let person = &self.passkeys.first()?.subject_id;
         self.enrolment.name.starts_with(&format!("{person}-")).then_some(person)
     }
@@ -148,7 +153,7 @@ impl Newcomer {
         let party = &self.enrolment;
         let address_with = |port: u16| Text::lossy(&format!("{}:{}", party.address, party.port(port)));
         let [peer_address, address] = match party.role {
-            PartyRole::Node => self.node_ports.map(address_with),
+            PartyRole::Node => [self.node_ports.peers, self.node_ports.clients].map(address_with),
             PartyRole::Verifier => [Text::default(), address_with(port::VERIFIER)],
             _ => Default::default(),
         };
@@ -169,36 +174,41 @@ pub(super) fn admission_of<'a>(party: &Enrolment, rules: &'a InForce) -> Option<
     let admission = match party.role {
         PartyRole::Node => &roster.nodes.iter().find(|it| it.name.as_str() == name)?.admission,
         PartyRole::Verifier => &roster.verifiers.iter().find(|it| it.verifier_id.as_str() == name)?.admission,
-        _ => &enrolled(rules, name)?.admission,
+        _ => &active_subject(rules, name)?.admission,
     };
     admission.as_deref()
 }
 
-/// Returns the newcomer's admission at state time `now`, and the next change to propose for it. The change is `None` if
-/// the admission is already in force.
+pub(super) struct PreparedAdmission {
+    pub(super) admission: TlsAdmission,
+    /// The next change to propose. `None` if the admission is already in force.
+    pub(super) payload: Option<ActionPayload>,
+}
+
+/// Builds the newcomer's admission at state time `now`.
 ///
 /// # Errors
 /// [`Failure`] if the name is used, or if the options do not fit the party or the organism.
-pub(super) fn of(
+pub(super) fn prepare(
     newcomer: &Newcomer,
-    options: &Options,
+    options: &AdmitOptions,
     rules: &InForce,
     rosters: &RosterChain,
     now: u64,
-) -> Result<(TlsAdmission, Option<ActionPayload>), Failure> {
+) -> Result<PreparedAdmission, Failure> {
     let party = &newcomer.enrolment;
     let today = now - now % DAY_MS;
     check_options(newcomer, options)?;
     let admission = newcomer.admission(today + (options.days + 1) * DAY_MS)?;
-    let current = admission_of(party, rules).filter(|it| it.enrolment == admission.enrolment);
+    let current = admission_of(party, rules).filter(|recorded| recorded.enrolment == admission.enrolment);
     // A party that is admitted with this enrolment needs no change, unless `--renew` would alter its admission.
-    if let Some(current) = current.filter(|it| !options.renew || **it == admission) {
-        for (name, _) in &options.repositories {
+    if let Some(current) = current.filter(|recorded| !options.renew || **recorded == admission) {
+        for NamedRealm { name, .. } in &options.repositories {
             options.first_rules.check_in_force(name, &options.subjects, rules)?;
         }
-        return Ok((current.clone(), None));
+        return Ok(PreparedAdmission { admission: current.clone(), payload: None });
     }
-    let change = Change { newcomer, options, rules, admission: Box::new(admission.clone()), today };
+    let change = AdmissionBuilder { newcomer, options, rules, admission: Box::new(admission.clone()), today };
     // The change for a verifier lists all four seats. The other three are copied from one node's answer, so they must
     // match the roster that the witnesses have signed.
     if party.role == PartyRole::Verifier && rules.roster.verifiers != rosters.roster().verifiers {
@@ -207,22 +217,20 @@ pub(super) fn of(
             Failure::new(ExitCode::Unavailable, text).hint("bring three verifiers back, then run this command again")
         );
     }
-    if options.renew {
-        return Ok((admission, Some(change.renewal()?)));
-    }
-    if options.replaces.is_some() && !party.role.has_seat() {
-        return Ok((admission, Some(change.new_keys()?)));
-    }
-    check_name_is_new(party, rules, rosters)?;
-    if let Some(person) = newcomer.owner() {
-        return Ok((admission, Some(change.computer_of(person)?)));
-    }
-    let payload = match party.role.actor_kind() {
-        Some(kind) => ActionPayload::SubjectChange(Box::new(change.subject(kind)?)),
-        None if party.role == PartyRole::Node => change.node(rosters)?,
-        None => change.verifier()?,
+    let payload = if options.renew {
+        change.renewal()?
+    } else if options.replaces.is_some() && !party.role.is_roster_member() {
+        change.new_keys()?
+    } else {
+        check_name_is_new(party, rules, rosters)?;
+        match (newcomer.existing_person(), party.role.actor_kind()) {
+            (Some(person), _) => change.computer_of(person)?,
+            (None, Some(kind)) => ActionPayload::SubjectChange(Box::new(change.subject(kind)?)),
+            (None, None) if party.role == PartyRole::Node => change.node(rosters)?,
+            (None, None) => change.verifier()?,
+        }
     };
-    Ok((admission, Some(payload)))
+    Ok(PreparedAdmission { admission, payload: Some(payload) })
 }
 
 /// If the change only adds a signing key or a passkey, describes that key for the user. The admission itself then
@@ -242,7 +250,7 @@ pub(super) fn new_key(payload: &ActionPayload) -> Option<String> {
 }
 
 /// Refuses options that do not fit each other, or the newcomer's role.
-fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> {
+fn check_options(newcomer: &Newcomer, options: &AdmitOptions) -> Result<(), Failure> {
     let role = newcomer.enrolment.role;
     let name = &newcomer.enrolment.name;
     if matches!(role, PartyRole::Sentinel | PartyRole::Actuator) {
@@ -250,13 +258,13 @@ fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> 
         return Err(Failure::new(ExitCode::Refused, text)
             .hint("run redlatch root draft --replace FILE; to renew its certificate, redlatch certificate issue"));
     }
-    let places = options.places();
-    let has_url = places.iter().any(|(_, url)| url.is_some());
-    let person = newcomer.owner().map_or(name.as_str(), SubjectId::as_str);
+    let realms = options.named_realms();
+    let has_url = realms.iter().any(|it| it.url.is_some());
+    let person = newcomer.existing_person().map_or(name.as_str(), SubjectId::as_str);
     let mut passkeys = newcomer.passkeys.iter();
-    let mut urls = places.iter().filter_map(|(_, url)| url.as_ref());
-    let has_other_changes = !places.is_empty() || options.replaces.is_some() || options.dataset.is_some();
-    let replaced_subject = options.replaces.as_ref().filter(|_| !role.has_seat());
+    let mut urls = realms.iter().filter_map(|it| it.url.as_ref());
+    let has_other_changes = !realms.is_empty() || options.replaces.is_some() || options.dataset.is_some();
+    let replaced_subject = options.replaces.as_ref().filter(|_| !role.is_roster_member());
     // Each entry is a condition that reveals a mistake, and the message for that mistake.
     let mistakes = [
         (urls.any(|it| is_unfit_url(it.as_str())), UNFIT_URL),
@@ -267,29 +275,32 @@ fn check_options(newcomer: &Newcomer, options: &Options) -> Result<(), Failure> 
             "a first grant needs --dataset and --rollback-plan",
         ),
         (
-            replaced_subject.is_some_and(|it| it != name || role == PartyRole::Person),
+            replaced_subject.is_some_and(|replaced| replaced != name || role == PartyRole::Person),
             "--replaces is for a node or verifier, or for a service under its own name",
         ),
         (
-            replaced_subject.is_some() && (!places.is_empty() || options.dataset.is_some()),
+            replaced_subject.is_some() && (!realms.is_empty() || options.dataset.is_some()),
             "--replaces changes nothing but the keys",
         ),
-        (!places.is_empty() && role.has_seat(), "--repository or --realm is not for a node or verifier"),
+        (!realms.is_empty() && role.is_roster_member(), "--repository or --realm is not for a node or verifier"),
         (
-            has_url && (role != PartyRole::Gate || places.len() > 1),
+            has_url && (role != PartyRole::Gate || realms.len() > 1),
             "a new repository needs a git gate of its own: enrol one, and name only this repository",
         ),
         (!options.subjects.is_empty() && !has_url, "--for needs --repository NAME=URL, or --realm NAME=HOST:PORT"),
         (
-            !options.first_rules.is_empty() && options.repositories.iter().all(|(_, url)| url.is_none()),
+            !options.first_rules.is_empty() && options.repositories.iter().all(|it| it.url.is_none()),
             "--protect, --check and --approve-changes need --repository NAME=URL",
         ),
         (options.dataset.is_some() && role != PartyRole::Agent, "only an agent gets a first grant"),
         (
-            passkeys.any(|it| role != PartyRole::Person || it.subject_id.as_str() != person || options.renew),
+            passkeys.any(|passkey| role != PartyRole::Person || passkey.subject_id.as_str() != person || options.renew),
             "passkeys belong to the first admission of their own person, or of a computer named PERSON-laptop",
         ),
-        (newcomer.owner().is_some() && !places.is_empty(), "a person's computer gets the scopes of that person"),
+        (
+            newcomer.existing_person().is_some() && !realms.is_empty(),
+            "a person's computer gets the scopes of that person",
+        ),
         (
             role == PartyRole::Person && newcomer.passkeys.is_empty() && !options.renew,
             "a person needs a passkey: also name the files from redlatch console enrol",
@@ -314,7 +325,9 @@ fn check_name_is_new(party: &Enrolment, rules: &InForce, rosters: &RosterChain) 
         return Ok(());
     }
     let text = format!("the organism has or had a party named {name}");
-    if party.role == PartyRole::Person && enrolled(rules, name).is_some_and(|it| it.actor_kind == ActorKind::Human) {
+    if party.role == PartyRole::Person
+        && active_subject(rules, name).is_some_and(|it| it.actor_kind == ActorKind::Human)
+    {
         let hint = format!(
             "for another computer of this person, enrol it as {name}-laptop, with the same passkey files; another person \
              needs a new name"
@@ -327,21 +340,22 @@ fn check_name_is_new(party: &Enrolment, rules: &InForce, rosters: &RosterChain) 
 }
 
 /// Everything that the change is built from.
-struct Change<'a> {
+struct AdmissionBuilder<'a> {
     newcomer: &'a Newcomer,
-    options: &'a Options,
+    options: &'a AdmitOptions,
     rules: &'a InForce,
     admission: Box<TlsAdmission>,
     /// The state time at the beginning of the day.
     today: u64,
 }
 
-impl Change<'_> {
+impl AdmissionBuilder<'_> {
     /// The next change for a subject that has lost its keys. The journal does not accept a new signing key and an
     /// admission in one change. So the first change replaces the key, and the second renews the admission.
     fn new_keys(self) -> Result<ActionPayload, Failure> {
         let party = &self.newcomer.enrolment;
-        let existing = enrolled(self.rules, &party.name).filter(|it| Some(it.actor_kind) == party.role.actor_kind());
+        let existing = active_subject(self.rules, &party.name)
+            .filter(|subject| Some(subject.actor_kind) == party.role.actor_kind());
         let existing = existing.ok_or_else(|| {
             Failure::usage(format!("cannot replace {}: the organism has no such party", party.party()))
                 .hint("for a newcomer, leave out --replaces; a revoked party needs a new name")
@@ -365,14 +379,17 @@ impl Change<'_> {
         let role = party.role.to_string();
         let admission = self.admission;
         let is_same = |name: &str, keys: &[_]| admission.describes(&role, name, keys);
-        let node = roster.nodes.iter().find(|it| {
-            party.role == PartyRole::Node && is_same(it.name.as_str(), &[it.log_key, it.cosigner_key, it.record_key])
+        let node = roster.nodes.iter().find(|node| {
+            party.role == PartyRole::Node
+                && is_same(node.name.as_str(), &[node.log_key, node.cosigner_key, node.record_key])
         });
-        let verifier = roster.verifiers.iter().position(|it| {
-            party.role == PartyRole::Verifier && is_same(it.verifier_id.as_str(), &[it.vote_key, it.witness_key])
+        let verifier = roster.verifiers.iter().position(|verifier| {
+            party.role == PartyRole::Verifier
+                && is_same(verifier.verifier_id.as_str(), &[verifier.vote_key, verifier.witness_key])
         });
-        let subject = enrolled(self.rules, &party.name)
-            .filter(|it| Some(it.actor_kind) == party.role.actor_kind() && is_same(&party.name, &[it.public_key]));
+        let subject = active_subject(self.rules, &party.name).filter(|subject| {
+            Some(subject.actor_kind) == party.role.actor_kind() && is_same(&party.name, &[subject.public_key])
+        });
         Ok(match (node, verifier, subject) {
             (Some(node), ..) => ActionPayload::RosterChange(Box::new(RosterPayload::Readmit(node.node_id, admission))),
             (_, Some(seat), _) => {
@@ -415,7 +432,7 @@ impl Change<'_> {
         let party = &self.newcomer.enrolment;
         let mut seats = self.rules.roster.verifiers.clone();
         let is_replaced = |name: &str| self.options.replaces.as_deref() == Some(name);
-        let Some(seat) = seats.iter_mut().find(|it| is_replaced(it.verifier_id.as_str())) else {
+        let Some(seat) = seats.iter_mut().find(|seat| is_replaced(seat.verifier_id.as_str())) else {
             return Err(Failure::usage("a new verifier takes the seat of one of the four")
                 .hint("name it with --replaces: redlatch key status lists them"));
         };
@@ -431,8 +448,9 @@ impl Change<'_> {
     /// The next change for another computer of an enrolled person. Each new passkey is enrolled first, in a change of
     /// its own. Then the computer is admitted as a subject of that person, so the person still counts as one approver.
     fn computer_of(self, person: &SubjectId) -> Result<ActionPayload, Failure> {
-        let is_person = |it: &&ClientIdentity| it.actor_kind == ActorKind::Human && it.person() == person;
-        let owner = enrolled(self.rules, person.as_str()).filter(is_person).ok_or_else(|| {
+        let is_person =
+            |subject: &&ClientIdentity| subject.actor_kind == ActorKind::Human && subject.person() == person;
+        let existing = active_subject(self.rules, person.as_str()).filter(is_person).ok_or_else(|| {
             Failure::usage(format!("the passkeys belong to {person}, but the organism has no such person"))
                 .hint("for a newcomer, give redlatch enrol and redlatch console enrol the same name")
         })?;
@@ -441,7 +459,7 @@ impl Change<'_> {
             return Ok(ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(passkey.clone()))));
         }
         let subject = ClientIdentity {
-            scopes: owner.scopes.clone(),
+            scopes: existing.scopes.clone(),
             person: Some(person.clone()),
             ..self.identity(ActorKind::Human)?
         };
@@ -470,12 +488,12 @@ impl Change<'_> {
     /// change also adds its repository or realm.
     fn subject(self, actor_kind: ActorKind) -> Result<SubjectPayload, Failure> {
         let subject = self.identity(actor_kind)?;
-        if let [(name, Some(url))] = &self.options.places()[..] {
+        if let [NamedRealm { name, url: Some(url) }] = &self.options.named_realms()[..] {
             let repository = AddedRepository { name: name.clone(), url: url.clone() };
             return Ok(SubjectPayload::AddRepository(Box::new(RepositoryPayload {
                 repository,
                 gate: subject,
-                subjects: self.users(name)?,
+                subjects: self.allowed_subjects(name)?,
                 constitution: self.options.first_rules.constitution(name, &self.options.subjects, self.rules)?,
             })));
         }
@@ -490,12 +508,12 @@ impl Change<'_> {
     /// and operators also get the realm of the organism itself.
     fn scopes(&self, kind: ActorKind) -> Result<Vec<Name>, Failure> {
         let known_realms = repositories(self.rules);
-        let named = &self.options.places();
+        let named = &self.options.named_realms();
         let listed = || known_realms.iter().map(Name::as_str).collect::<Vec<_>>().join(", ");
-        for (name, url) in named {
+        for NamedRealm { name, url } in named {
             let is_known = known_realms.contains(name) || name.as_str() == ORGANISM_REALM;
-            let is_effector = |it: &ClientIdentity| {
-                it.actor_kind == ActorKind::Gate && it.revoked_at.is_none() && it.scopes.contains(name)
+            let is_effector = |subject: &ClientIdentity| {
+                subject.actor_kind == ActorKind::Gate && subject.revoked_at.is_none() && subject.scopes.contains(name)
             };
             if kind == ActorKind::Gate
                 && self.rules.effector_address(name).is_some()
@@ -513,37 +531,42 @@ impl Change<'_> {
                     .hint(format!("it has {}; a git gate with --repository NAME=URL adds one", listed())));
             }
         }
-        let mut scopes: BTreeSet<Name> = named.iter().map(|(name, _)| name.clone()).collect();
-        if scopes.is_empty() || (governs(kind) && self.options.repositories.is_empty()) {
+        let mut scopes: BTreeSet<Name> = named.iter().map(|it| it.name.clone()).collect();
+        if scopes.is_empty() || (is_person_or_operator(kind) && self.options.repositories.is_empty()) {
             // By default, persons and operators get all realms. Other subjects get the only repository, and the realm
             // of an effector only if the options name that realm.
-            let defaults = if governs(kind) {
+            let defaults = if is_person_or_operator(kind) {
                 Vec::from_iter(known_realms.iter().cloned())
             } else {
                 self.rules.repositories_among(&known_realms)
             };
-            let is_ambiguous = defaults.len() > 1 && !governs(kind);
+            let is_ambiguous = defaults.len() > 1 && !is_person_or_operator(kind);
             if kind == ActorKind::Gate || is_ambiguous {
                 return Err(Failure::usage("--repository is missing").hint(format!("name one of {}; a git gate with --repository NAME=URL adds a new one, and an effector with --realm NAME=HOST:PORT", listed())));
             }
             scopes.extend(defaults);
         }
-        if kind == ActorKind::Operator || (governs(kind) && self.options.repositories.is_empty()) {
+        if kind == ActorKind::Operator || (is_person_or_operator(kind) && self.options.repositories.is_empty()) {
             scopes.extend(Name::new(ORGANISM_REALM).ok());
         }
         Ok(scopes.into_iter().collect())
     }
 
     /// The subjects that may act on a new repository: all persons and operators, and those that `--for` names.
-    fn users(&self, repository: &Name) -> Result<Vec<SubjectId>, Failure> {
+    fn allowed_subjects(&self, repository: &Name) -> Result<Vec<SubjectId>, Failure> {
         let named = &self.options.subjects;
-        if let Some(unknown) = named.iter().find(|it| enrolled(self.rules, it.as_str()).is_none()) {
+        if let Some(unknown) = named.iter().find(|subject_id| active_subject(self.rules, subject_id.as_str()).is_none())
+        {
             return Err(Failure::usage(format!("--for: no subject is named {unknown}")));
         }
-        let subjects =
-            self.rules.subjects.iter().filter(|it| it.revoked_at.is_none() && !it.scopes.contains(repository));
-        let users = subjects.filter(|it| governs(it.actor_kind) || named.contains(&it.subject_id));
-        let sorted: BTreeSet<SubjectId> = users.map(|it| it.subject_id.clone()).collect();
+        let subjects = self
+            .rules
+            .subjects
+            .iter()
+            .filter(|subject| subject.revoked_at.is_none() && !subject.scopes.contains(repository));
+        let allowed =
+            subjects.filter(|subject| is_person_or_operator(subject.actor_kind) || named.contains(&subject.subject_id));
+        let sorted: BTreeSet<SubjectId> = allowed.map(|it| it.subject_id.clone()).collect();
         Ok(sorted.into_iter().collect())
     }
 
@@ -581,7 +604,7 @@ impl Change<'_> {
     }
 }
 
-fn governs(kind: ActorKind) -> bool {
+fn is_person_or_operator(kind: ActorKind) -> bool {
     matches!(kind, ActorKind::Human | ActorKind::Operator)
 }
 
@@ -604,23 +627,26 @@ mod tests {
     #[derive(Parser)]
     struct Line {
         #[command(flatten)]
-        options: Options,
+        options: AdmitOptions,
     }
 
     #[test]
     fn refuses_from_a_program_what_the_command_line_refuses() {
-        type Mistake<'a> = &'a dyn Fn(&mut Options);
+        type Mistake<'a> = &'a dyn Fn(&mut AdmitOptions);
         let gate = Newcomer::new(party(PartyRole::Gate, "web-gate", 1), Vec::new());
         let url = Text::new("https://anna:secret@example.com/web").ok();
         let mistakes: [(Mistake<'_>, &str); 4] = [
-            (&|it| it.repositories = vec![(Name::new("web").expect("a name"), url.clone())], "without a login"),
+            (
+                &|it| it.repositories = vec![NamedRealm { name: Name::new("web").expect("a name"), url: url.clone() }],
+                "without a login",
+            ),
             (&|it| it.days = u64::MAX, "--days"),
             (&|it| (it.renew, it.replaces) = (true, Some("n1".to_owned())), "--renew"),
             (&|it| it.rollback_plan = Some("plan".into()), "--dataset"),
         ];
-        assert_eq!(check_options(&gate, &Options::default()), Ok(()));
+        assert_eq!(check_options(&gate, &AdmitOptions::default()), Ok(()));
         for (make, words) in mistakes {
-            let mut options = Options::default();
+            let mut options = AdmitOptions::default();
             make(&mut options);
             let failure = check_options(&gate, &options).expect_err(words);
             assert!(failure.text.contains(words), "{failure}");
@@ -634,7 +660,8 @@ mod tests {
         let rules = InForce::of_genesis(genesis).expect("a mode");
         let line = Line::try_parse_from(format!("admit {options}").split_whitespace()).map_err(|it| it.to_string())?;
         let newcomer = Newcomer::new(party(role, name, 1), Vec::new());
-        let (_, payload) = of(&newcomer, &line.options, &rules, &rosters, now).map_err(|it| it.text)?;
+        let PreparedAdmission { payload, .. } =
+            prepare(&newcomer, &line.options, &rules, &rosters, now).map_err(|it| it.text)?;
         Ok(payload.expect("not admitted yet"))
     }
 

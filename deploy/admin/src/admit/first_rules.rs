@@ -10,8 +10,8 @@ use redlatch_client::{Failure, Reporter};
 use redlatch_types::records::{ActorKind, CheckOptions, CheckRule, Constitution, RefProtection, TestProtection};
 use redlatch_types::{Digest, Name, SubjectId};
 
-use super::subjects::enrolled;
-use crate::check::survey::Survey;
+use super::subjects::active_subject;
+use crate::check::survey::{CheckCommands, ProjectSurvey};
 use crate::check::trial;
 
 /// Name of the first check.
@@ -54,23 +54,25 @@ impl FirstRules {
 
     /// Returns these rules with the check as it will bind. Takes missing commands from the repository at `url`, tries
     /// the check, and adds the hosts that its setup has used. `organism` is the folder of a development organism.
-    pub(super) async fn tried(
+    pub(super) async fn after_trial(
         &self,
-        (name, url): (&Name, &str),
-        users: &[SubjectId],
+        name: &Name,
+        url: &str,
+        for_subjects: &[SubjectId],
         rules: &InForce,
         organism: Option<&Path>,
         reporter: &Reporter,
     ) -> Result<FirstRules, Failure> {
         let mut complete = self.clone();
         if self.check.is_none()
-            && !runners(users, rules).is_empty()
-            && let Some((command, setup)) = Survey::of(url).take_commands(self.setup.as_deref(), reporter)
+            && !runners(for_subjects, rules).is_empty()
+            && let Some(CheckCommands { command, setup }) =
+                ProjectSurvey::of(url).take_commands(self.setup.as_deref(), reporter)
         {
             complete.check = Some(command);
             complete.setup = Some(setup);
         }
-        let Some(check) = complete.named_check(name, users, rules)? else {
+        let Some(check) = complete.named_check(name, for_subjects, rules)? else {
             if self.setup.is_some() || !self.setup_hosts.is_empty() || !self.exempt_paths.is_empty() {
                 return Err(Failure::usage(format!(
                     "--setup, --setup-host and --exempt need a check, and {name} gets none"
@@ -84,7 +86,7 @@ impl FirstRules {
         };
         let protection = self.protection(name)?.unwrap_or_else(|| rules.constitution.protection_of(name));
         let result = trial::run_here(&check, url, protection, organism, reporter).await;
-        if let Some(tried) = trial::conclude(&check, result, reporter) {
+        if let Some(tried) = trial::report_outcome(&check, result, reporter) {
             let learned = Check::of(&check).with_result_of(&tried, rules.feature_level);
             complete.setup_hosts = learned.setup_hosts;
             complete.cannot_fail = learned.cannot_fail;
@@ -93,11 +95,10 @@ impl FirstRules {
     }
 
     /// The next constitution, with these rules for the repository `name`. `None` if no option sets a rule.
-    /// `users` are the subjects of `--for`.
     pub(super) fn constitution(
         &self,
         name: &Name,
-        users: &[SubjectId],
+        for_subjects: &[SubjectId],
         rules: &InForce,
     ) -> Result<Option<Box<Constitution>>, Failure> {
         if self.is_empty() {
@@ -107,7 +108,7 @@ impl FirstRules {
         let mut next = Constitution { old_runtime_approval_digest: Digest::ZERO, ..rules.constitution.successor() };
         next.protections.extend(self.protection(name)?);
         next.protections.sort_by(|a, b| a.repository.cmp(&b.repository));
-        next.checks.extend(self.named_check(name, users, rules)?);
+        next.checks.extend(self.named_check(name, for_subjects, rules)?);
         next.change_approvals.extend(self.approve_changes.then(|| name.clone()));
         next.change_approvals.sort();
         Ok(Some(Box::new(next)))
@@ -115,7 +116,12 @@ impl FirstRules {
 
     /// Fails if these rules are not in force. The caller uses this when the git gate is already admitted: the command
     /// then proposes nothing, so it would silently ignore other rules.
-    pub(super) fn check_in_force(&self, name: &Name, users: &[SubjectId], rules: &InForce) -> Result<(), Failure> {
+    pub(super) fn check_in_force(
+        &self,
+        name: &Name,
+        for_subjects: &[SubjectId],
+        rules: &InForce,
+    ) -> Result<(), Failure> {
         let current = &rules.constitution;
         // The trial has set `cannot_fail`, and without --setup-host also the hosts in force.
         let is_same = |typed: &CheckRule, check: &CheckRule| {
@@ -128,8 +134,8 @@ impl FirstRules {
         };
         let are_in_force = self.protection(name)?.is_none_or(|it| current.protections.contains(&it))
             && self
-                .named_check(name, users, rules)?
-                .is_none_or(|it| current.checks.iter().any(|old| is_same(&it, old)))
+                .named_check(name, for_subjects, rules)?
+                .is_none_or(|typed| current.checks.iter().any(|old| is_same(&typed, old)))
             && (!self.approve_changes || current.change_approvals.contains(name));
         if !are_in_force {
             return Err(Failure::usage(format!("the gate is admitted already, and {name} has other rules")).hint(
@@ -144,12 +150,17 @@ impl FirstRules {
         (!self.protect.is_empty()).then(|| protection.with_tags().record().map_err(Failure::usage)).transpose()
     }
 
-    /// The check that `--check` describes, or `None` without a command. The runners among `users` run it.
-    fn named_check(&self, name: &Name, users: &[SubjectId], rules: &InForce) -> Result<Option<CheckRule>, Failure> {
+    /// The check that `--check` describes, or `None` without a command. The runners of `--for` run it.
+    fn named_check(
+        &self,
+        name: &Name,
+        for_subjects: &[SubjectId],
+        rules: &InForce,
+    ) -> Result<Option<CheckRule>, Failure> {
         let Some(command) = self.check.as_ref().filter(|it| !it.is_empty()) else {
             return Ok(None);
         };
-        let runners = runners(users, rules);
+        let runners = runners(for_subjects, rules);
         if runners.is_empty() {
             return Err(Failure::usage(format!("the check of {name} has no runner")).hint("name a runner with --for"));
         }
@@ -174,10 +185,10 @@ impl FirstRules {
     }
 }
 
-/// The enrolled runners among `users`, sorted.
-fn runners(users: &[SubjectId], rules: &InForce) -> Vec<String> {
-    let mut runners = Vec::from_iter(users.iter().map(ToString::to_string));
-    runners.retain(|name| enrolled(rules, name).is_some_and(|it| it.actor_kind == ActorKind::Runner));
+/// The enrolled runners of `--for`, sorted.
+fn runners(for_subjects: &[SubjectId], rules: &InForce) -> Vec<String> {
+    let mut runners = Vec::from_iter(for_subjects.iter().map(ToString::to_string));
+    runners.retain(|name| active_subject(rules, name).is_some_and(|it| it.actor_kind == ActorKind::Runner));
     runners.sort();
     runners.dedup();
     runners

@@ -11,7 +11,7 @@ use redlatch_types::records::{ActorKind, TlsAdmission};
 
 use super::{change, development};
 use crate::found::admission::{AdmissionFile, EncodedAdmissionFile};
-use crate::found::configs::{Addresses, Pins};
+use crate::found::configs::{MemberAddresses, MemberPins};
 use crate::found::contacts::{addresses, pick, pins};
 use crate::found::enrolment::{Enrolment, PartyRole};
 
@@ -25,7 +25,7 @@ pub(super) fn of(
 ) -> Result<AdmissionFile, Failure> {
     let config = client.config();
     let name = party.name.as_str();
-    let (addresses, pins) = contacts(client, folder, party.role)?;
+    let MemberContacts { addresses, pins } = contacts(client, folder, party.role)?;
     let node = rules.roster.nodes.iter().find(|it| it.name.as_str() == name);
     let gates = rules.subjects.iter().filter(|it| it.actor_kind == ActorKind::Gate);
     // A gate gets only its own realms, and its number is the count of older gates. Any other party gets all
@@ -52,17 +52,22 @@ pub(super) fn of(
     })
 }
 
+pub(super) struct MemberContacts {
+    addresses: MemberAddresses,
+    pins: MemberPins,
+}
+
 /// The addresses and pins that a newcomer with this role needs to call the parties that have no admission, such as the
 /// founding nodes. For admitted parties, the newcomer finds both in the roster.
 ///
 /// # Errors
 /// [`Failure`] if the operator's configuration lacks one of these addresses.
-pub(super) fn contacts(client: &Client, folder: Option<&Path>, role: PartyRole) -> Result<(Addresses, Pins), Failure> {
+pub(super) fn contacts(client: &Client, folder: Option<&Path>, role: PartyRole) -> Result<MemberContacts, Failure> {
     let config = client.config();
     let roster = client.rosters().roster();
     let mut addresses = addresses(config, roster, role)?;
     if let Some(peers) = development::peers(folder)?.filter(|_| role == PartyRole::Node) {
         addresses.peers = pick("peers", &peers, addresses.nodes.keys().map(String::as_str))?;
     }
-    Ok((addresses, pins(config, roster, |name| client.rosters().has_removed(name))))
+    Ok(MemberContacts { addresses, pins: pins(config, roster, |name| client.rosters().has_removed(name)) })
 }

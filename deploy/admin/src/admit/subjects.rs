@@ -4,7 +4,7 @@ use redlatch_client::in_force::InForce;
 use redlatch_types::records::ClientIdentity;
 
 /// The subject with this name, unless it is revoked.
-pub(super) fn enrolled<'a>(rules: &'a InForce, name: &str) -> Option<&'a ClientIdentity> {
+pub(super) fn active_subject<'a>(rules: &'a InForce, name: &str) -> Option<&'a ClientIdentity> {
     let mut subjects = rules.subjects.iter();
-    subjects.find(|it| it.subject_id.as_str() == name && it.revoked_at.is_none())
+    subjects.find(|subject| subject.subject_id.as_str() == name && subject.revoked_at.is_none())
 }

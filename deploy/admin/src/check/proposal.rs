@@ -8,7 +8,7 @@ use redlatch_client::propose::{CheckEdit, Terms};
 use redlatch_client::{Answered, Client, Failure, Reporter};
 use redlatch_types::records::CheckRule;
 
-use super::survey::Survey;
+use super::survey::{CheckCommands, ProjectSurvey};
 use super::trial;
 
 /// Whether a proposal tries its check first.
@@ -41,7 +41,8 @@ pub async fn propose(
     let repo = || repo.ok_or_else(|| Failure::usage(format!("this client has no address of {repository}")));
     let mut edit = typed.clone();
     if edit.command.is_none() && edit.ci.is_none() && edit.current(&rules)?.is_none() {
-        let repo = repo().map_err(|it| it.hint("add --try in a clone, or name the command with --command"))?;
+        let repo =
+            repo().map_err(|failure| failure.hint("add --try in a clone, or name the command with --command"))?;
         edit = with_usual_commands(edit, repo, reporter)?;
     }
     let run = async |check: &CheckRule| -> Result<_, Failure> {
@@ -55,9 +56,9 @@ pub async fn propose(
             edit = chosen;
             Some(result)
         }
-        (TrialChoice::IfNeeded, Some(check)) => trial::conclude(&check, run(&check).await, reporter),
+        (TrialChoice::IfNeeded, Some(check)) => trial::report_outcome(&check, run(&check).await, reporter),
         (TrialChoice::Never, Some(check)) => {
-            trial::conclude(&check, Err(Failure::usage("--no-try is given")), reporter)
+            trial::report_outcome(&check, Err(Failure::usage("--no-try is given")), reporter)
         }
         // A repeat with an event id gets its first outcome, although the check is in force by now.
         (_, None) if edit.names_nothing() && terms.event_id.is_none() => {
@@ -74,7 +75,8 @@ pub async fn propose(
 
 /// Adds the commands of the project at `repo` to the edit of a new check. A typed setup stays.
 fn with_usual_commands(edit: CheckEdit, repo: &str, reporter: &Reporter) -> Result<CheckEdit, Failure> {
-    let Some((command, setup)) = Survey::of(repo).take_commands(edit.setup.as_deref(), reporter) else {
+    let Some(CheckCommands { command, setup }) = ProjectSurvey::of(repo).take_commands(edit.setup.as_deref(), reporter)
+    else {
         let text = format!("there is no check named {}, and the files of {repo} do not tell how tests run", edit.name);
         return Err(Failure::usage(text).hint("define it with --command"));
     };

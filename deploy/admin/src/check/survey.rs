@@ -1,5 +1,4 @@
-//! Reads the files on the default branch of the user's project. From this *survey* come the commands of the
-//! check, and the sandbox in which the check runs.
+//! Reads the files on the default branch of the user's project, to derive the commands and the sandbox of its check.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -11,8 +10,8 @@ use redlatch_client::{Reporter, environment, escape};
 use redlatch_project::{Commands, Files, Names, Omission, Origin, Project, Reason};
 use redlatch_types::records::TEXT_LEN_MAX;
 
-use super::toolchains::Host;
-use crate::found::configs::runner::Sandbox;
+use super::toolchains::UserMachine;
+use crate::found::configs::runner::SandboxSection;
 
 /// How many omissions a note names for one reason.
 const LISTED_MAX: usize = 6;
@@ -21,7 +20,7 @@ const SHOWN_CHARS_MAX: usize = 80;
 
 /// What was found on the default branch of a project. A repository that cannot be read gives an empty survey.
 #[derive(Default)]
-pub(crate) struct Survey {
+pub(crate) struct ProjectSurvey {
     pub(crate) commands: Commands,
     /// The job of a CI file from which the commands come.
     origin: Option<Origin>,
@@ -29,16 +28,23 @@ pub(crate) struct Survey {
     /// Commands for a project without a build file. They may be wrong, so they need a trial.
     guess: Option<Commands>,
     names: Names,
-    /// The work trees of the user's clone.
-    trees: Vec<PathBuf>,
+    /// Those of the user's clone.
+    work_trees: Vec<PathBuf>,
 }
 
-impl Survey {
+/// The commands of a check. An empty text means no command.
+#[derive(Default)]
+pub(crate) struct CheckCommands {
+    pub(crate) command: String,
+    pub(crate) setup: String,
+}
+
+impl ProjectSurvey {
     /// Surveys the repository at a path or URL. A URL is cloned into a temporary folder.
-    pub(crate) fn of(repo: &str) -> Survey {
+    pub(crate) fn of(repo: &str) -> ProjectSurvey {
         if Path::new(repo).is_dir() {
             let git = Git::in_folder(Path::new(repo));
-            return Survey { trees: work_trees(&git), ..Survey::of_clone(&git) };
+            return ProjectSurvey { work_trees: work_trees(&git), ..ProjectSurvey::of_clone(&git) };
         }
         let cloned = tempfile::tempdir().ok().and_then(|folder| {
             let clone = [
@@ -52,7 +58,7 @@ impl Survey {
                 folder.path().to_str()?,
             ];
             Git::in_folder(Path::new(".")).for_remote().run(&clone).ok()?;
-            Some(Survey::of_clone(&Git::of_directory(folder.path())))
+            Some(ProjectSurvey::of_clone(&Git::of_directory(folder.path())))
         });
         // The current folder may be a clone of that URL. Its remote may use another protocol, so compare only the last
         // part of the URLs.
@@ -60,33 +66,37 @@ impl Survey {
         let name = |url: &str| url.trim_end_matches('/').trim_end_matches(".git").rsplit('/').next().map(str::to_owned);
         let urls = here.line(&["config", "--get-regexp", r"^remote\..*\.url$"]).unwrap_or_default();
         let is_clone = urls.lines().any(|it| name(it) == name(repo));
-        Survey { trees: if is_clone { work_trees(&here) } else { Vec::new() }, ..cloned.unwrap_or_default() }
+        ProjectSurvey {
+            work_trees: if is_clone { work_trees(&here) } else { Vec::new() },
+            ..cloned.unwrap_or_default()
+        }
     }
 
-    fn of_clone(git: &Git) -> Survey {
+    fn of_clone(git: &Git) -> ProjectSurvey {
         let tracked = git.line(&["symbolic-ref", "refs/remotes/origin/HEAD"]).unwrap_or_default();
         let usual = USUAL_DEFAULTS.map(|it| format!("refs/heads/{it}"));
         // The candidates for the default branch, best first: the local branch that `origin/HEAD` names, its remote
         // branch, the usual names, and HEAD. The first candidate that exists is read.
         let branches =
             [&[tracked.replacen("remotes/origin", "heads", 1), tracked][..], &usual, &["HEAD".to_owned()]].concat();
-        let branch = branches.iter().find(|it| git.run(&["cat-file", "-e", &format!("{it}^{{tree}}")]).is_ok());
+        let branch = branches.iter().find(|branch| git.run(&["cat-file", "-e", &format!("{branch}^{{tree}}")]).is_ok());
         // Fall back to HEAD, because a partial clone has file contents only for the branch that is checked out.
-        branch.map(|it| Survey::of_files(git, it, "HEAD")).unwrap_or_default()
+        branch.map(|branch| ProjectSurvey::of_files(git, branch, "HEAD")).unwrap_or_default()
     }
 
     /// Surveys one commit of a clone.
-    pub(crate) fn of_commit(git: &Git, commit: &str) -> Survey {
-        Survey { trees: work_trees(git), ..Survey::of_files(git, commit, commit) }
+    pub(crate) fn of_commit(git: &Git, commit: &str) -> ProjectSurvey {
+        ProjectSurvey { work_trees: work_trees(git), ..ProjectSurvey::of_files(git, commit, commit) }
     }
 
     /// Surveys the files of `commit`. If the clone lacks the content of a file, reads the file in `fallback`.
-    fn of_files(git: &Git, commit: &str, fallback: &str) -> Survey {
+    fn of_files(git: &Git, commit: &str, fallback: &str) -> ProjectSurvey {
         let listed = git.run(&["ls-tree", "-r", "-z", "--full-tree", "--name-only", commit]).unwrap_or_default();
         let listed = String::from_utf8_lossy(&listed);
         let read = |path: &str| {
-            let content =
-                [commit, fallback].iter().find_map(|it| git.run(&["cat-file", "blob", &format!("{it}:{path}")]).ok());
+            let content = [commit, fallback]
+                .iter()
+                .find_map(|revision| git.run(&["cat-file", "blob", &format!("{revision}:{path}")]).ok());
             String::from_utf8_lossy(&content.unwrap_or_default()).into_owned()
         };
         let folders = environment::variable("PATH").unwrap_or_default();
@@ -98,7 +108,14 @@ impl Survey {
             command_len_max: TEXT_LEN_MAX,
         };
         let Project { commands, origin, omissions } = Project::find(files);
-        Survey { commands, origin, omissions, guess: files.loose_python(), names: files.names(), trees: Vec::new() }
+        ProjectSurvey {
+            commands,
+            origin,
+            omissions,
+            guess: files.loose_python(),
+            names: files.names(),
+            work_trees: Vec::new(),
+        }
     }
 
     /// Uses the guessed commands if the project's build files have yielded no check.
@@ -108,17 +125,16 @@ impl Survey {
         }
     }
 
-    /// The usual check and its setup. Each may be empty.
-    pub(crate) fn usual_commands(&self) -> (String, String) {
-        (self.commands.check.clone(), self.commands.setup.clone())
+    pub(crate) fn usual_commands(&self) -> CheckCommands {
+        CheckCommands { command: self.commands.check.clone(), setup: self.commands.setup.clone() }
     }
 
     /// The usual check and its setup, for a user who names no command. `setup` replaces the usual setup. Reports the
     /// commands, and what they leave out. `None` if the files do not tell how the tests run.
-    pub(crate) fn take_commands(&mut self, setup: Option<&str>, reporter: &Reporter) -> Option<(String, String)> {
+    pub(crate) fn take_commands(&mut self, setup: Option<&str>, reporter: &Reporter) -> Option<CheckCommands> {
         self.accept_guess();
         self.notes().into_iter().for_each(|it| reporter.notice(it));
-        let (command, usual_setup) = self.usual_commands();
+        let CheckCommands { command, setup: usual_setup } = self.usual_commands();
         if command.is_empty() {
             return None;
         }
@@ -126,7 +142,7 @@ impl Survey {
             reporter.notice(format!("setup, from the project's files: {}", escape::line(&usual_setup)));
         }
         reporter.notice(format!("check, from the project's files: {}", escape::line(&command)));
-        Some((command, setup.map_or(usual_setup, str::to_owned)))
+        Some(CheckCommands { command, setup: setup.map_or(usual_setup, str::to_owned) })
     }
 
     /// Sentences that say where the usual commands come from, and what they leave out.
@@ -142,7 +158,7 @@ impl Survey {
                 notes.push("the CI files give no tests that can run here, so only the build files count".to_owned())
             }
         }
-        notes.extend(self.omissions.chunk_by(|a, b| a.reason == b.reason).map(describe));
+        notes.extend(self.omissions.chunk_by(|a, b| a.reason == b.reason).map(describe_omissions));
         if !self.commands.left_out.is_empty() {
             let folders = self.commands.left_out.join(", ");
             notes.push(format!("WARNING: the check may not test the projects in {folders}; a command of your own can"));
@@ -157,27 +173,33 @@ impl Survey {
     }
 
     /// The sandbox for a runner service, which has only the system's programs.
-    pub(crate) fn sandbox_of_service(&self, check: &Check) -> Sandbox {
+    pub(crate) fn sandbox_of_service(&self, check: &Check) -> SandboxSection {
         let variables = |name: &str| match name {
             "PATH" => Some("/usr/local/bin:/usr/bin:/bin".to_owned()),
             "HOME" => Some("/nonexistent".to_owned()),
             _ => None,
         };
-        let host = Host { variables: &variables, trees: &[], names: &self.names, organism: Path::new("/etc/redlatch") };
+        let machine = UserMachine {
+            variables: &variables,
+            work_trees: &[],
+            names: &self.names,
+            organism: Path::new("/etc/redlatch"),
+        };
         let may_download = false;
-        let Sandbox { cache, environment, .. } = host.sandbox(&check.command, &check.setup, may_download);
-        Sandbox { cache, environment, ..Sandbox::default() }
+        let SandboxSection { cache, environment, .. } = machine.sandbox(&check.command, &check.setup, may_download);
+        SandboxSection { cache, environment, ..SandboxSection::default() }
     }
 
-    pub(crate) fn host<'a>(&'a self, organism: &'a Path) -> Host<'a> {
-        Host { variables: &environment::text, trees: &self.trees, names: &self.names, organism }
+    pub(crate) fn machine<'a>(&'a self, organism: &'a Path) -> UserMachine<'a> {
+        UserMachine { variables: &environment::text, work_trees: &self.work_trees, names: &self.names, organism }
     }
 
     /// The sandbox for a check of this project. Tells the user which installed copies of the project it hides.
-    pub(crate) fn sandbox(&self, organism: &Path, check: &Check, network: bool, reporter: &Reporter) -> Sandbox {
+    pub(crate) fn sandbox(&self, organism: &Path, check: &Check, network: bool, reporter: &Reporter) -> SandboxSection {
         let may_download = network || !check.hosts.is_empty();
-        let sandbox = Sandbox { network, ..self.host(organism).sandbox(&check.command, &check.setup, may_download) };
-        for copy in sandbox.hidden.iter().filter(|it| !self.trees.contains(it)) {
+        let sandbox =
+            SandboxSection { network, ..self.machine(organism).sandbox(&check.command, &check.setup, may_download) };
+        for copy in sandbox.hidden.iter().filter(|it| !self.work_trees.contains(it)) {
             reporter.notice(format!(
                 "the check does not see {}, which is an installed copy of the project",
                 copy.display()
@@ -195,8 +217,8 @@ fn python_version() -> String {
 }
 
 /// One sentence for omissions with the same reason.
-fn describe(omissions: &[Omission]) -> String {
-    let start = omissions.first().map_or("", |it| match it.reason {
+fn describe_omissions(omissions: &[Omission]) -> String {
+    let start = omissions.first().map_or("", |omission| match omission.reason {
         Reason::MissingProgram => "WARNING: install these programs, which the job starts and this machine lacks",
         Reason::MissingService => "WARNING: the check cannot start these services here, so their tests may fail",
         Reason::Unreadable => "WARNING: not read, because it is too large or no valid YAML",

@@ -1,8 +1,8 @@
 //! Computes the sandbox settings with which a check can run the same programs as the user's terminal.
 //!
-//! A *toolchain* is a folder or file of this machine that the sandbox *shows*, which means that the check can read it.
-//! The sandbox *hides* the user's clone and every installed copy of the project, so that the check tests the commit
-//! and no other version. In the settings, `$CHECKOUT` stands for the folder in which the runner checks out the commit.
+//! The sandbox mounts this machine's toolchains for reading. It hides the user's clone and every installed copy of the
+//! project, so that the check tests the commit and no other version. The runner replaces `$CHECKOUT` in the settings
+//! with the folder in which it checks out the commit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,13 +10,13 @@ use std::path::{Path, PathBuf};
 
 use redlatch_project::Names;
 
-use crate::found::configs::runner::Sandbox;
+use crate::found::configs::runner::SandboxSection;
 
 /// Reads a variable of the user.
-pub(crate) type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
+pub(crate) type VariableReader<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// Variables that name the folder of a toolchain, each with its default in the home folder.
-const ROOTS: [(&str, Option<&str>); 6] = [
+const TOOLCHAIN_VARIABLES: [(&str, Option<&str>); 6] = [
     ("RUSTUP_HOME", Some(".rustup")),
     ("PYENV_ROOT", Some(".pyenv")),
     ("VOLTA_HOME", Some(".volta")),
@@ -46,60 +46,71 @@ const NETWORK_VARIABLES: [&str; 15] = [
 pub(crate) const PROJECT_VARIABLES: [&str; 4] = ["CARGO_HOME", "CARGO_NET_OFFLINE", "CARGO_TARGET_DIR", "PYTHONPATH"];
 
 /// What must be known about the user's machine to compute a sandbox.
-pub(crate) struct Host<'a> {
-    pub(crate) variables: Variables<'a>,
+pub(crate) struct UserMachine<'a> {
+    pub(crate) variables: VariableReader<'a>,
     /// The work trees of the user's clone, with symbolic links resolved.
-    pub(crate) trees: &'a [PathBuf],
+    pub(crate) work_trees: &'a [PathBuf],
     pub(crate) names: &'a Names,
     pub(crate) organism: &'a Path,
 }
 
-impl Host<'_> {
+/// A variable of the user that a check gets too.
+struct PassedVariable {
+    name: &'static str,
+    value: PathBuf,
+    /// What the sandbox must mount for the value to work.
+    mount: Option<PathBuf>,
+}
+
+impl UserMachine<'_> {
     fn home(&self) -> PathBuf {
         (self.variables)("HOME").unwrap_or_default().into()
     }
 
     /// Translates a path in the user's clone to the same path below `$CHECKOUT`. `None` for a path outside the clone.
     /// Also `None` inside a Python virtual environment, which counts as a toolchain and not as part of the project.
-    fn in_project(&self, path: &Path) -> Option<PathBuf> {
+    fn in_checkout(&self, path: &Path) -> Option<PathBuf> {
         let real = path.canonicalize().unwrap_or(path.to_owned());
-        let inner =
-            self.trees.iter().filter_map(|it| real.strip_prefix(it).ok()).min_by_key(|it| it.components().count())?;
+        let inner = self
+            .work_trees
+            .iter()
+            .filter_map(|it| real.strip_prefix(it).ok())
+            .min_by_key(|it| it.components().count())?;
         let mut above = real.ancestors().take(inner.components().count());
         (!above.any(|it| it.join("pyvenv.cfg").exists())).then(|| Path::new("$CHECKOUT").join(inner))
     }
 
-    /// Whether a sandbox may show this folder. It must contain neither the organism nor the home folder, and must not
+    /// Whether a sandbox may mount this folder. It must contain neither the organism nor the home folder, and must not
     /// be part of the project.
-    pub(crate) fn may_show(&self, folder: &Path) -> bool {
-        !self.organism.starts_with(folder) && !self.home().starts_with(folder) && self.in_project(folder).is_none()
+    pub(crate) fn may_mount(&self, folder: &Path) -> bool {
+        !self.organism.starts_with(folder) && !self.home().starts_with(folder) && self.in_checkout(folder).is_none()
     }
 
     fn path_folders(&self) -> Vec<PathBuf> {
         let listed = (self.variables)("PATH").unwrap_or_default();
-        std::env::split_paths(&listed).filter(|it| it.is_absolute() && it.is_dir()).collect()
+        std::env::split_paths(&listed).filter(|folder| folder.is_absolute() && folder.is_dir()).collect()
     }
 
-    /// The sandbox for a check with this command and setup. `network` says whether the command itself may download.
-    pub(crate) fn sandbox(&self, command: &str, setup: &str, network: bool) -> Sandbox {
+    /// The sandbox for a check with this command and setup. `may_download` applies to the command, not to the setup.
+    pub(crate) fn sandbox(&self, command: &str, setup: &str, may_download: bool) -> SandboxSection {
         let home = self.home();
         let listed = self.path_folders();
-        let path = listed.iter().map(|it| self.in_project(it).unwrap_or(it.clone()));
+        let path = listed.iter().map(|folder| self.in_checkout(folder).unwrap_or(folder.clone()));
         let path = std::env::join_paths(path).unwrap_or_default();
         let mut environment = BTreeMap::from([("PATH".to_owned(), path.to_string_lossy().into_owned())]);
         let mut set = |name: &str, value: &dyn AsRef<Path>| {
             environment.insert(name.to_owned(), value.as_ref().display().to_string())
         };
 
-        let outside_project = Vec::from_iter(listed.into_iter().filter(|it| self.in_project(it).is_none()));
+        let outside_project = Vec::from_iter(listed.into_iter().filter(|it| self.in_checkout(it).is_none()));
         let mut installations = Vec::from_iter(outside_project.iter().flat_map(|it| installation(it, &home)));
         let linked = Vec::from_iter(outside_project.iter().flat_map(|it| link_targets(it, &home)));
-        for (name, value, needed) in self.passed_variables() {
+        for PassedVariable { name, value, mount } in self.passed_variables() {
             set(name, &value);
-            installations.extend(needed);
+            installations.extend(mount);
         }
         let cargo = (self.variables)("CARGO_HOME").map_or(home.join(".cargo"), PathBuf::from);
-        let is_offline = !network && setup.is_empty();
+        let is_offline = !may_download && setup.is_empty();
         // Nothing can download crates, so cargo must use those that the user has downloaded.
         if is_offline && cargo.is_dir() {
             set("CARGO_HOME", &cargo);
@@ -118,33 +129,41 @@ impl Host<'_> {
         if setup.is_empty() && !self.names.modules.is_empty() {
             set("PYTHONPATH", &if self.names.has_src { "$CHECKOUT/src" } else { "$CHECKOUT" });
         }
-        hidden.extend_from_slice(self.trees);
+        hidden.extend_from_slice(self.work_trees);
         installations.extend(linked);
-        // The project stays hidden even if a shown folder contains it. So a toolchain inside the project needs an entry
-        // of its own, and must not be merged into such a folder.
-        let (inner, outer) =
-            installations.into_iter().partition(|it| self.trees.iter().any(|tree| it.starts_with(tree)));
-        let toolchains = [outer, inner].map(|folders| outermost(folders, |it| self.may_show(it))).concat();
-        Sandbox { toolchains, hidden, network, cache: is_cargo || is_go || network, environment }
+        // The project stays hidden even if a mounted folder contains it. So a toolchain inside the project needs its
+        // own entry, and must not be merged into such a folder.
+        let (in_project, elsewhere) =
+            installations.into_iter().partition(|folder| self.work_trees.iter().any(|tree| folder.starts_with(tree)));
+        let toolchains = [elsewhere, in_project].map(|folders| outermost(folders, |it| self.may_mount(it))).concat();
+        SandboxSection {
+            toolchains,
+            hidden,
+            network: may_download,
+            cache: is_cargo || is_go || may_download,
+            environment,
+        }
     }
 
-    /// The user's variables that are passed on to a check. Each tuple has the name, the value, and any path that the
-    /// sandbox must show for that value to work.
-    fn passed_variables(&self) -> Vec<(&'static str, PathBuf, Option<PathBuf>)> {
+    fn passed_variables(&self) -> Vec<PassedVariable> {
         let home = self.home();
         let value = |name| (self.variables)(name).map(PathBuf::from);
-        let roots = ROOTS.into_iter().filter_map(|(name, default)| {
+        let roots = TOOLCHAIN_VARIABLES.into_iter().filter_map(|(name, default)| {
             let folder = value(name).or(default.map(|it| home.join(it))).filter(|it| it.is_dir())?;
-            Some((name, folder.clone(), Some(folder)))
+            Some(PassedVariable { name, value: folder.clone(), mount: Some(folder) })
         });
         // A value with a login is not passed on, because the code under test can read the variables.
         let network_variables = NETWORK_VARIABLES.into_iter().filter_map(|name| {
-            let value = value(name).filter(|it| !it.to_string_lossy().contains('@'))?;
-            let must_show_file = value.is_absolute() && value.is_file() && !value.starts_with("/etc/ssl/certs");
-            Some((name, value.clone(), must_show_file.then_some(value)))
+            let value = value(name).filter(|value| !value.to_string_lossy().contains('@'))?;
+            let must_mount_file = value.is_absolute() && value.is_file() && !value.starts_with("/etc/ssl/certs");
+            Some(PassedVariable { name, value: value.clone(), mount: must_mount_file.then_some(value) })
         });
         let user = Some(home.join(".local")).filter(|it| !site_packages(it).is_empty());
-        let pip_variable = user.map(|it| ("PYTHONUSERBASE", it.clone(), Some(it.join("lib"))));
+        let pip_variable = user.map(|base| PassedVariable {
+            name: "PYTHONUSERBASE",
+            value: base.clone(),
+            mount: Some(base.join("lib")),
+        });
         roots.chain(network_variables).chain(pip_variable).collect()
     }
 
@@ -154,29 +173,33 @@ impl Host<'_> {
         let Names { modules, packages, .. } = self.names;
         // Search a linked installation only if it is named after the project. The environment of another program may
         // need the project as a library.
-        let linked_to_project = linked.iter().filter(|it| packages.iter().any(|name| it.ends_with(name)));
+        let linked_to_project = linked.iter().filter(|folder| packages.iter().any(|name| folder.ends_with(name)));
         let versions = installations.iter().flat_map(|it| entries(&it.join("versions")));
         let user = self.home().join(".local");
         let mut copies = BTreeSet::new();
         for folder in installations.iter().chain(linked_to_project).cloned().chain(versions).chain([user]) {
             for site in site_packages(&folder) {
-                copies.extend(modules.iter().flat_map(|it| [site.join(it), site.join(format!("{it}.py"))]));
+                copies.extend(modules.iter().flat_map(|module| [site.join(module), site.join(format!("{module}.py"))]));
             }
             let holds_installed_programs =
                 folder.ends_with(".cargo/bin") || (folder.ends_with("go/bin") && !folder.join("go").exists());
-            let packages = packages.iter().map(|it| {
-                if holds_installed_programs { folder.join(it) } else { folder.join("lib/node_modules").join(it) }
+            let packages = packages.iter().map(|package| {
+                if holds_installed_programs {
+                    folder.join(package)
+                } else {
+                    folder.join("lib/node_modules").join(package)
+                }
             });
             copies.extend(packages);
         }
-        copies.into_iter().filter(|it| it.exists() && self.in_project(it).is_none()).collect()
+        copies.into_iter().filter(|copy| copy.exists() && self.in_checkout(copy).is_none()).collect()
     }
 }
 
 /// Lets cargo download again: removes the variables that make it work offline from the user's `CARGO_HOME`.
-pub(crate) fn end_offline_use(sandbox: &mut Sandbox) {
+pub(crate) fn end_offline_use(sandbox: &mut SandboxSection) {
     let registry = sandbox.environment.get("CARGO_HOME").map(|it| Path::new(it).join("registry"));
-    if registry.is_some_and(|it| sandbox.toolchains.contains(&it) || !it.exists()) {
+    if registry.is_some_and(|registry| sandbox.toolchains.contains(&registry) || !registry.exists()) {
         sandbox.environment.retain(|name, _| !["CARGO_HOME", "CARGO_NET_OFFLINE"].contains(&name.as_str()));
     }
 }
@@ -187,17 +210,20 @@ fn entries(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
 
 /// The folders in which an installation has packages of Python.
 fn site_packages(installation: &Path) -> Vec<PathBuf> {
-    let is_python = |path: &PathBuf| path.file_name().is_some_and(|it| it.to_string_lossy().starts_with("python"));
+    let is_python = |path: &PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("python"));
     let versions = entries(&installation.join("lib")).filter(is_python);
-    versions.flat_map(|it| [it.join("site-packages"), it.join("dist-packages")]).filter(|it| it.is_dir()).collect()
+    versions
+        .flat_map(|version| [version.join("site-packages"), version.join("dist-packages")])
+        .filter(|it| it.is_dir())
+        .collect()
 }
 
 /// What the programs in a folder of `PATH` need: the folder, the libraries beside it, and their interpreter.
 fn installation(folder: &Path, home: &Path) -> Vec<PathBuf> {
     let with_parent = |folder: &Path| {
         let is_program_folder = ["bin", "shims"].iter().any(|it| folder.ends_with(it));
-        // These parent folders also hold credentials, so only their `lib` is shown.
-        let is_private = |it: &&Path| *it == home || it.ends_with(".cargo") || it.ends_with(".local");
+        // These parent folders also hold credentials, so only their `lib` is mounted.
+        let is_private = |parent: &&Path| *parent == home || parent.ends_with(".cargo") || parent.ends_with(".local");
         match folder.parent().filter(|_| is_program_folder) {
             Some(parent) if is_private(&parent) => vec![folder.to_owned(), parent.join("lib")],
             Some(parent) if is_installation(parent) => vec![folder.to_owned(), parent.to_owned()],
@@ -206,20 +232,20 @@ fn installation(folder: &Path, home: &Path) -> Vec<PathBuf> {
     };
     // The interpreter of a virtual environment is a link to another installation, perhaps through further links.
     let links = ["python", "python3"].map(|it| folder.join(it));
-    let interpreters = links.iter().flat_map(|it| [it.read_link().ok(), it.canonicalize().ok()]).flatten();
+    let interpreters = links.iter().flat_map(|link| [link.read_link().ok(), link.canonicalize().ok()]).flatten();
     let interpreters = Vec::from_iter(interpreters.filter(|it| it.is_absolute()));
     let interpreter_folders = interpreters.iter().filter_map(|it| it.parent()).flat_map(with_parent);
     with_parent(folder).into_iter().chain(interpreter_folders).collect()
 }
 
-/// The paths that the sandbox must show for the symbolic links in a folder of `PATH`, such as the links that pipx
+/// The paths that the sandbox must mount for the symbolic links in a folder of `PATH`, such as the links that pipx
 /// creates. If a link leads into the `bin` of an installation, that is the whole installation. Otherwise it is only the
 /// target file.
 fn link_targets(folder: &Path, home: &Path) -> Vec<PathBuf> {
     let targets = entries(folder).filter(|it| it.is_symlink()).filter_map(|it| it.canonicalize().ok());
 
-    let needed = targets.filter(|it| it.is_file() && !is_system(it)).flat_map(|target| {
-        match target.parent().filter(|it| it.ends_with("bin") && it.parent().is_some_and(is_installation)) {
+    let needed = targets.filter(|target| target.is_file() && !is_system(target)).flat_map(|target| {
+        match target.parent().filter(|parent| parent.ends_with("bin") && parent.parent().is_some_and(is_installation)) {
             Some(programs) => installation(programs, home),
             None => vec![target],
         }
@@ -228,13 +254,13 @@ fn link_targets(folder: &Path, home: &Path) -> Vec<PathBuf> {
 }
 
 /// Whether the parent of a `bin` or `shims` folder is an installation, which holds the files that these programs need.
-/// Any other parent must not be shown, because it may hold credentials or be a project.
+/// Any other parent must not be mounted, because it may hold credentials or be a project.
 fn is_installation(folder: &Path) -> bool {
     let has = |name: &str| folder.join(name).exists();
     ["pyvenv.cfg", "libexec", "versions", "pkg/tool"].into_iter().any(has) || (has("lib") && !has(".git"))
 }
 
-/// Whether every sandbox shows this path.
+/// Whether every sandbox mounts this path.
 fn is_system(path: &Path) -> bool {
     ["/usr", "/bin", "/sbin", "/lib"].iter().any(|it| path.starts_with(it))
 }
@@ -242,9 +268,10 @@ fn is_system(path: &Path) -> bool {
 /// Keeps the folders that exist, are allowed, and are not system folders. Then drops each folder that lies inside
 /// another folder of the result.
 pub(crate) fn outermost(folders: Vec<PathBuf>, is_allowed: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
-    let plain = folders.iter().map(|it| it.components().collect::<PathBuf>());
-    let folders: BTreeSet<PathBuf> = plain.filter(|it| it.exists() && !is_system(it) && is_allowed(it)).collect();
-    let is_outermost = |it: &&PathBuf| !it.ancestors().skip(1).any(|above| folders.contains(above));
+    let plain = folders.iter().map(|folder| folder.components().collect::<PathBuf>());
+    let folders: BTreeSet<PathBuf> =
+        plain.filter(|folder| folder.exists() && !is_system(folder) && is_allowed(folder)).collect();
+    let is_outermost = |folder: &&PathBuf| !folder.ancestors().skip(1).any(|above| folders.contains(above));
     folders.iter().filter(is_outermost).cloned().collect()
 }
 
@@ -275,18 +302,19 @@ mod tests {
             .map(inside);
         let path = std::env::join_paths(path).expect("plain").into_string().ok();
         let names = Names { modules: ["calc".to_owned()].into(), has_src: true, packages: ["calc".to_owned()].into() };
-        let host = Host {
+        let machine = UserMachine {
             variables: &|name| match name {
                 "HOME" => Some(home.display().to_string()),
                 "PATH" => path.clone(),
                 "https_proxy" => Some("http://me:secret@proxy".to_owned()),
                 _ => None,
             },
-            trees: &[inside("app")],
+            work_trees: &[inside("app")],
             names: &names,
             organism: &inside("organism"),
         };
-        let sandbox = host.sandbox("pytest", "", false);
+        let may_download = false;
+        let sandbox = machine.sandbox("pytest", "", may_download);
         let shown = [
             ".cargo/bin",
             ".docker/bin",

@@ -1,7 +1,7 @@
 //! Tries a check in the sandbox of a runner on this machine.
 //!
-//! In such a *trial*, the check must pass on the default branch, and must fail once the source files are broken. If the
-//! check lists no hosts for its setup, the trial also learns which hosts the setup uses.
+//! The check must pass on the default branch, and must fail once the source files are broken. If the check lists no
+//! hosts for its setup, the trial also learns which hosts the setup uses.
 
 use std::path::Path;
 use std::pin::pin;
@@ -20,7 +20,7 @@ use redlatch_types::Canonical;
 use redlatch_types::records::{CheckRule, RefProtection};
 use toml::{Table, Value};
 
-use super::survey::Survey;
+use super::survey::ProjectSurvey;
 use crate::found::system::Account;
 use crate::services::binary;
 
@@ -30,7 +30,7 @@ pub(crate) const RUNNER_FILE: &str = "clients/runner/runner.toml";
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Where a trial runs.
-pub(crate) struct Site<'a> {
+pub(crate) struct TrialEnvironment<'a> {
     /// Path or URL of the repository.
     pub(crate) repo: &'a str,
     pub(crate) protection: RefProtection,
@@ -42,7 +42,7 @@ pub(crate) struct Site<'a> {
     pub(crate) account: Option<&'a Account>,
 }
 
-impl Site<'_> {
+impl TrialEnvironment<'_> {
     /// Tries a check, and reports the progress.
     ///
     /// # Errors
@@ -96,7 +96,7 @@ pub(crate) fn address<'a>(client: &'a Client, rules: &'a InForce, repository: &s
 /// development organism `organism`. Without such a runner, uses a sandbox with the programs of this terminal.
 ///
 /// # Errors
-/// As [`Site::run`].
+/// As [`TrialEnvironment::run`].
 pub(crate) async fn run_here(
     check: &CheckRule,
     repo: &str,
@@ -106,21 +106,24 @@ pub(crate) async fn run_here(
 ) -> Result<Trial, Failure> {
     let work = tempfile::tempdir().map_err(FileError::io("create", Path::new("a temporary folder")))?;
     let sandbox = match organism.map(|it| it.join(RUNNER_FILE)).filter(|it| it.exists()) {
-        Some(file) => read_service(&file)?.1,
+        Some(file) => read_sandbox(&file)?,
         None => {
             let has_network = false;
-            let sandbox = Survey::of(".").sandbox(work.path(), &Check::of(check), has_network, reporter);
-            Table::try_from(sandbox).map_err(|it| Failure::usage(format!("a path in PATH is unusable: {it}")))?
+            let sandbox = ProjectSurvey::of(".").sandbox(work.path(), &Check::of(check), has_network, reporter);
+            Table::try_from(sandbox).map_err(|error| Failure::usage(format!("a path in PATH is unusable: {error}")))?
         }
     };
-    Site { repo, protection, sandbox, folder: work.path(), account: None }.run(check, reporter).await
+    TrialEnvironment { repo, protection, sandbox, folder: work.path(), account: None }.run(check, reporter).await
 }
 
-/// The settings of a runner, worker or reviewer, and their section `[sandbox]`.
-pub(crate) fn read_service(file: &Path) -> Result<(Table, Table), Failure> {
+/// Reads the section `[sandbox]` from the configuration file of a runner, worker or reviewer.
+pub(crate) fn read_sandbox(file: &Path) -> Result<Table, Failure> {
     let settings: Table = config::load(&Sources::none().file(file))?;
-    let sandbox = settings.get("sandbox").and_then(Value::as_table).cloned();
-    Ok((settings, sandbox.unwrap_or_default()))
+    Ok(sandbox_section(&settings))
+}
+
+pub(crate) fn sandbox_section(settings: &Table) -> Table {
+    settings.get("sandbox").and_then(Value::as_table).cloned().unwrap_or_default()
 }
 
 /// Reports the result of a trial.
@@ -130,7 +133,7 @@ pub(crate) fn report(trial: &Trial, reporter: &Reporter) {
 }
 
 /// Reports the result of a trial, or why the check binds without one. Returns the trial if it has run.
-pub(crate) fn conclude(check: &CheckRule, result: Result<Trial, Failure>, reporter: &Reporter) -> Option<Trial> {
+pub(crate) fn report_outcome(check: &CheckRule, result: Result<Trial, Failure>, reporter: &Reporter) -> Option<Trial> {
     match &result {
         Ok(trial) => report(trial, reporter),
         Err(failure) => reporter.notice(untried_text(check, failure)),

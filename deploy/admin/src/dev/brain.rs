@@ -14,7 +14,7 @@ use redlatch_terminal::{Common, output};
 use redlatch_types::records::ActorKind;
 
 use super::grow;
-use super::process::{Process, run_tool};
+use super::process::{DevProcess, run_tool};
 use super::processes::Processes;
 use crate::found::provider::WORKER;
 use crate::kinds::{BRAIN, ProcessKind, RUNNER, configurations};
@@ -23,7 +23,8 @@ use crate::kinds::{BRAIN, ProcessKind, RUNNER, configurations};
 pub(super) async fn add(folder: &Path, operator: &Common) -> Result<(), Failure> {
     let client = operator.client("operator")?.for_call().await?;
     let rules = client.in_force().await?;
-    let gates = rules.subjects.iter().filter(|it| it.actor_kind == ActorKind::Gate && it.revoked_at.is_none());
+    let gates =
+        rules.subjects.iter().filter(|subject| subject.actor_kind == ActorKind::Gate && subject.revoked_at.is_none());
     let mut repositories = rules.repositories_among(gates.flat_map(|it| &it.scopes));
     repositories.sort();
     repositories.dedup();
@@ -33,9 +34,9 @@ pub(super) async fn add(folder: &Path, operator: &Common) -> Result<(), Failure>
         run_tool(folder, &arguments).await?;
     }
 
-    for repository in repositories.iter().filter(|it| rules.constitution.served_in(it).is_none()) {
+    for repository in repositories.iter().filter(|repository| rules.constitution.served_in(repository).is_none()) {
         let change = Change::Serve(ServedPaths { repository: repository.to_string(), paths: vec!["**".to_owned()] });
-        grow::apply(folder, operator, &change).await?;
+        grow::propose_and_approve(folder, operator, &change).await?;
         output::note(&format!(
             "agents may ask the brain about every file of {repository}; redlatch propose brain limits that"
         ));
@@ -44,16 +45,20 @@ pub(super) async fn add(folder: &Path, operator: &Common) -> Result<(), Failure>
 }
 
 /// Writes the brain's address into the configuration of each client that has no `brain` key yet.
-pub(super) fn announce(folder: &Path, brain: &Process) -> Result<(), Failure> {
+pub(super) fn announce(folder: &Path, brain: &DevProcess) -> Result<(), Failure> {
     let clients = ProcessKind { file: "client.toml", ..BRAIN };
     write_address(folder, &clients, brain.address("clients")?, |_| true).map(drop)
 }
 
 /// Gives the address of a running brain to each worker that has no `brain` key yet, and restarts these workers.
-pub(super) async fn connect_workers(folder: &Path, processes: &mut Processes, ready: Duration) -> Result<(), Failure> {
+pub(super) async fn connect_workers(
+    folder: &Path,
+    processes: &mut Processes,
+    ready_within: Duration,
+) -> Result<(), Failure> {
     let Some(brain) = processes.all().iter().find(|it| it.role == BRAIN.role) else { return Ok(()) };
     let files = write_address(folder, &RUNNER, brain.address("clients")?, is_worker)?;
-    processes.restart_runners(&files, ready).await
+    processes.restart_runners(&files, ready_within).await
 }
 
 fn is_worker(settings: &toml::Table) -> bool {

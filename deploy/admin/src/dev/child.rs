@@ -22,7 +22,7 @@ use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task;
 
-use super::tether::Tether;
+use super::tether::OrphanGuard;
 
 /// How long a process may take to stop before it is killed.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
@@ -37,9 +37,9 @@ pub struct Child {
     process: std::process::Child,
     log: PathBuf,
     pid_file: Option<PathBuf>,
-    tether: Option<Tether>,
-    /// Its exit status, once it has ended.
-    ended: Option<ExitStatus>,
+    orphan_guard: Option<OrphanGuard>,
+    /// `None` until the process has ended.
+    exit_status: Option<ExitStatus>,
     has_ignored_stop: bool,
 }
 
@@ -48,7 +48,14 @@ impl Child {
     pub fn spawn(command: &mut std::process::Command, log: &Path) -> io::Result<Child> {
         let output = File::options().create(true).append(true).open(log)?;
         let process = command.stdout(output.try_clone()?).stderr(output).spawn()?;
-        Ok(Child { process, log: log.to_owned(), pid_file: None, tether: None, ended: None, has_ignored_stop: false })
+        Ok(Child {
+            process,
+            log: log.to_owned(),
+            pid_file: None,
+            orphan_guard: None,
+            exit_status: None,
+            has_ignored_stop: false,
+        })
     }
 
     /// Starts a service. Its output goes to `logs/NAME.log`, and its pid to `run/NAME.pid`, both in `folder`. It does
@@ -68,7 +75,7 @@ impl Child {
         let log = folder.join("logs").join(format!("{name}.log"));
         let not_started = |error| Failure::new(ExitCode::Error, format!("cannot start {name}: {error}"));
         let mut child = Child::spawn(command.stdin(Stdio::null()).as_std_mut(), &log).map_err(not_started)?;
-        child.tether = Some(Tether::to(child.pid()).map_err(not_started)?);
+        child.orphan_guard = Some(OrphanGuard::spawn(child.pid()).map_err(not_started)?);
         let pid_file = folder.join("run").join(format!("{name}.pid"));
         file::replace_file(&pid_file, format!("{}\n", child.pid()).as_bytes(), Access::Public)?;
         child.pid_file = Some(pid_file);
@@ -96,15 +103,15 @@ impl Child {
     }
 
     fn try_wait(&mut self) -> io::Result<Option<ExitStatus>> {
-        self.ended = self.process.try_wait()?;
-        if self.ended.is_some()
+        self.exit_status = self.process.try_wait()?;
+        if self.exit_status.is_some()
             && let Some(pid_file) = self.pid_file.take()
         {
             // The system may give this pid to another process.
-            self.tether = None;
+            self.orphan_guard = None;
             std::fs::remove_file(pid_file).ignore("the file may be gone already");
         }
-        Ok(self.ended)
+        Ok(self.exit_status)
     }
 
     /// Waits until the process has ended, and returns its exit status as text.
@@ -113,7 +120,7 @@ impl Child {
     }
 
     async fn wait(&mut self) -> io::Result<ExitStatus> {
-        // Subscribe before the first look, so that an exit between the two is not missed.
+        // Subscribe before the first poll, so that an exit between the two is not missed.
         let mut any_child_changed = signal(SignalKind::child())?;
         loop {
             if let Some(status) = self.try_wait()? {
@@ -141,7 +148,7 @@ impl Child {
     /// Sends a signal, unless the process has ended.
     pub fn signal(&self, signal: Signal) {
         let pid = i32::try_from(self.pid()).ok().and_then(Pid::from_raw);
-        if let (Some(pid), None) = (pid, self.ended) {
+        if let (Some(pid), None) = (pid, self.exit_status) {
             kill_process(pid, signal).ignore("fails only if the process has just ended");
         }
     }

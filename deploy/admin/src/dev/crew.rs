@@ -1,8 +1,7 @@
-//! Sets up the *crew* of a development organism: the workers and reviewers that `redlatch dev --worker --reviewer` asks
-//! for. Each *member* of the crew is a service that runs a *provider*, which is a coding agent or model.
+//! Sets up the workers and reviewers that `redlatch dev --worker --reviewer` asks for.
 //!
-//! This module finds the provider's programs and API keys, admits new members, writes their configurations, and writes
-//! a template for the brief of a first mission.
+//! This module finds the programs and API keys of their providers, admits new services, writes their configurations,
+//! and writes a template for the brief of a first mission.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -19,12 +18,12 @@ use redlatch_types::records::Tier;
 use toml::{Table, Value};
 use zeroize::Zeroizing;
 
-use super::grow;
+use super::grow::{self, OperatorView};
 use super::process::run_tool;
-use crate::check::toolchains::{Variables, outermost};
-use crate::check::trial::read_service;
+use crate::check::toolchains::{VariableReader, outermost};
+use crate::check::trial::read_sandbox;
 use crate::found::configs::runner;
-use crate::found::init::configs;
+use crate::found::init::{AgentServiceName, configs};
 use crate::found::provider::{CHOICES, Provider, REVIEWER, WORKER};
 use crate::kinds::names;
 
@@ -33,7 +32,7 @@ const BRIEF_FILE: &str = "mission.toml";
 
 /// The providers that the user has chosen.
 #[derive(Args)]
-pub(super) struct CrewOptions {
+pub(super) struct AgentServiceOptions {
     /// Start a worker: claude, codex, gemini, a file NAME.toml, or a command. Repeat it for fallbacks. The key comes
     /// from ANTHROPIC_API_KEY, OPENAI_API_KEY or GEMINI_API_KEY, and a gateway from ANTHROPIC_BASE_URL,
     /// OPENAI_BASE_URL or GOOGLE_GEMINI_BASE_URL.
@@ -45,30 +44,38 @@ pub(super) struct CrewOptions {
 }
 
 /// A worker or reviewer.
-pub(super) struct Member {
+pub(super) struct AgentService {
     name: String,
     folder: PathBuf,
     provider: Provider,
     /// The files and folders that must be visible in the sandbox, so that the provider's programs can run.
     programs: Vec<PathBuf>,
-    /// The API keys to write: the path of each key file, and its content.
-    keys: Vec<(PathBuf, Zeroizing<String>)>,
+    keys: Vec<ApiKeyFile>,
+}
+
+struct ApiKeyFile {
+    file: PathBuf,
+    key: Zeroizing<String>,
 }
 
 fn usage(text: String) -> Failure {
     Failure::new(ExitCode::Usage, text)
 }
 
-impl CrewOptions {
-    /// Returns one member for each `--worker` and `--reviewer`, with its programs and keys. Writes nothing.
+impl AgentServiceOptions {
+    /// Returns one service for each `--worker` and `--reviewer`, with its programs and keys. Writes nothing.
     ///
     /// # Errors
     /// [`Failure`] if a program or a key is missing.
-    pub(super) fn members(&self, organism: &Path, variables: Variables<'_>) -> Result<Vec<Member>, Failure> {
+    pub(super) fn services(
+        &self,
+        organism: &Path,
+        variables: VariableReader<'_>,
+    ) -> Result<Vec<AgentService>, Failure> {
         if !self.worker.is_empty() && self.reviewer.is_empty() && !is_service(organism, REVIEWER) {
             return Err(usage("a worker needs a reviewer".to_owned()).hint("add --reviewer PROVIDER"));
         }
-        let mut members = Vec::new();
+        let mut services = Vec::new();
         for (role, choices) in [(WORKER, &self.worker), (REVIEWER, &self.reviewer)] {
             if choices.len() > RUN_PARTIES_MAX {
                 return Err(usage(format!("--{role} is given {} times", choices.len()))
@@ -76,7 +83,7 @@ impl CrewOptions {
             }
             for (name, choice) in names(role).zip(choices) {
                 let provider = Provider::read(role, choice, variables)?;
-                let is_name = choice.chars().all(|it| it.is_alphanumeric() || it == '-');
+                let is_name = choice.chars().all(|character| character.is_alphanumeric() || character == '-');
                 if is_name && find_program(choice, variables).is_none() {
                     return Err(usage(format!("--{role} {choice}: this program is not in your PATH"))
                         .hint(format!("install it, or {CHOICES}")));
@@ -85,7 +92,7 @@ impl CrewOptions {
                 let lines =
                     ["command", "ready_command"].into_iter().filter_map(|it| provider.section.get(it)?.as_str());
                 let programs = lines.filter_map(|it| find_program(it, variables));
-                members.push(Member {
+                services.push(AgentService {
                     programs: programs.flat_map(installed_files).collect(),
                     keys: keys(&provider, &folder, variables)?,
                     name,
@@ -94,17 +101,17 @@ impl CrewOptions {
                 });
             }
         }
-        Ok(members)
+        Ok(services)
     }
 }
 
 /// Finds the program that a command line runs, after any `NAME=VALUE` words. `None` unless the program is in the user's
 /// `PATH`, or has an absolute path.
-fn find_program(line: &str, variables: Variables<'_>) -> Option<PathBuf> {
+fn find_program(line: &str, variables: VariableReader<'_>) -> Option<PathBuf> {
     let name = line.split_whitespace().find(|it| !it.contains('='))?;
     let folders = variables("PATH")?;
     let mut paths = std::env::split_paths(&folders).map(|it| it.join(name));
-    paths.find(|it| it.is_absolute() && it.is_file())
+    paths.find(|path| path.is_absolute() && path.is_file())
 }
 
 /// Returns the two paths that the sandbox needs for a program: the program, which may be a link, and the link's target.
@@ -122,17 +129,13 @@ fn installed_files(program: PathBuf) -> [PathBuf; 2] {
 /// Reads the provider's API keys from the user's variables, and returns each key with the file that is to hold it. A
 /// variable may be unset if its file exists. Only files directly in the service's folder are returned, so that no other
 /// file is overwritten.
-fn keys(
-    provider: &Provider,
-    folder: &Path,
-    variables: Variables<'_>,
-) -> Result<Vec<(PathBuf, Zeroizing<String>)>, Failure> {
+fn keys(provider: &Provider, folder: &Path, variables: VariableReader<'_>) -> Result<Vec<ApiKeyFile>, Failure> {
     let mut keys = Vec::new();
-    for (variable, name) in provider.key_files().filter(|(_, it)| it.components().count() == 1) {
+    for (variable, name) in provider.key_files().filter(|(_, name)| name.components().count() == 1) {
         let file = folder.join(name);
         let role = provider.role;
         match variables(variable).map(Zeroizing::new) {
-            Some(key) if !key.trim().is_empty() => keys.push((file, key)),
+            Some(key) if !key.trim().is_empty() => keys.push(ApiKeyFile { file, key }),
             _ if file.exists() => {}
             _ => {
                 let text = format!("the {role} needs a key, but {variable} is not set");
@@ -143,9 +146,11 @@ fn keys(
     Ok(keys)
 }
 
-/// Name and role of each member.
-pub(super) fn roles(members: &[Member]) -> Vec<(String, &'static str)> {
-    members.iter().map(|it| (it.name.clone(), it.provider.role)).collect()
+pub(super) fn names_and_roles(services: &[AgentService]) -> Vec<AgentServiceName> {
+    services
+        .iter()
+        .map(|service| AgentServiceName { name: service.name.clone(), role: service.provider.role })
+        .collect()
 }
 
 /// Whether the organism has a runner, worker or reviewer with this name.
@@ -153,57 +158,61 @@ pub(super) fn is_service(organism: &Path, name: &str) -> bool {
     organism.join("clients").join(name).join("runner.toml").exists()
 }
 
-/// Writes the provider and the keys of each member that the organism already has. They replace the earlier settings.
+/// Writes the provider and the keys of each service that the organism already has. They replace the earlier settings.
 ///
 /// # Errors
 /// [`Failure`] if the organism has more services of a role than the options name.
-pub(super) fn configure(organism: &Path, members: &[Member]) -> Result<(), Failure> {
+pub(super) fn configure(organism: &Path, services: &[AgentService]) -> Result<(), Failure> {
     for role in [WORKER, REVIEWER] {
-        let given = members.iter().filter(|it| it.provider.role == role).count();
-        // If the name after the last given member exists too, the options leave out a service.
-        if let Some(name) = names(role).nth(given).filter(|it| given > 0 && is_service(organism, it)) {
+        let given = services.iter().filter(|it| it.provider.role == role).count();
+        // If the name after the last given service exists too, the options leave out a service.
+        if let Some(name) = names(role).nth(given).filter(|name| given > 0 && is_service(organism, name)) {
             return Err(usage(format!("the organism in {} also has {name}", organism.display()))
                 .hint(format!("give --{role} once for each {role}, or leave it out")));
         }
     }
-    members.iter().filter(|it| is_service(organism, &it.name)).try_for_each(Member::configure)
+    services.iter().filter(|it| is_service(organism, &it.name)).try_for_each(AgentService::configure)
 }
 
-/// Admits the members that the running organism lacks. Returns their configuration files.
+/// Admits the services that the running organism lacks. Returns their configuration files.
 ///
 /// # Errors
 /// [`Failure`] if the journal refuses an admission.
-pub(super) async fn admit_new(organism: &Path, members: &[Member], operator: &Common) -> Result<Vec<PathBuf>, Failure> {
+pub(super) async fn admit_new(
+    organism: &Path,
+    services: &[AgentService],
+    operator: &Common,
+) -> Result<Vec<PathBuf>, Failure> {
     let mut files = Vec::new();
-    for member in members.iter().filter(|it| !is_service(organism, &it.name)) {
-        output::note(&format!("adding {}", member.name));
-        member.admit(organism, operator).await?;
+    for service in services.iter().filter(|it| !is_service(organism, &it.name)) {
+        output::note(&format!("adding {}", service.name));
+        service.admit(organism, operator).await?;
         let load = |name: &str| Sources::none().file(organism.join("clients").join(name).join("client.toml"));
         // The new service gets the repositories and the sandbox of the first runner.
-        let member_config: ClientConfig = config::load(&load(&member.name))?;
+        let client_config: ClientConfig = config::load(&load(&service.name))?;
         let runner_config: ClientConfig = config::load(&load("runner"))?;
-        let (_, sandbox) = read_service(&organism.join("clients/runner/runner.toml"))?;
-        let member_config = ClientConfig { repositories: runner_config.repositories, ..member_config };
-        let service =
-            runner::config(member_config, sandbox.try_into().unwrap_or_default(), configs::listen()?.diagnostics);
-        let file = member.folder.join("runner.toml");
-        file::create_file(&file, config::print(&service)?.as_bytes(), Access::Private)?;
-        member.configure()?;
+        let sandbox = read_sandbox(&organism.join("clients/runner/runner.toml"))?;
+        let client_config = ClientConfig { repositories: runner_config.repositories, ..client_config };
+        let runner_toml =
+            runner::config(client_config, sandbox.try_into().unwrap_or_default(), configs::listen()?.diagnostics);
+        let file = service.folder.join("runner.toml");
+        file::create_file(&file, config::print(&runner_toml)?.as_bytes(), Access::Private)?;
+        service.configure()?;
         files.push(file);
     }
     Ok(files)
 }
 
-impl Member {
-    /// Admits this member as an agent. A worker is then promoted to A3, the tier that it would have in a new organism.
+impl AgentService {
+    /// Admits this service as an agent. A worker is then promoted to A3, the tier that it would have in a new organism.
     /// If an evidence rule is in force, the worker must earn that tier instead.
     async fn admit(&self, organism: &Path, operator: &Common) -> Result<(), Failure> {
-        let (client, rules, _) = grow::own_check(operator).await?;
+        let OperatorView { client, rules, .. } = OperatorView::fetch(operator).await?;
         let mut arguments = vec!["admit", &self.name, "--new", "agent", "--repository", grow::repository(&client)];
         let is_worker = self.provider.role == WORKER;
         // A grant needs a dataset and a rollback plan. The file `DEVELOPMENT` stands in for both.
-        let notice = organism.join("DEVELOPMENT").display().to_string();
-        let files = ["--dataset", &notice, "--rollback-plan", &notice];
+        let placeholder = organism.join("DEVELOPMENT").display().to_string();
+        let files = ["--dataset", &placeholder, "--rollback-plan", &placeholder];
         if is_worker {
             arguments.extend(files);
         }
@@ -219,8 +228,11 @@ impl Member {
             return Ok(());
         }
         let grants = client.for_call().await?.in_force().await?.grants;
-        let reached =
-            grants.iter().filter(|(it, _)| it.subject_id.as_str() == self.name).map(|(it, _)| it.max_tier).max();
+        let reached = grants
+            .iter()
+            .filter(|(grant, _)| grant.subject_id.as_str() == self.name)
+            .map(|(grant, _)| grant.max_tier)
+            .max();
         // One promotion for each tier that the worker still lacks.
         for _ in [Tier::A2, Tier::A3].into_iter().filter(|it| reached < Some(*it)) {
             let promote =
@@ -228,7 +240,7 @@ impl Member {
             let answer = serde_json::from_slice(&run_tool(organism, &promote).await?);
             let Proposed { intent, .. } =
                 answer.map_err(|error| Failure::new(ExitCode::Error, format!("cannot read a proposal: {error}")))?;
-            grow::decide(organism, &client.for_call().await?, intent).await?;
+            grow::approve_and_await(organism, &client.for_call().await?, intent).await?;
         }
         Ok(())
     }
@@ -236,7 +248,7 @@ impl Member {
     /// Writes the key files, and updates `runner.toml`: sets the provider, and makes its programs visible in the
     /// sandbox.
     fn configure(&self) -> Result<(), Failure> {
-        for (file, key) in &self.keys {
+        for ApiKeyFile { file, key } in &self.keys {
             file::replace_file(file, key.trim().as_bytes(), Access::Private)?;
         }
         let path = self.folder.join("runner.toml");
@@ -247,7 +259,7 @@ impl Member {
             let listed: BTreeSet<PathBuf> = listed.collect();
             let is_hidden = |path: &Path| !path.ancestors().any(|it| listed.contains(it));
             let added = outermost(self.programs.clone(), is_hidden);
-            toolchains.extend(added.iter().map(|it| Value::from(it.display().to_string())));
+            toolchains.extend(added.iter().map(|path| Value::from(path.display().to_string())));
         }
         Ok(file::replace_file(&path, config::print(&settings)?.as_bytes(), Access::Private)?)
     }
@@ -286,7 +298,7 @@ pub(super) fn next_commands(organism: &Path, needs_dir: bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::found::init::{self, Shape};
+    use crate::found::init::{self, InitOptions};
 
     #[test]
     fn gives_each_service_its_provider_and_key_and_only_workers_a_grant() {
@@ -296,12 +308,12 @@ mod tests {
         file::create_private_folder(&versions).expect("created");
         file::create_file(&versions.join("1"), b"", Access::Public).expect("written");
         std::os::unix::fs::symlink(versions.join("1"), home.join("claude")).expect("linked");
-        let members = |workers: &[&str], key: &str| {
-            let options = CrewOptions {
+        let services = |workers: &[&str], key: &str| {
+            let options = AgentServiceOptions {
                 worker: workers.iter().map(ToString::to_string).collect(),
                 reviewer: vec!["sh review.sh".to_owned()],
             };
-            options.members(&organism, &|name| match name {
+            options.services(&organism, &|name| match name {
                 "PATH" => Some(home.display().to_string()),
                 "ANTHROPIC_API_KEY" => Some(key.to_owned()),
                 _ => None,
@@ -312,19 +324,19 @@ mod tests {
             (&["cluade"], "not in your PATH"),
             (&["sh a"; 9], "9 times"),
         ] {
-            let failure = members(workers, "").err().expect(reason);
+            let failure = services(workers, "").err().expect(reason);
             assert!(failure.text.contains(reason), "{failure}");
         }
 
-        let first = members(&["claude", "sh a"], "secret\n").expect("complete");
-        let mut shape = Shape::default().with_checks(Vec::new());
-        shape.crew = roles(&first);
-        let genesis = init::make(&organism, &shape).expect("made");
+        let first = services(&["claude", "sh a"], "secret\n").expect("complete");
+        let mut init_options = InitOptions::default().with_checks(Vec::new());
+        init_options.agent_services = names_and_roles(&first);
+        let genesis = init::make(&organism, &init_options).expect("made");
         let holders: Vec<_> = genesis.grants.iter().map(|it| it.subject_id.as_str()).collect();
         assert_eq!(holders, ["agent", "worker", "worker-2"]);
         configure(&organism, &first).expect("configured");
 
-        let again = members(&["claude", "sh b"], "").expect("the key is stored");
+        let again = services(&["claude", "sh b"], "").expect("the key is stored");
         configure(&organism, &again).expect("configured");
         let key = file::read_private(&again[0].folder.join("claude.key")).expect("private");
         assert_eq!(&key[..], b"secret");
@@ -334,7 +346,7 @@ mod tests {
         assert_eq!(settings(0)["sandbox"]["toolchains"], serde_json::json!([home.join("claude"), versions]));
         assert_eq!(settings(1)["worker"]["command"], "sh b");
         assert_eq!(settings(2)["reviewer"]["command"], "sh review.sh");
-        let fewer = members(&["claude"], "").expect("complete");
+        let fewer = services(&["claude"], "").expect("complete");
         configure(&organism, &fewer).expect_err("worker-2 would go on");
     }
 }

@@ -7,8 +7,8 @@ use redlatch_client::git::Git;
 use redlatch_types::records::CheckRule;
 use toml::Table;
 
-use super::project::Project;
-use crate::check::survey::Survey;
+use super::project::ProjectOptions;
+use crate::check::survey::ProjectSurvey;
 
 /// The check of a new organism.
 pub struct FirstCheck {
@@ -22,7 +22,7 @@ pub struct FirstCheck {
 
 impl FirstCheck {
     /// The check for the files of `commit`. `command` and `setup` are the options `--check` and `--setup`. The sandbox
-    /// shows no folder that contains `private`.
+    /// mounts no folder that contains `private`.
     ///
     /// # Errors
     /// [`Failure`] if the files do not tell how the tests run, or if a command is invalid.
@@ -33,14 +33,14 @@ impl FirstCheck {
         setup: Option<&str>,
         private: &Path,
     ) -> Result<FirstCheck, Failure> {
-        let mut survey = Survey::of_commit(clone, commit);
-        let check = Project::with_commands(command, setup).first_check(&mut survey, "demo")?.with_defaults();
+        let mut survey = ProjectSurvey::of_commit(clone, commit);
+        let check = ProjectOptions::with_commands(command, setup).first_check(&mut survey, "demo")?.with_defaults();
         let may_download = false;
-        let sandbox = survey.host(private).sandbox(&check.command, &check.setup, may_download);
+        let sandbox = survey.machine(private).sandbox(&check.command, &check.setup, may_download);
         Ok(FirstCheck {
             check: check.record().map_err(Failure::usage)?,
             sandbox: Table::try_from(sandbox)
-                .map_err(|it| Failure::usage(format!("a path in PATH is unusable: {it}")))?,
+                .map_err(|error| Failure::usage(format!("a path in PATH is unusable: {error}")))?,
             notes: if command.is_none() { survey.notes() } else { Vec::new() },
         })
     }

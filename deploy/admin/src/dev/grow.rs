@@ -6,7 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use redlatch_base::config;
+use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world::Monotonic;
@@ -18,26 +18,26 @@ use redlatch_types::IntentDigest;
 use redlatch_types::records::CheckRule;
 use toml::Table;
 
-use super::project::{CHECK, Project};
+use super::project::{DEV_CHECK_NAME, ProjectOptions};
 use super::record::made_for;
 use crate::approvers::{self, APPROVAL_TIMEOUT};
-use crate::check::survey::Survey;
+use crate::check::survey::ProjectSurvey;
 use crate::check::toolchains::{PROJECT_VARIABLES, end_offline_use};
-use crate::check::trial::read_service;
-use crate::found::configs::runner::Sandbox;
-use crate::found::init::Shape;
+use crate::check::trial::sandbox_section;
+use crate::found::configs::runner::SandboxSection;
+use crate::found::init::InitOptions;
 use crate::kinds::{RUNNER, configurations, nodes};
 
 /// Refuses `--nodes`, `--name` and `--repository` if they differ from the existing organism. Only a new organism can
 /// take these options.
-pub(super) fn check_shape(folder: &Path, shape: &Shape, operator: &Common) -> Result<(), Failure> {
+pub(super) fn check_init_options(folder: &Path, options: &InitOptions, operator: &Common) -> Result<(), Failure> {
     let genesis = operator.client("operator")?.genesis;
     let is_given = |id| operator.command_line.has(id);
     let mut realms = genesis.subjects.iter().flat_map(|it| &it.scopes);
     let differences = [
-        ("--nodes", is_given("nodes") && nodes(folder)?.len() != usize::from(shape.nodes)),
-        ("--name", is_given("name") && genesis.organism_name != shape.name),
-        ("--repository", is_given("repository") && realms.all(|it| *it != shape.repository)),
+        ("--nodes", is_given("nodes") && nodes(folder)?.len() != usize::from(options.nodes)),
+        ("--name", is_given("name") && genesis.organism_name != options.name),
+        ("--repository", is_given("repository") && realms.all(|it| *it != options.repository)),
     ];
     match differences.into_iter().find(|(_, differs)| *differs) {
         Some((option, _)) => Err(Failure::new(
@@ -51,7 +51,7 @@ pub(super) fn check_shape(folder: &Path, shape: &Shape, operator: &Common) -> Re
 
 /// Approves an intent in the name of the persons in the folder, and waits until the change is in force. If the folder
 /// has no active person, only tells the user that a person must approve, and does not wait.
-pub(super) async fn decide(folder: &Path, client: &Client, intent: IntentDigest) -> Result<(), Failure> {
+pub(super) async fn approve_and_await(folder: &Path, client: &Client, intent: IntentDigest) -> Result<(), Failure> {
     let rules = client.in_force().await?;
     let persons = approvers::active_in_folder(folder, client, &rules);
     if persons.is_empty() {
@@ -66,26 +66,33 @@ pub(super) async fn decide(folder: &Path, client: &Client, intent: IntentDigest)
     .map(drop)
 }
 
-/// Proposes a change, and has it decided.
-pub(super) async fn apply(folder: &Path, operator: &Common, change: &Change) -> Result<(), Failure> {
+pub(super) async fn propose_and_approve(folder: &Path, operator: &Common, change: &Change) -> Result<(), Failure> {
     // Print no progress, because those messages mention options of `redlatch propose`.
     let client = operator.current_client("operator").await?.with_reporter(Reporter::default());
     let proposed = client.propose(change, Terms { is_for_future: true, ..Terms::default() }).await?;
-    decide(folder, &client.for_call().await?, proposed.answer.intent).await
+    approve_and_await(folder, &client.for_call().await?, proposed.answer.intent).await
 }
 
-/// Returns the operator's client, the rules in force, and the check that `redlatch dev` has defined. The check is
-/// `None` if the organism does not have it, for example because persons have removed it.
-pub(super) async fn own_check(operator: &Common) -> Result<(Client, InForce, Option<CheckRule>), Failure> {
-    let client = operator.current_client("operator").await?;
-    let rules = client.in_force().await?;
-    let check = rules
-        .constitution
-        .checks
-        .iter()
-        .find(|it| it.name.as_str() == CHECK && it.repository.as_str() == repository(&client))
-        .cloned();
-    Ok((client, rules, check))
+/// The operator's client, and the rules that it has just fetched.
+pub(super) struct OperatorView {
+    pub(super) client: Client,
+    pub(super) rules: InForce,
+    /// The check that `redlatch dev` has defined. `None` if the organism lacks it, as after persons have removed it.
+    pub(super) dev_check: Option<CheckRule>,
+}
+
+impl OperatorView {
+    pub(super) async fn fetch(operator: &Common) -> Result<OperatorView, Failure> {
+        let client = operator.current_client("operator").await?;
+        let rules = client.in_force().await?;
+        let dev_check = rules
+            .constitution
+            .checks
+            .iter()
+            .find(|check| check.name.as_str() == DEV_CHECK_NAME && check.repository.as_str() == repository(&client))
+            .cloned();
+        Ok(OperatorView { client, rules, dev_check })
+    }
 }
 
 /// The name of the repository for which the organism was created. Empty if the genesis has no check.
@@ -94,21 +101,21 @@ pub(super) fn repository(client: &Client) -> &str {
 }
 
 /// Changes the check and the protected refs, if they differ from what the options ask for.
-pub(super) async fn change_rules(folder: &Path, project: &Project, operator: &Common) -> Result<(), Failure> {
-    let (client, rules, old) = own_check(operator).await?;
+pub(super) async fn change_rules(folder: &Path, project: &ProjectOptions, operator: &Common) -> Result<(), Failure> {
+    let OperatorView { client, rules, dev_check } = OperatorView::fetch(operator).await?;
     let mut changes = Vec::new();
     if project.defines_check() {
-        let old = old.ok_or_else(|| {
-            Failure::new(ExitCode::Usage, format!("persons have removed the check {CHECK}"))
+        let old = dev_check.ok_or_else(|| {
+            Failure::new(ExitCode::Usage, format!("persons have removed the check {DEV_CHECK_NAME}"))
                 .hint("redlatch propose check defines it again")
         })?;
-        let check = project.changed(Check::with_same_paths(&old));
+        let check = project.apply_to(Check::with_same_paths(&old));
         if check.clone().with_defaults().record().ok() != Some(old) {
             changes.push(("the check", Change::Check(check)));
         }
     }
     if let Some(mut protection) = project.protection(repository(&client)) {
-        let old = rules.constitution.protections.iter().find(|it| it.repository.as_str() == protection.repository);
+        let old = rules.constitution.protections.iter().find(|rule| rule.repository.as_str() == protection.repository);
         protection.submodules = old.is_some_and(|it| it.allows_submodules);
         if protection.record().ok().as_ref() != old {
             let listed = old.iter().flat_map(|it| &it.ref_prefixes).map(ToString::to_string);
@@ -117,7 +124,7 @@ pub(super) async fn change_rules(folder: &Path, project: &Project, operator: &Co
     }
     for (what, change) in changes {
         output::note(&format!("changing {what}, as the options say"));
-        apply(folder, operator, &change).await.map_err(|failure| match failure.refusal {
+        propose_and_approve(folder, operator, &change).await.map_err(|failure| match failure.refusal {
             Some(_) => failure.hint(format!(
                 "a stop refuses every change: start redlatch dev {} without options, and see redlatch red show",
                 folder.display()
@@ -135,24 +142,26 @@ pub(super) async fn change_rules(folder: &Path, project: &Project, operator: &Co
 /// and variables that the user has added.
 pub(super) fn change_sandboxes(
     folder: &Path,
-    project: &Project,
+    project: &ProjectOptions,
     check: Option<&Check>,
 ) -> Result<Vec<PathBuf>, Failure> {
     let absolute = std::path::absolute(folder).map_err(FileError::io("find", folder))?;
     let changes_check = project.defines_check() || project.network().is_some();
     let repo = project.repo.clone().or(made_for(folder).filter(|_| changes_check));
-    let survey = repo.as_deref().map(Survey::of);
+    let survey = repo.as_deref().map(ProjectSurvey::of);
     let mut changed = Vec::new();
     for file in configurations(folder, &RUNNER)?.into_values() {
-        let (mut settings, old) = read_service(&file)?;
-        let mut sandbox: Sandbox = old.clone().try_into().unwrap_or_default();
+        let mut settings: Table = config::load(&Sources::none().file(&file))?;
+        let old = sandbox_section(&settings);
+        let mut sandbox: SandboxSection = old.clone().try_into().unwrap_or_default();
         sandbox.network = project.network().unwrap_or(sandbox.network);
         if let (Some(survey), Some(check)) = (&survey, check) {
-            let host = survey.host(&absolute);
+            let machine = survey.machine(&absolute);
             let may_download = sandbox.network || !check.hosts.is_empty();
-            let surveyed = host.sandbox(&check.command, &check.setup, may_download);
+            let surveyed = machine.sandbox(&check.command, &check.setup, may_download);
             // In both lists, the surveyed entries go first, and the remaining old entries follow.
-            let is_kept = |it: &PathBuf| it.exists() && host.may_show(it) && !surveyed.toolchains.contains(it);
+            let is_kept =
+                |path: &PathBuf| path.exists() && machine.may_mount(path) && !surveyed.toolchains.contains(path);
             sandbox.toolchains.retain(is_kept);
             sandbox.toolchains.splice(..0, surveyed.toolchains);
             sandbox.hidden.retain(|it| !surveyed.hidden.contains(it));
@@ -165,7 +174,7 @@ pub(super) fn change_sandboxes(
         if sandbox.network || has_setup {
             end_offline_use(&mut sandbox);
         }
-        // Begin with the old section, to keep the keys that `Sandbox` does not have, such as the limits.
+        // Begin with the old section, to keep the keys that `SandboxSection` does not have, such as the limits.
         let mut new = old.clone();
         new.extend(Table::try_from(sandbox).unwrap_or_default());
         let is_update_wanted = survey.is_some() || project.network().is_some();

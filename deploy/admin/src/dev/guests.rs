@@ -1,5 +1,5 @@
 //! For `redlatch dev --relay`: lets every account with write access to the repository on the forge ask for a landing,
-//! with the comment `/land`. All these accounts act as one subject, the *guest*.
+//! with the comment `/land`. All these accounts act as the one subject `guest`.
 
 use std::path::Path;
 
@@ -25,7 +25,7 @@ pub(super) async fn allow(folder: &Path, operator: &Common) -> Result<(), Failur
         run_tool(folder, &["admit", GUEST, "--new", "agent", "--repository", repository]).await?;
         let others =
             ForgeRules { repository: repository.to_owned(), others: Some(GUEST.to_owned()), ..ForgeRules::default() };
-        grow::apply(folder, operator, &Change::Forge(others)).await?;
+        grow::propose_and_approve(folder, operator, &Change::Forge(others)).await?;
         output::note(
             "comment /land on a pull request to land it after a person has approved; see redlatch propose forge --help",
         );

@@ -1,4 +1,4 @@
-//! Raises the feature level of a development organism that an earlier release has left *held*: unable to do daily work.
+//! Raises the feature level of a development organism from an earlier release, which would otherwise refuse daily work.
 //!
 //! `redlatch dev` runs every party from one installation, and has the operator's key. So no step of an upgrade is left
 //! but the raise. A raise cannot be undone, so a production organism is never raised here.

@@ -1,8 +1,8 @@
 //! Adds the passkeys of `redlatch dev --person-key` to an existing organism. Its persons must approve each addition,
 //! like any other change.
 //!
-//! The *stand-ins* are the persons `approver` and `deputy`, whose authenticators are files in the organism's folder.
-//! If they are enough to decide, this module approves in their name. Otherwise persons approve in their consoles.
+//! If the persons with software authenticators, `approver` and `deputy`, are enough to decide, this module approves in
+//! their name. Otherwise persons approve in their consoles.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -16,15 +16,15 @@ use redlatch_terminal::{Common, output};
 use redlatch_types::records::{ActionPayload, ActorKind, EnrolledKey, KeyPayload};
 
 use super::grow;
-use crate::admit::{Admit, Options, admit};
+use crate::admit::{Admit, AdmitOptions, admit};
 use crate::approvers;
 use crate::found::enrolment::PartyRole;
 
 /// How long persons may take to approve one change in their console.
 const WAIT_SECONDS: u64 = 3_600;
 
-/// If the stand-ins can approve now, adds the passkeys and empties `keys`. Otherwise leaves `keys` for the caller to
-/// add once `dev` is ready, because only then can persons open their console or end a stop.
+/// If the software authenticators can approve now, adds the passkeys and empties `keys`. Otherwise leaves `keys` for
+/// the caller to add once `dev` is ready, because only then can persons open their console or end a stop.
 ///
 /// # Errors
 /// [`Failure`] as from [`add`].
@@ -84,7 +84,7 @@ async fn admit_person(folder: &Path, client: &Client, name: &str, keys: &[Enroll
     output::note(&format!("adding the person {name}; {approval}"));
     let request = Admit {
         files: vec![name.into()],
-        options: Options::default(),
+        options: AdmitOptions::default(),
         out: None,
         wait: WAIT_SECONDS,
         new: Some(PartyRole::Person),
@@ -111,7 +111,7 @@ async fn enrol_key(folder: &Path, operator: &Common, key: EnrolledKey) -> Result
     output::note(&format!("adding {shown}"));
     let intent = propose_once(&client, ActionPayload::KeyChange(Box::new(KeyPayload::Enrol(key)))).await?;
     if approvers::suffice(folder, &client, &rules) {
-        return grow::decide(folder, &client, intent).await;
+        return grow::approve_and_await(folder, &client, intent).await;
     }
     output::note(&format!("a person must approve this passkey in their console: {intent}"));
     await_change(&client, intent, Monotonic::now().plus(time_limit(WAIT_SECONDS))).await

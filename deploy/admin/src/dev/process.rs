@@ -24,7 +24,7 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const SLOW_START: Duration = Duration::from_secs(30);
 
 /// A started process.
-pub struct Process {
+pub struct DevProcess {
     /// Its name, such as n1.
     pub name: String,
     pub(super) role: &'static str,
@@ -43,7 +43,7 @@ pub struct Process {
     pub child: Child,
 }
 
-impl Process {
+impl DevProcess {
     pub(super) fn start(kind: &ProcessKind, name: &str, file: &Path, folder: &Path) -> Result<Self, Failure> {
         // A relay or an effector has its addresses in the `gate.toml` beside its own file.
         let config_file = if [FORGE_FILE, EFFECTOR_FILE].contains(&kind.file) {
@@ -55,7 +55,7 @@ impl Process {
         let binary = binary(kind.binary)?;
         // Only the configuration of an admitted party names a roster file.
         let is_admitted = config["tls"]["roster"].as_str().is_some_and(|it| !it.is_empty());
-        Ok(Process {
+        Ok(DevProcess {
             name: name.to_owned(),
             role: [WORKER, REVIEWER].into_iter().find(|it| config[*it].is_object()).unwrap_or(kind.role),
             file: file.to_owned(),
@@ -73,8 +73,7 @@ impl Process {
         Ok(())
     }
 
-    /// Whether this process has ended and is not a node.
-    pub(super) fn is_ended_party(&mut self) -> bool {
+    pub(super) fn is_ended_non_node(&mut self) -> bool {
         self.role != "node" && self.child.ended().is_some()
     }
 
@@ -121,22 +120,23 @@ impl Process {
 }
 
 /// How to run one process of an organism, for a caller that runs it inside another command.
-pub struct Program {
+pub struct ProcessCommand {
     binary: PathBuf,
     /// Its configuration file.
     pub file: PathBuf,
     folder: PathBuf,
 }
 
-impl Program {
+impl ProcessCommand {
     /// The program of the process with this name, in the organism in `folder`.
     ///
     /// # Errors
     /// [`Failure`] if the organism has no such process, or if its executable is missing.
-    pub fn find(folder: &Path, name: &str) -> Result<Program, Failure> {
+    pub fn find(folder: &Path, name: &str) -> Result<ProcessCommand, Failure> {
         let (kind, file) = kinds::find(folder, name)?;
-        let binary = binary(kind.binary).map_err(|it| it.hint("install all programs of redlatch into one folder"))?;
-        Ok(Program { binary, file, folder: folder.to_owned() })
+        let binary =
+            binary(kind.binary).map_err(|failure| failure.hint("install all programs of redlatch into one folder"))?;
+        Ok(ProcessCommand { binary, file, folder: folder.to_owned() })
     }
 
     /// Appends the executable and its arguments to a command such as `ip netns exec n1`.

@@ -8,13 +8,13 @@ use redlatch_client::Failure;
 use redlatch_terminal::{Common, check_not_copied};
 
 use super::child;
-use super::process::{POLL_INTERVAL, Process};
+use super::process::{DevProcess, POLL_INTERVAL};
 use crate::kinds::{GATE, PROCESS_KINDS, ProcessKind, RUNNER, configurations, no_process, repository};
 
 /// The processes of one development organism. Dropping this value kills them.
 pub struct Processes {
     folder: PathBuf,
-    pub(super) started: Vec<Process>,
+    pub(super) started: Vec<DevProcess>,
 }
 
 impl Processes {
@@ -40,7 +40,7 @@ impl Processes {
             if repository(&file, &self.folder).is_none() {
                 continue;
             }
-            self.started.push(Process::start(&GATE, &name, &file, &self.folder)?);
+            self.started.push(DevProcess::start(&GATE, &name, &file, &self.folder)?);
             let client = operator.client("operator")?;
             let begun = Monotonic::now();
             while begun.elapsed() < within && client.queue().await.is_ok_and(|it| !it.carriers.contains(&name)) {
@@ -51,12 +51,12 @@ impl Processes {
     }
 
     /// All processes in the order of their start, including those that have ended.
-    pub fn all(&self) -> &[Process] {
+    pub fn all(&self) -> &[DevProcess] {
         &self.started
     }
 
     /// The process with this name.
-    pub fn get(&self, name: &str) -> Option<&Process> {
+    pub fn get(&self, name: &str) -> Option<&DevProcess> {
         self.started.iter().find(|it| it.name == name)
     }
 
@@ -99,9 +99,10 @@ impl Processes {
     /// Starts the runners, workers and reviewers with these configuration files. If such a service already runs, stops
     /// it first.
     pub(super) async fn restart_runners(&mut self, files: &[PathBuf], within: Duration) -> Result<(), Failure> {
-        for (name, file) in configurations(&self.folder, &RUNNER)?.into_iter().filter(|(_, it)| files.contains(it)) {
+        for (name, file) in configurations(&self.folder, &RUNNER)?.into_iter().filter(|(_, file)| files.contains(file))
+        {
             stop(&mut Vec::from_iter(self.started.extract_if(.., |it| it.file == file))).await;
-            let mut process = Process::start(&RUNNER, &name, &file, &self.folder)?;
+            let mut process = DevProcess::start(&RUNNER, &name, &file, &self.folder)?;
             process.until_ready(within).await?;
             self.started.push(process);
         }
@@ -127,26 +128,25 @@ impl Processes {
 }
 
 /// Starts all processes of the organism in `folder`.
-pub fn start(folder: &Path) -> Result<Vec<Process>, Failure> {
+pub fn start(folder: &Path) -> Result<Vec<DevProcess>, Failure> {
     start_kinds(folder, &PROCESS_KINDS)
 }
 
-/// Like [`start`], but starts no node.
-pub(crate) fn start_parties(folder: &Path) -> Result<Vec<Process>, Failure> {
+pub(crate) fn start_without_nodes(folder: &Path) -> Result<Vec<DevProcess>, Failure> {
     start_kinds(folder, &PROCESS_KINDS[1..])
 }
 
 /// Asks processes to stop, and waits until all have ended.
-pub async fn stop(processes: &mut [Process]) {
+pub async fn stop(processes: &mut [DevProcess]) {
     child::stop(processes.iter_mut().map(|it| &mut it.child).collect()).await;
 }
 
-fn start_kinds(folder: &Path, kinds: &[ProcessKind]) -> Result<Vec<Process>, Failure> {
+fn start_kinds(folder: &Path, kinds: &[ProcessKind]) -> Result<Vec<DevProcess>, Failure> {
     let mut processes = Vec::new();
     for kind in kinds {
         for (name, file) in configurations(folder, kind)? {
             check_not_copied(folder, &file)?;
-            processes.push(Process::start(kind, &name, &file, folder)?);
+            processes.push(DevProcess::start(kind, &name, &file, folder)?);
         }
     }
     Ok(processes)

@@ -1,8 +1,8 @@
 //! Creates a development organism for the user's own repository, as `redlatch dev --repo` asks. On a later start,
 //! compares the options with the existing organism.
 //!
-//! The organism gets one check, and runners for it. Commits land in the *gated copy*, a bare clone with the hooks of
-//! the git gate. With `--relay` there is no copy, and commits land in the repository on its forge.
+//! The organism gets one check, and runners for it. Commits land in a protected copy of the repository, or with
+//! `--relay` in the repository on its forge.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -21,20 +21,19 @@ use redlatch_types::records::{CheckOptions, TestProtection};
 
 use super::copy::copy;
 use super::record::{REPO_FILE, identity, is_made_for};
-use crate::check::survey::Survey;
+use crate::check::survey::{CheckCommands, ProjectSurvey};
 use crate::found::configs::FORGE_FILE;
 use crate::found::configs::verifiers::GitHost;
-use crate::found::init::{self, Shape};
+use crate::found::init::{self, InitOptions, RelayedRepository};
 use crate::kinds::names;
 
 use crate::services::binary;
 
-/// The name of the check that `redlatch dev` defines.
-pub(super) const CHECK: &str = "test";
+pub(super) const DEV_CHECK_NAME: &str = "test";
 
 /// The user's repository, and its check. On an organism that exists, each option changes it or is refused.
 #[derive(Args, Default)]
-pub(super) struct Project {
+pub(super) struct ProjectOptions {
     /// Make the organism for a protected copy of this repository, and start a runner for it.
     #[arg(long, value_name = "PATH_OR_URL")]
     pub(super) repo: Option<String>,
@@ -101,42 +100,42 @@ fn usage(text: impl Into<String>) -> Failure {
     Failure::new(ExitCode::Usage, text)
 }
 
-impl Project {
+impl ProjectOptions {
     /// Creates the organism in an empty folder. After a failure the folder is empty again.
     ///
     /// # Errors
     /// [`Failure`] if the check is invalid, or if the repository cannot be copied.
-    pub(super) fn make(&self, folder: &Path, shape: &Shape) -> Result<(), Failure> {
+    pub(super) fn make(&self, folder: &Path, init_options: &InitOptions) -> Result<(), Failure> {
         let Some(repo) = &self.repo else {
-            self.refuse_without_runner(!shape.crew.is_empty())?;
-            return init::make(folder, shape).map(drop);
+            self.refuse_without_runner(!init_options.agent_services.is_empty())?;
+            return init::make(folder, init_options).map(drop);
         };
         // Fail early if the runner's executable is missing.
         binary("redlatch-runner")?;
-        let mut shape = shape.clone();
-        shape.forge = self.relay.then(|| self.forge(repo)).transpose()?;
-        let mut survey = Survey::of(repo);
-        let requested = self.first_check(&mut survey, shape.repository.as_str())?;
+        let mut init_options = init_options.clone();
+        init_options.forge = self.relay.then(|| self.relayed_repository(repo)).transpose()?;
+        let mut survey = ProjectSurvey::of(repo);
+        let requested = self.first_check(&mut survey, init_options.repository.as_str())?;
         if self.check.is_none() {
             survey.notes().iter().for_each(|it| output::note(it));
         }
         let check = requested.clone().with_defaults();
-        shape.more_runners = self.runner_names().skip(1).collect();
-        shape.checks = vec![check.record().map_err(usage)?];
+        init_options.more_runners = self.runner_names().skip(1).collect();
+        init_options.checks = vec![check.record().map_err(usage)?];
         let absolute = std::path::absolute(folder).map_err(FileError::io("find", folder))?;
-        shape.sandbox = Some(survey.sandbox(&absolute, &check, self.network, &output::reporter()));
+        init_options.sandbox = Some(survey.sandbox(&absolute, &check, self.network, &output::reporter()));
         if let Some(protection) = self.protection(&check.repository) {
-            shape.protections = vec![protection.record().map_err(usage)?];
+            init_options.protections = vec![protection.record().map_err(usage)?];
         }
-        init::make(folder, &shape)?;
-        let gated = absolute.join(format!("repositories/{}.git", shape.repository));
+        init::make(folder, &init_options)?;
+        let copy_path = absolute.join(format!("repositories/{}.git", init_options.repository));
         if !self.relay {
-            copy(repo, &gated, folder).inspect_err(|_| {
+            copy(repo, &copy_path, folder).inspect_err(|_| {
                 std::fs::remove_dir_all(folder)
                     .and_then(|()| std::fs::create_dir(folder))
                     .ignore("the next start names what is left");
             })?;
-            for warning in requested.unmatched(&Git::of_directory(&gated)) {
+            for warning in requested.unmatched(&Git::of_directory(&copy_path)) {
                 output::note(&format!("warning: {warning}"));
             }
         }
@@ -144,26 +143,26 @@ impl Project {
     }
 
     /// The options of a user who names at most the commands.
-    pub(super) fn with_commands(check: Option<&str>, setup: Option<&str>) -> Project {
-        Project { check: check.map(str::to_owned), setup: setup.map(str::to_owned), ..Project::default() }
+    pub(super) fn with_commands(check: Option<&str>, setup: Option<&str>) -> ProjectOptions {
+        ProjectOptions { check: check.map(str::to_owned), setup: setup.map(str::to_owned), ..ProjectOptions::default() }
     }
 
     /// The check for a new organism: the project's own with the user's options, but still without default paths.
-    pub(super) fn first_check(&self, survey: &mut Survey, repository: &str) -> Result<Check, Failure> {
+    pub(super) fn first_check(&self, survey: &mut ProjectSurvey, repository: &str) -> Result<Check, Failure> {
         if self.check.is_none() {
             survey.accept_guess();
         }
-        let (command, setup) = survey.usual_commands();
+        let CheckCommands { command, setup } = survey.usual_commands();
         let proposed = Check {
             repository: repository.to_owned(),
-            name: CHECK.to_owned(),
+            name: DEV_CHECK_NAME.to_owned(),
             command,
             setup,
             time_limit: CHECK_SECONDS,
             runners: self.runner_names().collect(),
             ..Check::default()
         };
-        let requested = self.changed(proposed.with_options(CheckOptions::new(TestProtection::Report, None)));
+        let requested = self.apply_to(proposed.with_options(CheckOptions::new(TestProtection::Report, None)));
         if requested.command.is_empty() {
             survey.notes().iter().for_each(|it| output::note(it));
             return Err(usage("cannot tell how the tests of the repository run")
@@ -174,7 +173,7 @@ impl Project {
 
     /// Returns the check `old` with the changes that the options ask for. If a command changes, the default paths that
     /// were derived from it are cleared, so that `with_defaults` computes them again.
-    pub(super) fn changed(&self, old: Check) -> Check {
+    pub(super) fn apply_to(&self, old: Check) -> Check {
         let mut options = old.options();
         if self.report || self.no_report {
             options.protection = if self.report { TestProtection::Report } else { TestProtection::Scripts };
@@ -226,8 +225,8 @@ impl Project {
     }
 
     /// For an organism without a runner: refuses the options that need a runner. Only `--repo` creates one.
-    fn refuse_without_runner(&self, has_crew: bool) -> Result<(), Failure> {
-        let is_needed = has_crew
+    fn refuse_without_runner(&self, has_agent_services: bool) -> Result<(), Failure> {
+        let is_needed = has_agent_services
             || self.defines_check()
             || self.network().is_some()
             || self.runners.is_some()
@@ -244,10 +243,11 @@ impl Project {
         names("runner").take(self.runners.unwrap_or(1))
     }
 
-    /// The URL of a repository on a forge, and the verifiers' login there.
-    fn forge(&self, url: &str) -> Result<(String, GitHost), Failure> {
-        let absolute = |it: &Option<PathBuf>| {
-            it.as_deref().map_or(Ok(PathBuf::new()), |it| it.canonicalize().map_err(FileError::io("find", it)))
+    fn relayed_repository(&self, url: &str) -> Result<RelayedRepository, Failure> {
+        let absolute = |option: &Option<PathBuf>| {
+            option
+                .as_deref()
+                .map_or(Ok(PathBuf::new()), |path| path.canonicalize().map_err(FileError::io("find", path)))
         };
         let has_login =
             url.strip_prefix("https://").and_then(|it| it.split('/').next()).is_some_and(|it| it.contains('@'));
@@ -260,18 +260,16 @@ impl Project {
             authority: absolute(&self.authority)?,
             ..GitHost::default()
         };
-        if let Some(option) = self
-            .connect
-            .iter()
-            .find(|it| ["--token-file", "--authority"].iter().any(|option_name| it.starts_with(option_name)))
-        {
+        if let Some(option) = self.connect.iter().find(|argument| {
+            ["--token-file", "--authority"].iter().any(|option_name| argument.starts_with(option_name))
+        }) {
             return Err(usage(format!("the verifiers need {option} too")).hint("put it before the --"));
         }
         if let Some(path) = &self.token_file {
             // Only checks that the file is readable and private.
             file::read_private(path)?;
         }
-        Ok((url.to_owned(), host))
+        Ok(RelayedRepository { url: url.to_owned(), host })
     }
 
     /// With `--relay`, runs `redlatch gate connect` on this terminal, unless the git gate is already connected to its
@@ -308,9 +306,9 @@ impl Project {
     }
 
     /// Refuses the options that contradict the existing organism: another repository, forge or number of runners.
-    pub(super) fn check_existing(&self, folder: &Path, has_crew: bool) -> Result<(), Failure> {
+    pub(super) fn check_existing(&self, folder: &Path, has_agent_services: bool) -> Result<(), Failure> {
         if let Some(url) = self.repo.as_ref().filter(|_| self.relay) {
-            let (url, host) = self.forge(url)?;
+            let RelayedRepository { url, host } = self.relayed_repository(url)?;
             let configured = std::fs::read_to_string(folder.join("verifiers/v1/verifier.toml")).unwrap_or_default();
             let given = [url, host.token_file.display().to_string(), host.authority.display().to_string()];
             if let Some(other) = given.iter().find(|it| !configured.contains(*it)) {
@@ -320,13 +318,13 @@ impl Project {
         }
         let is_missing = |name: &String| !folder.join(format!("clients/{name}/runner.toml")).exists();
         let shown = folder.display();
-        // Look at the first runner that is missing. If that is `runner`, the organism was created without `--repo`.
+        // Find the first runner that is missing. If that is `runner`, the organism was created without `--repo`.
         match (&self.repo, self.runner_names().find(is_missing).as_deref()) {
             (Some(_), Some("runner")) => {
                 return Err(usage(format!("{shown} is not empty, and --repo needs a new organism"))
                     .hint("choose an empty folder"));
             }
-            (None, Some("runner")) => return self.refuse_without_runner(has_crew),
+            (None, Some("runner")) => return self.refuse_without_runner(has_agent_services),
             (_, Some(name)) => {
                 return Err(usage(format!("the organism in {shown} has no {name}")).hint(format!(
                     "start it without --runners, and run redlatch admit {name} --new runner --repository NAME"
@@ -338,7 +336,7 @@ impl Project {
         if let Some(name) = surplus_runner.filter(|it| !is_missing(it)) {
             return Err(usage(format!("the organism in {shown} also has {name}")).hint("start it without --runners"));
         }
-        match self.repo.as_deref().filter(|it| !self.relay && !is_made_for(folder, it)) {
+        match self.repo.as_deref().filter(|repo| !self.relay && !is_made_for(folder, repo)) {
             Some(repo) => Err(usage(format!("the organism in {shown} is made for another repository than {repo}"))
                 .hint("choose an empty folder for it, or leave out --repo")),
             None => Ok(()),
@@ -357,21 +355,22 @@ mod tests {
     fn founds_runners_of_different_persons_and_names_a_missing_one() {
         let project = |runners: &str| {
             let words = ["dev", "--repo", ".", "--check", "true", "--runners", runners];
-            let matches = Project::augment_args(clap::Command::new("dev")).try_get_matches_from(words)?;
-            Project::from_arg_matches(&matches)
+            let matches = ProjectOptions::augment_args(clap::Command::new("dev")).try_get_matches_from(words)?;
+            ProjectOptions::from_arg_matches(&matches)
         };
         assert!(project("0").is_err() && project("9").is_err());
         let [two, three] = ["2", "3"].map(|it| project(it).expect("valid"));
         let folder = tempfile::tempdir().expect("a folder");
         let organism = folder.path().join("organism");
-        let mut shape = Shape::default().with_checks(Vec::new());
-        shape.more_runners = two.runner_names().skip(1).collect();
-        let genesis = init::make(&organism, &shape).expect("made");
+        let mut init_options = InitOptions::default().with_checks(Vec::new());
+        init_options.more_runners = two.runner_names().skip(1).collect();
+        let genesis = init::make(&organism, &init_options).expect("made");
         let runners = genesis.subjects.iter().filter(|it| it.actor_kind == ActorKind::Runner);
         assert_eq!(Vec::from_iter(runners.map(|it| it.person().as_str())), ["runner", "runner-2"]);
         std::fs::write(organism.join(REPO_FILE), identity(".")).expect("written");
-        two.check_existing(&organism, false).expect("both are services");
-        let failure = three.check_existing(&organism, false).expect_err("too few");
+        let has_agent_services = false;
+        two.check_existing(&organism, has_agent_services).expect("both are services");
+        let failure = three.check_existing(&organism, has_agent_services).expect_err("too few");
         assert!(failure.text.ends_with("has no runner-3"), "{failure}");
     }
 }

@@ -21,7 +21,7 @@ fn clone_of(repo: &str) -> Option<CloneRecord> {
 /// Records the organism in the clone that `--repo` names. Returns a note for the user, or `None` if nothing needed
 /// to be recorded. If the clone cannot be written, the note is a warning, because the organism can run anyway.
 pub(super) fn write(repo: &str, organism: &Path) -> Option<String> {
-    let clone = clone_of(repo).filter(|it| it.folder().is_none() || !finds_organism(it, organism))?;
+    let clone = clone_of(repo).filter(|clone| clone.folder().is_none() || !finds_organism(clone, organism))?;
     let earlier = clone.folder();
     if let Err(failure) = clone.write(organism) {
         let cause = escape::line(&failure.text);
@@ -38,7 +38,7 @@ pub(super) fn write(repo: &str, organism: &Path) -> Option<String> {
 
 /// Adds the organism to this account's list of known organisms, so that other clones find it too. `repository` is the
 /// repository's name in the organism. Returns a warning if the list cannot be written.
-pub(super) fn publish(organism: &Path, repository: &str) -> Option<String> {
+pub(super) fn add_to_known_organisms(organism: &Path, repository: &str) -> Option<String> {
     let copy = organism.join(format!("repositories/{repository}.git"));
     let failure = KnownOrganisms::of_account()?.add(organism, &made_for(organism)?, &copy).err()?;
     Some(format!("warning: commands in other clones of your repository need --dir: {}", escape::line(&failure.text)))
@@ -70,7 +70,7 @@ pub(super) fn is_made_for(organism: &Path, repo: &str) -> bool {
         return true;
     };
     let mut copies = std::fs::read_dir(organism.join("repositories")).into_iter().flatten().flatten();
-    copies.any(|it| Git::in_folder(&it.path()).run(&["cat-file", "-e", &root]).is_ok())
+    copies.any(|copy| Git::in_folder(&copy.path()).run(&["cat-file", "-e", &root]).is_ok())
 }
 
 /// A text that identifies a repository. For a clone, it is the same path from all its folders and worktrees. For a URL,

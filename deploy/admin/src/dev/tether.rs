@@ -10,18 +10,18 @@ use std::process::{Child, Command, Stdio};
 use redlatch_base::Ignore;
 
 /// Dropping this value leaves the service alone.
-pub(super) struct Tether(Child);
+pub(super) struct OrphanGuard(Child);
 
-impl Tether {
-    pub(super) fn to(pid: u32) -> io::Result<Tether> {
+impl OrphanGuard {
+    pub(super) fn spawn(pid: u32) -> io::Result<OrphanGuard> {
         let mut shell = Command::new("/bin/sh");
         // A closed terminal signals the whole process group. Services survive that, so the shell must too.
         shell.args(["-c", &format!("trap '' HUP INT QUIT TERM; read -r _; kill -KILL {pid}")]);
-        shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().map(Tether)
+        shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().map(OrphanGuard)
     }
 }
 
-impl Drop for Tether {
+impl Drop for OrphanGuard {
     fn drop(&mut self) {
         self.0.kill().and_then(|()| self.0.wait()).ignore("fails only if the shell has ended already");
     }

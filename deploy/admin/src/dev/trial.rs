@@ -1,7 +1,7 @@
-//! The trial of the *own check*, which is the check that `redlatch dev` defines.
+//! Runs the trial of the check that `redlatch dev` defines.
 //!
-//! The own check is in force from the organism's first moment, so no landing goes unchecked. Its first run waits
-//! for the trial. The *head* is the newest commit of the default branch.
+//! That check is in force from the organism's first moment, so no landing goes unchecked. Its first run waits for the
+//! trial.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -17,16 +17,16 @@ use redlatch_terminal::{Common, output};
 use redlatch_types::records::CheckRule;
 
 use super::Processes;
-use super::grow::{apply, own_check};
-use crate::check::trial::{self, RUNNER_FILE, read_service};
+use super::grow::{OperatorView, propose_and_approve};
+use crate::check::trial::{self, RUNNER_FILE, read_sandbox};
 use crate::kinds::RUNNER;
 
-/// After the head has failed a trial, how often `redlatch dev` looks whether the default branch has moved.
+/// How often to poll the default branch after its tip has failed a trial.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Whether the runner gives the setup and the check the whole network.
 fn has_network(folder: &Path) -> Result<bool, Failure> {
-    let (_, sandbox) = read_service(&folder.join(RUNNER_FILE))?;
+    let sandbox = read_sandbox(&folder.join(RUNNER_FILE))?;
     Ok(sandbox.get("network").and_then(toml::Value::as_bool) == Some(true))
 }
 
@@ -60,7 +60,7 @@ pub(super) struct DueTrial {
 }
 
 impl DueTrial {
-    /// Stops the runners, if the own check needs a trial.
+    /// Stops the runners, if the check needs a trial.
     pub(super) async fn prepare(
         folder: &Path,
         processes: &mut Processes,
@@ -69,8 +69,8 @@ impl DueTrial {
         if !folder.join(RUNNER_FILE).exists() {
             return Ok(None);
         }
-        let (_, _, check) = own_check(operator).await?;
-        let Some(check) = check.filter(|it| is_due(folder, it)) else { return Ok(None) };
+        let dev_check = OperatorView::fetch(operator).await?.dev_check;
+        let Some(check) = dev_check.filter(|it| is_due(folder, it)) else { return Ok(None) };
         Ok(Some(DueTrial { check, stopped_runners: processes.stop_role(RUNNER.role).await }))
     }
 
@@ -82,7 +82,7 @@ impl DueTrial {
         operator: &Common,
         ready_within: Duration,
     ) -> Result<TrialVerdict, Failure> {
-        let (client, rules, _) = own_check(operator).await?;
+        let OperatorView { client, rules, .. } = OperatorView::fetch(operator).await?;
         let verdict = try_check(folder, operator, &client, &rules, &self.check).await;
         processes.restart_runners(&self.stopped_runners, ready_within).await?;
         Ok(verdict)
@@ -94,7 +94,8 @@ fn is_due(folder: &Path, check: &CheckRule) -> bool {
     let changed_at = |file: &str| folder.join(file).metadata().and_then(|it| it.modified()).ok();
     // A result that is older than the runner's configuration may come from another sandbox.
     let is_current = changed_at(FILE) > changed_at(RUNNER_FILE);
-    let has_passed = is_current && Trial::stored(folder).is_some_and(|it| it.is_of(check) && !it.verdict.is_warning());
+    let has_passed =
+        is_current && Trial::stored(folder).is_some_and(|stored| stored.is_of(check) && !stored.verdict.is_warning());
     let is_learning = lacks_setup_hosts(check) && !matches!(has_network(folder), Ok(true));
     check.terms.ci.is_none() && (is_learning || !has_passed)
 }
@@ -124,7 +125,7 @@ async fn try_check(
     {
         output::note(&format!("WARNING: the check lacks its trial's result until the next start: {}", failure.text));
     }
-    let written = serde_json::to_vec(&result).map(|it| file::replace_file(&folder.join(FILE), &it, Access::Public));
+    let written = serde_json::to_vec(&result).map(|json| file::replace_file(&folder.join(FILE), &json, Access::Public));
     if let Ok(Err(error)) = written {
         output::note(&format!("redlatch status cannot repeat the result: {error}"));
     }
@@ -134,20 +135,20 @@ async fn try_check(
 
 /// Replaces the check `tried`, unless persons have changed it during its trial.
 async fn replace(folder: &Path, operator: &Common, tried: &CheckRule, learned: Check) -> Result<(), Failure> {
-    let (_, _, current) = own_check(operator).await?;
+    let current = OperatorView::fetch(operator).await?.dev_check;
     if current.as_ref() != Some(tried) {
         return Err(Failure::usage("the check has changed during its trial"));
     }
-    apply(folder, operator, &Change::Check(learned)).await
+    propose_and_approve(folder, operator, &Change::Check(learned)).await
 }
 
-/// As long as the head fails the check, tries again after each move of the default branch. Never returns.
-pub(super) async fn repeat_while_the_head_fails<T>(
+/// As long as the default branch's tip fails the check, tries again after each move of that branch. Never returns.
+pub(super) async fn repeat_while_tip_fails<T>(
     folder: &Path,
     operator: &Common,
     mut verdict: Option<TrialVerdict>,
 ) -> T {
-    let head = || {
+    let tip = || {
         let client = operator.client("operator").ok()?;
         let address = client.config().address_of(super::grow::repository(&client))?;
         // This reads only the organism's local copy of the repository. A forge is not polled, because it limits
@@ -155,13 +156,13 @@ pub(super) async fn repeat_while_the_head_fails<T>(
         Git::of_directory(Path::new(address)).line(&["rev-parse", "HEAD"]).ok()
     };
     while verdict == Some(TrialVerdict::HeadFails)
-        && let Some(failed_head) = head()
+        && let Some(failed_tip) = tip()
     {
-        while head().is_none_or(|it| it == failed_head) {
+        while tip().is_none_or(|it| it == failed_tip) {
             world::sleep(POLL_INTERVAL).await;
         }
-        verdict = match own_check(operator).await {
-            Ok((client, rules, Some(check))) if is_due(folder, &check) => {
+        verdict = match OperatorView::fetch(operator).await {
+            Ok(OperatorView { client, rules, dev_check: Some(check) }) if is_due(folder, &check) => {
                 Some(try_check(folder, operator, &client, &rules, &check).await)
             }
             Ok(_) | Err(_) => None,

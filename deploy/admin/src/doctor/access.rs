@@ -1,9 +1,8 @@
-//! The part of `redlatch doctor` that tests the rights of a service's Unix account. Each such test is a *trial*: the
-//! account must be able to read a gate's files, and to fetch from the service's repositories. A runner or a gate must
-//! also be able to push.
+//! Probes the rights of a service's Unix account, for `redlatch doctor`. The account must be able to read a gate's
+//! files, and to fetch from the service's repositories. A runner or a gate must also be able to push.
 //!
-//! The trial push deletes a ref that does not exist, so no ref moves. A dry run would not be enough, because Gitea checks
-//! the right to write only when a push arrives.
+//! The probe's push deletes a ref that does not exist, so no ref moves. A dry run would not be enough, because Gitea
+//! checks the right to write only when a push arrives.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -17,7 +16,7 @@ use redlatch_client::git;
 use redlatch_gate::Refused;
 use serde_json::Value;
 
-use super::account::{self, Account, LOCAL_TIMEOUT};
+use super::account::{self, LOCAL_TIMEOUT, ProbeAccount};
 use super::configuration::Configuration;
 use crate::services::{EFFECTOR_FILE, FORGE_FILE, stdout_of};
 
@@ -28,24 +27,24 @@ const PUSH_FAILED: i32 = 3;
 
 /// A shell script that prints what the account cannot do. Its first argument is a folder that must be writable, and the
 /// other arguments are files that must be readable.
-const TRY_FILES: &str = r#"
+const PROBE_FILES: &str = r#"
 folder=$1; while [ ! -e "$folder" ]; do folder=$(dirname "$folder"); done
 [ -w "$folder" ] || echo "write to $1"
 shift; for file; do [ -r "$file" ] || echo "read $file"; done
 "#;
 
 /// A repository, as one service reaches it.
-struct Remote {
+struct ProbedRemote {
     name: String,
     url: String,
     /// The section of the configuration that has the login. `Null` if git finds the login in the account's home folder.
     login: Value,
 }
 
-/// Runs all trials of one configuration, and returns a finding for each trial that fails or cannot run.
-pub(super) async fn troubles(configuration: &Configuration, account: &Account) -> Vec<Trouble> {
+/// Runs all probes of one configuration, and returns a finding for each probe that fails or cannot run.
+pub(super) async fn troubles(configuration: &Configuration, account: &ProbeAccount) -> Vec<Trouble> {
     let has_hosts = !configuration.content["evaluate"]["git"]["hosts"][0].is_null();
-    // An *added* repository is one that persons have added after the founding. Only the journal has its URL.
+    // Only the journal has the URLs of the repositories that persons have added after the founding.
     let uses_added = has_hosts || matches!(configuration.kind.file, "runner.toml" | "brain.toml");
     let added = if uses_added { configuration.added_repositories().await } else { Some(BTreeMap::new()) };
     let unlisted = added.is_none().then(|| Trouble {
@@ -55,15 +54,15 @@ pub(super) async fn troubles(configuration: &Configuration, account: &Account) -
         next: "repeat this command when the journal has begun and the nodes answer".to_owned(),
     });
     let remotes = remotes(configuration, added.unwrap_or_default());
-    let trials = join_all(remotes.iter().map(|it| try_remote(configuration, account, it)));
-    let (files_result, remote_results) = futures::join!(try_gate_files(configuration, account), trials);
+    let probes = join_all(remotes.iter().map(|remote| probe_remote(configuration, account, remote)));
+    let (files_result, remote_results) = futures::join!(probe_gate_files(configuration, account), probes);
     let trouble = |severity, what, next: &str| Trouble {
         severity,
         place: configuration.kind.file.to_owned(),
         what: without_logins(&format!("{} {what}", account.shown())),
         next: next.to_owned(),
     };
-    // For each trial, in the order of the results: what it has tried, and the advice if it fails.
+    // For each probe, in the order of the results: what it has tried, and the advice if it fails.
     let files = ("its files", "give these files and their folders to the account with chown");
     let next =
         "correct the URL, or give the account a login with this right: `redlatch install --help` has the options";
@@ -80,10 +79,11 @@ pub(super) async fn troubles(configuration: &Configuration, account: &Account) -
     judged.chain(unlisted).collect()
 }
 
-/// Describes what the account cannot do with the files of a gate. `None` if nothing is denied, or if the trial does not
+/// Describes what the account cannot do with the files of a gate. `None` if nothing is denied, or if the probe does not
 /// apply. It applies only to a gate with its own account, because `config check` does this for the other services.
-async fn try_gate_files(configuration: &Configuration, account: &Account) -> io::Result<Option<String>> {
-    let (Account::Service(_), None, Some(state)) = (account, configuration.kind.service, configuration.file("state"))
+async fn probe_gate_files(configuration: &Configuration, account: &ProbeAccount) -> io::Result<Option<String>> {
+    let (ProbeAccount::Service(_), None, Some(state)) =
+        (account, configuration.kind.service, configuration.file("state"))
     else {
         return Ok(None);
     };
@@ -91,65 +91,70 @@ async fn try_gate_files(configuration: &Configuration, account: &Account) -> io:
     let mut files =
         [&configuration.path, &tls.certificate, &tls.key, &tls.authority, &tls.roster].map(PathBuf::clone).to_vec();
     files.extend(["genesis", "policy", "signing_key"].iter().filter_map(|it| configuration.file(it)));
-    files.extend([FORGE_FILE, EFFECTOR_FILE].map(|it| configuration.path.with_file_name(it)));
+    files.extend([FORGE_FILE, EFFECTOR_FILE].map(|name| configuration.path.with_file_name(name)));
     let effector = configuration.sibling(EFFECTOR_FILE);
-    for folder in ["actions", "credentials"].iter().filter_map(|it| configuration.path_in(&effector[*it])) {
+    for folder in ["actions", "credentials"].iter().filter_map(|key| configuration.path_in(&effector[*key])) {
         files.extend(fs::read_dir(&folder).into_iter().flatten().flatten().map(|it| it.path()));
         files.push(folder);
     }
     let mut command = account.command("sh", &[]);
-    command.args(["-c", TRY_FILES, "sh"]).arg(state).args(files.iter().filter(|it| it.exists()));
+    command.args(["-c", PROBE_FILES, "sh"]).arg(state).args(files.iter().filter(|it| it.exists()));
     let denied = stdout_of(&account::run(&mut command, LOCAL_TIMEOUT).await?)?;
     Ok((!denied.is_empty()).then(|| Vec::from_iter(denied.lines()).join(", or ")))
 }
 
 /// The repositories that the service uses. A configured address replaces the one in the journal.
-fn remotes(configuration: &Configuration, mut added: BTreeMap<String, String>) -> Vec<Remote> {
+fn remotes(configuration: &Configuration, mut added: BTreeMap<String, String>) -> Vec<ProbedRemote> {
     let content = &configuration.content;
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let table = |value: &Value| value.as_object().cloned().unwrap_or_default().into_iter();
     let git = &content["evaluate"]["git"];
     let host_of = |url: &str| {
         let mut hosts = git["hosts"].as_array().into_iter().flatten();
-        hosts.find(|it| is_below(url, &configuration.address_in(&it["prefix"]))).cloned()
+        hosts.find(|host| is_below(url, &configuration.address_in(&host["prefix"]))).cloned()
     };
     // `urls` begins with the added repositories that the service can use. `configured` lists those in its own file.
     let (mut urls, configured): (BTreeMap<String, String>, Vec<(String, Value)>) = match configuration.kind.file {
         // A gate has at most one remote: the repository on its forge.
         "gate.toml" => {
             let login = configuration.sibling(FORGE_FILE);
-            let remote = Remote { name: text(&content["repository"]), url: text(&login["url"]), login };
+            let remote = ProbedRemote { name: text(&content["repository"]), url: text(&login["url"]), login };
             return Vec::from_iter((!remote.url.is_empty()).then_some(remote));
         }
         "verifier.toml" => {
             added.retain(|_, url| host_of(url).is_some());
-            let more = table(&content["evaluate"]["repositories"]).map(|(name, it)| (name, it["source"].clone()));
+            let more =
+                table(&content["evaluate"]["repositories"]).map(|(name, section)| (name, section["source"].clone()));
             (added, [(text(&git["repository"]), git["source"].clone())].into_iter().chain(more).collect())
         }
         "runner.toml" | "brain.toml" => (added, table(&content["repositories"]).collect()),
         _ => return Vec::new(),
     };
-    let configured = configured.into_iter().map(|(name, it)| (name, configuration.address_in(&it)));
+    let configured = configured.into_iter().map(|(name, source)| (name, configuration.address_in(&source)));
     urls.extend(configured.filter(|(_, url)| !url.is_empty()));
-    urls.into_iter().map(|(name, url)| Remote { name, login: host_of(&url).unwrap_or_default(), url }).collect()
+    urls.into_iter().map(|(name, url)| ProbedRemote { name, login: host_of(&url).unwrap_or_default(), url }).collect()
 }
 
 /// Whether `url` gets the login that is configured for `prefix`. The verifier applies the same rule. The prefix must
 /// end with a separator, so that it cannot match the beginning of another host's name.
 fn is_below(url: &str, prefix: &str) -> bool {
-    let is_plain = |it: char| it.is_ascii_alphanumeric() || "/._-".contains(it);
+    let is_plain = |character: char| character.is_ascii_alphanumeric() || "/._-".contains(character);
     let rest = url.strip_prefix(prefix).filter(|_| prefix.ends_with(['/', ':']) && !prefix.ends_with("//"));
-    rest.is_some_and(|it| it.chars().all(is_plain) && !it.contains("..") && !it.starts_with(['/', '-']))
+    rest.is_some_and(|rest| rest.chars().all(is_plain) && !rest.contains("..") && !rest.starts_with(['/', '-']))
 }
 
 /// Fetches from a repository as the account, and for a runner or gate also pushes. Describes the step that has failed,
 /// or returns `None` if all steps work.
-async fn try_remote(configuration: &Configuration, account: &Account, remote: &Remote) -> io::Result<Option<String>> {
-    let Remote { name, url, login } = remote;
+async fn probe_remote(
+    configuration: &Configuration,
+    account: &ProbeAccount,
+    remote: &ProbedRemote,
+) -> io::Result<Option<String>> {
+    let ProbedRemote { name, url, login } = remote;
     let kind = configuration.kind.file;
     let forge = configuration.path.with_file_name(FORGE_FILE);
     // Refuse files that another account owns. Their owner chooses the account, the token's file, and the server that
-    // gets the token, and so could use this trial to steal a token.
+    // gets the token, and so could use this probe to steal a token.
     let mut settings = configuration.path.ancestors().take(2).chain([forge.as_path()]);
     if let Some(path) = settings.find(|it| account.is_foreign(it)) {
         return Err(io::Error::other(format!("{} belongs to another account", path.display())));
@@ -180,7 +185,7 @@ async fn try_remote(configuration: &Configuration, account: &Account, remote: &R
         _ => "fetch",
     };
     // Drop the lines that the server has written, because they may repeat the login.
-    let git_lines = messages.lines().filter(|it| !it.starts_with("remote:") && !it.contains("remote error:"));
+    let git_lines = messages.lines().filter(|line| !line.starts_with("remote:") && !line.contains("remote error:"));
     let reason = git::reason(&without_logins(&Vec::from_iter(git_lines).join("\n")));
     Ok(Some(format!("{verb} {name} at {url}: {reason}")))
 }
@@ -191,5 +196,5 @@ fn without_logins(text: &str) -> String {
         let (scheme, rest) = word.split_once("://")?;
         Some(format!("{scheme}://{}", rest.rsplit_once('@')?.1))
     };
-    text.split_inclusive(char::is_whitespace).map(|it| cleaned(it).unwrap_or_else(|| it.to_owned())).collect()
+    text.split_inclusive(char::is_whitespace).map(|word| cleaned(word).unwrap_or_else(|| word.to_owned())).collect()
 }

@@ -20,7 +20,7 @@ use rustix::process::{Pid, Signal, geteuid, kill_process_group};
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use super::configuration::Configuration;
+use super::configuration::{Configuration, ServiceUnit};
 
 /// Timeout of a program that needs no other host.
 pub(super) const LOCAL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -45,16 +45,16 @@ done
 exec setpriv --reuid "$user" --regid "$group" --init-groups --no-new-privs "$@"
 "#;
 
-/// The account that runs the trials of one configuration.
-pub(super) enum Account {
+/// The account that runs the probes of one configuration.
+pub(super) enum ProbeAccount {
     /// The account that has started `doctor`.
     Caller,
     /// The account of the service's unit.
-    Service(Unit),
+    Service(UnitSettings),
 }
 
 /// What a unit gives its process.
-pub(super) struct Unit {
+pub(super) struct UnitSettings {
     account: String,
     user: u32,
     group: u32,
@@ -66,30 +66,30 @@ pub(super) struct Unit {
     binds: Vec<(String, String)>,
 }
 
-impl Account {
+impl ProbeAccount {
     /// The service's account, if that account exists and `doctor` runs as root. Otherwise the caller's account.
-    pub(super) async fn of(configuration: &Configuration) -> Account {
+    pub(super) async fn of(configuration: &Configuration) -> ProbeAccount {
         let genesis = configuration.file("genesis").and_then(|it| setup::read_genesis(&it).ok());
         // `redlatch dev` runs every process as its caller, also on a host that has the services' accounts.
-        let is_development = genesis.is_some_and(|it| it.record().kind != OrganismKind::Production);
+        let is_development = genesis.is_some_and(|genesis| genesis.record().kind != OrganismKind::Production);
         if !geteuid().is_root() || (is_development && !configuration.path.starts_with("/etc/redlatch")) {
-            return Account::Caller;
+            return ProbeAccount::Caller;
         }
-        Unit::of(configuration).await.map_or(Account::Caller, Account::Service)
+        UnitSettings::of(configuration).await.map_or(ProbeAccount::Caller, ProbeAccount::Service)
     }
 
     /// How a finding names the account.
     pub(super) fn shown(&self) -> String {
         match self {
-            Account::Caller => "this account".to_owned(),
-            Account::Service(unit) => format!("the account {}", unit.account),
+            ProbeAccount::Caller => "this account".to_owned(),
+            ProbeAccount::Service(unit) => format!("the account {}", unit.account),
         }
     }
 
     /// Builds a command that runs `program` as this account. For each key that the unit passes to the process, `keys`
     /// has the name of the variable and the key's file.
     pub(super) fn command(&self, program: impl AsRef<OsStr>, keys: &[(String, PathBuf)]) -> Command {
-        let Account::Service(unit) = self else {
+        let ProbeAccount::Service(unit) = self else {
             let mut command = Command::new(program);
             // Drop the variables of redlatch, because they are meant for `doctor` itself.
             let is_passed = |(name, _): &(OsString, OsString)| !name.to_string_lossy().starts_with(ENV_PREFIX);
@@ -120,23 +120,23 @@ impl Account {
     /// Whether a file or folder belongs neither to this account nor to root.
     pub(super) fn is_foreign(&self, path: &Path) -> bool {
         let user = match self {
-            Account::Caller => geteuid().as_raw(),
-            Account::Service(unit) => unit.user,
+            ProbeAccount::Caller => geteuid().as_raw(),
+            ProbeAccount::Service(unit) => unit.user,
         };
-        fs::metadata(path).is_ok_and(|it| it.uid() != 0 && it.uid() != user)
+        fs::metadata(path).is_ok_and(|metadata| metadata.uid() != 0 && metadata.uid() != user)
     }
 
     /// Whether this account may run a command that is configured in `file`. A service's account always may. The
     /// caller's account may only if it owns the file.
     pub(super) fn may_run_commands_of(&self, file: &Path) -> bool {
-        matches!(self, Account::Service(_)) || fs::metadata(file).is_ok_and(|it| it.uid() == geteuid().as_raw())
+        matches!(self, ProbeAccount::Service(_)) || fs::metadata(file).is_ok_and(|it| it.uid() == geteuid().as_raw())
     }
 
     /// An empty folder that only this account can use.
     pub(super) fn temporary_folder(&self) -> io::Result<TempDir> {
         let mut builder = tempfile::Builder::new();
         builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
-        let Account::Service(unit) = self else {
+        let ProbeAccount::Service(unit) = self else {
             return builder.tempdir();
         };
         let folder = builder.tempdir_in("/var/tmp")?;
@@ -145,29 +145,29 @@ impl Account {
     }
 }
 
-impl Unit {
+impl UnitSettings {
     /// Reads the unit's settings from systemd, so that drop-in files are included. Without systemd, uses the account of
     /// the shipped unit. `None` if the configuration has no unit, or if the account does not exist.
-    async fn of(configuration: &Configuration) -> Option<Unit> {
-        let (name, shipped_account) = configuration.unit()?;
+    async fn of(configuration: &Configuration) -> Option<UnitSettings> {
+        let ServiceUnit { name, shipped_account } = configuration.unit()?;
         let properties = "--property=User,Environment,BindReadOnlyPaths";
-        let shown = printed("systemctl", &["show", properties, &name]).await;
-        let property = |key| shown.lines().filter_map(move |it| it.strip_prefix::<&str>(key)).flat_map(words);
+        let shown = standard_output("systemctl", &["show", properties, &name]).await;
+        let property = |key| shown.lines().filter_map(move |it| it.strip_prefix::<&str>(key)).flat_map(split_words);
         let account = property("User=").next().unwrap_or_else(|| shipped_account.to_owned());
-        let entry = printed("getent", &["passwd", &account]).await;
+        let entry = standard_output("getent", &["passwd", &account]).await;
         let [_, _, user, group, _, home, _] = entry.trim().split(':').collect::<Vec<_>>()[..] else {
             return None;
         };
         let pair = |(first, second): (&str, &str)| (first.to_owned(), second.to_owned());
         let defaults = [("PATH", UNIT_PATH), ("HOME", home), ("USER", account.as_str())].map(pair);
         let configured = property("Environment=").filter_map(|it| it.split_once('=').map(pair));
-        let binds = property("BindReadOnlyPaths=").filter_map(|it| {
-            let mut parts = it.trim_start_matches('-').split(':');
+        let binds = property("BindReadOnlyPaths=").filter_map(|bind| {
+            let mut parts = bind.trim_start_matches('-').split(':');
             let source = parts.next()?;
             let target = parts.next()?;
             Some((source.to_owned(), target.to_owned()))
         });
-        Some(Unit {
+        Some(UnitSettings {
             user: user.parse().ok()?,
             group: group.parse().ok()?,
             variables: defaults.into_iter().chain(configured).collect(),
@@ -184,7 +184,7 @@ fn belongs_to_root(file: &Path) -> bool {
 }
 
 /// Splits the value of a systemd property into words. A word with special characters is in double quotes.
-fn words(text: &str) -> Vec<String> {
+fn split_words(text: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut word = String::new();
     let mut is_quoted = false;
@@ -202,12 +202,12 @@ fn words(text: &str) -> Vec<String> {
 }
 
 /// Runs a program as the caller, and returns its standard output. Empty if the program cannot run.
-async fn printed(program: &str, arguments: &[&str]) -> String {
-    let output = run(Account::Caller.command(program, &[]).args(arguments), LOCAL_TIMEOUT).await;
-    output.map(|it| String::from_utf8_lossy(&it.stdout).into_owned()).unwrap_or_default()
+async fn standard_output(program: &str, arguments: &[&str]) -> String {
+    let output = run(ProbeAccount::Caller.command(program, &[]).args(arguments), LOCAL_TIMEOUT).await;
+    output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default()
 }
 
-/// Runs a command of [`Account::command`]. After the timeout, kills the program and its helpers.
+/// Runs a command of [`ProbeAccount::command`]. After the timeout, kills the program and its helpers.
 pub(super) async fn run(command: &mut Command, timeout: Duration) -> io::Result<Output> {
     let child =
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true).spawn()?;

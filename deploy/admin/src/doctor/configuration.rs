@@ -28,8 +28,7 @@ use crate::services::{EFFECTOR_FILE, FORGE_FILE};
 /// Timeout for following the changes of the roster.
 const ROSTER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A kind of configuration file.
-pub(crate) struct Kind {
+pub(crate) struct ConfigKind {
     /// Name of the file.
     pub file: &'static str,
     /// The service's executable, which has the command `config check`. Its unit and its account have the same name.
@@ -45,9 +44,8 @@ pub(crate) struct Kind {
     calls: &'static [(&'static str, Role)],
 }
 
-/// All kinds.
-static KINDS: [Kind; 8] = [
-    Kind {
+static KINDS: [ConfigKind; 8] = [
+    ConfigKind {
         file: "node.toml",
         service: Some("redlatch-node"),
         reload: Some("systemctl reload redlatch-node"),
@@ -55,7 +53,7 @@ static KINDS: [Kind; 8] = [
         roles: &[Role::Node],
         calls: &[("peers", Role::Node), ("verifiers", Role::Verifier), ("sentinel", Role::Sentinel)],
     },
-    Kind {
+    ConfigKind {
         file: "verifier.toml",
         service: Some("redlatch-verifier"),
         reload: Some("systemctl reload redlatch-verifier"),
@@ -68,7 +66,7 @@ static KINDS: [Kind; 8] = [
             ("sentinel", Role::Sentinel),
         ],
     },
-    Kind {
+    ConfigKind {
         file: "sentinel.toml",
         service: Some("redlatch-sentinel"),
         reload: Some("systemctl reload redlatch-sentinel"),
@@ -76,7 +74,7 @@ static KINDS: [Kind; 8] = [
         roles: &[Role::Sentinel],
         calls: &[("nodes", Role::Node), ("actuator", Role::Actuator)],
     },
-    Kind {
+    ConfigKind {
         file: "actuator.toml",
         service: Some("redlatch-actuator"),
         reload: Some("systemctl reload redlatch-actuator"),
@@ -84,7 +82,7 @@ static KINDS: [Kind; 8] = [
         roles: &[Role::Actuator],
         calls: &[("nodes", Role::Node)],
     },
-    Kind {
+    ConfigKind {
         file: "client.toml",
         service: None,
         reload: None,
@@ -92,7 +90,7 @@ static KINDS: [Kind; 8] = [
         roles: &[Role::Client, Role::Operator, Role::Runner, Role::Gate],
         calls: &[("nodes", Role::Node), ("sentinel", Role::Sentinel), ("actuator", Role::Actuator)],
     },
-    Kind {
+    ConfigKind {
         file: "runner.toml",
         service: Some("redlatch-runner"),
         reload: Some("systemctl try-reload-or-restart redlatch-runner"),
@@ -100,7 +98,7 @@ static KINDS: [Kind; 8] = [
         roles: &[Role::Runner, Role::Client],
         calls: &[("nodes", Role::Node)],
     },
-    Kind {
+    ConfigKind {
         file: "brain.toml",
         service: Some("redlatch-brain"),
         reload: Some("systemctl reload redlatch-brain"),
@@ -108,7 +106,7 @@ static KINDS: [Kind; 8] = [
         roles: &[Role::Brain],
         calls: &[("nodes", Role::Node)],
     },
-    Kind {
+    ConfigKind {
         file: "gate.toml",
         service: None,
         reload: Some("systemctl reload 'redlatch-gate@*' 'redlatch-relay*' 'redlatch-effector*'"),
@@ -120,7 +118,7 @@ static KINDS: [Kind; 8] = [
 
 /// A configuration file that was found.
 pub(crate) struct Configuration {
-    pub kind: &'static Kind,
+    pub kind: &'static ConfigKind,
     /// Its path.
     pub path: PathBuf,
     /// The `[tls]` section, with absolute paths.
@@ -128,12 +126,18 @@ pub(crate) struct Configuration {
     pub(super) content: Value,
 }
 
-/// A process whose address is in a configuration, because the configured process calls it.
+/// A process that the configured process calls.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Called {
+pub(super) struct PeerEndpoint {
     pub(super) role: Role,
     pub(super) name: String,
     pub(super) address: String,
+}
+
+pub(super) struct ServiceUnit {
+    pub(super) name: String,
+    /// The account in the unit file that redlatch ships.
+    pub(super) shipped_account: &'static str,
 }
 
 /// Reads all configuration files in a folder. Returns each file's name with its content, or with the failure to read
@@ -151,7 +155,7 @@ pub(crate) fn find_below(folder: &Path) -> Vec<(&'static str, Result<Configurati
 }
 
 impl Configuration {
-    fn read(kind: &'static Kind, folder: &Path) -> Result<Configuration, Failure> {
+    fn read(kind: &'static ConfigKind, folder: &Path) -> Result<Configuration, Failure> {
         let path = std::path::absolute(folder.join(kind.file)).map_err(|error| {
             let text = format!("cannot find {}: {error}", folder.display());
             Failure::new(ExitCode::Error, text)
@@ -160,7 +164,7 @@ impl Configuration {
         Configuration::of(kind, path, content)
     }
 
-    fn of(kind: &'static Kind, path: PathBuf, content: Value) -> Result<Configuration, Failure> {
+    fn of(kind: &'static ConfigKind, path: PathBuf, content: Value) -> Result<Configuration, Failure> {
         let section = content.get("tls").cloned();
         let section = section.unwrap_or_else(|| Value::Object(serde_json::Map::new()));
         let mut tls: Tls = serde_json::from_value(section).map_err(|error| {
@@ -187,7 +191,7 @@ impl Configuration {
 
     /// The URL or the absolute path in a value. Empty if the value is not set.
     pub(super) fn address_in(&self, value: &Value) -> String {
-        let url = value.as_str().filter(|it| it.contains(':') && !it.starts_with('.'));
+        let url = value.as_str().filter(|text| text.contains(':') && !text.starts_with('.'));
         url.map_or_else(|| self.path_in(value).unwrap_or_default().display().to_string(), str::to_owned)
     }
 
@@ -196,17 +200,20 @@ impl Configuration {
         config::load(&Sources::none().file(self.path.with_file_name(name))).unwrap_or_default()
     }
 
-    /// The unit that runs this configuration, and the account in the shipped unit.
-    pub(super) fn unit(&self) -> Option<(String, &'static str)> {
+    /// The systemd unit that runs this configuration.
+    pub(super) fn unit(&self) -> Option<ServiceUnit> {
         let has = |name| self.path.with_file_name(name).exists();
         let folder = self.path.parent()?.file_name()?.to_str()?;
         let service = match self.kind.file {
             "gate.toml" if has(EFFECTOR_FILE) => "redlatch-effector",
             "gate.toml" if has(FORGE_FILE) => "redlatch-relay",
-            "gate.toml" => return Some((format!("redlatch-gate@{}", folder.strip_prefix("gate-")?), "git")),
+            "gate.toml" => {
+                let name = format!("redlatch-gate@{}", folder.strip_prefix("gate-")?);
+                return Some(ServiceUnit { name, shipped_account: "git" });
+            }
             _ => self.kind.service?,
         };
-        Some((with_unit_of(self.path.parent()?, service), service))
+        Some(ServiceUnit { name: with_unit_of(self.path.parent()?, service), shipped_account: service })
     }
 
     /// Variable and file of each private key that the unit passes to the process.
@@ -230,12 +237,14 @@ impl Configuration {
         });
         let client = client.ok()?.without_storing().with_deadline(ROSTER_TIMEOUT);
         let rules = client.in_force().await.ok()?;
-        let own_subject =
-            rules.subjects.iter().find(|it| it.subject_id.as_str() == client.credentials().identity().name.as_str());
+        let own_subject = rules
+            .subjects
+            .iter()
+            .find(|subject| subject.subject_id.as_str() == client.credentials().identity().name.as_str());
         let added = rules.repositories.iter().filter(|it| it.effector_address().is_none());
         let usable =
             added.filter(|repository| own_subject.is_none_or(|subject| subject.scopes.contains(&repository.name)));
-        Some(usable.map(|it| (it.name.to_string(), it.url.to_string())).collect())
+        Some(usable.map(|repository| (repository.name.to_string(), repository.url.to_string())).collect())
     }
 
     /// Name and path of each signing key and passphrase.
@@ -250,7 +259,7 @@ impl Configuration {
     }
 
     /// Addresses on which the process listens, by purpose.
-    pub(super) fn listeners(&self) -> Vec<(String, String)> {
+    pub(super) fn listen_addresses(&self) -> Vec<(String, String)> {
         let section = self.content.get("listen").and_then(Value::as_object);
         let top = self.content.get("diagnostics");
         let named = section.into_iter().flatten();
@@ -263,35 +272,35 @@ impl Configuration {
 
     /// The processes that this configuration calls. The file gives only an address for the sentinel and the actuator,
     /// so their names come from the pins.
-    pub(super) fn calls(&self) -> Vec<Called> {
-        let mut called = Vec::new();
+    pub(super) fn configured_peers(&self) -> Vec<PeerEndpoint> {
+        let mut peers = Vec::new();
         for (key, role) in self.kind.calls {
             match self.content.get(*key) {
                 Some(Value::Object(named)) => {
-                    let addresses = named.iter().filter_map(|(name, it)| Some((name, it.as_str()?)));
-                    called.extend(addresses.map(|(name, address)| Called {
+                    let addresses = named.iter().filter_map(|(name, address)| Some((name, address.as_str()?)));
+                    peers.extend(addresses.map(|(name, address)| PeerEndpoint {
                         role: *role,
                         name: name.clone(),
                         address: address.to_owned(),
                     }));
                 }
                 Some(Value::String(address)) if !address.is_empty() => {
-                    called.push(Called { role: *role, name: self.pinned(*role), address: address.clone() })
+                    peers.push(PeerEndpoint { role: *role, name: self.pinned_name(*role), address: address.clone() })
                 }
                 _ => {}
             }
         }
-        called
+        peers
     }
 
-    /// Like [`Configuration::calls`], but corrected by the current roster: adds the nodes and verifiers that were
-    /// admitted later, and drops those that were removed.
-    pub(super) async fn current_calls(&self, credentials: &Credentials) -> Vec<Called> {
-        let mut called = self.calls();
+    /// The configured peers, corrected by the current roster: adds the nodes and verifiers that were admitted later,
+    /// and drops those that were removed.
+    pub(super) async fn current_peers(&self, credentials: &Credentials) -> Vec<PeerEndpoint> {
+        let mut peers = self.configured_peers();
         let Some(rosters) = self.rosters(credentials).await else {
-            return called;
+            return peers;
         };
-        called.retain(|it| !rosters.has_removed(&it.name));
+        peers.retain(|it| !rosters.has_removed(&it.name));
         for (key, role) in self.kind.calls {
             let service = match (role, *key) {
                 (Role::Node, "peers") => Service::Peer,
@@ -300,19 +309,19 @@ impl Configuration {
                 _ => continue,
             };
             for (name, address) in credentials.directory().addresses(service, &BTreeMap::new()) {
-                if name != credentials.identity().name.as_str() && called.iter().all(|it| it.name != name) {
-                    called.push(Called { role: *role, name, address });
+                if name != credentials.identity().name.as_str() && peers.iter().all(|it| it.name != name) {
+                    peers.push(PeerEndpoint { role: *role, name, address });
                 }
             }
         }
-        called
+        peers
     }
 
     /// The chain of rosters, extended by every change that the nodes can prove. A node asks its peers, and any other
     /// party asks the nodes as a client. The new addresses also go into the directory of `credentials`.
     async fn rosters(&self, credentials: &Credentials) -> Option<RosterChain> {
         let genesis = setup::read_genesis(&self.file("genesis")?).ok()?;
-        let stored = self.file("state").and_then(|it| redlatch_client::rosters::read(&it, genesis.record()).ok());
+        let stored = self.file("state").and_then(|state| redlatch_client::rosters::read(&state, genesis.record()).ok());
         let mut chain = stored.or_else(|| RosterChain::of_genesis(genesis.record()).ok())?;
         let dialer = Dialer::new(credentials.clone());
         let addresses = |key: &str| serde_json::from_value(self.content[key].clone()).unwrap_or_default();
@@ -335,7 +344,7 @@ impl Configuration {
     }
 
     /// The name of the only party with this role, taken from the pins. Without a pin, the name of the role itself.
-    fn pinned(&self, role: Role) -> String {
+    fn pinned_name(&self, role: Role) -> String {
         let mut holders = self.tls.pins.keys().filter_map(|it| it.split_once('/'));
         let holder = holders.find(|(pinned_role, _)| *pinned_role == role.as_str());
         holder.map_or(role.as_str(), |(_, name)| name).to_owned()
@@ -371,7 +380,7 @@ mod tests {
         assert_eq!(found.len(), KINDS.len());
         for (name, configuration) in found {
             let configuration = configuration.expect("a sample must be readable");
-            let calls = configuration.calls();
+            let calls = configuration.configured_peers();
             assert!(calls.iter().any(|it| it.role == Role::Node), "{name}: {calls:?}");
             assert!(configuration.file("genesis").is_some(), "{name}");
             // The brain signs nothing.
@@ -379,7 +388,7 @@ mod tests {
             assert_eq!(signs, name != "brain.toml", "{name}");
             let data = configuration.file(configuration.kind.data);
             assert!(data.is_some(), "{name}");
-            let listens = !configuration.listeners().is_empty();
+            let listens = !configuration.listen_addresses().is_empty();
             assert_eq!(listens, name != "client.toml", "{name}");
         }
     }
@@ -398,7 +407,7 @@ mod tests {
         assert_eq!(configuration.tls.certificate, within("tls/tls.pem"));
         let key = ("signing_key".to_owned(), within("keys/signing.key"));
         assert_eq!(configuration.secrets(), [key]);
-        let calls = configuration.calls();
+        let calls = configuration.configured_peers();
         assert_eq!(calls.len(), 1);
         assert_eq!(calls[0].name, "stop");
     }

@@ -1,5 +1,5 @@
-//! The last step of `redlatch doctor`: turns the gathered facts about a host and its peers into findings. A *finding*,
-//! of the type `Trouble`, says what is wrong and gives one next step. This module does no I/O.
+//! The last step of `redlatch doctor`: turns the gathered facts about a host and its peers into [`Trouble`]s, each with
+//! one next step. This module does no I/O.
 
 use std::path::PathBuf;
 
@@ -18,8 +18,8 @@ const UNSAFE_FILE_SYSTEMS: [&str; 10] =
 /// What is known about one configuration and its process.
 #[derive(Debug, Default)]
 pub(super) struct HostFacts {
-    /// Name of the configuration file.
-    pub(super) place: String,
+    /// The name of the file, without its folder.
+    pub(super) config_file: String,
     /// The service, for example `redlatch-node`. `None` for the configuration of a client or a gate.
     pub(super) service: Option<String>,
     /// Checks of files that failed.
@@ -27,9 +27,9 @@ pub(super) struct HostFacts {
     /// The validity of the process's certificate. `None` if the credentials cannot be loaded.
     pub(super) certificate: Option<Validity>,
     pub(super) data: Option<DataFacts>,
-    pub(super) listeners: Vec<Listener>,
+    pub(super) listeners: Vec<ListenAddress>,
     /// What `/readyz` says. `None` if the configuration has no such address.
-    pub(super) readiness: Option<Readiness>,
+    pub(super) readiness: Option<ReadyzAnswer>,
     /// What `config check` of the service says. `None` if this kind of configuration has no such command.
     pub(super) start: Option<StartCheck>,
     /// What the service's account cannot read, fetch or push.
@@ -48,8 +48,8 @@ pub(super) struct FailedCheck {
 #[derive(Debug, Default)]
 pub(super) struct DataFacts {
     pub(super) path: PathBuf,
-    /// Whether the path exists, but is not a folder. A missing folder is no problem, because the process creates it.
-    pub(super) is_blocked: bool,
+    /// Set only if the path exists. A missing folder is no problem, because the process creates it.
+    pub(super) is_not_a_folder: bool,
     /// The account of the process, if that account may not write to the folder.
     pub(super) refused_account: Option<String>,
     pub(super) free_bytes: Option<u64>,
@@ -58,15 +58,15 @@ pub(super) struct DataFacts {
 
 /// An address on which the process listens.
 #[derive(Debug)]
-pub(super) struct Listener {
+pub(super) struct ListenAddress {
     pub(super) name: String,
     pub(super) address: String,
-    pub(super) state: ListenerState,
+    pub(super) state: ListenAddressState,
 }
 
 /// Whether a process can listen on an address.
 #[derive(Debug)]
-pub(super) enum ListenerState {
+pub(super) enum ListenAddressState {
     Free,
     /// A process listens there.
     Taken,
@@ -76,7 +76,7 @@ pub(super) enum ListenerState {
 
 /// The answer of the diagnostics address.
 #[derive(Debug)]
-pub(super) enum Readiness {
+pub(super) enum ReadyzAnswer {
     /// The text of `/readyz`.
     Page(String),
     /// No answer, with the reason.
@@ -101,12 +101,12 @@ pub(super) struct PeerFacts {
     /// `role/name`.
     pub(super) name: String,
     pub(super) address: String,
-    pub(super) contact: Contact,
+    pub(super) contact: PeerContact,
 }
 
 /// How far the contact with a peer got.
 #[derive(Debug)]
-pub(super) enum Contact {
+pub(super) enum PeerContact {
     /// The host name could not be resolved.
     UnknownHost(String),
     /// No connection to its port.
@@ -136,7 +136,7 @@ pub(super) fn host(facts: &HostFacts, now_ms: u64) -> Vec<Trouble> {
     // findings about the data folder, an unsafe file system is no such explanation, because it does not prevent a
     // start.
     let is_explained = troubles.iter().any(|it| it.severity != Severity::Soon)
-        || facts.data.as_ref().is_some_and(|it| it.is_blocked || it.refused_account.is_some());
+        || facts.data.as_ref().is_some_and(|data| data.is_not_a_folder || data.refused_account.is_some());
     troubles.extend(facts.data.iter().flat_map(|it| data(facts, it)));
     troubles.extend(start(facts).filter(|_| !is_explained));
     troubles.extend(readiness(facts));
@@ -145,13 +145,15 @@ pub(super) fn host(facts: &HostFacts, now_ms: u64) -> Vec<Trouble> {
 }
 
 fn trouble(facts: &HostFacts, severity: Severity, what: impl Into<String>, next: impl Into<String>) -> Trouble {
-    Trouble { severity, place: facts.place.clone(), what: what.into(), next: next.into() }
+    Trouble { severity, place: facts.config_file.clone(), what: what.into(), next: next.into() }
 }
 
 /// Turns a failure into a finding. The failure's hint becomes the next step.
 fn of_failure(facts: &HostFacts, severity: Severity, failure: &Failure) -> Trouble {
-    let next =
-        failure.hint.clone().unwrap_or_else(|| format!("correct {}, or run `redlatch install` again", facts.place));
+    let next = failure
+        .hint
+        .clone()
+        .unwrap_or_else(|| format!("correct {}, or run `redlatch install` again", facts.config_file));
     trouble(facts, severity, failure.text.clone(), next)
 }
 
@@ -177,7 +179,7 @@ fn certificate(facts: &HostFacts, now_ms: u64) -> Option<Trouble> {
 fn data(facts: &HostFacts, data: &DataFacts) -> Vec<Trouble> {
     let path = data.path.display();
     let mut troubles = Vec::new();
-    if data.is_blocked {
+    if data.is_not_a_folder {
         let what = format!("{path} is not a folder");
         let next = format!("move {path} away");
         troubles.push(trouble(facts, Severity::Broken, what, next));
@@ -201,18 +203,18 @@ fn data(facts: &HostFacts, data: &DataFacts) -> Vec<Trouble> {
     troubles
 }
 
-fn listener(facts: &HostFacts, listener: &Listener) -> Option<Trouble> {
-    let Listener { name, address, state } = listener;
+fn listener(facts: &HostFacts, listener: &ListenAddress) -> Option<Trouble> {
+    let ListenAddress { name, address, state } = listener;
     match state {
-        ListenerState::Free => None,
+        ListenAddressState::Free => None,
         // The process answers, so assume that it holds the address itself.
-        ListenerState::Taken if matches!(facts.readiness, Some(Readiness::Page(_))) => None,
-        ListenerState::Taken => {
+        ListenAddressState::Taken if matches!(facts.readiness, Some(ReadyzAnswer::Page(_))) => None,
+        ListenAddressState::Taken => {
             let what = format!("another process listens on {address} (listen.{name})");
             let next = "stop the process that `ss -ltnp` shows there, or configure another port";
             Some(trouble(facts, Severity::Broken, what, next))
         }
-        ListenerState::Unusable(why) => {
+        ListenAddressState::Unusable(why) => {
             let what = format!("no process can listen on {address} (listen.{name}): {why}");
             let next = "configure an address of this host";
             Some(trouble(facts, Severity::Broken, what, next))
@@ -232,18 +234,18 @@ fn start(facts: &HostFacts) -> Option<Trouble> {
 fn readiness(facts: &HostFacts) -> Vec<Trouble> {
     match (&facts.readiness, &facts.service) {
         (None, _) => Vec::new(),
-        (Some(Readiness::Silent(why)), Some(service)) => {
+        (Some(ReadyzAnswer::Silent(why)), Some(service)) => {
             let what = format!("{service} does not run, or does not answer: {why}");
             let next = format!("systemctl start {service}; `journalctl -u {service}` says more");
             vec![trouble(facts, Severity::Broken, what, next)]
         }
-        (Some(Readiness::Silent(why)), None) => {
+        (Some(ReadyzAnswer::Silent(why)), None) => {
             let what = format!("`redlatch gate watch` or `gate relay` does not run, or does not answer: {why}");
             let next =
                 "start the unit redlatch-gate@ of this repository, redlatch-relay for a forge, or redlatch-effector";
             vec![trouble(facts, Severity::Broken, what, next)]
         }
-        (Some(Readiness::Page(page)), _) => page.lines().filter_map(|line| condition(facts, line)).collect(),
+        (Some(ReadyzAnswer::Page(page)), _) => page.lines().filter_map(|line| condition(facts, line)).collect(),
     }
 }
 
@@ -265,12 +267,12 @@ fn condition(facts: &HostFacts, line: &str) -> Option<Trouble> {
         Severity::Broken => "waits for",
         _ => "needs attention for",
     };
-    let what = format!("the process {verb} {}: {reason}", meaning(name));
+    let what = format!("the process {verb} {}: {reason}", plain_words(name));
     Some(trouble(facts, severity, what, next_for(name)))
 }
 
-/// A condition of `/readyz` in plain words.
-fn meaning(condition: &str) -> &str {
+/// Translates a condition of `/readyz`.
+fn plain_words(condition: &str) -> &str {
     match condition {
         "start" => "its start",
         "stop" => "its stop",
@@ -314,22 +316,22 @@ pub(super) fn peer(facts: &PeerFacts) -> Option<Trouble> {
     let PeerFacts { name, address, contact } = facts;
     let port = address.rsplit(':').next().unwrap_or_default();
     let (what, next) = match contact {
-        Contact::OnlyPort => return None,
-        Contact::Answered { clock_skew_ms, .. } => return clock(name, (*clock_skew_ms)?),
-        Contact::UnknownHost(why) => (
+        PeerContact::OnlyPort => return None,
+        PeerContact::Answered { clock_skew_ms, .. } => return clock(name, (*clock_skew_ms)?),
+        PeerContact::UnknownHost(why) => (
             format!("the name in {address} has no IP address: {why}"),
             "add the name to the DNS or to /etc/hosts, or correct the configuration".to_owned(),
         ),
-        Contact::Unreachable(why) => (
+        PeerContact::Unreachable(why) => (
             format!("no connection to {address}: {why}"),
             format!("start {name}, and let the firewalls on the way pass TCP port {port}"),
         ),
-        Contact::NotTrusted { text, next } => {
+        PeerContact::NotTrusted { text, next } => {
             let advice = "run `redlatch doctor` on the other host too";
             let next = next.clone().unwrap_or_else(|| advice.to_owned());
             (text.clone(), next)
         }
-        Contact::Silent(why) => (
+        PeerContact::Silent(why) => (
             format!("{address} accepts connections, but does not answer: {why}"),
             format!("run `redlatch doctor` on the host of {name}"),
         ),

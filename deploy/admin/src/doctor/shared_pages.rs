@@ -1,5 +1,5 @@
-//! `redlatch console watch` serves a *shared page*, a web page for several people. For `redlatch doctor`, this module
-//! finds each such running command that other computers can reach without TLS or a token.
+//! For `redlatch doctor`: finds each running `redlatch console watch` whose web page other computers can reach without
+//! TLS or a token.
 //!
 //! That command has no configuration file for these options, so its command line is the only source.
 
@@ -10,22 +10,22 @@ use redlatch_terminal::serving::missing_protections;
 
 pub(super) fn warnings() -> Vec<String> {
     let mut warnings = Vec::new();
-    for (id, words) in platform::command_lines() {
-        let missing = judge(&words).unwrap_or_default();
-        warnings.extend(missing.iter().map(|it| format!("console watch (process {id}) {it}")));
+    for (id, arguments) in platform::command_lines() {
+        let missing = lacking_protections(&arguments).unwrap_or_default();
+        warnings.extend(missing.iter().map(|protection| format!("console watch (process {id}) {protection}")));
     }
     warnings
 }
 
-/// The protections that the command with these `words` lacks. `None` unless it is `console watch` with `--listen`. The
-/// returned texts never quote the words, because any account on this host can choose them.
-fn judge(words: &[String]) -> Option<Vec<String>> {
-    let is_tool = Path::new(words.first()?).file_name()? == "redlatch";
-    let mut options = words.iter().skip_while(|it| *it != "console");
+/// `None` unless the command is `console watch` with `--listen`. The returned texts never quote the arguments, because
+/// any account on this host can choose them.
+fn lacking_protections(arguments: &[String]) -> Option<Vec<String>> {
+    let is_tool = Path::new(arguments.first()?).file_name()? == "redlatch";
+    let mut options = arguments.iter().skip_while(|it| *it != "console");
     if !is_tool || !options.any(|it| it == "watch") {
         return None;
     }
-    // `options` now has the words after `watch`.
+    // `options` now has the arguments after `watch`.
     let value = |name: &str| options.clone().flat_map(|it| it.splitn(2, '=')).skip_while(|it| *it != name).nth(1);
     let listen = value("--listen")?.parse().ok()?;
     Some(missing_protections(listen, value("--token-file").is_some(), value("--tls-key").is_some()))
@@ -46,8 +46,8 @@ mod tests {
             ("redlatch gate watch --listen 0.0.0.0:1", None),
             ("", None),
         ] {
-            let words = Vec::from_iter(line.split_whitespace().map(str::to_owned));
-            assert_eq!(judge(&words).map(|it| it.len()), missing, "{line}");
+            let arguments = Vec::from_iter(line.split_whitespace().map(str::to_owned));
+            assert_eq!(lacking_protections(&arguments).map(|it| it.len()), missing, "{line}");
         }
     }
 }

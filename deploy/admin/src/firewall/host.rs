@@ -11,7 +11,7 @@ use std::process::Command;
 use redlatch_base::file;
 use redlatch_client::{ExitCode, Failure, environment};
 
-use super::rules::{Needs, Network, Servers};
+use super::rules::{AllowedServers, HostNeeds, IpRange};
 use crate::instance::Instance;
 use crate::services::{ids_of, stdout_of};
 
@@ -25,17 +25,17 @@ const SSH_FILES: &str = "etc/ssh/sshd_config etc/systemd/system/ssh.socket etc/s
 
 /// Finds what the host itself needs. Reads the system's configuration below `root`, and the administrator's own rules
 /// in `folder`.
-pub(super) fn needs(root: &Path, folder: &Path, seen_ssh_ports: &BTreeSet<u16>) -> Result<Needs, Failure> {
+pub(super) fn needs(root: &Path, folder: &Path, seen_ssh_ports: &BTreeSet<u16>) -> Result<HostNeeds, Failure> {
     let passwd = std::fs::read_to_string(root.join("etc/passwd")).unwrap_or_default();
-    let servers = |hosts: &[String], accounts: &[&str]| Servers {
-        addresses: hosts.iter().filter_map(|it| Network::parse(it.split('%').next()?)).collect(),
+    let servers = |hosts: &[String], accounts: &[&str]| AllowedServers {
+        addresses: hosts.iter().filter_map(|host| IpRange::parse(host.split('%').next()?)).collect(),
         accounts: accounts.iter().filter_map(|it| ids_of(&passwd, it)).map(|(uid, _)| uid).collect(),
     };
-    let clocks = settings(root, TIME_FILES, &["ntp", "fallbackntp", "server", "pool", "peer"]);
-    let mut time_servers = servers(&clocks, &TIME_ACCOUNTS);
+    let time_hosts = settings(root, TIME_FILES, &["ntp", "fallbackntp", "server", "pool", "peer"]);
+    let mut time_servers = servers(&time_hosts, &TIME_ACCOUNTS);
     // A time server with a host name may be a pool, whose addresses change. Such traffic can only be allowed by
     // account. Add root to these accounts, because some time daemons open their sockets as root.
-    if clocks.iter().any(|it| Network::parse(it).is_none()) {
+    if time_hosts.iter().any(|it| IpRange::parse(it).is_none()) {
         time_servers.accounts.insert(0);
     }
     let ssh = settings(root, SSH_FILES, &["port", "listenaddress", "listenstream"]);
@@ -43,17 +43,17 @@ pub(super) fn needs(root: &Path, folder: &Path, seen_ssh_ports: &BTreeSet<u16>) 
         check_owner(&folder.join(name))?;
         Ok(String::from_utf8_lossy(&file::read_if_exists(&folder.join(name))?.unwrap_or_default()).into_owned())
     };
-    let account = folder.parent().and_then(Instance::of).map(|it| {
-        let name = it.account();
+    let account = folder.parent().and_then(Instance::of).map(|instance| {
+        let name = instance.account();
         ids_of(&passwd, &name).map(|(uid, _)| uid).ok_or_else(|| unusable(folder, format!("{name} is no account")))
     });
-    Ok(Needs {
+    Ok(HostNeeds {
         account: account.transpose()?,
         ssh_ports: ssh.iter().filter_map(|it| port(it)).chain([22]).chain(seen_ssh_ports.clone()).collect(),
         resolvers: servers(&settings(root, RESOLVER_FILES, &["nameserver"]), &RESOLVER_ACCOUNTS),
         time_servers,
-        own_input: read_admin_rules("input.nft")?,
-        own_output: read_admin_rules("output.nft")?,
+        admin_input: read_admin_rules("input.nft")?,
+        admin_output: read_admin_rules("output.nft")?,
     })
 }
 
@@ -77,7 +77,7 @@ fn settings(root: &Path, files: &str, keys: &[&str]) -> Vec<String> {
 
 /// The port in `PORT` or `HOST:PORT`.
 fn port(text: &str) -> Option<u16> {
-    text.rsplit(':').next().filter(|_| Network::parse(text).is_none())?.parse().ok()
+    text.rsplit(':').next().filter(|_| IpRange::parse(text).is_none())?.parse().ok()
 }
 
 /// The ports of this ssh session and of the running ssh servers. The configuration files are not enough, because a
@@ -86,18 +86,20 @@ pub(crate) fn ssh_ports_in_use() -> Vec<u16> {
     let sockets = run("ss", &["-Hltnpe", "not src 127.0.0.0/8 and not src [::1]"], "").unwrap_or_default();
     let session = environment::variable("SSH_CONNECTION").unwrap_or_default();
     let session = session.to_string_lossy();
-    let servers = sockets.lines().filter(|it| it.contains("\"sshd\"") || it.contains("\"dropbear\""));
+    let servers = sockets.lines().filter(|socket| socket.contains("\"sshd\"") || socket.contains("\"dropbear\""));
     // Any account can give a process such a name, so keep only root's sockets. `ss` prints a uid for all others.
     let root_servers = servers.filter(|it| !it.contains(" uid:"));
     // The fourth word has the local port, in a line of `ss` and in `SSH_CONNECTION`.
-    root_servers.chain([&*session]).filter_map(|it| port(it.split_whitespace().nth(3)?)).collect()
+    root_servers.chain([&*session]).filter_map(|line| port(line.split_whitespace().nth(3)?)).collect()
 }
 
 /// Refuses a file or folder through which another account could change the rules.
 pub(super) fn check_owner(path: &Path) -> Result<(), Failure> {
     let trusted = [0, rustix::process::geteuid().as_raw()];
     let foreign_write_bits = |gid| if gid == 0 { 0o002 } else { 0o022 };
-    if path.metadata().is_ok_and(|it| !trusted.contains(&it.uid()) || it.mode() & foreign_write_bits(it.gid()) != 0) {
+    if path.metadata().is_ok_and(|metadata| {
+        !trusted.contains(&metadata.uid()) || metadata.mode() & foreign_write_bits(metadata.gid()) != 0
+    }) {
         Err(unusable(path, "an account other than root can write it"))
     } else {
         Ok(())
@@ -106,14 +108,14 @@ pub(super) fn check_owner(path: &Path) -> Result<(), Failure> {
 
 /// The firewall's units that are stopped or disabled. `None` if the host has no systemd, or if no unit serves this
 /// folder.
-pub(super) fn idle_units(folder: &Path) -> Option<Vec<String>> {
+pub(super) fn inactive_units(folder: &Path) -> Option<Vec<String>> {
     let has_systemd = ["/run/systemd/system", "/etc/systemd/system"].iter().all(|it| Path::new(it).exists());
-    let is_idle = |unit: &String| {
-        ["is-enabled", "is-active"].iter().any(|it| run("systemctl", &[*it, unit.as_str()], "").is_err())
+    let is_inactive = |unit: &String| {
+        ["is-enabled", "is-active"].iter().any(|query| run("systemctl", &[*query, unit.as_str()], "").is_err())
     };
     let has_units =
         folder == Path::new("/etc/redlatch") || Instance::of(folder).is_some_and(|it| it.folder() == folder);
-    (has_systemd && has_units).then(|| UNITS.iter().map(|it| unit_of(folder, it)).filter(is_idle).collect())
+    (has_systemd && has_units).then(|| UNITS.iter().map(|it| unit_of(folder, it)).filter(is_inactive).collect())
 }
 
 /// The name that a shipped unit has for the party in `folder`.
@@ -129,7 +131,7 @@ pub(super) fn has_update_failed(folder: &Path) -> bool {
 /// Fails if the current network namespace lacks `address`, on which the process listens. The process then runs in
 /// another namespace, and rules that are loaded here would only cut off other processes.
 pub(super) fn check_local(address: IpAddr) -> Result<(), Failure> {
-    if UdpSocket::bind((address, 0)).is_err_and(|it| it.kind() == io::ErrorKind::AddrNotAvailable) {
+    if UdpSocket::bind((address, 0)).is_err_and(|error| error.kind() == io::ErrorKind::AddrNotAvailable) {
         let text = format!("the process listens on {address}, which is no address of this network namespace");
         return Err(Failure::new(ExitCode::Refused, text)
             .hint("repeat the command with `ip netns exec NAME`, or correct [listen] in the configuration"));
@@ -137,16 +139,16 @@ pub(super) fn check_local(address: IpAddr) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Enables and starts the idle units, and returns them. `None` if no unit serves this folder.
+/// Enables and starts the inactive units, and returns them. `None` if no unit serves this folder.
 pub(crate) fn enable_units(folder: &Path) -> Result<Option<Vec<String>>, Failure> {
-    let idle = idle_units(folder);
-    for unit in idle.iter().flatten() {
+    let inactive = inactive_units(folder);
+    for unit in inactive.iter().flatten() {
         run("systemctl", &["enable", "--now", unit.as_str()], "").map_err(|error| {
             Failure::new(ExitCode::Error, format!("cannot start {unit}: {error}"))
                 .hint("install this release's package of the sentinel or the actuator, and repeat the command")
         })?;
     }
-    Ok(idle)
+    Ok(inactive)
 }
 
 pub(super) fn nft(arguments: &[&str], script: &str) -> Result<String, Failure> {

@@ -6,14 +6,18 @@ use redlatch_types::records::{JournalHead, Replacement, Text, TlsAdmission};
 use super::*;
 
 /// The rules of a host with these files.
-fn rules_with(files: &[(&str, &str)], openings: &[Opening]) -> String {
+fn rules_with(files: &[(&str, &str)], allowed_ports: &[AllowedPort]) -> String {
     let root = tempfile::tempdir().expect("a folder");
     for (name, text) in files {
         let path = root.path().join(name);
         file::create_private_folder(path.parent().expect("a folder")).expect("created");
         file::replace_file(&path, text.as_bytes(), Access::Private).expect("written");
     }
-    rules::render(openings, &Names::new(), &host::needs(root.path(), root.path(), &[2200].into()).expect("readable"))
+    rules::render(
+        allowed_ports,
+        &ResolvedNames::new(),
+        &host::needs(root.path(), root.path(), &[2200].into()).expect("readable"),
+    )
 }
 
 #[test]
@@ -53,7 +57,7 @@ fn opens_the_red_line_to_a_replaced_partner() {
     });
     let rules = |settings: &str| {
         let config = toml::from_str(&format!("genesis = ''\n{settings}\n[nodes]\n[tls]")).expect("a configuration");
-        rules_with(&[], &openings(&config, &Callers::default(), &roster, |_| false))
+        rules_with(&[], &allowed_ports(&config, &AllowedCallers::default(), &roster, |_| false))
     };
     let of_actuator = rules("listen.red = '0.0.0.0:7700'");
     assert!(of_actuator.contains("saddr 192.0.2.1 tcp dport 7700") && !of_actuator.contains("192.0.2.2"));
@@ -70,9 +74,9 @@ fn on_a_shared_server_the_rules_restrict_only_the_party() {
     assert!(needs().is_err(), "no account");
     let passwd = root.path().join("etc/passwd");
     file::replace_file(&passwd, b"redlatch-actuator-a:x:106:9::/:\n", Access::Private).expect("written");
-    let opening = |line, port| Opening { line, hosts: ["192.0.2.1".to_owned()].into(), port };
-    let openings = [opening(Line::Red, 7700), opening(Line::Incoming, 7701)];
-    let rules = rules::render(&openings, &Names::new(), &needs().expect("readable"));
+    let allowed_port = |direction, port| AllowedPort { direction, hosts: ["192.0.2.1".to_owned()].into(), port };
+    let allowed_ports = [allowed_port(PortDirection::IncomingRed, 7700), allowed_port(PortDirection::Incoming, 7701)];
+    let rules = rules::render(&allowed_ports, &ResolvedNames::new(), &needs().expect("readable"));
     // Not even a neighbour reaches the RED line.
     let order =
         ["7700 accept", "7700 drop", "iifname", "7701 drop", "skuid 106 jump"].map(|it| rules.find(it).expect(it));
@@ -82,7 +86,7 @@ fn on_a_shared_server_the_rules_restrict_only_the_party() {
 #[test]
 fn only_valid_addresses_reach_the_rules() {
     let hosts = ["[2001:db8::8]", "192.0.2.0/33", "192.0.2.1 accept", "name"].map(str::to_owned).into();
-    let rules = rules_with(&[], &[Opening { line: Line::Red, hosts, port: 7700 }]);
+    let rules = rules_with(&[], &[AllowedPort { direction: PortDirection::IncomingRed, hosts, port: 7700 }]);
     let red_line = Vec::from_iter(rules.lines().map(str::trim).filter(|it| it.contains("7700")));
     assert_eq!(red_line, ["ip6 saddr 2001:db8::8 tcp dport 7700 accept", "tcp dport 7700 drop"]);
 }

@@ -1,5 +1,5 @@
-//! The file with which the root replaces lost nodes, verifiers, sentinel or actuator. It holds the signed act, and
-//! the *setup*: what the hosts of the new parties need to write their configurations.
+//! The file with which the root replaces lost nodes, verifiers, sentinel or actuator: the signed act, and a
+//! [`HostSetup`].
 //!
 //! ```text
 //!   root draft --replace ─▶ act, setup ─▶ root sign: shows both ─▶ one file ─▶ install, root bring, restore
@@ -17,11 +17,11 @@ use redlatch_types::records::{Genesis, PinnedParty, RootAct, Roster, TlsAdmissio
 use redlatch_types::{Bytes, Digest, Envelope};
 use toml::{Table, Value};
 
-use super::configs::{Addresses, Pins, Surroundings, port};
+use super::configs::{MemberAddresses, MemberPins, NodePorts, OrganismSettings};
 use super::enrolment::{Enrolment, PartyRole};
 use super::plan::SentinelRules;
 
-/// What a new host needs beside the act.
+/// What a new host needs beside the act to write its configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub(crate) struct HostSetup {
@@ -30,13 +30,13 @@ pub(crate) struct HostSetup {
     /// Certificate of the authority, as PEM.
     #[n(1)]
     pub(crate) authority: Bytes,
-    /// Addresses of all seats after the act.
+    /// Addresses of all roster members after the act.
     #[n(2)]
-    pub(crate) addresses: Addresses,
-    /// Pins of the same seats.
+    pub(crate) addresses: MemberAddresses,
+    /// Pins of the same parties.
     #[n(3)]
-    pub(crate) pins: Pins,
-    /// See [`Surroundings::repositories`].
+    pub(crate) pins: MemberPins,
+    /// See [`OrganismSettings::repositories`].
     #[n(4)]
     pub(crate) repositories: Vec<String>,
     /// The lists of builds and the policies whose digests the roster pins.
@@ -48,7 +48,7 @@ impl HostSetup {
     /// Lists the values that the act does not cover, so that the root's holder can read them before signing. All values
     /// are escaped.
     pub(crate) fn terms(&self) -> String {
-        let Addresses { peers, nodes, verifiers, sentinel, red_line, hold_line } = &self.addresses;
+        let MemberAddresses { peers, nodes, verifiers, sentinel, red_line, hold_line } = &self.addresses;
         let mut lines = vec![("new hosts trust", format!("ca.pem with SHA-256 {}", Digest::of(&self.authority.0)))];
         lines.extend(self.pins.iter().map(|(party, pins)| ("new hosts pin", format!("{party} {}", pins.join(" ")))));
         let named = [peers, nodes, verifiers].into_iter().flatten().map(|(name, address)| (name.as_str(), address));
@@ -90,10 +90,10 @@ impl ActFile {
         Ok(ActFile { record, genesis, act })
     }
 
-    /// Whether this act gives a seat to exactly this enrolment.
-    pub(crate) fn seats(&self, party: &Enrolment) -> bool {
+    /// Whether this act admits exactly this enrolment.
+    pub(crate) fn admits(&self, party: &Enrolment) -> bool {
         let mut replaced = self.act.replacement().into_iter().flat_map(|it| it.parties);
-        replaced.any(|it| it.name.as_str() == party.name) && is_seated(party, &self.act.roster)
+        replaced.any(|it| it.name.as_str() == party.name) && is_in_roster(party, &self.act.roster)
     }
 
     /// What the administrator of a new host does after `install`.
@@ -111,10 +111,10 @@ impl ActFile {
     }
 
     /// What the new host of `party` must know about the organism to write its configuration.
-    pub(crate) fn surroundings(&self, party: &Enrolment) -> Surroundings<'_> {
+    pub(crate) fn organism_settings(&self, party: &Enrolment) -> OrganismSettings<'_> {
         let setup = &self.record.setup;
         let node = self.act.roster.nodes.iter().find(|it| it.name.as_str() == party.name);
-        Surroundings {
+        OrganismSettings {
             genesis: &self.genesis,
             addresses: setup.addresses.clone(),
             pins: setup.pins.clone(),
@@ -122,34 +122,44 @@ impl ActFile {
             sentinel_rules: SentinelRules::default(),
             plan: None,
             number: node.map_or(0, |it| it.node_id.0),
-            node_ports: [port::NODE_PEERS, port::NODE_CLIENTS],
+            node_ports: NodePorts::USUAL,
             effector_port: None,
         }
     }
 }
 
-/// Role, name and admission of each party in the roster that has an admission.
-pub(crate) fn admissions(roster: &Roster) -> Vec<(PartyRole, String, TlsAdmission)> {
-    let nodes = roster.nodes.iter().map(|it| (PartyRole::Node, it.name.to_string(), &it.admission));
+pub(crate) struct AdmittedMember {
+    pub(crate) role: PartyRole,
+    pub(crate) name: String,
+    pub(crate) admission: TlsAdmission,
+}
+
+/// The roster members that have an admission.
+pub(crate) fn admitted_members(roster: &Roster) -> Vec<AdmittedMember> {
+    let nodes = roster.nodes.iter().map(|node| (PartyRole::Node, node.name.to_string(), &node.admission));
     let verifiers = roster.verifiers.iter();
-    let verifiers = verifiers.map(|it| (PartyRole::Verifier, it.verifier_id.to_string(), &it.admission));
-    let seats = nodes.chain(verifiers).map(|(role, name, admission)| (role, name, admission.as_deref().cloned()));
+    let verifiers =
+        verifiers.map(|verifier| (PartyRole::Verifier, verifier.verifier_id.to_string(), &verifier.admission));
+    let members = nodes.chain(verifiers).map(|(role, name, admission)| (role, name, admission.as_deref().cloned()));
     let stop_path = [
         (PartyRole::Sentinel, roster.sentinel.name.to_string(), roster.sentinel_admission()),
         (PartyRole::Actuator, roster.actuator.name.to_string(), roster.actuator_admission()),
     ];
-    seats.chain(stop_path).filter_map(|(role, name, admission)| Some((role, name, admission?))).collect()
+    members
+        .chain(stop_path)
+        .filter_map(|(role, name, admission)| Some(AdmittedMember { role, name, admission: admission? }))
+        .collect()
 }
 
 /// Whether the roster admits exactly this enrolment.
-pub(crate) fn is_seated(party: &Enrolment, roster: &Roster) -> bool {
-    admissions(roster).iter().any(|(.., it)| it.enrolment.0 == party.to_json())
+pub(crate) fn is_in_roster(party: &Enrolment, roster: &Roster) -> bool {
+    admitted_members(roster).iter().any(|member| member.admission.enrolment.0 == party.to_json())
 }
 
 /// The list of builds and the policy that a new sentinel or actuator must use, as files and settings. The roster pins
 /// them by their digests. Empty for other roles.
 #[derive(Debug, Default)]
-pub(crate) struct Pinned {
+pub(crate) struct PinnedFiles {
     /// The pinned texts from which `files` and `settings` were made.
     pub(crate) texts: Vec<Bytes>,
     /// Name and content of the files to write into the party's folder.
@@ -158,26 +168,26 @@ pub(crate) struct Pinned {
     pub(crate) settings: Table,
 }
 
-impl Pinned {
+impl PinnedFiles {
     /// Finds the texts that the roster pins for this role among `known`. Each text is found by its digest, so `known`
     /// need not be trusted.
     ///
     /// # Errors
     /// [`Failure`] if a text is missing.
-    pub(crate) fn find(role: PartyRole, roster: &Roster, known: &[Bytes]) -> Result<Pinned, Failure> {
-        let mut pinned = Pinned::default();
-        let seat = match role {
+    pub(crate) fn find(role: PartyRole, roster: &Roster, known: &[Bytes]) -> Result<PinnedFiles, Failure> {
+        let mut pinned = PinnedFiles::default();
+        let party = match role {
             PartyRole::Sentinel => &roster.sentinel,
             PartyRole::Actuator => &roster.actuator,
             _ => return Ok(pinned),
         };
-        if seat.latest_builds() != any_build() {
-            let list = pinned.take(known, seat.latest_builds(), &format!("the {role}'s list of builds"))?;
+        if party.latest_builds() != any_build() {
+            let list = pinned.take(known, party.latest_builds(), &format!("the {role}'s list of builds"))?;
             pinned.files.push(("builds.txt", list));
             pinned.settings.insert("builds".to_owned(), "./builds.txt".into());
         }
         if role == PartyRole::Sentinel {
-            pinned.add_policy(seat, known)?;
+            pinned.add_policy(party, known)?;
         }
         Ok(pinned)
     }

@@ -16,7 +16,7 @@ use redlatch_types::records::{Genesis, Roster, Text, TlsAdmission};
 use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Bytes, Canonical, Envelope};
 
-use super::configs::{Addresses, Pins, Surroundings, port};
+use super::configs::{MemberAddresses, MemberPins, NodePorts, OrganismSettings, port};
 use super::plan::SentinelRules;
 
 /// The content of the file.
@@ -35,17 +35,17 @@ pub(crate) struct EncodedAdmissionFile {
     pub(crate) admission: TlsAdmission,
     /// Addresses of the parties that have no admission, such as the founding nodes. The roster has all other addresses.
     #[n(4)]
-    pub(crate) addresses: Addresses,
+    pub(crate) addresses: MemberAddresses,
     /// Pins of the same parties.
     #[n(5)]
-    pub(crate) pins: Pins,
-    /// See [`Surroundings::repositories`].
+    pub(crate) pins: MemberPins,
+    /// See [`OrganismSettings::repositories`].
     #[n(6)]
     pub(crate) repositories: Vec<String>,
-    /// See [`Surroundings::number`].
+    /// See [`OrganismSettings::number`].
     #[n(7)]
     pub(crate) number: u64,
-    /// See [`Surroundings::effector_port`].
+    /// See [`OrganismSettings::effector_port`].
     #[n(8)]
     pub(crate) effector_port: Option<u16>,
 }
@@ -78,13 +78,13 @@ impl AdmissionFile {
 
     /// What the newcomer's host must know about the organism to write its configuration. `port_offset` is the number
     /// that the newcomer adds to its usual ports.
-    pub(crate) fn surroundings(&self, port_offset: u16) -> Surroundings<'_> {
+    pub(crate) fn organism_settings(&self, port_offset: u16) -> OrganismSettings<'_> {
         let record = &self.record;
         let admission = &self.record.admission;
         // The admitted addresses include the offset, but `node_ports` must not.
         let port_of =
             |address: &Text| address.as_str().rsplit_once(':')?.1.parse::<u16>().ok()?.checked_sub(port_offset);
-        Surroundings {
+        OrganismSettings {
             genesis: &self.genesis,
             addresses: record.addresses.clone(),
             pins: record.pins.clone(),
@@ -93,10 +93,10 @@ impl AdmissionFile {
             plan: None,
             number: record.number,
             effector_port: record.effector_port,
-            node_ports: [
-                port_of(&admission.peer_address).unwrap_or(port::NODE_PEERS),
-                port_of(&admission.address).unwrap_or(port::NODE_CLIENTS),
-            ],
+            node_ports: NodePorts {
+                peers: port_of(&admission.peer_address).unwrap_or(port::NODE_PEERS),
+                clients: port_of(&admission.address).unwrap_or(port::NODE_CLIENTS),
+            },
         }
     }
 }

@@ -1,10 +1,11 @@
-//! The *authority* is an organism's certificate authority. This module creates it, and issues TLS certificates: for a
-//! development organism, and for a production organism at its founding.
+//! Creates an organism's certificate authority, and issues TLS certificates: for a development organism, and for a
+//! production organism at its founding.
 //!
 //! Each certificate names its party by one URI in the subject alternative names (SAN). It is valid for both client and
 //! server.
 
 use std::net::Ipv4Addr;
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ use redlatch_types::Digest;
 use zeroize::Zeroizing;
 
 /// A certificate authority and its key.
-pub struct Authority(Issuer<'static, KeyPair>);
+pub struct CertificateAuthority(Issuer<'static, KeyPair>);
 
 /// The files of a new certificate authority, as PEM.
 pub struct AuthorityFiles {
@@ -31,7 +32,7 @@ pub struct AuthorityFiles {
 
 impl AuthorityFiles {
     /// Generates the key of an authority, and makes its certificate.
-    pub(crate) fn draw(name: &str) -> Result<AuthorityFiles, Failure> {
+    pub(crate) fn generate(name: &str) -> Result<AuthorityFiles, Failure> {
         let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(|error| failed(&error))?;
         let certificate = authority_params(name).self_signed(&key);
         Ok(AuthorityFiles {
@@ -41,26 +42,26 @@ impl AuthorityFiles {
     }
 }
 
-impl Authority {
+impl CertificateAuthority {
     /// Opens the authority whose `ca.pem` and `ca.key` are in a folder.
     ///
     /// # Errors
     /// [`Failure`] if one of the files cannot be read.
-    pub fn open(folder: &Path) -> Result<Authority, Failure> {
+    pub fn open(folder: &Path) -> Result<CertificateAuthority, Failure> {
         let certificate = file::read_file(&folder.join("ca.pem"))?;
         let key = Zeroizing::new(file::read_file(&folder.join("ca.key"))?);
         let certificate = String::from_utf8_lossy(&certificate);
-        Authority::of_pem(&certificate, &String::from_utf8_lossy(&key))
+        CertificateAuthority::of_pem(&certificate, &String::from_utf8_lossy(&key))
     }
 
     /// The authority with this certificate and this private key.
     ///
     /// # Errors
     /// [`Failure`] if one of them is not PEM.
-    pub(crate) fn of_pem(certificate: &str, key: &str) -> Result<Authority, Failure> {
+    pub(crate) fn of_pem(certificate: &str, key: &str) -> Result<CertificateAuthority, Failure> {
         let key = KeyPair::from_pem(key).map_err(|error| failed(&error))?;
         let issuer = Issuer::from_ca_cert_pem(certificate, key);
-        Ok(Authority(issuer.map_err(|error| failed(&error))?))
+        Ok(CertificateAuthority(issuer.map_err(|error| failed(&error))?))
     }
 
     /// Writes `tls.pem` and `tls.key` to `folder`, for a program on this machine that checks addresses instead of
@@ -81,13 +82,13 @@ impl Authority {
         Ok(leaf.spki)
     }
 
-    /// Issues a certificate for a public key. `validity` is the start and the end of the certificate's validity, in
-    /// milliseconds since 1970. With `None`, the certificate does not expire.
+    /// Issues a certificate for a public key. `validity` is in milliseconds since 1970. With `None`, the certificate
+    /// does not expire.
     pub(crate) fn certify(
         &self,
         identity: &PeerIdentity,
         key: &impl PublicKeyData,
-        validity: Option<(u64, u64)>,
+        validity: Option<RangeInclusive<u64>>,
     ) -> Result<Certificate, Failure> {
         let mut params = params_of(identity)?;
         if let Some(validity) = validity {
@@ -99,7 +100,11 @@ impl Authority {
 }
 
 /// A self-signed certificate, as PEM. Other parties accept it only if an admission names its key.
-pub(crate) fn self_signed(identity: &PeerIdentity, key: &KeyPair, validity: (u64, u64)) -> Result<String, Failure> {
+pub(crate) fn self_signed(
+    identity: &PeerIdentity,
+    key: &KeyPair,
+    validity: RangeInclusive<u64>,
+) -> Result<String, Failure> {
     let mut params = named_params_of(identity)?;
     set_validity(&mut params, validity);
     Ok(params.self_signed(key).map_err(|error| failed(&error))?.pem())
@@ -111,10 +116,10 @@ pub(crate) fn request(identity: &PeerIdentity, key: &KeyPair) -> Result<String, 
     request.and_then(|it| it.pem()).map_err(|error| failed(&error))
 }
 
-fn set_validity(params: &mut CertificateParams, (first, last): (u64, u64)) {
+fn set_validity(params: &mut CertificateParams, validity: RangeInclusive<u64>) {
     let at = |ms: u64| date_time_ymd(1970, 1, 1) + Duration::from_secs(ms / 1_000);
-    params.not_before = at(first);
-    params.not_after = at(last);
+    params.not_before = at(*validity.start());
+    params.not_after = at(*validity.end());
 }
 
 /// Like [`params_of`], with a common name. An issuer must have a name, and authorities expect one in a request.

@@ -1,5 +1,5 @@
-//! The *bundle* is the one file that the root gives to every host of a new organism. `redlatch found sign` writes it,
-//! and `redlatch install` reads it.
+//! The one file that the root gives to every host of a new organism. `redlatch found sign` writes it, and
+//! `redlatch install` reads it.
 //!
 //! ```text
 //!   Envelope signed by the root ─▶ FoundingBundle ─┬▶ genesis, signed by the same root
@@ -47,7 +47,7 @@ impl Bundle {
     ///
     /// # Errors
     /// [`Failure`] if a host would refuse it.
-    pub(crate) fn seal(
+    pub(crate) fn sign(
         root: &SigningKey,
         genesis: Envelope,
         plan: &Plan,
@@ -126,7 +126,7 @@ fn check_plan(plan: &Plan, genesis: &Genesis) -> Result<(), Failure> {
 
 fn check_certificates(bundle: &FoundingBundle, plan: &Plan, genesis: &Genesis) -> Result<(), Failure> {
     let issued = bundle.certificates.iter();
-    let issued = issued.map(|it| (it.party.as_str(), &it.certificate));
+    let issued = issued.map(|entry| (entry.party.as_str(), &entry.certificate));
     let issued: BTreeMap<_, _> = issued.collect();
     if issued.len() != bundle.certificates.len() || issued.len() != plan.parties.len() {
         return Err(wrong(&"it has not exactly one certificate for each party"));

@@ -17,7 +17,7 @@ use redlatch_types::{Bytes, Digest, OrganismId};
 use super::enrolment::Enrolment;
 use super::plan::Plan;
 
-pub(super) use super::authority::Authority;
+pub(super) use super::authority::CertificateAuthority;
 
 /// The identity in the certificate of a party.
 ///
@@ -37,7 +37,7 @@ pub(crate) fn public_key(party: &Enrolment) -> Result<Vec<u8>, Failure> {
     key.map_err(|error| wrong(party, &error))
 }
 
-impl Authority {
+impl CertificateAuthority {
     /// Issues a certificate for a public key (SubjectPublicKeyInfo in DER), as PEM. It is valid for `days` from now.
     ///
     /// # Errors
@@ -66,7 +66,7 @@ impl Authority {
             let text = format!("the public TLS key of {} is invalid: {error}", identity.short());
             Failure::new(ExitCode::Usage, text)
         })?;
-        let validity = (now.saturating_sub(DAY_MS), now + u64::from(days) * DAY_MS);
+        let validity = now.saturating_sub(DAY_MS)..=now + u64::from(days) * DAY_MS;
         Ok(self.certify(identity, &key, Some(validity))?.pem())
     }
 }
@@ -75,7 +75,11 @@ impl Authority {
 ///
 /// # Errors
 /// [`Failure`] if a name or a key in the plan is invalid.
-pub(crate) fn issue(authority: &Authority, genesis: &Genesis, plan: &Plan) -> Result<Vec<PartyCertificate>, Failure> {
+pub(crate) fn issue(
+    authority: &CertificateAuthority,
+    genesis: &Genesis,
+    plan: &Plan,
+) -> Result<Vec<PartyCertificate>, Failure> {
     let organism = genesis.organism_id();
     let issue = |party: &Enrolment| -> Result<PartyCertificate, Failure> {
         let identity = identity(organism, party)?;

@@ -1,8 +1,4 @@
-//! Checks a founding plan before the root signs it.
-//!
-//! The *plan*, `founding.toml`, lists the parties, passkeys and first rules of a new organism. A *problem* is a mistake
-//! that the nodes would refuse, or after which the organism could never decide anything. With a *warning* the organism
-//! works, but one loss may stop it. The *tolerances* say which single losses the organism survives.
+//! Checks a founding plan, `founding.toml`, before the root signs it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +25,8 @@ const VERIFIERS: usize = 4;
 /// Longest validity of a certificate, in days.
 const CERTIFICATE_DAYS_MAX: u32 = 3_650;
 
-/// What must change before the plan can be signed. Each problem is one sentence.
+/// The mistakes that prevent signing, one sentence each: the nodes would refuse the plan, or the organism could never
+/// decide anything.
 pub(crate) fn problems(plan: &Plan) -> Vec<String> {
     let mut problems = number_problems(plan);
     for party in &plan.parties {
@@ -37,12 +34,12 @@ pub(crate) fn problems(plan: &Plan) -> Vec<String> {
             problems.push(format!("{}: {mistake}", party.party()));
         }
     }
-    problems.extend(shared_problems(plan));
+    problems.extend(duplicate_problems(plan));
     problems.extend(build_problems(plan));
-    problems.extend(term_problems(plan));
+    problems.extend(setting_problems(plan));
     problems.extend(sentinel_problems(plan));
     problems.extend(evidence_problems(plan));
-    problems.extend(site_problems(plan));
+    problems.extend(relying_party_problems(plan));
     problems.extend(passkey_problems(plan));
     problems.extend(approval_problems(plan));
     problems
@@ -99,8 +96,9 @@ fn evidence_problems(plan: &Plan) -> Vec<String> {
         return Vec::new();
     };
     let unknown = rule.runners.iter().filter(|name| plan.of_role(PartyRole::Runner).all(|it| it.name != **name));
-    let mut problems =
-        Vec::from_iter(unknown.map(|it| format!("the evidence rule lists {it}, which is no runner of the plan")));
+    let mut problems = Vec::from_iter(
+        unknown.map(|runner| format!("the evidence rule lists {runner}, which is no runner of the plan")),
+    );
     let has_duplicate = BTreeSet::from_iter(&rule.runners).len() < rule.runners.len();
     if has_duplicate || rule.runners.len() > RUN_PARTIES_MAX {
         problems.push(format!(
@@ -114,19 +112,19 @@ fn evidence_problems(plan: &Plan) -> Vec<String> {
 }
 
 /// Groups names by a value, and returns the groups with several names.
-fn shared<K: Ord>(values: impl IntoIterator<Item = (K, String)>) -> Vec<(K, Vec<String>)> {
+fn duplicates<K: Ord>(values: impl IntoIterator<Item = (K, String)>) -> Vec<(K, Vec<String>)> {
     let mut groups: BTreeMap<K, Vec<String>> = BTreeMap::new();
     for (value, name) in values {
         groups.entry(value).or_default().push(name);
     }
-    groups.into_iter().filter(|(_, it)| it.len() > 1).collect()
+    groups.into_iter().filter(|(_, names)| names.len() > 1).collect()
 }
 
 /// Names, keys and addresses that several parties share, but must not.
-fn shared_problems(plan: &Plan) -> Vec<String> {
+fn duplicate_problems(plan: &Plan) -> Vec<String> {
     let mut problems = Vec::new();
-    let names = plan.parties.iter().map(|it| (it.name.as_str(), it.party()));
-    for (name, parties) in shared(names) {
+    let names = plan.parties.iter().map(|party| (party.name.as_str(), party.party()));
+    for (name, parties) in duplicates(names) {
         problems.push(format!(
             "{} have the same name: keep one {name}, and enrol the others again with other names",
             parties.join(" and ")
@@ -136,16 +134,16 @@ fn shared_problems(plan: &Plan) -> Vec<String> {
         let keys = party.keys.values().chain([&party.tls_key]);
         keys.map(move |key| (key.as_str(), party.party()))
     });
-    let owners: BTreeSet<Vec<String>> = shared(keys).into_iter().map(|(_, it)| it).collect();
-    for parties in owners {
+    let holders: BTreeSet<Vec<String>> = duplicates(keys).into_iter().map(|(_, names)| names).collect();
+    for parties in holders {
         problems.push(format!(
             "{} have the same key: draw a new one on its own host with redlatch enrol, in an empty folder",
             parties.join(" and ")
         ));
     }
-    let seats = plan.parties.iter().filter(|it| it.role.has_seat());
-    for (index, first) in seats.clone().enumerate() {
-        for second in seats.clone().skip(index + 1).filter(|it| it.address == first.address) {
+    let members = plan.parties.iter().filter(|it| it.role.is_roster_member());
+    for (index, first) in members.clone().enumerate() {
+        for second in members.clone().skip(index + 1).filter(|it| it.address == first.address) {
             problems.extend(sharing_remedy(plan, first, second).map(|remedy| {
                 format!("{} and {} have the same address {}: {remedy}", first.party(), second.party(), first.address)
             }));
@@ -174,8 +172,9 @@ fn sharing_remedy(plan: &Plan, first: &Enrolment, second: &Enrolment) -> Option<
 fn build_problems(plan: &Plan) -> Vec<String> {
     let mut problems = Vec::new();
     for (role, builds) in &plan.builds {
-        let is_seat = plan.parties.iter().any(|it| it.role.has_seat() && it.role.to_string() == *role);
-        if !is_seat {
+        let has_process =
+            plan.parties.iter().any(|party| party.role.is_roster_member() && party.role.to_string() == *role);
+        if !has_process {
             problems.push(format!(
                 "builds has a list for {role}, but the plan has no process of this role: delete the list"
             ));
@@ -185,9 +184,9 @@ fn build_problems(plan: &Plan) -> Vec<String> {
                 .push(format!("the build {build:?} of {role} is no SHA-256: write 64 lower-case hexadecimal digits"));
         }
     }
-    for party in plan.parties.iter().filter(|it| it.role.has_seat()) {
+    for party in plan.parties.iter().filter(|it| it.role.is_roster_member()) {
         let allowed = plan.builds.get(&party.role.to_string());
-        if allowed.is_some_and(|it| !it.is_empty() && !it.contains(&party.build)) {
+        if allowed.is_some_and(|builds| !builds.is_empty() && !builds.contains(&party.build)) {
             problems.push(format!(
                 "{} runs a build that is not allowed: add {} to the builds of its role",
                 party.party(),
@@ -207,13 +206,13 @@ fn build_problems(plan: &Plan) -> Vec<String> {
 }
 
 /// Mistakes in the organism's name, the repositories' names, the passkey classes and the validity of certificates.
-fn term_problems(plan: &Plan) -> Vec<String> {
+fn setting_problems(plan: &Plan) -> Vec<String> {
     let mut problems = Vec::new();
     if let Err(error) = Name::new(&plan.organism) {
         problems.push(format!("organism: {error}"));
     }
     let repositories = plan.repositories.iter();
-    for (repository, _) in shared(repositories.clone().map(|it| (it, String::new()))) {
+    for (repository, _) in duplicates(repositories.clone().map(|it| (it, String::new()))) {
         problems.push(format!("the repository {repository} is listed twice: delete one"));
     }
     for repository in repositories {
@@ -247,7 +246,7 @@ fn sentinel_problems(plan: &Plan) -> Vec<String> {
     let realms = allowed.iter().filter_map(|it| Some(it.split_once(':')?.0));
     let realms = Realms::default().with_repositories(repositories.clone()).only(realms.chain(repositories));
     for rule in allowed.iter().chain(forbidden) {
-        problems.extend(realms.flaw(rule).map(|it| format!("the sentinel's rule {it}")));
+        problems.extend(realms.flaw(rule).map(|flaw| format!("the sentinel's rule {flaw}")));
         let parts = rule.split_once(':');
         // Only an allowing rule may use the wildcard for all repositories that persons add later.
         let is_for_added = rule.starts_with(EVERY_ADDED) && !forbidden.contains(rule);
@@ -278,7 +277,7 @@ fn sentinel_problems(plan: &Plan) -> Vec<String> {
 }
 
 /// Relying parties that have no origin, or an origin that a browser would never send for them.
-fn site_problems(plan: &Plan) -> Vec<String> {
+fn relying_party_problems(plan: &Plan) -> Vec<String> {
     let mut problems = Vec::new();
     for (site, origins) in &plan.relying_parties {
         if origins.is_empty() {
@@ -305,13 +304,13 @@ fn passkey_problems(plan: &Plan) -> Vec<String> {
         }
     }
     // Two records are the same passkey if they share the credential id or the public key.
-    let keys = plan.passkeys.iter().filter_map(|it| Some((it.key()?, shown(it))));
+    let keys = plan.passkeys.iter().filter_map(|passkey| Some((passkey.key()?, shown(passkey))));
     let (ids, public_keys): (Vec<_>, Vec<_>) =
         keys.map(|(key, name)| ((key.credential_id.0, name.clone()), (key.public_key.0, name))).unzip();
-    let groups = shared(ids).into_iter().chain(shared(public_keys));
-    let owners: BTreeSet<Vec<String>> = groups.map(|(_, it)| it).collect();
-    for owners in owners {
-        problems.push(format!("{} are the same passkey: keep one of them", owners.join(" and ")));
+    let groups = duplicates(ids).into_iter().chain(duplicates(public_keys));
+    let holders: BTreeSet<Vec<String>> = groups.map(|(_, names)| names).collect();
+    for names in holders {
+        problems.push(format!("{} are the same passkey: keep one of them", names.join(" and ")));
     }
     problems
 }
@@ -398,7 +397,7 @@ fn approval_problems(plan: &Plan) -> Vec<String> {
 
 /// Which hosts, failure domains and persons may be missing, one at a time, and which are needed for every decision.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Tolerances {
+pub(crate) struct TolerableLosses {
     /// The nodes, verifiers, sentinel and actuator.
     pub(crate) hosts: Missing,
     pub(crate) domains: Missing,
@@ -406,13 +405,13 @@ pub(crate) struct Tolerances {
 }
 
 /// Tests for each host, failure domain and person whether the organism can still decide without it.
-pub(crate) fn tolerances(plan: &Plan) -> Tolerances {
-    let seats: Vec<&Enrolment> = plan.parties.iter().filter(|it| it.role.has_seat()).collect();
+pub(crate) fn tolerances(plan: &Plan) -> TolerableLosses {
+    let members: Vec<&Enrolment> = plan.parties.iter().filter(|it| it.role.is_roster_member()).collect();
     let decides_without = |is_absent: &dyn Fn(&Enrolment) -> bool| {
-        let present: Vec<&Enrolment> = seats.iter().copied().filter(|it| !is_absent(it)).collect();
+        let present: Vec<&Enrolment> = members.iter().copied().filter(|it| !is_absent(it)).collect();
         can_decide(plan.of_role(PartyRole::Node).count(), &present)
     };
-    let domains: BTreeSet<String> = seats.iter().map(|it| it.domain.clone()).collect();
+    let domains: BTreeSet<String> = members.iter().map(|it| it.domain.clone()).collect();
     let approvers = approvers(plan);
     // Assume that one of the remaining persons proposes, and so cannot approve.
     let persons_decide_without = |name: &str| {
@@ -420,14 +419,16 @@ pub(crate) fn tolerances(plan: &Plan) -> Tolerances {
         others.saturating_sub(1) as u64 >= plan.approvals.max(1)
     };
     let persons = plan.of_role(PartyRole::Person);
-    Tolerances {
-        hosts: split(seats.iter().map(|it| it.party()), |party| decides_without(&|it: &Enrolment| it.party() == party)),
-        domains: split(domains, |domain| decides_without(&|it: &Enrolment| it.domain == domain)),
-        persons: split(persons.map(|it| it.name.clone()), persons_decide_without),
+    TolerableLosses {
+        hosts: partition_by_need(members.iter().map(|it| it.party()), |party| {
+            decides_without(&|it: &Enrolment| it.party() == party)
+        }),
+        domains: partition_by_need(domains, |domain| decides_without(&|it: &Enrolment| it.domain == domain)),
+        persons: partition_by_need(persons.map(|it| it.name.clone()), persons_decide_without),
     }
 }
 
-fn split(names: impl IntoIterator<Item = String>, may_be_missing: impl Fn(&str) -> bool) -> Missing {
+fn partition_by_need(names: impl IntoIterator<Item = String>, may_be_missing: impl Fn(&str) -> bool) -> Missing {
     let (may_be_missing, needed) = names.into_iter().partition(|it: &String| may_be_missing(it));
     Missing { may_be_missing, needed }
 }

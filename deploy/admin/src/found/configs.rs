@@ -1,12 +1,8 @@
 //! Renders the configuration files of one party, for `redlatch install` and for a development organism.
 //!
-//! There are two inputs. `Surroundings` is what the party must know about its organism, such as addresses and pins.
-//! `HostSettings` is what the host's administrator chooses. A *seat* is a node, a verifier, the sentinel or the
-//! actuator.
-//!
 //! ```text
 //!   init --dev: free loopback ports, one folder ─┐
-//!   install: a bundle, or an admission ──────────┴▶ Surroundings, HostSettings ─▶ render ─▶ node.toml, verifier.toml …
+//!   install: a bundle, or an admission ──────────┴▶ OrganismSettings, HostSettings ─▶ render ─▶ ROLE.toml
 //! ```
 
 mod process;
@@ -36,26 +32,26 @@ use super::plan::{Plan, SentinelRules};
 use super::provider::Provider;
 use super::{certificates, genesis};
 pub(crate) use crate::services::{EFFECTOR_FILE, FORGE_FILE};
-pub(crate) use process::{Addresses, ProcessFiles};
-use verifiers::{Candidates, GitHost};
+pub(crate) use process::{MemberAddresses, ProcessFiles};
+use verifiers::{ChosenRepositories, GitHost};
 
 /// The configuration of the brain's service.
 pub(crate) const BRAIN_FILE: &str = "brain.toml";
 
-/// Pinned public keys of all seats: the section `[tls.pins]`.
-pub(crate) type Pins = BTreeMap<String, Vec<String>>;
+/// Pinned public keys of all roster members: the section `[tls.pins]`.
+pub(crate) type MemberPins = BTreeMap<String, Vec<String>>;
 
-impl Addresses {
+impl MemberAddresses {
     /// The addresses of a production organism: the enrolled hosts, with the ports of docs/operate/deployment.md.
-    fn of_plan(plan: &Plan) -> Addresses {
+    fn of_plan(plan: &Plan) -> MemberAddresses {
         let only_address = |role, port| {
-            let addresses = seat_addresses(plan, role, port);
+            let addresses = member_addresses(plan, role, port);
             addresses.into_values().next().unwrap_or_default()
         };
-        Addresses {
-            peers: seat_addresses(plan, PartyRole::Node, port::NODE_PEERS),
-            nodes: seat_addresses(plan, PartyRole::Node, port::NODE_CLIENTS),
-            verifiers: seat_addresses(plan, PartyRole::Verifier, port::VERIFIER),
+        MemberAddresses {
+            peers: member_addresses(plan, PartyRole::Node, port::NODE_PEERS),
+            nodes: member_addresses(plan, PartyRole::Node, port::NODE_CLIENTS),
+            verifiers: member_addresses(plan, PartyRole::Verifier, port::VERIFIER),
             sentinel: only_address(PartyRole::Sentinel, port::SENTINEL),
             red_line: only_address(PartyRole::Actuator, port::RED_LINE),
             hold_line: only_address(PartyRole::Actuator, port::HOLD_LINE),
@@ -97,14 +93,24 @@ pub(crate) mod port {
     }
 }
 
-/// `host:port` of all seats with this role, by name.
-fn seat_addresses(plan: &Plan, role: PartyRole, port: u16) -> BTreeMap<String, String> {
-    let seats = plan.parties.iter().filter(|party| party.role == role);
-    seats.map(|party| (party.name.clone(), format!("{}:{}", party.address, party.port(port)))).collect()
+#[derive(Clone, Copy)]
+pub(crate) struct NodePorts {
+    pub(crate) peers: u16,
+    pub(crate) clients: u16,
+}
+
+impl NodePorts {
+    pub(crate) const USUAL: NodePorts = NodePorts { peers: port::NODE_PEERS, clients: port::NODE_CLIENTS };
+}
+
+/// `host:port` of all roster members with this role, by name.
+fn member_addresses(plan: &Plan, role: PartyRole, port: u16) -> BTreeMap<String, String> {
+    let members = plan.parties.iter().filter(|party| party.role == role);
+    members.map(|party| (party.name.clone(), format!("{}:{}", party.address, party.port(port)))).collect()
 }
 
 /// Configures the node `name`.
-fn node(name: &str, files: ProcessFiles, addresses: &Addresses, listen: Listen) -> NodeConfig {
+fn node(name: &str, files: ProcessFiles, addresses: &MemberAddresses, listen: Listen) -> NodeConfig {
     let mut peers = addresses.peers.clone();
     peers.remove(name);
     NodeConfig {
@@ -132,7 +138,7 @@ fn node(name: &str, files: ProcessFiles, addresses: &Addresses, listen: Listen) 
 }
 
 /// Configures the command-line tool for one subject.
-fn client(files: ProcessFiles, addresses: &Addresses, host: &HostSettings) -> ClientConfig {
+fn client(files: ProcessFiles, addresses: &MemberAddresses, host: &HostSettings) -> ClientConfig {
     ClientConfig {
         genesis: files.genesis,
         policy: files.policy,
@@ -167,29 +173,35 @@ fn gate(client: ClientConfig, repository: String, diagnostics: SocketAddr) -> Ga
     }
 }
 
-/// What only the host of a party knows.
+/// What only a party's host knows, or its administrator chooses.
 pub(crate) struct HostSettings {
     /// Folder of the process's store, or of a client's state.
     pub(crate) data: PathBuf,
-    /// The address on which a seat accepts calls from other hosts.
+    /// The address on which the process accepts calls from other hosts.
     pub(crate) listen: IpAddr,
     /// The repositories that a verifier judges, or the one that a gate protects. If the list is empty, the
     /// organism's first repository is used.
-    pub repositories: Vec<Repository>,
+    pub repositories: Vec<RepositorySource>,
     /// The git hosts from which a verifier fetches the repositories that persons add later.
     pub(crate) git_hosts: Vec<GitHost>,
     /// The address for diagnostics, if it is not the usual one.
     pub(crate) diagnostics: Option<SocketAddr>,
-    /// The ports on which a seat or a brain accepts calls, in the order of its `[listen]`. Empty for the usual ports.
+    /// The ports on which the process accepts calls, in the order of its `[listen]`. Empty for the usual ports.
     pub(crate) ports: Vec<u16>,
     /// `host:port` of the brain's service, for its callers. Can be empty.
     pub(crate) brain: String,
     /// A person's software authenticator. Empty in production.
     pub(crate) authenticator: PathBuf,
-    /// The data folder and the sandbox of a runner service. `None` if the party has no such service.
-    pub(crate) runner: Option<(PathBuf, runner::Sandbox)>,
+    /// `None` if the party has no runner service.
+    pub(crate) runner: Option<RunnerService>,
     /// If set, the agent runs this provider as a worker or reviewer.
     pub(crate) provider: Option<Provider>,
+}
+
+#[derive(Clone)]
+pub(crate) struct RunnerService {
+    pub(crate) data: PathBuf,
+    pub(crate) sandbox: runner::SandboxSection,
 }
 
 impl HostSettings {
@@ -206,10 +218,10 @@ impl HostSettings {
 }
 
 /// What a host knows about its organism.
-pub(crate) struct Surroundings<'a> {
+pub(crate) struct OrganismSettings<'a> {
     pub(crate) genesis: &'a Genesis,
-    pub(crate) addresses: Addresses,
-    pub(crate) pins: Pins,
+    pub(crate) addresses: MemberAddresses,
+    pub(crate) pins: MemberPins,
     /// The repositories among which a verifier or gate can choose.
     pub(crate) repositories: &'a [String],
     pub(crate) sentinel_rules: SentinelRules,
@@ -218,27 +230,27 @@ pub(crate) struct Surroundings<'a> {
     /// For an admitted node, its node id. For an admitted gate, the count of older gates, which is added to its
     /// diagnostics port. Otherwise 0.
     pub(crate) number: u64,
-    /// The ports of a node, without its offset: for other nodes, and for clients.
-    pub(crate) node_ports: [u16; 2],
+    /// Without the node's port offset.
+    pub(crate) node_ports: NodePorts,
     /// If the party is an effector, the port on which it accepts calls.
     pub(crate) effector_port: Option<u16>,
 }
 
-impl Surroundings<'_> {
-    /// The surroundings of a founding party.
+impl OrganismSettings<'_> {
+    /// The settings for a founding party.
     ///
     /// # Errors
     /// [`Failure`] if a key in the plan is invalid.
-    pub(crate) fn of_bundle(bundle: &Bundle) -> Result<Surroundings<'_>, Failure> {
-        Ok(Surroundings {
+    pub(crate) fn of_bundle(bundle: &Bundle) -> Result<OrganismSettings<'_>, Failure> {
+        Ok(OrganismSettings {
             genesis: &bundle.genesis,
-            addresses: Addresses::of_plan(&bundle.plan),
+            addresses: MemberAddresses::of_plan(&bundle.plan),
             pins: pins(bundle.plan.parties.iter())?,
             repositories: &bundle.plan.repositories,
             sentinel_rules: bundle.plan.sentinel.clone(),
             plan: Some(&bundle.plan),
             number: 0,
-            node_ports: [port::NODE_PEERS, port::NODE_CLIENTS],
+            node_ports: NodePorts::USUAL,
             effector_port: None,
         })
     }
@@ -246,7 +258,7 @@ impl Surroundings<'_> {
 
 /// A repository, as the option `--repository` names it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Repository {
+pub struct RepositorySource {
     /// Its name in the organism.
     pub name: String,
     /// Path or URL from which a verifier fetches candidates.
@@ -259,10 +271,10 @@ pub struct Repository {
 /// [`Failure`] if the organism does not have a chosen repository.
 pub(crate) fn print(
     party: &Enrolment,
-    surroundings: &Surroundings<'_>,
+    organism: &OrganismSettings<'_>,
     host: &HostSettings,
 ) -> Result<Vec<(&'static str, String)>, Failure> {
-    let rendered = render(party, files(party, surroundings, host), surroundings, host)?;
+    let rendered = render(party, files(party, organism, host), organism, host)?;
     Ok(rendered.into_iter().map(|(name, text)| (name, with_checksum(&text))).collect())
 }
 
@@ -273,46 +285,48 @@ pub(crate) fn print(
 pub(super) fn render(
     party: &Enrolment,
     files: ProcessFiles,
-    surroundings: &Surroundings<'_>,
+    organism: &OrganismSettings<'_>,
     host: &HostSettings,
 ) -> Result<Vec<(&'static str, String)>, Failure> {
-    let addresses = &surroundings.addresses;
+    let addresses = &organism.addresses;
     let name = party.name.as_str();
     Ok(match party.role {
         PartyRole::Node => {
-            let [peers, clients] = host.listeners(surroundings.node_ports.map(|it| party.port(it)));
+            let ports = organism.node_ports;
+            let [peers, clients] = host.listeners([party.port(ports.peers), party.port(ports.clients)]);
             let listen =
                 Listen { peers, clients, diagnostics: host.diagnostics_or(party.port(port::NODE_DIAGNOSTICS)) };
-            let made = NodeConfig { number: surroundings.number, ..node(name, files, addresses, listen) };
-            vec![("node.toml", config::print(&made)?)]
+            let settings = NodeConfig { number: organism.number, ..node(name, files, addresses, listen) };
+            vec![("node.toml", config::print(&settings)?)]
         }
         PartyRole::Verifier => {
             let [ballots] = host.listeners([party.port(port::VERIFIER)]);
-            let listen = [ballots, host.diagnostics_or(party.port(port::VERIFIER_DIAGNOSTICS))];
-            let candidates = candidates(surroundings, host)?;
-            let made = verifiers::config(name, files, addresses, surroundings.genesis, candidates, listen);
-            vec![("verifier.toml", with_advice(&config::print(&made)?))]
+            let diagnostics = host.diagnostics_or(party.port(port::VERIFIER_DIAGNOSTICS));
+            let repositories = chosen_repositories(organism, host)?;
+            let settings =
+                verifiers::config(name, files, addresses, organism.genesis, repositories, ballots, diagnostics);
+            vec![("verifier.toml", with_advice(&config::print(&settings)?))]
         }
         PartyRole::Sentinel => {
             let [service] = host.listeners([party.port(port::SENTINEL)]);
-            let listen = [service, host.diagnostics_or(party.port(port::SENTINEL_DIAGNOSTICS))];
-            let made = stops::sentinel(files, addresses, surroundings.sentinel_rules.clone(), listen);
-            vec![("sentinel.toml", config::print(&made)?)]
+            let diagnostics = host.diagnostics_or(party.port(port::SENTINEL_DIAGNOSTICS));
+            let settings = stops::sentinel(files, addresses, organism.sentinel_rules.clone(), service, diagnostics);
+            vec![("sentinel.toml", config::print(&settings)?)]
         }
         PartyRole::Actuator => {
             let [red, hold] = host.listeners([party.port(port::RED_LINE), party.port(port::HOLD_LINE)]);
-            let listen = [red, hold, host.diagnostics_or(party.port(port::ACTUATOR_DIAGNOSTICS))];
-            vec![("actuator.toml", config::print(&stops::actuator(files, addresses, listen))?)]
+            let diagnostics = host.diagnostics_or(party.port(port::ACTUATOR_DIAGNOSTICS));
+            vec![("actuator.toml", config::print(&stops::actuator(files, addresses, red, hold, diagnostics))?)]
         }
         PartyRole::Gate => {
-            print_gate(ClientConfig { brain: String::new(), ..client(files, addresses, host) }, surroundings, host)?
+            print_gate(ClientConfig { brain: String::new(), ..client(files, addresses, host) }, organism, host)?
         }
         PartyRole::Operator => {
             // An operator asks the verifiers during the recovery of a lost journal.
-            let made = ClientConfig { verifiers: addresses.verifiers.clone(), ..client(files, addresses, host) };
-            vec![("client.toml", config::print(&made)?)]
+            let settings = ClientConfig { verifiers: addresses.verifiers.clone(), ..client(files, addresses, host) };
+            vec![("client.toml", config::print(&settings)?)]
         }
-        PartyRole::Brain => vec![(BRAIN_FILE, print_brain(files, surroundings, host)?)],
+        PartyRole::Brain => vec![(BRAIN_FILE, print_brain(files, organism, host)?)],
         PartyRole::Runner | PartyRole::Agent => print_runner(party, client(files, addresses, host), host)?,
         PartyRole::Person => vec![("client.toml", config::print(&client(files, addresses, host))?)],
     })
@@ -320,15 +334,15 @@ pub(super) fn render(
 
 fn print_gate(
     client: ClientConfig,
-    surroundings: &Surroundings<'_>,
+    organism: &OrganismSettings<'_>,
     host: &HostSettings,
 ) -> Result<Vec<(&'static str, String)>, Failure> {
     let text = config::print(&client)?;
     // Each gate gets another diagnostics port, because several gates may share a host.
-    let port = port::GATE_DIAGNOSTICS.saturating_add(surroundings.number.try_into().unwrap_or(0));
-    let gate = gate(client, candidates(surroundings, host)?.repository, host.diagnostics_or(port));
+    let port = port::GATE_DIAGNOSTICS.saturating_add(organism.number.try_into().unwrap_or(0));
+    let gate = gate(client, chosen_repositories(organism, host)?.repository, host.diagnostics_or(port));
     let mut printed = vec![("client.toml", text), ("gate.toml", config::print(&gate)?)];
-    if let Some(port) = surroundings.effector_port {
+    if let Some(port) = organism.effector_port {
         let listen = SocketAddr::new(host.listen, port);
         let text = format!("listen = \"{listen}\"\nactions = \"./actions\"\ncredentials = \"./credentials\"\n");
         printed.push((EFFECTOR_FILE, text));
@@ -348,16 +362,16 @@ struct BrainToml {
     tls: Tls,
 }
 
-fn print_brain(files: ProcessFiles, surroundings: &Surroundings<'_>, host: &HostSettings) -> Result<String, Failure> {
+fn print_brain(files: ProcessFiles, organism: &OrganismSettings<'_>, host: &HostSettings) -> Result<String, Failure> {
     // Called only to refuse a repository that the organism does not have.
-    candidates(surroundings, host)?;
+    chosen_repositories(organism, host)?;
     let [clients] = host.listeners([port::BRAIN]);
     let diagnostics = host.diagnostics_or(port::BRAIN_DIAGNOSTICS);
     Ok(config::print(&BrainToml {
         data: files.data,
         genesis: files.genesis,
         policy: files.policy,
-        nodes: surroundings.addresses.nodes.clone(),
+        nodes: organism.addresses.nodes.clone(),
         repositories: sources(host),
         listen: BTreeMap::from([("clients", clients), ("diagnostics", diagnostics)]),
         tls: files.tls,
@@ -367,8 +381,8 @@ fn print_brain(files: ProcessFiles, surroundings: &Surroundings<'_>, host: &Host
 /// The path or URL of each of the host's repositories, by name. Leaves out the repositories without a source.
 fn sources(host: &HostSettings) -> BTreeMap<String, RepositoryAddress> {
     let known = host.repositories.iter().filter(|it| !is_unset(&it.source));
-    let address = |it: &Repository| RepositoryAddress(it.source.display().to_string());
-    known.map(|it| (it.name.clone(), address(it))).collect()
+    let address = |repository: &RepositorySource| RepositoryAddress(repository.source.display().to_string());
+    known.map(|repository| (repository.name.clone(), address(repository))).collect()
 }
 
 /// The files of a runner or an agent: `client.toml` for the tool, and `runner.toml` if the party runs a service.
@@ -379,8 +393,8 @@ fn print_runner(
 ) -> Result<Vec<(&'static str, String)>, Failure> {
     let diagnostics = host.diagnostics_or(party.port(port::RUNNER_DIAGNOSTICS));
     let mut printed = vec![("client.toml", config::print(&client)?)];
-    if let Some((state, sandbox)) = host.runner.clone() {
-        let service = runner::config(ClientConfig { state, ..client }, sandbox, diagnostics);
+    if let Some(RunnerService { data, sandbox }) = host.runner.clone() {
+        let service = runner::config(ClientConfig { state: data, ..client }, sandbox, diagnostics);
         let mut text = config::print(&service)?;
         if let Some(Provider { role, section }) = &host.provider {
             text += &format!("\n{}", config::print(&BTreeMap::from([(role, section)]))?);
@@ -391,8 +405,8 @@ fn print_runner(
 }
 
 /// The files of a party, relative to the folder of its configuration.
-fn files(party: &Enrolment, surroundings: &Surroundings<'_>, host: &HostSettings) -> ProcessFiles {
-    let has_builds = surroundings.plan.is_some_and(|it| builds(it, party.role).is_some());
+fn files(party: &Enrolment, organism: &OrganismSettings<'_>, host: &HostSettings) -> ProcessFiles {
+    let has_builds = organism.plan.is_some_and(|it| builds(it, party.role).is_some());
     let only_if = |is_there: bool, path: &str| PathBuf::from(if is_there { path } else { "" });
     ProcessFiles {
         data: host.data.clone(),
@@ -401,24 +415,24 @@ fn files(party: &Enrolment, surroundings: &Surroundings<'_>, host: &HostSettings
         keys: "./keys".into(),
         builds: only_if(has_builds, "./builds.txt"),
         tls: Tls {
-            organism: surroundings.genesis.organism_id().to_string(),
+            organism: organism.genesis.organism_id().to_string(),
             certificate: "./tls/tls.pem".into(),
             key: "./tls/tls.key".into(),
             authority: "./tls/ca.pem".into(),
-            pins: surroundings.pins.clone(),
-            roster: only_if(surroundings.plan.is_none(), "./tls/roster.cbor"),
+            pins: organism.pins.clone(),
+            roster: only_if(organism.plan.is_none(), "./tls/roster.cbor"),
         },
     }
 }
 
-/// The pins of all seats. For a bundle, [`Bundle::read`] has checked that each certificate has the enrolled key.
-pub(super) fn pins<'a>(parties: impl Iterator<Item = &'a Enrolment>) -> Result<Pins, Failure> {
-    let seats = parties.filter(|it| it.role.has_seat());
+/// The roster members' pins. For a bundle, [`Bundle::read`] has checked that each certificate has the enrolled key.
+pub(super) fn pins<'a>(parties: impl Iterator<Item = &'a Enrolment>) -> Result<MemberPins, Failure> {
+    let members = parties.filter(|it| it.role.is_roster_member());
     let pin = |party: &Enrolment| -> Result<(String, Vec<String>), Failure> {
         let key = Digest::of(&certificates::public_key(party)?);
         Ok((party.party(), vec![key.to_string()]))
     };
-    seats.map(pin).collect()
+    members.map(pin).collect()
 }
 
 /// The content of `builds.txt`, the list of allowed builds. `None` if every build may run, and for all roles except
@@ -432,8 +446,8 @@ pub(crate) fn builds(plan: &Plan, role: PartyRole) -> Option<String> {
 
 /// The repositories that the host has chosen. A verifier judges all of them, and a gate protects the first one. Fails
 /// if the organism does not have one of them.
-fn candidates(surroundings: &Surroundings<'_>, host: &HostSettings) -> Result<Candidates, Failure> {
-    let known = surroundings.repositories;
+fn chosen_repositories(organism: &OrganismSettings<'_>, host: &HostSettings) -> Result<ChosenRepositories, Failure> {
+    let known = organism.repositories;
     let mut chosen = host.repositories.iter();
     if let Some(unknown) = chosen.clone().find(|it| !known.contains(&it.name)) {
         let text = format!("the organism has no repository named {}", unknown.name);
@@ -443,10 +457,10 @@ fn candidates(surroundings: &Surroundings<'_>, host: &HostSettings) -> Result<Ca
         }));
     }
     let first = chosen.next();
-    Ok(Candidates {
+    Ok(ChosenRepositories {
         repository: first.map(|it| &it.name).or(known.first()).cloned().unwrap_or_default(),
         source: first.map(|it| it.source.clone()).unwrap_or_default(),
-        more: chosen.map(|it| (it.name.clone(), it.source.clone())).collect(),
+        more: chosen.map(|repository| (repository.name.clone(), repository.source.clone())).collect(),
         hosts: host.git_hosts.clone(),
     })
 }
@@ -477,7 +491,7 @@ pub(crate) fn with_settings(printed: String, settings: &toml::Table) -> Result<S
     if settings.is_empty() {
         return Ok(printed);
     }
-    let mut all = printed.parse::<toml::Table>().map_err(|it| Failure::new(ExitCode::Error, it.to_string()))?;
+    let mut all = printed.parse::<toml::Table>().map_err(|error| Failure::new(ExitCode::Error, error.to_string()))?;
     all.extend(settings.clone());
     Ok(with_checksum(&config::print(&all)?))
 }

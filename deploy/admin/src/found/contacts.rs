@@ -1,6 +1,6 @@
-//! Collects the addresses and pins that a new party needs to call the *seats*: nodes, verifiers, sentinel and actuator.
+//! Collects the addresses and pins that a new party needs to call the nodes, verifiers, sentinel and actuator.
 //!
-//! A founding seat has no admission, so its address and pin come from the operator's configuration. A seat that has
+//! A founding member has no admission, so its address and pin come from the operator's configuration. A member that has
 //! joined later has an admission in the roster, which gives both.
 
 use std::collections::BTreeMap;
@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use redlatch_client::{ClientConfig, Failure};
 use redlatch_types::records::Roster;
 
-use super::act_file::admissions;
-use super::configs::{Addresses, Pins};
+use super::act_file::{AdmittedMember, admitted_members};
+use super::configs::{MemberAddresses, MemberPins};
 use super::enrolment::PartyRole;
 
 /// The addresses of the sentinel, the actuator's hold line, and the nodes and verifiers that have no admission. The
@@ -17,13 +17,13 @@ use super::enrolment::PartyRole;
 ///
 /// # Errors
 /// [`Failure`] if the configuration lacks the address of such a node or verifier.
-pub(crate) fn addresses(config: &ClientConfig, roster: &Roster, role: PartyRole) -> Result<Addresses, Failure> {
+pub(crate) fn addresses(config: &ClientConfig, roster: &Roster, role: PartyRole) -> Result<MemberAddresses, Failure> {
     let nodes = roster.nodes.iter().filter(|it| it.admission.is_none()).map(|it| it.name.as_str());
-    let calls_verifiers = role.has_seat() || role == PartyRole::Operator;
-    let verifiers = roster.verifiers.iter().filter(|it| calls_verifiers && it.admission.is_none());
+    let calls_verifiers = role.is_roster_member() || role == PartyRole::Operator;
+    let verifiers = roster.verifiers.iter().filter(|verifier| calls_verifiers && verifier.admission.is_none());
     let nodes = pick("nodes", &config.nodes, nodes)?;
-    Ok(Addresses {
-        peers: nodes.iter().filter_map(|(name, it)| Some((name.clone(), port_below(it)?))).collect(),
+    Ok(MemberAddresses {
+        peers: nodes.iter().filter_map(|(name, address)| Some((name.clone(), port_below(address)?))).collect(),
         nodes,
         verifiers: pick("verifiers", &config.verifiers, verifiers.map(|it| it.verifier_id.as_str()))?,
         sentinel: roster.sentinel_admission().map_or_else(|| config.sentinel.clone(), |it| it.address.to_string()),
@@ -32,14 +32,14 @@ pub(crate) fn addresses(config: &ClientConfig, roster: &Roster, role: PartyRole)
     })
 }
 
-/// Addresses of all seats of a production organism.
+/// Addresses of all roster members of a production organism.
 ///
 /// # Errors
 /// As [`addresses`].
-pub(crate) fn all_addresses(config: &ClientConfig, roster: &Roster) -> Result<Addresses, Failure> {
+pub(crate) fn all_addresses(config: &ClientConfig, roster: &Roster) -> Result<MemberAddresses, Failure> {
     let mut all = addresses(config, roster, PartyRole::Operator)?;
     all.red_line = port_below(&all.hold_line).unwrap_or_default();
-    for (role, name, admission) in admissions(roster) {
+    for AdmittedMember { role, name, admission } in admitted_members(roster) {
         if role == PartyRole::Node {
             all.peers.insert(name.clone(), admission.peer_address.to_string());
             all.nodes.insert(name, admission.address.to_string());
@@ -52,11 +52,11 @@ pub(crate) fn all_addresses(config: &ClientConfig, roster: &Roster) -> Result<Ad
 
 /// The pins of the configuration, without the parties that have left. If a pinned party has an admission, as after a
 /// replacement, the admitted key replaces the configured pin.
-pub(crate) fn pins(config: &ClientConfig, roster: &Roster, has_left: impl Fn(&str) -> bool) -> Pins {
+pub(crate) fn pins(config: &ClientConfig, roster: &Roster, has_left: impl Fn(&str) -> bool) -> MemberPins {
     let mut pins = config.tls.pins.clone();
     pins.retain(|party, _| party.split_once('/').is_none_or(|(_, name)| !has_left(name)));
-    for (role, name, admission) in admissions(roster) {
-        pins.entry(format!("{role}/{name}")).and_modify(|it| *it = vec![admission.pin().to_string()]);
+    for AdmittedMember { role, name, admission } in admitted_members(roster) {
+        pins.entry(format!("{role}/{name}")).and_modify(|pin| *pin = vec![admission.pin().to_string()]);
     }
     pins
 }

@@ -4,9 +4,6 @@
 //!   keys/party ─▶ keys/*.key ─▶ tls/tls.key ─▶ NAME.enrol (public) ─▶ redlatch found plan
 //! ```
 //!
-//! `NAME.enrol` is the party's *enrolment*: its role, name and public keys. Nodes, verifiers, sentinel and actuator
-//! are *seats*, whose enrolment also has an address, a failure domain and a build. All other parties are *subjects*.
-//!
 //! An existing key is never replaced. So an interrupted command can be repeated, and continues with the same keys.
 
 use std::net::IpAddr;
@@ -74,11 +71,11 @@ pub struct Enrol {
 /// # Errors
 /// [`Failure`] if the request does not fit the role, if the folder belongs to another party, or if the token fails.
 pub fn enrol(request: &Enrol) -> Result<Advised<Enrolled>, Failure> {
-    if request.token.is_some() && !request.role.has_seat() {
+    if request.token.is_some() && !request.role.is_roster_member() {
         let text = format!("the role {} cannot keep its key in a token", request.role);
         return Err(Failure::new(ExitCode::Usage, text).hint("repeat the command without --token"));
     }
-    let (enrolment, file) = create(request)?;
+    let EnrolmentFile { enrolment, file } = create(request)?;
     let name = &enrolment.name;
     let file = file.display();
     let answer = Enrolled { party: enrolment.party(), file: file.to_string(), fingerprint: enrolment.fingerprint() };
@@ -96,7 +93,7 @@ pub fn enrol(request: &Enrol) -> Result<Advised<Enrolled>, Failure> {
         )))
 }
 
-/// Enrols a party of a development organism. Each seat gets a failure domain of its own, with the seat's name.
+/// Enrols a party of a development organism. Each roster member gets a failure domain with its own name.
 ///
 /// # Errors
 /// As `redlatch enrol`.
@@ -105,20 +102,24 @@ pub(crate) fn enrol_locally(role: PartyRole, name: &str, folder: &Path, host: Ip
         role,
         name: name.to_owned(),
         folder: folder.to_owned(),
-        address: role.has_seat().then(|| host.to_string()),
-        domain: name.parse().ok().filter(|_| role.has_seat()),
+        address: role.is_roster_member().then(|| host.to_string()),
+        domain: name.parse().ok().filter(|_| role.is_roster_member()),
         program: None,
         request: None,
         token: None,
         port_offset: 0,
     };
-    let (enrolment, _) = create(&arguments)?;
-    Ok(enrolment)
+    Ok(create(&arguments)?.enrolment)
 }
 
-/// Creates the party's folders, keys and public file, as far as they are missing. Returns the enrolment and the path of
-/// its file.
-fn create(arguments: &Enrol) -> Result<(Enrolment, PathBuf), Failure> {
+#[derive(Debug)]
+struct EnrolmentFile {
+    enrolment: Enrolment,
+    file: PathBuf,
+}
+
+/// Creates the party's folders, keys and public file, as far as they are missing.
+fn create(arguments: &Enrol) -> Result<EnrolmentFile, Failure> {
     let role = arguments.role;
     let system = System::local();
     let folder = &system.folder_for(role, &arguments.folder);
@@ -127,7 +128,7 @@ fn create(arguments: &Enrol) -> Result<(Enrolment, PathBuf), Failure> {
     let mut enrolment = Enrolment { port_offset: arguments.port_offset, ..Enrolment::new(role, &arguments.name) };
     enrolment.check_port_offset().map_err(Failure::usage)?;
     check_instance(folder, role)?;
-    add_place(&mut enrolment, arguments)?;
+    add_host_details(&mut enrolment, arguments)?;
     let file = folder.join(format!("{}.enrol", enrolment.name));
     if role == PartyRole::Gate
         && let Ok(folder) = std::path::absolute(folder)
@@ -139,9 +140,9 @@ fn create(arguments: &Enrol) -> Result<(Enrolment, PathBuf), Failure> {
             let mut command = owner.command(sibling_program("redlatch"));
             command.arg("enrol").args(arguments.request.map(|it| format!("--request={it}")));
             command.arg("--folder").arg(folder).args(["--", "gate", &arguments.name]);
-            run(&mut command, b"").map_err(|it| Failure::new(ExitCode::Usage, it.text))?;
+            run(&mut command, b"").map_err(|failure| Failure::new(ExitCode::Usage, failure.text))?;
         }
-        return Ok((enrolment::read(&file)?, file));
+        return Ok(EnrolmentFile { enrolment: enrolment::read(&file)?, file });
     }
     let keys = folder.join("keys");
     let tls = folder.join("tls");
@@ -151,32 +152,33 @@ fn create(arguments: &Enrol) -> Result<(Enrolment, PathBuf), Failure> {
         Failure::new(ExitCode::Error, text).hint("run the command as root, or choose a --folder")
     })?;
     file::create_private_folder(&keys)?;
-    claim(folder, &keys.join("party"), &enrolment.party())?;
+    reserve_folder(folder, &keys.join("party"), &enrolment.party())?;
     let key = add_keys(&mut enrolment, &keys, &tls, arguments.token.as_ref())?;
     write(&file, &enrolment)?;
     if let Some(organism) = arguments.request {
         let text = request(&certificates::identity(organism, &enrolment)?, &key)?;
         file::replace_file(&folder.join(format!("{}.csr", enrolment.name)), text.as_bytes(), Access::Public)?;
     }
-    Ok((enrolment, file))
+    Ok(EnrolmentFile { enrolment, file })
 }
 
-/// A folder `ROLE@NAME` belongs to an *instance*: a party that shares its server, and has a systemd unit of its own.
-/// Refuses such a folder if its unit could not run this party.
+/// A folder `ROLE@NAME` has a systemd unit of its own. Refuses such a folder if its unit could not run this party.
 fn check_instance(folder: &Path, role: PartyRole) -> Result<(), Failure> {
     let checked = match Instance::of(folder) {
-        Some(it) if it.role != role.to_string() => Err(format!("{} is for the role {}", folder.display(), it.role)),
-        Some(it) => it.check(),
+        Some(instance) if instance.role != role.to_string() => {
+            Err(format!("{} is for the role {}", folder.display(), instance.role))
+        }
+        Some(instance) => instance.check(),
         None => Ok(()),
     };
     checked.map_err(|why| Failure::usage(why).hint("choose another --folder, such as /etc/redlatch/verifier@v4"))
 }
 
-/// Adds address, failure domain and build. Seats need them, and subjects have none.
-fn add_place(enrolment: &mut Enrolment, arguments: &Enrol) -> Result<(), Failure> {
+/// Adds address, failure domain and build. Roster members need them, and subjects have none.
+fn add_host_details(enrolment: &mut Enrolment, arguments: &Enrol) -> Result<(), Failure> {
     let role = enrolment.role;
     let usage = |text: String| Failure::new(ExitCode::Usage, text);
-    if !role.has_seat() {
+    if !role.is_roster_member() {
         let given = [
             ("--address", arguments.address.is_some()),
             ("--domain", arguments.domain.is_some()),
@@ -210,7 +212,7 @@ fn add_place(enrolment: &mut Enrolment, arguments: &Enrol) -> Result<(), Failure
     enrolment.domain = domain.to_string();
     let program = match &arguments.program {
         Some(program) => program.clone(),
-        None => program(role)?,
+        None => find_program(role)?,
     };
     enrolment.build = build_id_of(&program).map_err(|error| {
         let text = format!("cannot read the program {}: {error}", program.display());
@@ -220,14 +222,14 @@ fn add_place(enrolment: &mut Enrolment, arguments: &Enrol) -> Result<(), Failure
 }
 
 /// Finds the executable of a role.
-fn program(role: PartyRole) -> Result<PathBuf, Failure> {
+fn find_program(role: PartyRole) -> Result<PathBuf, Failure> {
     let name = format!("redlatch-{role}");
     let this_executable = std::env::current_exe().ok();
     let beside = this_executable.map(|it| it.with_file_name(&name));
     let path = environment::variable("PATH").unwrap_or_default();
     let in_path = std::env::split_paths(&path).map(|it| it.join(&name));
-    let mut places = beside.into_iter().chain(in_path);
-    places.find(|it| it.is_file()).ok_or_else(|| {
+    let mut paths = beside.into_iter().chain(in_path);
+    paths.find(|it| it.is_file()).ok_or_else(|| {
         let text = format!("{name} is neither beside this tool nor in the PATH");
         Failure::new(ExitCode::Usage, text).hint("install it first, or name the executable with --program")
     })
@@ -235,7 +237,7 @@ fn program(role: PartyRole) -> Result<PathBuf, Failure> {
 
 /// Reserves the folder for `party` by writing that name into `file`. Fails if another party has reserved the folder.
 /// Key files have the same names for every party, so two parties in one folder would share their keys.
-fn claim(folder: &Path, file: &Path, party: &str) -> Result<(), Failure> {
+fn reserve_folder(folder: &Path, file: &Path, party: &str) -> Result<(), Failure> {
     match file::create_file(file, party.as_bytes(), Access::Private) {
         Err(FileError::Exists { .. }) => {}
         created => return Ok(created?),
@@ -259,7 +261,7 @@ pub(super) fn add_keys(
 ) -> Result<KeyPair, Failure> {
     add_signing_keys(enrolment, keys, token)?;
     if enrolment.role == PartyRole::Verifier {
-        passphrase(&keys.join("share.passphrase"))?;
+        create_passphrase(&keys.join("share.passphrase"))?;
     }
     let key = tls_key(&tls.join("tls.key"))?;
     enrolment.tls_key = BASE64_STANDARD.encode(key.subject_public_key_info());
@@ -283,7 +285,7 @@ fn add_signing_keys(enrolment: &mut Enrolment, folder: &Path, token: Option<&Tok
 }
 
 /// Creates the passphrase of a verifier's key shares, unless it exists.
-fn passphrase(path: &Path) -> Result<(), Failure> {
+fn create_passphrase(path: &Path) -> Result<(), Failure> {
     match file::read_private(path) {
         Err(FileError::Missing { .. }) => {
             let mut random_bytes = Zeroizing::new([0; 32]);
@@ -386,7 +388,7 @@ mod tests {
     fn draws_private_keys_and_leaves_one_public_file() {
         let folder = tempfile::tempdir().expect("a folder");
         let arguments = node(folder.path());
-        let (enrolment, file) = create(&arguments).expect("enrolled");
+        let EnrolmentFile { enrolment, file } = create(&arguments).expect("enrolled");
         assert_eq!(enrolment.check(), Ok(()));
         assert_eq!(enrolment.address, "n1.example.com");
         assert_eq!(enrolment::read(&file).as_ref(), Ok(&enrolment));
@@ -400,12 +402,12 @@ mod tests {
     fn a_repeated_enrolment_keeps_the_keys() {
         let folder = tempfile::tempdir().expect("a folder");
         let arguments = node(folder.path());
-        let (first, file) = create(&arguments).expect("enrolled");
-        assert_eq!(create(&arguments).expect("the same").0, first);
+        let EnrolmentFile { enrolment: first, file } = create(&arguments).expect("enrolled");
+        assert_eq!(create(&arguments).expect("the same").enrolment, first);
         // As if the command had been killed before it wrote the last files.
         std::fs::remove_file(&file).expect("removed");
         std::fs::remove_file(arguments.folder.join("keys/record.key")).expect("removed");
-        let (finished, _) = create(&arguments).expect("finished");
+        let finished = create(&arguments).expect("finished").enrolment;
         assert_eq!(finished.keys["log"], first.keys["log"]);
         assert_ne!(finished.keys["record"], first.keys["record"]);
         assert_eq!(finished.tls_key, first.tls_key);

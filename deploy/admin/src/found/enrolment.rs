@@ -1,7 +1,5 @@
-//! The *enrolment*, `NAME.enrol`, is the public file of one party: its role, name and public keys. `redlatch enrol`
-//! writes it on the host that has the private keys. `redlatch found plan` and `redlatch admit` read it.
-//!
-//! A party is either a *seat* of the roster (node, verifier, sentinel, actuator), or a *subject*, which is a client.
+//! `NAME.enrol`, the public file of one party: its role, name and public keys. `redlatch enrol` writes it on the host
+//! that has the private keys. `redlatch found plan` and `redlatch admit` read it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -54,12 +52,12 @@ pub enum PartyRole {
 }
 
 impl PartyRole {
-    /// Whether the party has a seat in the roster. All others are subjects.
-    pub(crate) fn has_seat(self) -> bool {
+    /// True for nodes, verifiers, sentinel and actuator. All other parties are subjects.
+    pub(crate) fn is_roster_member(self) -> bool {
         self.actor_kind().is_none()
     }
 
-    /// The kind of the subject. `None` for a seat.
+    /// The kind of the subject. `None` for a roster member.
     pub(crate) fn actor_kind(self) -> Option<ActorKind> {
         match self {
             PartyRole::Node | PartyRole::Verifier | PartyRole::Sentinel | PartyRole::Actuator => None,
@@ -192,7 +190,7 @@ impl Enrolment {
     }
 
     pub(super) fn check_port_offset(&self) -> Result<(), String> {
-        if self.port_offset != 0 && !self.role.has_seat() && self.role != PartyRole::Runner {
+        if self.port_offset != 0 && !self.role.is_roster_member() && self.role != PartyRole::Runner {
             return Err(format!("the role {} has no port offset: leave it out", self.role));
         }
         if !PORT_OFFSETS.contains(&self.port_offset) {
@@ -223,64 +221,65 @@ impl Enrolment {
     }
 
     /// Checks every value. A file that others have edited or cut off is refused here.
-    pub(crate) fn check(&self) -> Result<(), Mistake> {
-        check_name(&self.name).map_err(Mistake::of("name"))?;
-        if self.role.has_seat() {
-            check_address(&self.address).map_err(Mistake::of("address"))?;
-            Name::new(&self.domain).map_err(|error| Mistake::of("domain")(format!("the failure domain {error}")))?;
-            self.build.parse::<Digest>().map_err(|error| Mistake::of("build")(error.to_string()))?;
+    pub(crate) fn check(&self) -> Result<(), InvalidField> {
+        check_name(&self.name).map_err(InvalidField::of("name"))?;
+        if self.role.is_roster_member() {
+            check_address(&self.address).map_err(InvalidField::of("address"))?;
+            Name::new(&self.domain)
+                .map_err(|error| InvalidField::of("domain")(format!("the failure domain {error}")))?;
+            self.build.parse::<Digest>().map_err(|error| InvalidField::of("build")(error.to_string()))?;
         } else {
-            let seat_fields = [("address", &self.address), ("domain", &self.domain), ("build", &self.build)];
-            if let Some((field, _)) = seat_fields.iter().find(|(_, value)| !value.is_empty()) {
+            let host_fields = [("address", &self.address), ("domain", &self.domain), ("build", &self.build)];
+            if let Some((field, _)) = host_fields.iter().find(|(_, value)| !value.is_empty()) {
                 let text = format!("the role {} has none: delete this line", self.role);
-                return Err(Mistake::of(field)(text));
+                return Err(InvalidField::of(field)(text));
             }
         }
-        self.check_port_offset().map_err(Mistake::of("port_offset"))?;
+        self.check_port_offset().map_err(InvalidField::of("port_offset"))?;
         self.check_keys()
     }
 
-    fn check_keys(&self) -> Result<(), Mistake> {
+    fn check_keys(&self) -> Result<(), InvalidField> {
         let role = self.role;
         let expected = self.role.key_names();
         if let Some(name) = expected.iter().find(|it| !self.keys.contains_key(**it)) {
             let text = format!("the role {role} needs the key {name}, which is missing");
-            return Err(Mistake::of("keys")(text));
+            return Err(InvalidField::of("keys")(text));
         }
         for (name, key) in &self.keys {
             if !expected.contains(&name.as_str()) {
-                return Err(Mistake::of(name)(format!("the role {role} has no key of this name")));
+                return Err(InvalidField::of(name)(format!("the role {role} has no key of this name")));
             }
-            let key = key.parse::<PublicKey>().map_err(|error| Mistake::of(name)(error.to_string()))?;
-            check_key(&key).map_err(|error| Mistake::of(name)(error.to_string()))?;
+            let key = key.parse::<PublicKey>().map_err(|error| InvalidField::of(name)(error.to_string()))?;
+            check_key(&key).map_err(|error| InvalidField::of(name)(error.to_string()))?;
         }
         let is_tls_key = BASE64_STANDARD
             .decode(&self.tls_key)
-            .is_ok_and(|it| it.len() == P256_KEY_BYTES && hex::encode(&it).starts_with(P256_KEY_START));
+            .is_ok_and(|der| der.len() == P256_KEY_BYTES && hex::encode(&der).starts_with(P256_KEY_START));
         if is_tls_key {
             Ok(())
         } else {
-            Err(Mistake::of("tls_key")("this is no public P-256 key in base64".to_owned()))
+            Err(InvalidField::of("tls_key")("this is no public P-256 key in base64".to_owned()))
         }
     }
 }
 
 /// A wrong value in an enrolment.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Mistake {
+pub(crate) struct InvalidField {
     field: String,
     text: String,
 }
 
-impl Mistake {
-    /// Returns a function that turns an error text into a `Mistake` in this field, for use with `map_err`.
-    fn of(field: &str) -> impl FnOnce(String) -> Mistake {
+impl InvalidField {
+    /// Returns a function that turns an error text into a `InvalidField` in this field, for use with `map_err`.
+    fn of(field: &str) -> impl FnOnce(String) -> InvalidField {
         let field = field.to_owned();
-        move |text| Mistake { field, text }
+        move |text| InvalidField { field, text }
     }
 }
 
-impl fmt::Display for Mistake {
+impl fmt::Display for InvalidField {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.field, self.text)
     }
@@ -299,7 +298,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
     }
 }
 
-/// Checks the address of a seat: a host name, or an IP address.
+/// Checks the address of a roster member: a host name, or an IP address.
 pub(crate) fn check_address(address: &str) -> Result<(), String> {
     let why = if address.is_empty() {
         "is missing"
@@ -435,7 +434,7 @@ pub(crate) mod tests {
         let keys = (4 * number..).zip(role.key_names());
         let point = hex::encode([number; 64]);
         let tls_key = hex::decode(format!("{P256_KEY_START}{point}")).expect("digits");
-        let of_seat = |text: String| if role.has_seat() { text } else { String::new() };
+        let of_seat = |text: String| if role.is_roster_member() { text } else { String::new() };
         Enrolment {
             version: VERSION,
             role,

@@ -5,8 +5,8 @@
 //!                                                                          └─▶ problems, and what may be missing
 //! ```
 //!
-//! The *plan*, `founding.toml`, describes the new organism, and the root signs it with `redlatch found sign`. The
-//! answer lists the plan's problems, and says which hosts or persons the organism could lose and still decide.
+//! The root then signs the plan with `redlatch found sign`. The answer lists the plan's problems, and says which hosts
+//! or persons the organism could lose and still decide.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -92,8 +92,8 @@ fn read_all(arguments: &Gather) -> Result<Plan, Failure> {
     let mut keys = Vec::new();
     for path in &arguments.files {
         match read(path)? {
-            Public::Enrolment(enrolment) => parties.push(*enrolment),
-            Public::Passkey(key) => keys.push(*key),
+            PartyFile::Enrolment(enrolment) => parties.push(*enrolment),
+            PartyFile::Passkey(key) => keys.push(*key),
         }
     }
     let repositories = arguments.repositories.iter().map(Name::to_string);
@@ -111,18 +111,18 @@ fn first_runners(plan: &Plan) -> Vec<String> {
     plan.of_role(PartyRole::Runner).take(RUN_PARTIES_MAX).map(|it| it.name.clone()).collect()
 }
 
-/// A public file.
+/// A file that a party sends to the operator.
 #[derive(Debug)]
-pub(crate) enum Public {
+pub(crate) enum PartyFile {
     Enrolment(Box<Enrolment>),
     Passkey(Box<EnrolledKey>),
 }
 
 /// Reads a public file. Its kind is recognised by its content, because passkeys and private keys both end in `.key`.
-pub(crate) fn read(path: &Path) -> Result<Public, Failure> {
+pub(crate) fn read(path: &Path) -> Result<PartyFile, Failure> {
     let bytes = file::read_file(path)?;
     if let Ok(key) = EnrolledKey::from_canonical(&bytes) {
-        return Ok(Public::Passkey(Box::new(key)));
+        return Ok(PartyFile::Passkey(Box::new(key)));
     }
     let refused = |why: &str| {
         let text = format!("{} {why}", path.display());
@@ -135,7 +135,7 @@ pub(crate) fn read(path: &Path) -> Result<Public, Failure> {
         return Err(refused("is a private key")
             .hint("a private key never leaves its host: delete this copy, and enrol that party again with new keys"));
     }
-    Ok(Public::Enrolment(Box::new(enrolment::read(path)?)))
+    Ok(PartyFile::Enrolment(Box::new(enrolment::read(path)?)))
 }
 
 /// A plan with safe defaults: persons decide everything, no subject has a grant, and only listed builds may run.
@@ -186,7 +186,7 @@ fn relying_parties(keys: &[EnrolledKey]) -> BTreeMap<String, Vec<String>> {
 /// The builds that the enrolments of nodes, verifiers, sentinel and actuator name, by role.
 fn builds(parties: &[Enrolment]) -> BTreeMap<String, Vec<String>> {
     let mut builds: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for party in parties.iter().filter(|it| it.role.has_seat()) {
+    for party in parties.iter().filter(|it| it.role.is_roster_member()) {
         let role_builds = builds.entry(party.role.to_string()).or_default();
         if !role_builds.contains(&party.build) {
             role_builds.push(party.build.clone());
@@ -225,7 +225,10 @@ fn is_unedited(path: &Path, next: &Plan) -> Result<bool, Failure> {
     };
     // The next plan may replace the default runners, but must not drop the rule or change chosen runners.
     if let Some(rule) = &old.evidence_rule
-        && !next.evidence_rule.as_ref().is_some_and(|it| it == rule || rule.runners == first_runners(&old))
+        && !next
+            .evidence_rule
+            .as_ref()
+            .is_some_and(|next_rule| next_rule == rule || rule.runners == first_runners(&old))
     {
         return Ok(false);
     }
@@ -239,7 +242,8 @@ fn is_unedited(path: &Path, next: &Plan) -> Result<bool, Failure> {
 
 fn answer(file: &Path, plan: &Plan) -> FoundingPlan {
     let tolerances = tolerances(plan);
-    let parties = plan.parties.iter().map(|it| EnrolledParty { party: it.party(), fingerprint: it.fingerprint() });
+    let parties =
+        plan.parties.iter().map(|party| EnrolledParty { party: party.party(), fingerprint: party.fingerprint() });
     let problems = problems(plan);
     let mut warnings = warnings(plan);
     if problems.is_empty() {

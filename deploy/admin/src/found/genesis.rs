@@ -73,17 +73,17 @@ pub(crate) fn of(plan: &Plan, root: PublicKey, created_at: u64, nonce: Digest) -
 /// # Errors
 /// [`Failure`] if the root's token fails, or if the nodes would refuse the genesis.
 pub(super) fn sign(genesis: &Genesis, root: &SigningKey) -> Result<Envelope, Failure> {
-    let sealed = Envelope::try_seal(genesis.scope(), root, genesis)?;
-    try_genesis(&sealed)?;
-    Ok(sealed)
+    let signed = Envelope::try_seal(genesis.scope(), root, genesis)?;
+    try_genesis(&signed)?;
+    Ok(signed)
 }
 
 /// Tests whether the nodes would accept a signed genesis, by applying it to an empty state.
 ///
 /// # Errors
 /// [`Failure`] with the reason for which the nodes would refuse it.
-pub(crate) fn try_genesis(sealed: &Envelope) -> Result<(), Failure> {
-    let command = RawCommand::Bootstrap(sealed.clone()).to_canonical();
+pub(crate) fn try_genesis(signed: &Envelope) -> Result<(), Failure> {
+    let command = RawCommand::Bootstrap(signed.clone()).to_canonical();
     let applied = State::new().apply(EntryId::default(), &[command]);
     let reply = &applied.outcomes[0].reply;
     let accepted = reply.as_ref().map(|_| ());
@@ -108,7 +108,7 @@ pub(crate) fn policy(genesis: &Genesis) -> Result<Policy, Failure> {
 }
 
 fn evidence_rule(rule: &EvidenceRule) -> Result<EvidenceRequirements, Failure> {
-    let runners = rule.runners.iter().map(|it| parsed::<SubjectId>("evidence_rule.runners", it));
+    let runners = rule.runners.iter().map(|runner| parsed::<SubjectId>("evidence_rule.runners", runner));
     Ok(EvidenceRequirements::new(runners.collect::<Result<_, _>>()?))
 }
 
@@ -122,7 +122,7 @@ pub(crate) fn builds(plan: &Plan, role: PartyRole) -> Option<String> {
 
 fn listed_builds(plan: &Plan, role: PartyRole) -> Result<Vec<Digest>, Failure> {
     let lines = builds(plan, role).unwrap_or_default();
-    lines.lines().map(|it| it.parse::<Digest>().map_err(|fault| wrong("builds", &fault))).collect()
+    lines.lines().map(|line| line.parse::<Digest>().map_err(|fault| wrong("builds", &fault))).collect()
 }
 
 fn builds_digest(plan: &Plan, role: PartyRole) -> Digest {
@@ -131,7 +131,7 @@ fn builds_digest(plan: &Plan, role: PartyRole) -> Digest {
 
 /// The settings of the sentinel that a founding plan can change.
 #[derive(Default, Serialize)]
-struct Rules {
+struct RulesSection {
     allowed: Vec<String>,
     forbidden: Vec<String>,
 }
@@ -139,7 +139,7 @@ struct Rules {
 /// The text whose digest a sentinel with exactly these rules computes at its start.
 pub(crate) fn sentinel_policy(rules: &SentinelRules) -> Result<String, Failure> {
     let signals = signals(rules);
-    let rules = Rules { allowed: rules.allowed.clone(), forbidden: rules.forbidden.clone() };
+    let rules = RulesSection { allowed: rules.allowed.clone(), forbidden: rules.forbidden.clone() };
     let policy = SentinelPolicy {
         cedar: None,
         rules: ExplicitSettings::by(&rules)?,
@@ -163,8 +163,8 @@ fn roster(plan: &Plan) -> Result<Roster, Failure> {
         roster_epoch: RosterEpoch(1),
         nodes: nodes.map(|(party, number)| node(party, number)).collect::<Result<_, _>>()?,
         verifiers: verifiers.collect::<Result<_, _>>()?,
-        sentinel: pinned(plan, PartyRole::Sentinel, Digest::of(sentinel_policy(&plan.sentinel)?.as_bytes()))?,
-        actuator: pinned(plan, PartyRole::Actuator, no_policy()?)?,
+        sentinel: pinned_party(plan, PartyRole::Sentinel, Digest::of(sentinel_policy(&plan.sentinel)?.as_bytes()))?,
+        actuator: pinned_party(plan, PartyRole::Actuator, no_policy()?)?,
         builds: AllowedBuilds {
             nodes: listed_builds(plan, PartyRole::Node)?,
             verifiers: listed_builds(plan, PartyRole::Verifier)?,
@@ -205,7 +205,7 @@ pub(super) fn verifier(
 }
 
 /// The roster's entry for the sentinel or the actuator.
-fn pinned(plan: &Plan, role: PartyRole, policy_digest: Digest) -> Result<PinnedParty, Failure> {
+fn pinned_party(plan: &Plan, role: PartyRole, policy_digest: Digest) -> Result<PinnedParty, Failure> {
     let mut parties = plan.of_role(role);
     let (Some(party), None) = (parties.next(), parties.next()) else {
         return Err(wrong("parties", &format!("there must be exactly one {role}")));
@@ -251,16 +251,16 @@ fn subjects(plan: &Plan, created_at: u64) -> Result<Vec<ClientIdentity>, Failure
 /// # Errors
 /// [`Failure`] if the record cannot be read, or belongs to another person.
 pub(crate) fn human_key(passkey: &Passkey) -> Result<EnrolledKey, Failure> {
-    let record = passkey.key().filter(|it| it.subject_id.as_str() == passkey.person);
+    let record = passkey.key().filter(|key| key.subject_id.as_str() == passkey.person);
     record.ok_or_else(|| {
-        let place = format!("passkey {} of {}", passkey.device, passkey.person);
-        wrong(&place, &"it is not the record of a passkey of this person")
+        let field = format!("passkey {} of {}", passkey.device, passkey.person);
+        wrong(&field, &"it is not the record of a passkey of this person")
     })
 }
 
 fn passkey_classes(plan: &Plan) -> Result<Vec<AttestationClass>, Failure> {
     let classes = plan.passkey_classes.iter();
-    let classes = classes.map(|it| parsed::<AttestationClass>("passkey_classes", it));
+    let classes = classes.map(|class| parsed::<AttestationClass>("passkey_classes", class));
     let classes: BTreeSet<AttestationClass> = classes.collect::<Result<_, _>>()?;
     Ok(classes.into_iter().collect())
 }
@@ -279,19 +279,19 @@ pub(crate) fn name<T: FromStr<Err: Display>>(party: &Enrolment) -> Result<T, Fai
 }
 
 pub(crate) fn key(party: &Enrolment, purpose: &str) -> Result<PublicKey, Failure> {
-    let place = format!("{purpose} key of {}", party.party());
+    let field = format!("{purpose} key of {}", party.party());
     match party.keys.get(purpose) {
-        Some(key) => parsed(&place, key),
-        None => Err(wrong(&place, &"it is missing")),
+        Some(key) => parsed(&field, key),
+        None => Err(wrong(&field, &"it is missing")),
     }
 }
 
-fn parsed<T: FromStr<Err: Display>>(place: &str, text: &str) -> Result<T, Failure> {
-    text.parse::<T>().map_err(|error| wrong(place, &error))
+fn parsed<T: FromStr<Err: Display>>(field: &str, text: &str) -> Result<T, Failure> {
+    text.parse::<T>().map_err(|error| wrong(field, &error))
 }
 
-fn wrong(place: &str, fault: &dyn Display) -> Failure {
-    Failure::new(ExitCode::Usage, format!("the founding plan is wrong: {place}: {fault}"))
+fn wrong(field: &str, fault: &dyn Display) -> Failure {
+    Failure::new(ExitCode::Usage, format!("the founding plan is wrong: {field}: {fault}"))
         .hint("create the plan again with redlatch found plan, from the parties' files")
 }
 

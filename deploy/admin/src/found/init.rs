@@ -38,10 +38,11 @@ use super::genesis;
 pub use super::genesis::origin;
 use super::provider::REVIEWER;
 pub(crate) use super::system::is_empty;
-use certificates::Authority;
-use keys::Keys;
+use certificates::CertificateAuthority;
+use keys::PartyKeys;
 use party::identity;
-pub use shape::{HostOf, Shape};
+pub(crate) use shape::{AgentServiceName, RelayedRepository};
+pub use shape::{HostOf, InitOptions};
 
 /// What people must know about a development organism.
 pub const WARNING: &str = "WARNING: this DEVELOPMENT installation keeps all its secret keys in one folder. Do not protect anything real with it.";
@@ -51,35 +52,35 @@ pub const WARNING: &str = "WARNING: this DEVELOPMENT installation keeps all its 
 /// # Errors
 /// [`Failure`] if the folder is not empty, if the options are invalid, or if a file cannot be written. Existing files
 /// are never changed.
-pub fn make(folder: &Path, shape: &Shape) -> Result<Genesis, Failure> {
+pub fn make(folder: &Path, options: &InitOptions) -> Result<Genesis, Failure> {
     if !is_empty(folder)? {
         let text = format!("{} is not empty", folder.display());
         return Err(Failure::new(ExitCode::Usage, text)
             .hint("choose an empty folder; an existing organism is never written over"));
     }
-    if !matches!(shape.nodes, 3 | 5) {
+    if !matches!(options.nodes, 3 | 5) {
         return Err(Failure::new(ExitCode::Usage, "an organism needs 3 or 5 nodes")
             .hint("four nodes tolerate no more failures than three"));
     }
-    let passkeys = keys::read_passkeys(shape)?;
+    let passkeys = keys::read_passkeys(options)?;
     file::create_private_folder(folder)?;
     let folder = folder
         .canonicalize()
         .map_err(|error| Failure::new(ExitCode::Error, format!("cannot find {}: {error}", folder.display())))?;
-    let keys = Keys::create(&folder, shape, passkeys)?;
-    let authority = Authority::create(&folder.join("authority"))?;
+    let keys = PartyKeys::create(&folder, options, passkeys)?;
+    let authority = CertificateAuthority::create(&folder.join("authority"))?;
     let root = create_key(&folder.join("authority/root.key"), &mut world::rng())?;
-    let parties = keys.for_genesis(shape, root.public_key())?;
-    let mut new_genesis = if shape.for_benchmarks {
+    let parties = keys.for_genesis(options, root.public_key())?;
+    let mut new_genesis = if options.for_benchmarks {
         genesis_for_benchmarks(parties)
     } else {
-        genesis_with(parties, shape.checks.clone(), shape.protections.clone())
+        genesis_with(parties, options.checks.clone(), options.protections.clone())
     };
-    remove_grants_of_reviewers(&mut new_genesis, shape);
+    remove_grants_of_reviewers(&mut new_genesis, options);
     let hint =
         format!("delete {}, and check each --person-key: it must be new and made for localhost", folder.display());
-    let sealed = genesis::sign(&new_genesis, &root).map_err(|failure| failure.hint(hint))?;
-    write_public(&folder.join("genesis.cbor"), &sealed.to_canonical())?;
+    let signed = genesis::sign(&new_genesis, &root).map_err(|failure| failure.hint(hint))?;
+    write_public(&folder.join("genesis.cbor"), &signed.to_canonical())?;
     let policy = genesis::policy(&new_genesis)?;
     write_public(&folder.join("trust-policy.txt"), policy.to_string().as_bytes())?;
     write_public(&folder.join("DEVELOPMENT"), NOTICE.as_bytes())?;
@@ -87,7 +88,7 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<Genesis, Failure> {
     for party in keys.parties() {
         party.certify(&authority, &identity(organism, party.enrolment.role, &party.enrolment.name)?)?;
     }
-    configs::write(&folder, &new_genesis, &keys, shape)?;
+    configs::write(&folder, &new_genesis, &keys, options)?;
     for name in ["logs", "run"] {
         file::create_private_folder(&folder.join(name))?;
     }
@@ -96,8 +97,10 @@ pub fn make(folder: &Path, shape: &Shape) -> Result<Genesis, Failure> {
 
 /// Removes the reviewers' grants. A development genesis gives every agent a grant, and a reviewer is enrolled as an
 /// agent, but it never lands anything.
-fn remove_grants_of_reviewers(genesis: &mut Genesis, shape: &Shape) {
-    genesis.grants.retain(|it| !shape.crew.contains(&(it.subject_id.to_string(), REVIEWER)));
+fn remove_grants_of_reviewers(genesis: &mut Genesis, options: &InitOptions) {
+    let is_reviewer =
+        |name: &str| options.agent_services.iter().any(|service| service.name == name && service.role == REVIEWER);
+    genesis.grants.retain(|grant| !is_reviewer(grant.subject_id.as_str()));
     if let Some(activation) = genesis.activations.last_mut() {
         activation.grants_digest = grants_digest(genesis.grants.iter());
     }
@@ -114,7 +117,7 @@ fn write_public(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
 /// Creates a development organism for tests of other modules.
 #[cfg(test)]
 pub(crate) fn make_for_tests(folder: &Path) -> Genesis {
-    make(folder, &Shape::default()).expect("made")
+    make(folder, &InitOptions::default()).expect("made")
 }
 
 #[cfg(test)]
@@ -136,8 +139,8 @@ mod tests {
 
     use super::*;
 
-    fn shape(nodes: u8) -> Shape {
-        Shape { nodes, name: Name::new("test").expect("a name"), ..Shape::default() }
+    fn options(nodes: u8) -> InitOptions {
+        InitOptions { nodes, name: Name::new("test").expect("a name"), ..InitOptions::default() }
     }
 
     /// A folder that is deleted at the end of the test.
@@ -159,7 +162,7 @@ mod tests {
     #[test]
     fn creates_a_valid_genesis_and_complete_nodes() {
         let folder = TemporaryFolder::new("made");
-        make(&folder.0, &shape(3)).expect("made");
+        make(&folder.0, &options(3)).expect("made");
         let bytes = file::read_file(&folder.0.join("genesis.cbor")).expect("genesis");
         let envelope = Envelope::from_canonical(&bytes).expect("an envelope");
         let command = RawCommand::Bootstrap(envelope).to_canonical();
@@ -194,7 +197,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let file = passkey(folder.path(), "anna", "localhost");
         let organism = folder.path().join("organism");
-        let with_passkey = Shape { person_keys: vec![file], ..shape(3) };
+        let with_passkey = InitOptions { person_keys: vec![file], ..options(3) };
         let made = make(&organism, &with_passkey).expect("made");
         let persons = made.subjects.iter();
         let persons = persons.filter(|it| it.actor_kind == ActorKind::Human);
@@ -212,7 +215,7 @@ mod tests {
         {
             let folder = tempfile::tempdir().expect("a folder");
             let file = passkey(folder.path(), person, relying_party);
-            let with_passkey = Shape { person_keys: vec![file], ..shape(3) };
+            let with_passkey = InitOptions { person_keys: vec![file], ..options(3) };
             let failure = make(&folder.path().join("organism"), &with_passkey);
             let failure = failure.expect_err("refused");
             assert_eq!(failure.code, ExitCode::Usage, "{person} {relying_party}");
@@ -222,11 +225,11 @@ mod tests {
     #[test]
     fn a_policy_decides_only_the_landings_of_benchmarks() {
         let folder = tempfile::tempdir().expect("a folder");
-        let shape = Shape::for_benchmarks().expect("valid names");
-        let made = make(&folder.path().join("organism"), &shape).expect("made");
+        let options = InitOptions::for_benchmarks().expect("valid names");
+        let made = make(&folder.path().join("organism"), &options).expect("made");
         let decided_by = |reference: &str| {
             let landing = ActionPayload::Land(LandPayload {
-                resource: GitRef { repository: shape.repository.clone(), reference: Text::lossy(reference) },
+                resource: GitRef { repository: options.repository.clone(), reference: Text::lossy(reference) },
                 old: Bytes::default(),
                 new: Bytes(vec![1; 20]),
             });
@@ -244,7 +247,7 @@ mod tests {
         let folder = TemporaryFolder::new("taken");
         std::fs::create_dir(&folder.0).expect("made");
         std::fs::write(folder.0.join("mine"), b"x").expect("written");
-        let failure = make(&folder.0, &shape(3)).expect_err("taken");
+        let failure = make(&folder.0, &options(3)).expect_err("taken");
         assert_eq!(failure.code, ExitCode::Usage);
         let left = std::fs::read_dir(&folder.0).expect("readable").count();
         assert_eq!(left, 1);
@@ -253,7 +256,7 @@ mod tests {
     #[test]
     fn refuses_other_numbers_of_nodes_than_3_and_5() {
         for nodes in [1, 4, 7] {
-            let failure = make(&TemporaryFolder::new("number").0, &shape(nodes)).expect_err("no");
+            let failure = make(&TemporaryFolder::new("number").0, &options(nodes)).expect_err("no");
             assert_eq!(failure.code, ExitCode::Usage);
         }
     }

@@ -5,12 +5,11 @@
 //!   NAME.enrol, keys/, tls/tls.key ─┴▶ .install/ (all files, checked) ─▶ renamed into the folder, `bundle` last
 //! ```
 //!
-//! The command installs a *public file*. At the founding, that is the bundle. A party that joins later gets an
-//! admission instead, and a party that replaces a lost one gets the root's act. A *renewal* is a new admission for a
-//! party that is already installed, and renews its certificate.
+//! A founding party installs the bundle. A party that joins later installs an admission, and a party that replaces a
+//! lost one installs the root's act. A new admission for an installed party renews its certificate.
 //!
-//! An interrupted command leaves no file `bundle`, so running it again writes everything again. A *repeat*, which is a
-//! run with exactly the file that is already installed, writes only what is missing or what the options change.
+//! An interrupted command leaves no file `bundle`, so running it again writes everything again. A run with the file
+//! that is already installed writes only what is missing or what the options change.
 
 mod allow;
 pub(crate) mod options;
@@ -36,8 +35,8 @@ use redlatch_client::{Failure, Reporter, escape};
 use redlatch_types::records::ORGANISM_REALM;
 
 use super::admission::AdmissionFile;
-use super::configs::runner::Sandbox;
-use super::configs::{self, HostSettings, port};
+use super::configs::runner::SandboxSection;
+use super::configs::{self, HostSettings, RunnerService, port};
 use super::enrolment::{self, Enrolment, PartyRole};
 use super::provider::Provider;
 use super::system::{BESIDE, System, is_empty, sibling_program};
@@ -50,20 +49,20 @@ use public_file::{CERTIFICATE, PublicFile};
 use service::Service;
 
 /// Default folder of a process's store.
-const DATA: &str = "/var/lib/redlatch/data";
+const DEFAULT_DATA: &str = "/var/lib/redlatch/data";
 /// Folder in which all files are prepared.
-const STAGING: &str = ".install";
+const STAGING_FOLDER: &str = ".install";
 /// Ending of the new version of a configuration file that a person has changed.
-const NEW_VERSION: &str = ".new";
+const NEW_VERSION_SUFFIX: &str = ".new";
 /// What the operator of a new gate does next.
-const PROTECT: &str = "repeat this command with --repo PATH, or for a forge with --connect URL";
+const PROTECT_ADVICE: &str = "repeat this command with --repo PATH, or for a forge with --connect URL";
 /// What the operator of a new brain does next.
-const START_BRAIN: &str = "systemctl enable --now --no-block redlatch-brain; it serves nothing until persons approve \
+const START_BRAIN_ADVICE: &str = "systemctl enable --now --no-block redlatch-brain; it serves nothing until persons approve \
     redlatch propose brain --path PATTERN; callers and workers add --brain HOST:7950 to their install";
 
 /// What `install` has done.
 #[derive(Debug)]
-pub struct Installed {
+pub struct InstallOutcome {
     /// The files, and the advice.
     pub party: Advised<InstalledParty>,
     /// Why the party's process rejects its configuration, or why its firewall has failed. The files stay.
@@ -79,16 +78,16 @@ pub fn install(
     request: &Install,
     reporter: &Reporter,
     confirm: impl FnOnce(&str) -> Result<bool, Failure>,
-) -> Result<Installed, Failure> {
+) -> Result<InstallOutcome, Failure> {
     let public = PublicFile::read(&request.bundle)?;
     let system = System::local();
-    let (request, beside) = requests(&system, request, &public);
+    let HostRequests { main: request, verifier: beside } = requests(&system, request, &public);
     system.create_account(&absolute(&request.folder)?)?;
-    let installation = Installation::new(&system, &request, &public)?;
-    let beside = beside.as_ref().map(|it| Installation::new(&system, it, &public)).transpose()?;
+    let installation = PartyInstallation::new(&system, &request, &public)?;
+    let beside = beside.as_ref().map(|request| PartyInstallation::new(&system, request, &public)).transpose()?;
     installation.confirm(reporter, confirm)?;
     let mut installed = installation.finish(reporter)?;
-    if let Some(Installed { party, problem }) = beside.map(|it| it.finish(reporter)).transpose()? {
+    if let Some(InstallOutcome { party, problem }) = beside.map(|it| it.finish(reporter)).transpose()? {
         let below = |name: &String| Path::new(BESIDE).join(name).display().to_string();
         let answer = &mut installed.party.answer;
         answer.written.extend(party.answer.written.iter().map(below));
@@ -101,26 +100,32 @@ pub fn install(
     Ok(installed)
 }
 
-/// If the request has the default folder, finds the party for which the public file is, there or in a subfolder.
-/// Returns the request for that party's folder. A second request is returned for a verifier that shares its host with a
-/// founding node, if the options say where to fetch from. The verifier then gets the options, and the node only the
-/// general ones.
-fn requests(system: &System, request: &Install, public: &PublicFile) -> (Install, Option<Install>) {
+struct HostRequests {
+    main: Install,
+    /// Set for a verifier that shares its host with a founding node, if the options say where to fetch from. The
+    /// verifier then gets the options, and the node only the general ones.
+    verifier: Option<Install>,
+}
+
+/// If the request has the default folder, finds the party for which the public file is, there or in a subfolder, and
+/// directs the request to that party's folder.
+fn requests(system: &System, request: &Install, public: &PublicFile) -> HostRequests {
     let settings = system.settings();
     let mut request = request.clone();
     if request.folder != settings {
-        return (request, None);
+        return HostRequests { main: request, verifier: None };
     }
     let is_installed = true;
     let role_in = |folder: &Path| {
-        own_party(folder, is_installed).ok().filter(|it| public.check_party(it).is_ok()).map(|it| it.role)
+        find_enrolment(folder, is_installed).ok().filter(|it| public.check_party(it).is_ok()).map(|it| it.role)
     };
     let has_source = !request.repository.is_empty() || !request.fetch_from.is_empty();
     match role_in(&settings) {
         Some(PartyRole::Node) if has_source && role_in(&settings.join(BESIDE)) == Some(PartyRole::Verifier) => {
             let verifier = Install { folder: settings.join(BESIDE), data: None, ..request.clone() };
             let Install { folder, data, fingerprint, listen, .. } = request;
-            return (Install { folder, data, fingerprint, listen, ..Install::default() }, Some(verifier));
+            let main = Install { folder, data, fingerprint, listen, ..Install::default() };
+            return HostRequests { main, verifier: Some(verifier) };
         }
         Some(_) => {}
         None => {
@@ -130,7 +135,7 @@ fn requests(system: &System, request: &Install, public: &PublicFile) -> (Install
             }
         }
     }
-    (request, None)
+    HostRequests { main: request, verifier: None }
 }
 
 /// The data folder of a service without the option `--data`. An installed service keeps its folder.
@@ -139,11 +144,13 @@ fn default_data(system: &System, role: PartyRole, folder: &Path) -> PathBuf {
         let config: toml::Table = std::fs::read_to_string(folder.join(format!("{role}.toml"))).ok()?.parse().ok()?;
         Some(folder.join(config.get("data").or(config.get("state"))?.as_str()?))
     };
-    installed().or_else(|| system.unit_folders(role, folder).map(|(_, data)| data)).unwrap_or_else(|| DATA.into())
+    installed()
+        .or_else(|| system.unit_folders(role, folder).map(|(_, data)| data))
+        .unwrap_or_else(|| DEFAULT_DATA.into())
 }
 
 /// One party on its host, and the file that it installs.
-struct Installation<'a> {
+struct PartyInstallation<'a> {
     system: &'a System,
     service: Service,
     arguments: &'a Install,
@@ -170,12 +177,16 @@ struct InstalledFiles {
     kept: Vec<String>,
 }
 
-impl<'a> Installation<'a> {
+impl<'a> PartyInstallation<'a> {
     /// Finds the party of this host. Changes nothing.
     ///
     /// # Errors
     /// [`Failure`] if the bundle is not for this host, or if the host has data of another organism.
-    fn new(system: &'a System, arguments: &'a Install, public: &'a PublicFile) -> Result<Installation<'a>, Failure> {
+    fn new(
+        system: &'a System,
+        arguments: &'a Install,
+        public: &'a PublicFile,
+    ) -> Result<PartyInstallation<'a>, Failure> {
         let folder = absolute(&arguments.folder)?;
         let is_repeat = file::read_if_exists(&folder.join(public.name()))? == Some(public.to_bytes());
         let is_admission = matches!(public, PublicFile::Admission(_));
@@ -184,11 +195,11 @@ impl<'a> Installation<'a> {
         if is_renewal {
             check_same_organism(&folder, public)?;
         }
-        let party = own_party(&folder, is_repeat || is_renewal)?;
+        let party = find_enrolment(&folder, is_repeat || is_renewal)?;
         public.check_party(&party)?;
         let provider = arguments.provider(party.role)?;
         let warnings = arguments.check(party.role, public)?;
-        let is_service = party.role.has_seat() || matches!(party.role, PartyRole::Gate | PartyRole::Brain);
+        let is_service = party.role.is_roster_member() || matches!(party.role, PartyRole::Gate | PartyRole::Brain);
         let data = match &arguments.data {
             Some(data) => absolute(data)?,
             None if is_service => default_data(system, party.role, &folder),
@@ -200,8 +211,9 @@ impl<'a> Installation<'a> {
         // A second act for the same enrolment may find data: the nodes may have refused the first act, while the
         // process was already running and waiting for that act.
         let is_second_act = matches!(public, PublicFile::Act(_))
-            && PublicFile::read(&folder.join(public.name()))
-                .is_ok_and(|it| it.genesis() == public.genesis() && it.check_party(&party).is_ok());
+            && PublicFile::read(&folder.join(public.name())).is_ok_and(|installed| {
+                installed.genesis() == public.genesis() && installed.check_party(&party).is_ok()
+            });
         if !is_repeat && !is_renewal && !is_second_act && !is_empty(&data)? {
             let text = format!("{} has the data of another installation", data.display());
             return Err(Failure::new(ExitCode::Refused, text).hint(
@@ -209,7 +221,7 @@ impl<'a> Installation<'a> {
                  its organism has never begun",
             ));
         }
-        Ok(Installation {
+        Ok(PartyInstallation {
             service: Service::new(system, arguments, party.role, provider.as_ref())?,
             system,
             provider,
@@ -225,14 +237,14 @@ impl<'a> Installation<'a> {
     }
 
     /// Writes all files, and lets the process check them.
-    fn finish(&self, reporter: &Reporter) -> Result<Installed, Failure> {
+    fn finish(&self, reporter: &Reporter) -> Result<InstallOutcome, Failure> {
         let mut files = self.write()?;
         let (connect_options, _admin_token) = self.service.connection()?;
         let gate_files = || self.service.gate_files(self.arguments.repo.as_deref());
         let before = gate_files();
         let check = self.check_by_process(reporter, &connect_options);
         files.written.extend(gate_files().iter().filter(|it| !before.contains(it)).map(|(path, _)| self.shown(path)));
-        let kept = |name| format!("{name} was changed by hand and is kept; compare it with {name}{NEW_VERSION}");
+        let kept = |name| format!("{name} was changed by hand and is kept; compare it with {name}{NEW_VERSION_SUFFIX}");
         let mut advice: Vec<String> =
             files.kept.iter().map(kept).chain(self.warnings.clone()).chain(self.service.data_warning()).collect();
         let request = FirewallRequest {
@@ -244,16 +256,16 @@ impl<'a> Installation<'a> {
             is_needed: !self.arguments.no_firewall
                 && matches!(self.party.role, PartyRole::Sentinel | PartyRole::Actuator),
         };
-        let firewall = request.install().map(|it| {
-            files.written.extend(it.answer);
-            advice.extend(it.advice);
+        let firewall = request.install().map(|firewall| {
+            files.written.extend(firewall.answer);
+            advice.extend(firewall.advice);
         });
         let lacks_source = files.written.iter().any(|it| it == "verifier.toml") && self.arguments.repository.is_empty();
         // If the founding had no repository, all repositories are added later, and `--fetch-from` is enough.
         let are_all_added = match self.public {
-            PublicFile::Bundle(it) => it.plan.repositories.is_empty(),
-            PublicFile::Act(it) => {
-                it.genesis.subjects.iter().flat_map(|subject| &subject.scopes).all(|it| it.as_str() == ORGANISM_REALM)
+            PublicFile::Bundle(bundle) => bundle.plan.repositories.is_empty(),
+            PublicFile::Act(file) => {
+                file.genesis.subjects.iter().flat_map(|subject| &subject.scopes).all(|it| it.as_str() == ORGANISM_REALM)
             }
             PublicFile::Admission(_) => false,
         };
@@ -281,7 +293,7 @@ impl<'a> Installation<'a> {
         let party = Advised { answer, advice }
             .and_if(lacks_source && !judges_all, warning)
             .and_if(problem.is_none() && !self.arguments.agree, next);
-        Ok(Installed { party, problem })
+        Ok(InstallOutcome { party, problem })
     }
 
     /// Compares the file's fingerprint with the one that its sender reads out. Does not ask again for an installed file.
@@ -291,7 +303,7 @@ impl<'a> Installation<'a> {
         let organism = &self.public.genesis().organism_name;
         reporter.notice(format!("organism     {organism}\nfingerprint  {fingerprint}"));
         let is_same = match &self.arguments.fingerprint {
-            Some(given) => digits(given) == digits(&fingerprint),
+            Some(given) => normalized(given) == normalized(&fingerprint),
             None => self.is_repeat || ask(sender)?,
         };
         if is_same {
@@ -316,7 +328,7 @@ impl<'a> Installation<'a> {
             repositories.iter_mut().for_each(|it| it.source.clear());
         }
         let host = HostSettings {
-            runner: has_runner_service.then(|| (runner_data, Sandbox::default())),
+            runner: has_runner_service.then(|| RunnerService { data: runner_data, sandbox: SandboxSection::default() }),
             provider: self.provider.clone(),
             data: self.data.clone(),
             listen: self.listen_address()?,
@@ -347,7 +359,7 @@ impl<'a> Installation<'a> {
         (usual..u16::MAX).find(|it| !used.contains(it)).map(|it| (Ipv4Addr::LOCALHOST, it).into())
     }
 
-    /// The address on which a seat accepts calls. An enrolled host name must lead to an address of this host.
+    /// The address on which the process accepts calls. An enrolled host name must lead to an address of this host.
     fn listen_address(&self) -> Result<IpAddr, Failure> {
         let host = self.party.address.trim_matches(['[', ']']);
         let explicit = self.arguments.listen.or_else(|| host.parse().ok());
@@ -357,7 +369,7 @@ impl<'a> Installation<'a> {
         if self.party.role == PartyRole::Brain || self.public.is_for_effector() {
             return Ok(Ipv4Addr::UNSPECIFIED.into());
         }
-        if !self.party.role.has_seat() || (self.is_renewal && !self.arguments.has_settings()) {
+        if !self.party.role.is_roster_member() || (self.is_renewal && !self.arguments.has_settings()) {
             return Ok(Ipv4Addr::LOCALHOST.into());
         }
         let addresses = (host, 0).to_socket_addrs().into_iter().flatten();
@@ -379,15 +391,15 @@ impl<'a> Installation<'a> {
         let contents = self.files()?;
         let mut prepared = self.service.prepare()?;
         prepared.extend(self.system.write_units(&self.folder)?);
-        // A verifier beside a node gets a systemd drop-in, unless it uses `DATA`, which that drop-in would hide.
-        if self.service.account.is_some() && self.folder.ends_with(BESIDE) && self.data != Path::new(DATA) {
+        // A verifier beside a node gets a systemd drop-in, unless it uses `DEFAULT_DATA`, which that would hide.
+        if self.service.account.is_some() && self.folder.ends_with(BESIDE) && self.data != Path::new(DEFAULT_DATA) {
             prepared.extend(self.system.write_drop_in()?);
         }
         let mut files =
             InstalledFiles { written: prepared.iter().map(|it| self.shown(it)).collect(), kept: Vec::new() };
         // A gate's account owns its folder and writes the files itself. For other parties, the files are staged first.
         let owner = self.service.folder_owner();
-        let _staging = owner.is_none().then(|| Staging::create(&self.folder)).transpose()?;
+        let _staging = owner.is_none().then(|| StagingFolder::create(&self.folder)).transpose()?;
         let mut moves = Vec::new();
         for (name, bytes) in contents {
             let Some(target) = self.target(name, &bytes)? else {
@@ -396,7 +408,7 @@ impl<'a> Installation<'a> {
             if let Some(owner) = owner {
                 owner.store(&self.folder.join(&target), &bytes)?;
             } else {
-                let staged = self.folder.join(STAGING).join(name);
+                let staged = self.folder.join(STAGING_FOLDER).join(name);
                 file::replace_file(&staged, &bytes, Access::Public)?;
                 moves.push((staged, self.folder.join(&target)));
             }
@@ -424,7 +436,7 @@ impl<'a> Installation<'a> {
             return Ok(Some(name.to_owned()));
         };
         let is_config = name.ends_with(".toml");
-        // A repeat or a renewal replaces an existing file only in these cases.
+        // With `is_repeat` or `is_renewal`, the command replaces an existing file only in these cases.
         let is_wanted = match name {
             CERTIFICATE => self.is_renewal || self.arguments.certificate.is_some(),
             "tls/roster.cbor" | "admission" => true,
@@ -433,7 +445,7 @@ impl<'a> Installation<'a> {
         Ok(if existing == bytes || (self.is_renewal && !is_wanted) {
             None
         } else if is_config && configs::is_edited(&existing) {
-            Some(format!("{name}{NEW_VERSION}"))
+            Some(format!("{name}{NEW_VERSION_SUFFIX}"))
         } else if self.is_repeat && !is_wanted {
             // The installed certificate and trust policy may be newer than those in the public file.
             None
@@ -446,15 +458,15 @@ impl<'a> Installation<'a> {
     /// failure. `None` means that nothing was checked: the role has no such check, or its program is not on this host.
     fn check_by_process(&self, reporter: &Reporter, connect_options: &[String]) -> Option<Result<(), String>> {
         let role = self.party.role;
-        let repo = self.arguments.repo.as_ref().map(|it| absolute(it).unwrap_or_else(|_| it.clone()));
-        let (name, words): (String, Vec<&OsStr>) = match &repo {
+        let repo = self.arguments.repo.as_ref().map(|repo| absolute(repo).unwrap_or_else(|_| repo.clone()));
+        let (name, subcommand): (String, Vec<&OsStr>) = match &repo {
             Some(repo) => {
                 ("redlatch".to_owned(), vec!["gate".as_ref(), "install".as_ref(), "--repo".as_ref(), repo.as_ref()])
             }
             None if self.arguments.connect.is_some() => {
                 ("redlatch".to_owned(), vec!["gate".as_ref(), "connect".as_ref()])
             }
-            None if role.has_seat() || role == PartyRole::Brain => {
+            None if role.is_roster_member() || role == PartyRole::Brain => {
                 (format!("redlatch-{role}"), vec!["config".as_ref(), "check".as_ref()])
             }
             None => return None,
@@ -463,14 +475,14 @@ impl<'a> Installation<'a> {
         let mut command = self.service.folder_owner().map_or_else(|| Command::new(&program), |it| it.command(&program));
         // Remove the `REDLATCH_` variables, because they are meant for `install` itself.
         let own_variables = std::env::vars_os().map(|(name, _)| name);
-        for name in own_variables.filter(|it| it.to_string_lossy().starts_with(ENV_PREFIX)) {
+        for name in own_variables.filter(|name| name.to_string_lossy().starts_with(ENV_PREFIX)) {
             command.env_remove(name);
         }
         command
             .args((role == PartyRole::Brain).then_some("serve"))
             .arg("--config")
             .arg(self.folder.join(format!("{role}.toml")))
-            .args(words);
+            .args(subcommand);
         if let Some(url) = &self.arguments.connect {
             // `gate connect` needs the terminal to ask before it changes the forge. But if it runs as the gate's
             // account, it must not get root's terminal.
@@ -521,15 +533,15 @@ impl<'a> Installation<'a> {
                     file.record.repositories.first().map_or("REPOSITORY", String::as_str)
                 )
             }
-            PartyRole::Gate => PROTECT.to_owned(),
+            PartyRole::Gate => PROTECT_ADVICE.to_owned(),
             PartyRole::Brain if self.is_renewal => "systemctl reload redlatch-brain".to_owned(),
-            PartyRole::Brain => START_BRAIN.to_owned(),
+            PartyRole::Brain => START_BRAIN_ADVICE.to_owned(),
             PartyRole::Runner if !self.is_renewal => "systemctl enable --now redlatch-runner".to_owned(),
             _ if self.folder.join("runner.toml").exists() => {
                 "systemctl try-reload-or-restart redlatch-runner".to_owned()
             }
-            _ if role.has_seat() && self.is_renewal => format!("systemctl reload redlatch-{role}"),
-            _ if role.has_seat() => format!("systemctl enable --now --no-block redlatch-{role}"),
+            _ if role.is_roster_member() && self.is_renewal => format!("systemctl reload redlatch-{role}"),
+            _ if role.is_roster_member() => format!("systemctl enable --now --no-block redlatch-{role}"),
             _ => format!("export REDLATCH_CONFIG={folder}/client.toml; redlatch status"),
         }
     }
@@ -570,14 +582,14 @@ impl<'a> Installation<'a> {
             PartyRole::Gate if self.arguments.repo.is_some() => {
                 "systemctl enable --now redlatch-gate@REPOSITORY".to_owned()
             }
-            PartyRole::Gate => format!("when the organism has started: {PROTECT}"),
+            PartyRole::Gate => format!("when the organism has started: {PROTECT_ADVICE}"),
             PartyRole::Person => format!(
                 "when the processes of all hosts run: redlatch --config {folder}/client.toml found agree {folder}/bundle"
             ),
             PartyRole::Runner => {
                 "when an operator has started the organism: systemctl enable --now redlatch-runner".to_owned()
             }
-            PartyRole::Brain => format!("when an operator has started the organism: {START_BRAIN}"),
+            PartyRole::Brain => format!("when an operator has started the organism: {START_BRAIN_ADVICE}"),
             PartyRole::Agent => {
                 format!("when an operator has started the organism: redlatch --config {folder}/client.toml status")
             }
@@ -586,11 +598,11 @@ impl<'a> Installation<'a> {
 }
 
 /// The folder in which files are prepared. Deleted at the end, also after a failure.
-struct Staging(PathBuf);
+struct StagingFolder(PathBuf);
 
-impl Staging {
-    fn create(folder: &Path) -> Result<Staging, Failure> {
-        let staging = Staging(folder.join(STAGING));
+impl StagingFolder {
+    fn create(folder: &Path) -> Result<StagingFolder, Failure> {
+        let staging = StagingFolder(folder.join(STAGING_FOLDER));
         // A run that was cut off may have left files there.
         staging.delete();
         file::create_private_folder(&staging.0.join("tls"))?;
@@ -602,14 +614,14 @@ impl Staging {
     }
 }
 
-impl Drop for Staging {
+impl Drop for StagingFolder {
     fn drop(&mut self) {
         self.delete();
     }
 }
 
 /// Finds the enrolment whose private keys are in the folder. `is_installed` means that its bundle is already installed.
-fn own_party(folder: &Path, is_installed: bool) -> Result<Enrolment, Failure> {
+fn find_enrolment(folder: &Path, is_installed: bool) -> Result<Enrolment, Failure> {
     let mut first_problem = None;
     for file in enrolments(folder) {
         let read = enrolment::read(&file);
@@ -631,7 +643,8 @@ fn own_party(folder: &Path, is_installed: bool) -> Result<Enrolment, Failure> {
 fn enrolments(folder: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let files = entries.map(|entry| entry.path());
-    let mut found: Vec<PathBuf> = files.filter(|it| it.extension().is_some_and(|ending| ending == "enrol")).collect();
+    let mut found: Vec<PathBuf> =
+        files.filter(|file| file.extension().is_some_and(|ending| ending == "enrol")).collect();
     found.sort();
     found
 }
@@ -653,7 +666,7 @@ fn check_keys(folder: &Path, party: &Enrolment, is_installed: bool) -> Result<()
     let path = folder.join("tls/tls.key");
     let pem = file::read_private(&path)?;
     let key = KeyPair::from_pem(&String::from_utf8_lossy(&pem)).ok();
-    let key = key.map(|it| BASE64_STANDARD.encode(it.subject_public_key_info()));
+    let key = key.map(|pair| BASE64_STANDARD.encode(pair.subject_public_key_info()));
     if key.as_ref() == Some(&party.tls_key) { Ok(()) } else { Err(other_key(&path, party)) }
 }
 
@@ -678,7 +691,7 @@ fn check_same_organism(folder: &Path, public: &PublicFile) -> Result<(), Failure
 }
 
 /// A fingerprint without blanks and capitals.
-fn digits(fingerprint: &str) -> String {
+fn normalized(fingerprint: &str) -> String {
     let digits = fingerprint.chars().filter(|it| !it.is_whitespace());
     digits.flat_map(char::to_lowercase).collect()
 }

@@ -6,9 +6,8 @@
 //!   bundle ─▶ install, on each host ─▶ processes wait ─▶ found start: every party agrees ─▶ the journal begins
 //! ```
 //!
-//! A *party* is a process or person that takes part. `enrol` generates the party's keys, and writes their public halves
-//! to `NAME.enrol`. The *plan*, `founding.toml`, lists all parties and the first rules. The root signs the plan, which
-//! gives the *bundle*: the public file from which every host is installed.
+//! `enrol` generates the keys of a process or person, and writes their public halves to `NAME.enrol`. `founding.toml`
+//! lists all these parties and the first rules. The root signs that plan, and every host is installed from the result.
 //!
 //! Every private key is generated on the host that uses it. Only public files travel.
 
@@ -43,11 +42,11 @@ pub(crate) mod start;
 pub(crate) mod system;
 mod terms;
 
-pub use configs::Repository;
+pub use configs::RepositorySource;
 pub use enrol::{Enrol, enrol};
 pub use enrolment::PartyRole;
 pub use gather::{Gather, gather};
-pub use install::{Install, Installed, install};
+pub use install::{Install, InstallOutcome, install};
 pub use pages::PagesConfig;
 pub use plan::BootChoice;
 pub use sign::{Sign, sign};

@@ -8,7 +8,7 @@ const DAY_MS: u64 = 86_400_000;
 
 fn facts() -> HostFacts {
     HostFacts {
-        place: "node.toml".to_owned(),
+        config_file: "node.toml".to_owned(),
         service: Some("redlatch-node".to_owned()),
         certificate: Some(Validity { starts_at_ms: 0, expires_at_ms: 400 * DAY_MS, refused_reload: String::new() }),
         data: Some(DataFacts {
@@ -18,14 +18,14 @@ fn facts() -> HostFacts {
             ..DataFacts::default()
         }),
         listeners: vec![taken()],
-        readiness: Some(Readiness::Page("ready\nmet   peers\n".to_owned())),
+        readiness: Some(ReadyzAnswer::Page("ready\nmet   peers\n".to_owned())),
         start: Some(StartCheck::Passed),
         ..HostFacts::default()
     }
 }
 
-fn taken() -> Listener {
-    Listener { name: "peers".to_owned(), address: "10.0.0.1:7400".to_owned(), state: ListenerState::Taken }
+fn taken() -> ListenAddress {
+    ListenAddress { name: "peers".to_owned(), address: "10.0.0.1:7400".to_owned(), state: ListenAddressState::Taken }
 }
 
 #[track_caller]
@@ -68,7 +68,7 @@ fn reports_a_certificate_before_and_after_its_expiry() {
 #[test]
 fn reports_each_fault_of_the_data_folder() {
     let with = |data: DataFacts| HostFacts { data: Some(data), ..facts() };
-    let blocked = DataFacts { is_blocked: true, ..DataFacts::default() };
+    let blocked = DataFacts { is_not_a_folder: true, ..DataFacts::default() };
     finds(&with(blocked), Severity::Broken, "is not a folder");
     let foreign = DataFacts { refused_account: Some("redlatch-node".to_owned()), ..DataFacts::default() };
     finds(&with(foreign), Severity::Broken, "may not write");
@@ -81,10 +81,10 @@ fn reports_each_fault_of_the_data_folder() {
 #[test]
 fn an_address_is_taken_by_another_process_if_the_own_one_does_not_run() {
     let mut all = facts();
-    all.readiness = Some(Readiness::Silent("connection refused".to_owned()));
+    all.readiness = Some(ReadyzAnswer::Silent("connection refused".to_owned()));
     finds(&all, Severity::Broken, "another process listens on 10.0.0.1:7400");
     finds(&all, Severity::Broken, "redlatch-node does not run");
-    all.listeners[0].state = ListenerState::Unusable("not of this host".to_owned());
+    all.listeners[0].state = ListenAddressState::Unusable("not of this host".to_owned());
     finds(&all, Severity::Broken, "no process can listen on");
 }
 
@@ -106,7 +106,7 @@ fn explains_why_a_process_is_not_ready() {
     let mut all = facts();
     let page =
         "not ready\nunmet peers: n2 is missing\nunmet fellows: n2 is missing\nmet   clock\nmet   counter: full\n";
-    all.readiness = Some(Readiness::Page(page.to_owned()));
+    all.readiness = Some(ReadyzAnswer::Page(page.to_owned()));
     finds(&all, Severity::Broken, "waits for the other processes: n2 is missing");
     finds(&all, Severity::Soon, "counter: full");
     assert_eq!(host(&all, DAY_MS).len(), 2);
@@ -118,7 +118,7 @@ fn names_the_reason_and_the_next_step_for_a_quarantine_and_a_failed_token() {
         ("quarantine: n1 is quarantined: damaged", "an operator: n1 is quarantined: damaged", "let the node rejoin"),
         ("token: it is not connected", "its token: it is not connected", "reconnect the PKCS #11 token"),
     ] {
-        let all = HostFacts { readiness: Some(Readiness::Page(format!("not ready\nunmet {line}\n"))), ..facts() };
+        let all = HostFacts { readiness: Some(ReadyzAnswer::Page(format!("not ready\nunmet {line}\n"))), ..facts() };
         finds(&all, Severity::Broken, what);
         let found = host(&all, DAY_MS);
         assert!(found.len() == 1 && found[0].next.contains(next), "{found:?}");
@@ -131,14 +131,14 @@ fn reports_how_far_the_contact_with_a_peer_got() {
         |contact| peer(&PeerFacts { name: "node/n2".to_owned(), address: "n2.example:7400".to_owned(), contact });
     let what = |contact| found(contact).expect("a finding").what;
     let why = || "reason".to_owned();
-    assert!(what(Contact::UnknownHost(why())).contains("no IP address"));
-    let unreachable = found(Contact::Unreachable(why())).expect("a finding");
+    assert!(what(PeerContact::UnknownHost(why())).contains("no IP address"));
+    let unreachable = found(PeerContact::Unreachable(why())).expect("a finding");
     assert!(unreachable.next.contains("TCP port 7400"), "{unreachable:?}");
-    assert!(what(Contact::Silent(why())).contains("does not answer"));
-    let refused = Contact::NotTrusted { text: "the key is not the pinned one".to_owned(), next: None };
+    assert!(what(PeerContact::Silent(why())).contains("does not answer"));
+    let refused = PeerContact::NotTrusted { text: "the key is not the pinned one".to_owned(), next: None };
     assert!(what(refused).contains("pinned"));
-    assert_eq!(found(Contact::OnlyPort), None);
-    let answered = |clock_skew_ms| Contact::Answered { build_id: None, clock_skew_ms };
+    assert_eq!(found(PeerContact::OnlyPort), None);
+    let answered = |clock_skew_ms| PeerContact::Answered { build_id: None, clock_skew_ms };
     assert_eq!(found(answered(None)), None);
     assert_eq!(found(answered(Some(2_000))), None);
     assert!(what(answered(Some(-9_500))).contains("9 s behind"));

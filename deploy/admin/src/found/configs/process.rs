@@ -22,7 +22,7 @@ pub(crate) struct ProcessFiles {
 /// The addresses at which the processes reach each other, as `host:port`.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub(crate) struct Addresses {
+pub(crate) struct MemberAddresses {
     /// Nodes, for other nodes, by name.
     #[n(0)]
     pub peers: BTreeMap<String, String>,

@@ -21,13 +21,13 @@ pub(crate) struct RunnerToml {
     brain: String,
     nodes: BTreeMap<String, String>,
     repositories: BTreeMap<String, RepositoryAddress>,
-    sandbox: Sandbox,
-    listen: Listen,
+    sandbox: SandboxSection,
+    listen: RunnerListen,
     tls: Tls,
 }
 
 #[derive(Serialize)]
-struct Listen {
+struct RunnerListen {
     diagnostics: SocketAddr,
 }
 
@@ -35,7 +35,7 @@ struct Listen {
 /// `SandboxConfig`, which explains them.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
-pub(crate) struct Sandbox {
+pub(crate) struct SandboxSection {
     pub(crate) toolchains: Vec<PathBuf>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) hidden: Vec<PathBuf>,
@@ -45,7 +45,7 @@ pub(crate) struct Sandbox {
 }
 
 /// Builds a runner service's configuration from the client configuration of the same subject.
-pub(crate) fn config(client: ClientConfig, sandbox: Sandbox, diagnostics: SocketAddr) -> RunnerToml {
+pub(crate) fn config(client: ClientConfig, sandbox: SandboxSection, diagnostics: SocketAddr) -> RunnerToml {
     RunnerToml {
         data: client.state,
         genesis: client.genesis,
@@ -56,7 +56,7 @@ pub(crate) fn config(client: ClientConfig, sandbox: Sandbox, diagnostics: Socket
         nodes: client.nodes,
         repositories: client.repositories,
         sandbox,
-        listen: Listen { diagnostics },
+        listen: RunnerListen { diagnostics },
         tls: client.tls,
     }
 }

@@ -13,7 +13,7 @@ use redlatch_types::records::{CALLS, DEMOTION_SIGNAL, ORGANISM_REALM, RELEASES};
 use redlatch_types::sentinel_rules::EVERY_ADDED;
 use serde::Serialize;
 
-use super::process::{Addresses, ProcessFiles};
+use super::process::{MemberAddresses, ProcessFiles};
 use crate::found::plan::SentinelRules;
 
 /// The sentinel's configuration file.
@@ -30,19 +30,19 @@ pub(crate) struct SentinelToml {
     listen: SentinelListen,
     rules: SentinelRules,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    signals: Vec<Signal>,
+    signals: Vec<SignalEntry>,
     tls: Tls,
 }
 
 /// An entry of `[[signals]]`.
 #[derive(Default, Serialize)]
-pub(crate) struct Signal {
+pub(crate) struct SignalEntry {
     name: &'static str,
 }
 
 /// The signals of a sentinel with these rules: the demotion signal if `demotes` is set, and otherwise none.
-pub(crate) fn signals(rules: &SentinelRules) -> Vec<Signal> {
-    Vec::from_iter(rules.demotes.then_some(Signal { name: DEMOTION_SIGNAL }))
+pub(crate) fn signals(rules: &SentinelRules) -> Vec<SignalEntry> {
+    Vec::from_iter(rules.demotes.then_some(SignalEntry { name: DEMOTION_SIGNAL }))
 }
 
 #[derive(Serialize)]
@@ -96,17 +96,18 @@ pub(crate) fn own_resources() -> [String; 8] {
 pub(crate) fn all_refs<'a>(repositories: impl Iterator<Item = &'a str>) -> Vec<String> {
     let starts = repositories.map(|it| format!("{it}:")).chain([EVERY_ADDED.to_owned()]);
     starts
-        .flat_map(|it| ["heads", "tags"].map(|kind| format!("{it}refs/{kind}/")))
+        .flat_map(|start| ["heads", "tags"].map(|kind| format!("{start}refs/{kind}/")))
         .chain([CALLS, RELEASES].map(|it| format!("{EVERY_ADDED}{it}")))
         .collect()
 }
 
-/// Configures the sentinel. It listens on `listen`: for the other parties, and for diagnostics.
+/// Configures the sentinel. The other parties call it at `service`.
 pub(crate) fn sentinel(
     files: ProcessFiles,
-    addresses: &Addresses,
+    addresses: &MemberAddresses,
     rules: SentinelRules,
-    listen: [SocketAddr; 2],
+    service: SocketAddr,
+    diagnostics: SocketAddr,
 ) -> SentinelToml {
     SentinelToml {
         data: files.data,
@@ -116,17 +117,23 @@ pub(crate) fn sentinel(
         actuator: addresses.red_line.clone(),
         nodes: addresses.nodes.clone(),
         keys: SentinelKeys { sentinel: files.keys.join("signing.key") },
-        listen: SentinelListen { service: listen[0], diagnostics: listen[1] },
+        listen: SentinelListen { service, diagnostics },
         signals: signals(&rules),
-        // The sentinel's section `[rules]` has no key `demotes`, and `false` is not written. `signals` above carries
+        // The sentinel's section `[rules]` has no key `demotes`, and `false` is not written. `signals` above has
         // this setting.
         rules: SentinelRules { demotes: false, ..rules },
         tls: files.tls,
     }
 }
 
-/// Configures the actuator. It listens on `listen`: RED line, hold line and diagnostics.
-pub(crate) fn actuator(files: ProcessFiles, addresses: &Addresses, listen: [SocketAddr; 3]) -> ActuatorToml {
+/// Configures the actuator. `red` and `hold` are the listen addresses of its RED line and its hold line.
+pub(crate) fn actuator(
+    files: ProcessFiles,
+    addresses: &MemberAddresses,
+    red: SocketAddr,
+    hold: SocketAddr,
+    diagnostics: SocketAddr,
+) -> ActuatorToml {
     ActuatorToml {
         data: files.data,
         genesis: files.genesis,
@@ -134,7 +141,7 @@ pub(crate) fn actuator(files: ProcessFiles, addresses: &Addresses, listen: [Sock
         builds: files.builds,
         nodes: addresses.nodes.clone(),
         keys: ActuatorKeys { actuator: files.keys.join("signing.key") },
-        listen: ActuatorListen { red: listen[0], hold: listen[1], diagnostics: listen[2] },
+        listen: ActuatorListen { red, hold, diagnostics },
         tls: files.tls,
     }
 }

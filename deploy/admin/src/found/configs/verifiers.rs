@@ -12,7 +12,7 @@ use redlatch_client::config::is_unset;
 use redlatch_types::records::{ActorKind, Genesis};
 use serde::Serialize;
 
-use super::process::{Addresses, ProcessFiles};
+use super::process::{MemberAddresses, ProcessFiles};
 
 /// A verifier's configuration file.
 #[derive(Serialize)]
@@ -23,38 +23,38 @@ pub(crate) struct VerifierToml {
     nodes: BTreeMap<String, String>,
     peers: BTreeMap<String, String>,
     sentinel: String,
-    keys: Keys,
-    listen: Listen,
-    evaluate: Evaluate,
+    keys: VerifierKeyFiles,
+    listen: VerifierListen,
+    evaluate: EvaluateSection,
     tls: Tls,
 }
 
 #[derive(Serialize)]
-struct Keys {
+struct VerifierKeyFiles {
     vote: PathBuf,
     witness: PathBuf,
     share_passphrase: PathBuf,
 }
 
 #[derive(Serialize)]
-struct Listen {
+struct VerifierListen {
     ballots: SocketAddr,
     diagnostics: SocketAddr,
 }
 
 #[derive(Serialize)]
-struct Evaluate {
+struct EvaluateSection {
     /// `None` for the verifier's default. An empty list rejects everything.
     #[serde(skip_serializing_if = "Option::is_none")]
     evaluators: Option<Vec<String>>,
-    git: Git,
-    evidence: Evidence,
+    git: GitSection,
+    evidence: EvidenceSection,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    repositories: BTreeMap<String, Exceptions>,
+    repositories: BTreeMap<String, RepositorySection>,
 }
 
 #[derive(Serialize)]
-struct Git {
+struct GitSection {
     repository: String,
     #[serde(skip_serializing_if = "is_unset")]
     source: PathBuf,
@@ -65,7 +65,7 @@ struct Git {
 
 /// The settings in which a further repository differs from `[evaluate.git]`.
 #[derive(Serialize)]
-struct Exceptions {
+struct RepositorySection {
     source: PathBuf,
 }
 
@@ -82,14 +82,14 @@ pub(crate) struct GitHost {
 }
 
 #[derive(Serialize)]
-struct Evidence {
+struct EvidenceSection {
     runner_keys: Vec<String>,
     admitted_runners: bool,
     constitution_runners: bool,
 }
 
 /// The repositories whose candidates a verifier judges.
-pub(crate) struct Candidates {
+pub(crate) struct ChosenRepositories {
     /// Name of the first repository, as grants spell it.
     pub repository: String,
     /// Path or URL from which candidates are fetched. Empty if it is not known yet.
@@ -99,23 +99,24 @@ pub(crate) struct Candidates {
     pub(crate) hosts: Vec<GitHost>,
 }
 
-/// Configures the verifier `name`. It accepts the signed results of enrolled runners. If `candidates` has neither a
+/// Configures the verifier `name`. It accepts the signed results of enrolled runners. If `chosen` has neither a
 /// source nor a git host, the verifier cannot fetch any commit, so it is configured to reject every intent.
 pub(crate) fn config(
     name: &str,
     files: ProcessFiles,
-    addresses: &Addresses,
+    addresses: &MemberAddresses,
     genesis: &Genesis,
-    mut candidates: Candidates,
-    listen: [SocketAddr; 2],
+    mut chosen: ChosenRepositories,
+    ballots: SocketAddr,
+    diagnostics: SocketAddr,
 ) -> VerifierToml {
     let subjects = genesis.subjects.iter();
     let runners = subjects.filter(|subject| subject.actor_kind == ActorKind::Runner);
     let runner_keys: Vec<String> = runners.map(|it| it.public_key.to_string()).collect();
-    let can_judge = !is_unset(&candidates.source) || !candidates.hosts.is_empty();
-    if can_judge && is_unset(&candidates.source) {
+    let can_judge = !is_unset(&chosen.source) || !chosen.hosts.is_empty();
+    if can_judge && is_unset(&chosen.source) {
         // Only git hosts are given. The verifier would refuse a repository's name without a source.
-        candidates.repository.clear();
+        chosen.repository.clear();
     }
     let mut peers = addresses.verifiers.clone();
     peers.remove(name);
@@ -126,22 +127,22 @@ pub(crate) fn config(
         nodes: addresses.nodes.clone(),
         peers,
         sentinel: addresses.sentinel.clone(),
-        keys: Keys {
+        keys: VerifierKeyFiles {
             vote: files.keys.join("vote.key"),
             witness: files.keys.join("witness.key"),
             share_passphrase: files.keys.join("share.passphrase"),
         },
-        listen: Listen { ballots: listen[0], diagnostics: listen[1] },
-        evaluate: Evaluate {
+        listen: VerifierListen { ballots, diagnostics },
+        evaluate: EvaluateSection {
             evaluators: (!can_judge).then(Vec::new),
-            git: Git {
-                repository: candidates.repository,
-                source: candidates.source,
+            git: GitSection {
+                repository: chosen.repository,
+                source: chosen.source,
                 symlinks: "inside",
-                hosts: candidates.hosts,
+                hosts: chosen.hosts,
             },
-            evidence: Evidence { runner_keys, admitted_runners: true, constitution_runners: true },
-            repositories: candidates.more.into_iter().map(|(name, source)| (name, Exceptions { source })).collect(),
+            evidence: EvidenceSection { runner_keys, admitted_runners: true, constitution_runners: true },
+            repositories: chosen.more.into_iter().map(|(name, source)| (name, RepositorySection { source })).collect(),
         },
         tls: files.tls,
     }

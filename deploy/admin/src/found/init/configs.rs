@@ -18,12 +18,14 @@ use redlatch_model::config::Listen;
 use redlatch_types::records::{Genesis, ORGANISM_REALM};
 use tokio::net::TcpSocket;
 
-use super::keys::Keys;
+use super::keys::PartyKeys;
 use super::party::subfolder;
-use super::shape::Shape;
+use super::shape::InitOptions;
 use crate::found::configs::stops::{all_refs, own_resources};
 use crate::found::configs::verifiers::GitHost;
-use crate::found::configs::{self, Addresses, HostSettings, ProcessFiles, Repository, Surroundings, port};
+use crate::found::configs::{
+    self, HostSettings, MemberAddresses, NodePorts, OrganismSettings, ProcessFiles, RepositorySource, RunnerService,
+};
 use crate::found::enrolment::{Enrolment, PartyRole};
 use crate::found::plan::SentinelRules;
 
@@ -60,16 +62,16 @@ impl ProcessFolder {
 ///
 /// # Errors
 /// [`Failure`] if there are too few free ports, or if a file cannot be written.
-pub(super) fn write(folder: &Path, genesis: &Genesis, keys: &Keys, shape: &Shape) -> Result<(), Failure> {
+pub(super) fn write(folder: &Path, genesis: &Genesis, keys: &PartyKeys, options: &InitOptions) -> Result<(), Failure> {
     let mut scopes = genesis.subjects.iter().flat_map(|subject| &subject.scopes);
     let repository = scopes.next().map(ToString::to_string).unwrap_or_default();
     let mut hosts = Vec::new();
     for party in keys.parties().map(|it| &it.enrolment) {
         let folder = ProcessFolder::new(folder, &subfolder(party));
-        let settings = settings(party, &folder, &repository, shape)?;
-        hosts.push(Host { party, folder, settings });
+        let settings = settings(party, &folder, &repository, options)?;
+        hosts.push(DevHost { party, folder, settings });
     }
-    let surroundings = Surroundings {
+    let organism_settings = OrganismSettings {
         genesis,
         addresses: addresses(&hosts),
         pins: configs::pins(hosts.iter().map(|it| it.party))?,
@@ -77,26 +79,28 @@ pub(super) fn write(folder: &Path, genesis: &Genesis, keys: &Keys, shape: &Shape
         sentinel_rules: development_rules(genesis),
         plan: None,
         number: 0,
-        node_ports: [port::NODE_PEERS, port::NODE_CLIENTS],
+        node_ports: NodePorts::USUAL,
         effector_port: None,
     };
     for host in &hosts {
-        for (name, text) in configs::render(host.party, host.files(&surroundings), &surroundings, &host.settings)? {
+        for (name, text) in
+            configs::render(host.party, host.files(&organism_settings), &organism_settings, &host.settings)?
+        {
             file::create_file(&host.folder.full_path(name), text.as_bytes(), Access::Private)?;
         }
     }
     Ok(())
 }
 
-/// A party in its folder, which takes the place of a production host.
-struct Host<'a> {
+/// A party in its folder, which stands in for a production host.
+struct DevHost<'a> {
     party: &'a Enrolment,
     folder: ProcessFolder,
     settings: HostSettings,
 }
 
-impl Host<'_> {
-    fn files(&self, surroundings: &Surroundings<'_>) -> ProcessFiles {
+impl DevHost<'_> {
+    fn files(&self, organism_settings: &OrganismSettings<'_>) -> ProcessFiles {
         ProcessFiles {
             data: self.settings.data.clone(),
             genesis: self.folder.shared_file("genesis.cbor"),
@@ -104,11 +108,11 @@ impl Host<'_> {
             keys: PathBuf::from("."),
             builds: PathBuf::new(),
             tls: Tls {
-                organism: surroundings.genesis.organism_id().to_string(),
+                organism: organism_settings.genesis.organism_id().to_string(),
                 certificate: self.folder.own_file("tls.pem"),
                 key: self.folder.own_file("tls.key"),
                 authority: self.folder.shared_file("authority/ca.pem"),
-                pins: surroundings.pins.clone(),
+                pins: organism_settings.pins.clone(),
                 roster: PathBuf::new(),
             },
         }
@@ -125,37 +129,41 @@ fn settings(
     party: &Enrolment,
     folder: &ProcessFolder,
     repository: &str,
-    shape: &Shape,
+    options: &InitOptions,
 ) -> Result<HostSettings, Failure> {
     let role = party.role;
-    let data = folder.own_file(if role.has_seat() { "data" } else { "state" });
-    let is_runner_or_crew = role == PartyRole::Runner || shape.crew.iter().any(|(name, _)| *name == party.name);
-    let sandbox = shape.sandbox.clone().filter(|_| is_runner_or_crew);
-    let has_diagnostics = role.has_seat() || role == PartyRole::Gate || sandbox.is_some();
+    let data = folder.own_file(if role.is_roster_member() { "data" } else { "state" });
+    let runs_service = role == PartyRole::Runner || options.agent_services.iter().any(|it| it.name == party.name);
+    let sandbox = options.sandbox.clone().filter(|_| runs_service);
+    let has_diagnostics = role.is_roster_member() || role == PartyRole::Gate || sandbox.is_some();
     let listeners = match role {
         PartyRole::Node | PartyRole::Actuator => 2,
         PartyRole::Verifier | PartyRole::Sentinel => 1,
         _ => 0,
     };
-    let source = match &shape.forge {
-        Some((url, _)) => PathBuf::from(url),
+    let source = match &options.forge {
+        Some(forge) => PathBuf::from(&forge.url),
         None => folder.shared_file(&format!("repositories/{repository}.git")),
     };
-    let knows_source = role == PartyRole::Verifier || shape.sandbox.is_some();
+    let knows_source = role == PartyRole::Verifier || options.sandbox.is_some();
     let prefix = folder.shared_file("repositories/").display().to_string();
     let mut git_hosts = vec![GitHost { prefix, ..GitHost::default() }];
-    git_hosts.extend(shape.forge.as_ref().map(|(_, login)| login.clone()));
+    git_hosts.extend(options.forge.as_ref().map(|it| it.host.clone()));
     let has_authenticator = folder.full_path(authenticator::FILE).exists();
     Ok(HostSettings {
-        runner: sandbox.map(|sandbox| (data.clone(), sandbox)),
+        runner: sandbox.map(|sandbox| RunnerService { data: data.clone(), sandbox }),
         data,
-        listen: match shape.host_of {
-            Some(host_of) if role.has_seat() => host_of(&party.name),
+        listen: match options.host_of {
+            Some(host_of) if role.is_roster_member() => host_of(&party.name),
             _ => Ipv4Addr::LOCALHOST.into(),
         },
         ports: free_addresses(listeners)?.iter().map(SocketAddr::port).collect(),
         diagnostics: if has_diagnostics { free_addresses(1)?.pop() } else { None },
-        repositories: if knows_source { vec![Repository { name: repository.to_owned(), source }] } else { Vec::new() },
+        repositories: if knows_source {
+            vec![RepositorySource { name: repository.to_owned(), source }]
+        } else {
+            Vec::new()
+        },
         git_hosts,
         brain: String::new(),
         authenticator: if has_authenticator { folder.own_file(authenticator::FILE) } else { PathBuf::new() },
@@ -164,14 +172,14 @@ fn settings(
 }
 
 /// The addresses at which the processes reach each other.
-fn addresses(hosts: &[Host<'_>]) -> Addresses {
+fn addresses(hosts: &[DevHost<'_>]) -> MemberAddresses {
     // A node's listener 0 is for other nodes, and 1 for clients. The actuator's 0 is the RED line, and 1 the hold line.
     let all = |role: PartyRole, listener: usize| -> BTreeMap<String, String> {
-        let seats = hosts.iter().filter(|it| it.party.role == role);
-        seats.map(|it| (it.party.name.clone(), it.address(listener))).collect()
+        let members = hosts.iter().filter(|it| it.party.role == role);
+        members.map(|host| (host.party.name.clone(), host.address(listener))).collect()
     };
     let only = |role, listener| all(role, listener).into_values().next().unwrap_or_default();
-    Addresses {
+    MemberAddresses {
         peers: all(PartyRole::Node, 0),
         nodes: all(PartyRole::Node, 1),
         verifiers: all(PartyRole::Verifier, 0),

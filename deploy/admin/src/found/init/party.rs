@@ -8,29 +8,29 @@ use redlatch_base::file::{self, Access};
 use redlatch_client::Failure;
 use redlatch_types::OrganismId;
 
-use crate::found::authority::{self, Authority};
+use crate::found::authority::{self, CertificateAuthority};
 use crate::found::enrol;
 use crate::found::enrolment::{Enrolment, PartyRole};
 
 /// A party whose keys exist.
-pub(crate) struct Party {
+pub(crate) struct DevParty {
     pub(crate) enrolment: Enrolment,
     pub(super) folder: PathBuf,
     tls_key: KeyPair,
 }
 
-impl Party {
+impl DevParty {
     /// Generates the keys of a party below the organism's folder.
-    pub(crate) fn enrol(organism: &Path, role: PartyRole, name: &str) -> Result<Party, Failure> {
+    pub(crate) fn enrol(organism: &Path, role: PartyRole, name: &str) -> Result<DevParty, Failure> {
         let mut enrolment = Enrolment::new(role, name);
         let folder = organism.join(subfolder(&enrolment));
         file::create_private_folder(&folder)?;
         let tls_key = enrol::add_keys(&mut enrolment, &folder, &folder, None)?;
-        Ok(Party { enrolment, folder, tls_key })
+        Ok(DevParty { enrolment, folder, tls_key })
     }
 
     /// Writes the party's certificate, which does not expire.
-    pub(crate) fn certify(&self, authority: &Authority, identity: &PeerIdentity) -> Result<(), Failure> {
+    pub(crate) fn certify(&self, authority: &CertificateAuthority, identity: &PeerIdentity) -> Result<(), Failure> {
         let certificate = authority.certify(identity, &self.tls_key, None)?.pem();
         Ok(file::create_file(&self.folder.join("tls.pem"), certificate.as_bytes(), Access::Public)?)
     }
