@@ -56,7 +56,7 @@ const CLASSIFIERS: &[(&str, &str)] = &[
     // The hints of `status` are texts in its JSON answer.
     ("node/clients/cli/src/status.rs", "hint"),
     // The brain's parsers, and the reason that a snapshot stores for them.
-    ("node/brain/extract/src/pdf.rs", "complaints"),
+    ("node/brain/extract/src/pdf.rs", "stderr"),
     ("node/brain/graph/src/kinds.rs", "reason"),
     // The simulated network.
     ("proto/base/src/transport/failure.rs", "message()"),

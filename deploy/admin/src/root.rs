@@ -41,7 +41,7 @@ use redlatch_types::records::{JournalHead, RootAct, Roster, fingerprint};
 use redlatch_types::{Canonical, Digest, Envelope, Refusal, Signed, SigningKey};
 
 use crate::advised::{Advised, check_confirmed};
-use crate::found::act_file::{EncodedActFile, HostSetup, is_seated};
+use crate::found::act_file::{EncodedActFile, HostSetup, is_in_roster};
 use additions::{Addition, Pin};
 pub use additions::{Additions, Build};
 pub use allowances::Allowances;
@@ -139,7 +139,7 @@ async fn draft_replacement(client: &Client, arguments: &DraftAct) -> Result<Advi
     let client = client.for_call().await?;
     let mut successors = Successors::read(&arguments.replacements, &client)?;
     let in_force = proven_rules(&client).await?;
-    successors.parties.retain(|it| !is_seated(it, &in_force.roster));
+    successors.parties.retain(|it| !is_in_roster(it, &in_force.roster));
     if successors.parties.is_empty() {
         return Err(Failure::usage("nothing would change: these enrolments are in force")
             .hint("install the signed act on their hosts"));
@@ -423,7 +423,7 @@ mod tests {
         let command = sealed_root_act(&world, &act, ROOT);
         world.ok(command);
         let after = world.governance();
-        assert!(is_seated(&successor, &after.roster));
+        assert!(is_in_roster(&successor, &after.roster));
         assert!(after.kernel.allows(Allowance::AgentsAlone));
     }
 

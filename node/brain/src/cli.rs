@@ -16,7 +16,7 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand};
 use redlatch_base::exit::ExitCode::{Error, Usage};
 use redlatch_base::{config, exit, text, version, world};
-use redlatch_brain_graph::{Folder, Repository, WORK_TREE, commits_of};
+use redlatch_brain_graph::{Folder, IndexedRepository, WORK_TREE, commits_of};
 use redlatch_brain_memory::Organism;
 use redlatch_brain_model::garden::Survey;
 use redlatch_brain_model::job::Jobs;
@@ -257,7 +257,7 @@ fn ask_from_folder(
     mut request: Request,
     is_caller_a_program: bool,
 ) -> Result<Answer, Failure> {
-    let Ok(clone) = Repository::open(&source.repo) else {
+    let Ok(clone) = IndexedRepository::open(&source.repo) else {
         return ask(source, common, request);
     };
     let folder = Folder::new(&clone, &source.repo);

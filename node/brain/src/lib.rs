@@ -23,9 +23,9 @@ mod show;
 
 /// The parsers for source files. They run in child processes, each of which is this program with the argument `parse`.
 #[cfg(not(madsim))]
-fn parsers() -> redlatch_brain_extract::Parsers {
+fn parsers() -> redlatch_brain_extract::ParserPool {
     let program = std::env::current_exe().unwrap_or_else(|_| redlatch_client::brain::PROGRAM.into());
-    redlatch_brain_extract::Parsers::new(move || {
+    redlatch_brain_extract::ParserPool::new(move || {
         let mut command = std::process::Command::new(&program);
         command.arg("parse");
         command

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use redlatch_base::world;
 use redlatch_brain_graph::{
-    self as graph, Cache, Cached, Folder, ObjectId, Paths, Plan, Progress, Repository, View, WORK_TREE, WorkTree,
+    self as graph, SnapshotCache, CachedSnapshot, Folder, ObjectId, PermittedPaths, IngestPlan, IngestProgress, IndexedRepository, View, WORK_TREE, WorkTree,
 };
 use redlatch_brain_memory::{Error, Local, Organism};
 use redlatch_brain_model::record::Kind;
@@ -24,7 +24,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A clone with the brain's folder.
 pub(crate) struct Checkout {
-    repository: Repository,
+    repository: IndexedRepository,
     folder: PathBuf,
 }
 
@@ -85,7 +85,7 @@ pub(crate) fn widen_proof(
 
 impl Checkout {
     pub(crate) fn open(path: &Path, folder: Option<&Path>) -> Result<Checkout, Failure> {
-        let repository = Repository::open(path).map_err(Error::from)?;
+        let repository = IndexedRepository::open(path).map_err(Error::from)?;
         let folder = folder.map_or_else(|| repository.common_dir().join("redlatch/brain"), Path::to_owned);
         Ok(Checkout { repository, folder })
     }
@@ -94,7 +94,7 @@ impl Checkout {
         &self.folder
     }
 
-    pub(crate) fn repository(&self) -> &Repository {
+    pub(crate) fn repository(&self) -> &IndexedRepository {
         &self.repository
     }
 
@@ -150,7 +150,7 @@ impl Checkout {
 
     fn answer_at(
         &self,
-        repository: &Repository,
+        repository: &IndexedRepository,
         commit: ObjectId,
         request: &Request,
         asking: &Asking<'_>,
@@ -164,7 +164,7 @@ impl Checkout {
                 extractor: asking.extractor,
             };
             let mut answer = brain.answer(view, asking.subject, request, world::now_unix_ms())?;
-            if let Some(error) = &cached.unsaved {
+            if let Some(error) = &cached.save_error {
                 let text = format!(
                     "cannot store the brain's snapshot in {}, so the next question is slow too: {error}",
                     self.folder.display()
@@ -183,7 +183,7 @@ impl Checkout {
             None => (&self.repository, self.repository.resolve(at.unwrap_or("HEAD"))),
         };
         let commit = commit.map_err(Error::from)?;
-        self.with_snapshot(repository, commit, extractor, |Cached { snapshot, generation, .. }| {
+        self.with_snapshot(repository, commit, extractor, |CachedSnapshot { snapshot, generation, .. }| {
             let mut files = Vec::new();
             for (id, file) in snapshot.files().iter().enumerate() {
                 let provider = snapshot.provider(id)?;
@@ -191,7 +191,7 @@ impl Checkout {
                 files.push(FileOutcome { path: file.path.clone(), provider, outcome: file.outcome, reason });
             }
             Ok(Files {
-                commit: repository.committed(snapshot.commit()).to_string(),
+                commit: repository.shown_commit(snapshot.commit()).to_string(),
                 snapshot: snapshot.digest(),
                 generation: *generation,
                 files,
@@ -203,13 +203,13 @@ impl Checkout {
     /// again.
     fn with_snapshot<T>(
         &self,
-        repository: &Repository,
+        repository: &IndexedRepository,
         commit: ObjectId,
         extractor: &dyn Extractor,
-        read: impl Fn(&Cached) -> Result<T, Error>,
+        read: impl Fn(&CachedSnapshot) -> Result<T, Error>,
     ) -> Result<T, Failure> {
         let last_shown = Mutex::new(Instant::now());
-        let progress = |Progress { done, total }| {
+        let progress = |IngestProgress { done, total }| {
             let mut last_shown = last_shown.lock().unwrap_or_else(PoisonError::into_inner);
             if last_shown.elapsed() >= PROGRESS_INTERVAL {
                 *last_shown = Instant::now();
@@ -217,8 +217,8 @@ impl Checkout {
             }
             ControlFlow::Continue(())
         };
-        let plan = Plan { commit, paths: &Paths::all(), previous: None, extractor, progress: &progress };
-        let cache = Cache::new(&self.folder);
+        let plan = IngestPlan { commit, paths: &PermittedPaths::all(), previous: None, extractor, progress: &progress };
+        let cache = SnapshotCache::new(&self.folder);
         Ok(match read(&cache.get(repository, &plan).map_err(Error::from)?) {
             Err(Error::Graph(graph::Error::Corrupt)) => read(&cache.rebuild(repository, &plan).map_err(Error::from)?),
             other => other,

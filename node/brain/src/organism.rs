@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use redlatch_base::{PeerIdentity, Role};
-use redlatch_brain_graph::Paths;
+use redlatch_brain_graph::PermittedPaths;
 use redlatch_brain_memory::{Mission, Organism};
 use redlatch_brain_model::Block;
 use redlatch_client::in_force::InForce;
@@ -45,7 +45,7 @@ pub struct Facts {
 #[derive(Clone)]
 pub struct Served {
     /// The served paths.
-    pub paths: Paths,
+    pub paths: PermittedPaths,
     /// Its path or URL: from the configuration, or else from the journal.
     pub url: Option<String>,
     /// Its ratified blocks.
@@ -64,7 +64,7 @@ impl Facts {
             let added = added.find(|it| it.name == served.repository);
             let url = config.address_of(name).or(added.map(|it| it.url.as_str()));
             let served = Served {
-                paths: Paths::new(texts(&served.paths), served.matcher()),
+                paths: PermittedPaths::new(texts(&served.paths), served.matcher()),
                 url: url.map(str::to_owned),
                 blocks: blocks(&rules.constitution, name),
             };

@@ -7,7 +7,7 @@ use std::process::Command;
 use redlatch_client::git::{Git, USUAL_DEFAULTS};
 use redlatch_client::propose::Check;
 use redlatch_client::{Reporter, environment, escape};
-use redlatch_project::{Commands, Files, Names, Omission, Origin, Project, Reason};
+use redlatch_project::{ProjectCommands, ProjectFiles, InstalledNames, Omission, JobOrigin, DetectedProject, OmissionReason};
 use redlatch_types::records::TEXT_LEN_MAX;
 
 use super::toolchains::UserMachine;
@@ -21,13 +21,13 @@ const SHOWN_CHARS_MAX: usize = 80;
 /// What was found on the default branch of a project. A repository that cannot be read gives an empty survey.
 #[derive(Default)]
 pub(crate) struct ProjectSurvey {
-    pub(crate) commands: Commands,
+    pub(crate) commands: ProjectCommands,
     /// The job of a CI file from which the commands come.
-    origin: Option<Origin>,
+    origin: Option<JobOrigin>,
     omissions: Vec<Omission>,
     /// Commands for a project without a build file. They may be wrong, so they need a trial.
-    guess: Option<Commands>,
-    names: Names,
+    guess: Option<ProjectCommands>,
+    names: InstalledNames,
     /// Those of the user's clone.
     work_trees: Vec<PathBuf>,
 }
@@ -100,14 +100,14 @@ impl ProjectSurvey {
             String::from_utf8_lossy(&content.unwrap_or_default()).into_owned()
         };
         let folders = environment::variable("PATH").unwrap_or_default();
-        let files = Files {
+        let files = ProjectFiles {
             paths: &BTreeSet::from_iter(listed.split_terminator('\0').map(str::to_owned)),
             read: &read,
             has_program: &|name| std::env::split_paths(&folders).any(|it| it.join(name).is_file()),
             python_version: &python_version,
             command_len_max: TEXT_LEN_MAX,
         };
-        let Project { commands, origin, omissions } = Project::find(files);
+        let DetectedProject { commands, origin, omissions } = DetectedProject::find(files);
         ProjectSurvey {
             commands,
             origin,
@@ -149,7 +149,7 @@ impl ProjectSurvey {
     pub(crate) fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         match &self.origin {
-            Some(Origin { file, job, row }) => {
+            Some(JobOrigin { file, job, row }) => {
                 let row = if row.is_empty() { String::new() } else { format!(" ({})", row.join(", ")) };
                 notes.push(format!("the commands come from the job {job:?}{row} in {file}"));
             }
@@ -219,25 +219,25 @@ fn python_version() -> String {
 /// One sentence for omissions with the same reason.
 fn describe_omissions(omissions: &[Omission]) -> String {
     let start = omissions.first().map_or("", |omission| match omission.reason {
-        Reason::MissingProgram => "WARNING: install these programs, which the job starts and this machine lacks",
-        Reason::MissingService => "WARNING: the check cannot start these services here, so their tests may fail",
-        Reason::Unreadable => "WARNING: not read, because it is too large or no valid YAML",
-        Reason::Remote => "not read, because it lies in another repository",
-        Reason::OtherFiles => "left out, because it needs files of another job or repository",
-        Reason::TooLong => "WARNING: left out, because the command would be too long; move the steps into a script",
-        Reason::NotOneLine => "left out, because it does not fit on one line of a shell",
-        Reason::Secret => "left out, because it needs a secret",
-        Reason::UnknownValue => "left out, because it needs a value that only the forge has",
-        Reason::Root => "left out, because it needs root; install on this machine what the tests need",
-        Reason::OtherToolchain => "left out, because it needs another toolchain",
-        Reason::UnknownAction => "left out, because redlatch does not know the action",
-        Reason::OwnToolchain => "replaced by the programs of this machine",
-        Reason::OnlyDefaultBranch => "left out, because it runs only on the default branch",
-        Reason::MayFail => "left out, because the job ignores its failure",
-        Reason::NoTest => "left out, because it runs no tests",
-        Reason::AfterTests => "left out, because it follows the tests and builds nothing",
-        Reason::NoKnownTest => "jobs in which redlatch recognises no test",
-        Reason::OtherJob => "other jobs with tests, for which redlatch propose check can add a check",
+        OmissionReason::MissingProgram => "WARNING: install these programs, which the job starts and this machine lacks",
+        OmissionReason::MissingService => "WARNING: the check cannot start these services here, so their tests may fail",
+        OmissionReason::Unreadable => "WARNING: not read, because it is too large or no valid YAML",
+        OmissionReason::Remote => "not read, because it lies in another repository",
+        OmissionReason::OtherFiles => "left out, because it needs files of another job or repository",
+        OmissionReason::TooLong => "WARNING: left out, because the command would be too long; move the steps into a script",
+        OmissionReason::NotOneLine => "left out, because it does not fit on one line of a shell",
+        OmissionReason::Secret => "left out, because it needs a secret",
+        OmissionReason::UnknownValue => "left out, because it needs a value that only the forge has",
+        OmissionReason::Root => "left out, because it needs root; install on this machine what the tests need",
+        OmissionReason::OtherToolchain => "left out, because it needs another toolchain",
+        OmissionReason::UnknownAction => "left out, because redlatch does not know the action",
+        OmissionReason::OwnToolchain => "replaced by the programs of this machine",
+        OmissionReason::OnlyDefaultBranch => "left out, because it runs only on the default branch",
+        OmissionReason::MayFail => "left out, because the job ignores its failure",
+        OmissionReason::NoTest => "left out, because it runs no tests",
+        OmissionReason::AfterTests => "left out, because it follows the tests and builds nothing",
+        OmissionReason::NoKnownTest => "jobs in which redlatch recognises no test",
+        OmissionReason::OtherJob => "other jobs with tests, for which redlatch propose check can add a check",
     });
     let shorten = |omission: &Omission| {
         let first_line = omission.what.lines().next().unwrap_or_default();

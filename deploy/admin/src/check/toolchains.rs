@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use redlatch_project::Names;
+use redlatch_project::InstalledNames;
 
 use crate::found::configs::runner::SandboxSection;
 
@@ -50,7 +50,7 @@ pub(crate) struct UserMachine<'a> {
     pub(crate) variables: VariableReader<'a>,
     /// The work trees of the user's clone, with symbolic links resolved.
     pub(crate) work_trees: &'a [PathBuf],
-    pub(crate) names: &'a Names,
+    pub(crate) names: &'a InstalledNames,
     pub(crate) organism: &'a Path,
 }
 
@@ -170,7 +170,7 @@ impl UserMachine<'_> {
     /// Finds the installed copies of the project, which the sandbox must hide. Searches `installations`, and the
     /// `linked` installations to which links in the `PATH` lead.
     fn installed_copies(&self, installations: &[PathBuf], linked: &[PathBuf]) -> Vec<PathBuf> {
-        let Names { modules, packages, .. } = self.names;
+        let InstalledNames { modules, packages, .. } = self.names;
         // Search a linked installation only if it is named after the project. The environment of another program may
         // need the project as a library.
         let linked_to_project = linked.iter().filter(|folder| packages.iter().any(|name| folder.ends_with(name)));
@@ -301,7 +301,7 @@ mod tests {
         let path = ["app/bin", "app/.venv/bin", ".cargo/bin", ".docker/bin", ".local/bin", ".nvm/v20/bin", "sdk/bin"]
             .map(inside);
         let path = std::env::join_paths(path).expect("plain").into_string().ok();
-        let names = Names { modules: ["calc".to_owned()].into(), has_src: true, packages: ["calc".to_owned()].into() };
+        let names = InstalledNames { modules: ["calc".to_owned()].into(), has_src: true, packages: ["calc".to_owned()].into() };
         let machine = UserMachine {
             variables: &|name| match name {
                 "HOME" => Some(home.display().to_string()),

@@ -80,7 +80,7 @@ impl Media {
     /// Afterwards every medium has both files.
     pub(super) fn authority(&self) -> Result<AuthorityFiles, Failure> {
         if self.read(AUTHORITY_KEY)?.is_none() {
-            let generated = AuthorityFiles::draw(AUTHORITY_NAME)?;
+            let generated = AuthorityFiles::generate(AUTHORITY_NAME)?;
             let key = generated.key.as_bytes();
             let certificate = generated.certificate.as_bytes();
             file::create_file(&self.first(AUTHORITY_KEY)?, key, Access::Private)?;

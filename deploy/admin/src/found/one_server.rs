@@ -13,7 +13,7 @@ use redlatch_journal::founding::on_one_server;
 use redlatch_types::records::{Allowance, CheckRule, EnrolledKey, PullRequestRules, RefProtection};
 use redlatch_types::{OrganismId, SigningKey};
 
-use super::authority::{Authority, AuthorityFiles};
+use super::authority::{CertificateAuthority, AuthorityFiles};
 use super::bundle::Bundle;
 use super::enrolment::{Enrolment, PartyRole};
 use super::plan::{BootChoice, EvidenceRule, Plan};
@@ -72,16 +72,16 @@ pub(crate) fn sign(
     allowances.extend(allows_autonomy.then_some(Allowance::AgentsAlone));
     // This also computes the constitution's digest again.
     let unsigned = on_one_server(unsigned, &allowances);
-    let files = AuthorityFiles::draw("redlatch authority")?;
+    let files = AuthorityFiles::generate("redlatch authority")?;
     file::create_private_folder(authority)?;
     file::replace_file(&authority.join("ca.key"), files.key.as_bytes(), Access::Private)?;
     file::replace_file(&authority.join("ca.pem"), files.certificate.as_bytes(), Access::Public)?;
-    let issued = certificates::issue(&Authority::open(authority)?, &unsigned, plan)?;
-    Bundle::seal(root, genesis::sign(&unsigned, root)?, plan, files.certificate.into_bytes(), issued)
+    let issued = certificates::issue(&CertificateAuthority::open(authority)?, &unsigned, plan)?;
+    Bundle::sign(root, genesis::sign(&unsigned, root)?, plan, files.certificate.into_bytes(), issued)
 }
 
 /// Issues a certificate, as PEM, for a party that replaces a lost one. It lasts as many days as those of the founding.
 pub(crate) fn certify(authority: &Path, organism: OrganismId, party: &Enrolment) -> Result<String, Failure> {
     let key = certificates::public_key(party)?;
-    Authority::open(authority)?.issue_for(organism, party.role.tls_role(), &party.name, &key, CERTIFICATE_DAYS)
+    CertificateAuthority::open(authority)?.issue_for(organism, party.role.tls_role(), &party.name, &key, CERTIFICATE_DAYS)
 }

@@ -97,7 +97,7 @@ impl Plan {
     /// Groups the seats (nodes, verifiers, sentinel and actuator) by the address of their server.
     pub(crate) fn servers(&self) -> BTreeMap<&str, Vec<&Enrolment>> {
         let mut servers: BTreeMap<&str, Vec<&Enrolment>> = BTreeMap::new();
-        for seat in self.parties.iter().filter(|it| it.role.has_seat()) {
+        for seat in self.parties.iter().filter(|it| it.role.is_roster_member()) {
             servers.entry(&seat.address).or_default().push(seat);
         }
         servers

@@ -20,7 +20,7 @@ use redlatch_client::Failure;
 use redlatch_client::answer::{InstalledCertificate, IssuedCertificate, IssuedCertificates};
 use redlatch_types::OrganismId;
 
-use super::certificates::{self, Authority};
+use super::certificates::{self, CertificateAuthority};
 use super::enrolment::{self, Enrolment};
 use super::requests;
 use crate::Advised;
@@ -79,7 +79,7 @@ pub fn issue(arguments: &Issue) -> Result<Advised<IssuedCertificates>, Failure> 
     let days = arguments.days;
     let ending = match &arguments.authority {
         Some(folder) => {
-            write_certificates(&Authority::open(folder)?, organism, &parties, days, out)?;
+            write_certificates(&CertificateAuthority::open(folder)?, organism, &parties, days, out)?;
             "pem"
         }
         None => {
@@ -98,7 +98,7 @@ pub fn issue(arguments: &Issue) -> Result<Advised<IssuedCertificates>, Failure> 
 
 /// Issues all certificates, and then writes them.
 fn write_certificates(
-    authority: &Authority,
+    authority: &CertificateAuthority,
     organism: OrganismId,
     parties: &[Enrolment],
     days: u32,
@@ -197,7 +197,7 @@ fn check(path: &Path, new: &Leaf, old: &Leaf, tls: &Tls, now_ms: u64) -> Result<
 mod tests {
     use rcgen::{KeyPair, date_time_ymd};
     use redlatch_base::{PeerIdentity, Role};
-    use redlatch_fakes::certificates::{Authority as FakeAuthority, leaf, uri};
+    use redlatch_fakes::certificates::{CertificateAuthority as FakeAuthority, leaf, uri};
     use redlatch_types::{Digest, Envelope, SigningKey};
 
     use super::super::{genesis, samples};

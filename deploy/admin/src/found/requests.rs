@@ -185,7 +185,7 @@ mod tests {
         assert!(at(samples::CREATED_AT + 400 * certificates::DAY_MS).is_err());
         let certificates = at(samples::CREATED_AT).expect("valid");
         assert_eq!(certificates, own.certificates);
-        Bundle::seal(&root, read.clone(), &plan, authority.clone(), certificates).expect("fits");
+        Bundle::sign(&root, read.clone(), &plan, authority.clone(), certificates).expect("fits");
 
         let mut other = plan.clone();
         other.approvals = 2;

@@ -9,7 +9,7 @@ use redlatch_journal::development::authenticator::SoftAuthenticator;
 use redlatch_types::records::{AttestationClass, EnrolledKey, Text};
 use redlatch_types::{Canonical, Digest, Envelope, SigningKey};
 
-use super::authority::{Authority, AuthorityFiles};
+use super::authority::{CertificateAuthority, AuthorityFiles};
 use super::bundle::Bundle;
 use super::configs::stops::own_resources;
 use super::enrolment::{self, Enrolment, PartyRole};
@@ -35,7 +35,7 @@ pub(crate) fn party(number: u8, role: PartyRole, name: &str) -> Enrolment {
         let key = signing_key(number, at).public_key();
         ((*purpose).to_owned(), key.to_string())
     });
-    let only_for_seat = |text: String| if role.has_seat() { text } else { String::new() };
+    let only_for_seat = |text: String| if role.is_roster_member() { text } else { String::new() };
     let tls = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
     Enrolment {
         version: enrolment::VERSION,
@@ -112,10 +112,10 @@ pub(crate) fn plan() -> Plan {
 pub(crate) fn bundle(plan: &Plan, root: &SigningKey) -> Bundle {
     let genesis = genesis::of(plan, root.public_key(), CREATED_AT, Digest::ZERO);
     let genesis = genesis.expect("a genesis");
-    let files = AuthorityFiles::draw("test authority").expect("an authority");
-    let authority = Authority::of_pem(&files.certificate, &files.key).expect("an authority");
+    let files = AuthorityFiles::generate("test authority").expect("an authority");
+    let authority = CertificateAuthority::of_pem(&files.certificate, &files.key).expect("an authority");
     let issued = certificates::issue(&authority, &genesis, plan).expect("certificates");
     let sealed = Envelope::seal(genesis.scope(), root, &genesis);
     let authority = files.certificate.into_bytes();
-    Bundle::seal(root, sealed, plan, authority, issued).expect("a bundle")
+    Bundle::sign(root, sealed, plan, authority, issued).expect("a bundle")
 }

@@ -62,7 +62,7 @@ impl Place {
         let keys = self.folder.canonicalize().map_err(FileError::io("read", &self.folder))?.join("keys");
         let party = String::from_utf8_lossy(&file::read_file(&keys.join("party"))?).into_owned();
         let role = party.split_once('/').and_then(|(role, _)| PartyRole::from_str(role, false).ok());
-        let role = role.filter(|it| it.has_seat()).ok_or_else(|| {
+        let role = role.filter(|it| it.is_roster_member()).ok_or_else(|| {
             Failure::new(ExitCode::Usage, format!("the keys of {party} cannot be sealed"))
                 .hint("name the --folder of a node, verifier, sentinel or actuator")
         })?;

@@ -23,7 +23,7 @@ use redlatch_types::records::{Allowance, Genesis, PartyCertificate};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Envelope, Signed, SigningKey};
 
-use super::authority::Authority;
+use super::authority::CertificateAuthority;
 use super::bundle::Bundle;
 use super::certificates::{self, DAY_MS};
 use super::media::Media;
@@ -124,7 +124,7 @@ pub fn sign(
         Target::Bundle(out) => {
             let (authority, issued) = certify(arguments, &media, &genesis, &plan, now)?;
             let sealed = genesis.envelope().clone();
-            let bundle = Bundle::seal(&root, sealed, &plan, authority, issued)?;
+            let bundle = Bundle::sign(&root, sealed, &plan, authority, issued)?;
             file::create_file(out, &bundle.envelope.to_canonical(), Access::Public)?;
             let answer = answer(&bundle.envelope, out, Some(bundle.fingerprint()));
             Ok(Advised::new(answer).and(
@@ -211,7 +211,7 @@ fn certify(
         return Ok((authority, issued));
     }
     let files = media.authority()?;
-    let authority = Authority::of_pem(&files.certificate, &files.key)?;
+    let authority = CertificateAuthority::of_pem(&files.certificate, &files.key)?;
     let issued = certificates::issue(&authority, genesis.record(), plan)?;
     Ok((files.certificate.into_bytes(), issued))
 }

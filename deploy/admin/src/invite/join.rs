@@ -27,7 +27,7 @@ use super::store::{InvitedRole, Stage};
 use crate::found::enrol::enrol_locally;
 use crate::found::enrolment::check_name;
 use crate::found::install::options::repository;
-use crate::found::{Install, Installed, Repository, install};
+use crate::found::{Install, InstallOutcome, RepositorySource, install};
 
 /// What a link has between the console's origin and the secret.
 pub(super) const LINK_PATH: &str = "/join#";
@@ -45,7 +45,7 @@ pub struct Join {
     pub folder: Option<PathBuf>,
     /// Where this host finds a repository; may be repeated. An agent can use its clone's remote instead.
     #[arg(long, value_name = "NAME=PATH-OR-URL", value_parser = repository)]
-    pub repository: Vec<Repository>,
+    pub repository: Vec<RepositorySource>,
     /// File with the access token with which a runner fetches from there.
     #[arg(long, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
@@ -67,7 +67,7 @@ struct LinkState {
 ///
 /// # Errors
 /// [`Failure`] if the link does not work, if persons decline, or if the time is over.
-pub async fn join(request: &Join, reporter: &Reporter) -> Result<Installed, Failure> {
+pub async fn join(request: &Join, reporter: &Reporter) -> Result<InstallOutcome, Failure> {
     let link = Link::parse(&request.link)?;
     let LinkState { role, name, .. } = link.ask("state", Value::Null).await?;
     check_name(&name).map_err(Failure::usage)?;

@@ -23,7 +23,7 @@ use redlatch_types::{IntentDigest, PublicKey, SubjectId};
 
 use super::change;
 use super::store::{Claim, Invitation, Invitations, Progress, Stage, person_key};
-use crate::admit::{self, NextStep};
+use crate::admit::{self, AdmissionStep};
 
 /// Pause between two searches for used links, and between two steps for one link.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -144,7 +144,7 @@ async fn step(
             let key = console_key(store, &passkey.subject_id, &rules)?;
             let change = change::of_person(invitation, &passkey, key, &rules)?;
             // A person installs nothing, so the file is empty.
-            change.map_or(NextStep::Install(Vec::new()), |it| NextStep::Propose(Box::new(it)))
+            change.map_or(AdmissionStep::Install(Vec::new()), |it| AdmissionStep::Propose(Box::new(it)))
         }
         Claim::Host(party) => {
             let realms = change::named_realms(invitation, &rules)?;
@@ -152,12 +152,12 @@ async fn step(
         }
     };
     progress.stage = match next {
-        NextStep::Install(file) => Stage::Joined(BASE64_STANDARD.encode(file)),
+        AdmissionStep::Install(file) => Stage::Joined(BASE64_STANDARD.encode(file)),
         // `grounds` are the stops in force.
-        NextStep::Propose(_) if !rules.grounds.is_empty() => {
+        AdmissionStep::Propose(_) if !rules.grounds.is_empty() => {
             Stage::Waiting("waiting for the reset of a stop, because every stop holds an admission".to_owned())
         }
-        NextStep::Propose(payload) => {
+        AdmissionStep::Propose(payload) => {
             progress.proposed = Some(propose_once(&client, *payload).await?.to_string());
             Stage::Waiting("waiting for persons, who approve on their console".to_owned())
         }

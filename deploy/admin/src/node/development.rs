@@ -25,9 +25,9 @@ use redlatch_types::{Digest, Name, Refusal};
 use crate::Advised;
 use crate::found::certificates::public_key;
 use crate::found::enrolment::PartyRole;
-use crate::found::init::certificates::Authority;
+use crate::found::init::certificates::CertificateAuthority;
 use crate::found::init::configs::{ProcessFolder, listen};
-use crate::found::init::party::{Party, identity};
+use crate::found::init::party::{DevParty, identity};
 
 /// Options of `redlatch node new`.
 #[derive(Args, Default)]
@@ -135,9 +135,9 @@ struct CreatedNode {
 fn make(folder: &Path, genesis: &Genesis, template: &Path, number: u64, name: &Name) -> Result<CreatedNode, Failure> {
     let template = load(template)?;
     let node_folder = ProcessFolder::new(folder, &format!("nodes/{name}"));
-    let authority = Authority::open(&folder.join("authority"))?;
+    let authority = CertificateAuthority::open(&folder.join("authority"))?;
     let identity = identity(genesis.organism_id(), PartyRole::Node, name.as_str())?;
-    let party = Party::enrol(folder, PartyRole::Node, name.as_str())?;
+    let party = DevParty::enrol(folder, PartyRole::Node, name.as_str())?;
     party.certify(&authority, &identity)?;
     let pin = Digest::of(&public_key(&party.enrolment)?);
     let keys = KeyFiles {

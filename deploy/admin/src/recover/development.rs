@@ -61,7 +61,7 @@ pub(crate) async fn sign_act(
         }
     }
     // Start the verifiers and the sentinel briefly, because they remember some facts from the lost leaves.
-    let mut parties = dev::start_parties(folder)?;
+    let mut parties = dev::start_without_nodes(folder)?;
     answers.ask_parties(&client, START_TIMEOUT).await;
     dev::stop(&mut parties).await;
     let rosters = [client.rosters().roster().clone()];

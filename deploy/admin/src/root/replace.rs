@@ -22,7 +22,7 @@ use redlatch_types::roster_chain::RosterChain;
 use redlatch_types::{Bytes, Canonical, Envelope, FailureDomain};
 
 use crate::admit::repositories;
-use crate::found::act_file::{HostSetup, Pinned, is_seated};
+use crate::found::act_file::{HostSetup, PinnedFiles, is_in_roster};
 use crate::found::bundle::Bundle;
 use crate::found::configs::port;
 use crate::found::enrolment::{self, Enrolment, PartyRole};
@@ -151,7 +151,7 @@ impl Successors {
         let roster = &mut act.roster;
         let mut sentinel_admission = None;
         let mut actuator_admission = None;
-        let parties = Vec::from_iter(self.parties.iter().filter(|it| !is_seated(it, roster)));
+        let parties = Vec::from_iter(self.parties.iter().filter(|it| !is_in_roster(it, roster)));
         for party in parties {
             check_keys_are_new(party, roster)?;
             match party.role {
@@ -220,7 +220,7 @@ impl Successors {
     fn pinned_texts(&self, roster: &Roster) -> Result<Vec<Bytes>, Failure> {
         let mut texts = Vec::new();
         for party in &self.parties {
-            let pinned = Pinned::find(party.role, roster, &self.texts)?;
+            let pinned = PinnedFiles::find(party.role, roster, &self.texts)?;
             let list = pinned.files.iter().find(|(name, _)| *name == "builds.txt");
             if list.is_some_and(|(_, list)| !String::from_utf8_lossy(list).lines().any(|it| it == party.build)) {
                 let text =
@@ -313,7 +313,7 @@ fn admission(party: &Enrolment, port: u16, peer_port: Option<u16>) -> Result<Tls
 
 fn no_seat(party: &Enrolment) -> Failure {
     let name = &party.name;
-    Failure::usage(format!("the roster has no seat for {}", party.party())).hint(if party.role.has_seat() {
+    Failure::usage(format!("the roster has no seat for {}", party.party())).hint(if party.role.is_roster_member() {
         "enrol the new host under the name of the lost party".to_owned()
     } else {
         format!("persons replace this party: redlatch admit {name}.enrol --replaces {name}")

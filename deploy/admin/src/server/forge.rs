@@ -21,8 +21,8 @@ use super::Dialogue;
 use super::host::{self, FORGE_AUTHORITY, PARTIES, TOKEN, own_file};
 use super::parties::{self, GUEST, RUNNERS};
 use super::settings::{ServerSettings, invalid};
-use crate::check::survey::Survey;
-use crate::found::configs::runner::Sandbox;
+use crate::check::survey::{CheckCommands, ProjectSurvey};
+use crate::found::configs::runner::SandboxSection;
 use crate::found::configs::verifiers::GitHost;
 use crate::found::install::service::git_settings;
 use crate::found::one_server::RepositoryRules;
@@ -101,11 +101,11 @@ pub(super) fn first_check(
     settings: &ServerSettings,
     clone: &Path,
     reporter: &Reporter,
-) -> Result<(Check, Sandbox), Failure> {
-    let mut survey = Survey::of(&clone.to_string_lossy());
+) -> Result<(Check, SandboxSection), Failure> {
+    let mut survey = ProjectSurvey::of(&clone.to_string_lossy());
     let setup = settings.setup.as_deref();
-    let (command, setup) = match &settings.check {
-        Some(command) => (command.clone(), setup.map_or(survey.usual_commands().1, str::to_owned)),
+    let CheckCommands { command, setup } = match &settings.check {
+        Some(command) => CheckCommands { command: command.clone(), setup: setup.map_or(survey.usual_commands().setup, str::to_owned) },
         None => survey.take_commands(setup, reporter).unwrap_or_default(),
     };
     let check = Check {

@@ -21,7 +21,7 @@ use super::host::{
 use super::settings::{ServerSettings, invalid};
 use super::{Dialogue, backup, builds, forge, parties, root_key, trial, units};
 use crate::advised::check_confirmed;
-use crate::check::trial::conclude;
+use crate::check::trial::report_outcome;
 use crate::found::one_server::{self, RepositoryRules};
 use crate::found::{Agree, BootChoice, PartyRole, Start, agree, start};
 use crate::invite::{self, CONSOLE_FOLDER};
@@ -164,7 +164,7 @@ async fn confirm_terms(
     let refs = Protection { refs, ..Protection::default() }.with_tags().refs;
     let untried = forge::rules(settings, check.clone(), refs.clone())?;
     let result = trial::run(settings, &untried, &sandbox, fetched.path(), reporter).await;
-    if let Some(tried) = conclude(&untried.check, result, reporter) {
+    if let Some(tried) = report_outcome(&untried.check, result, reporter) {
         check = check.with_result_of(&tried, LATEST_LEVEL);
     }
     let or_none = |text: &str| if text.is_empty() { "none".to_owned() } else { text.to_owned() };

@@ -14,7 +14,7 @@ use redlatch_types::records::ONE_SERVER_DOMAIN;
 use super::host::{self, BUNDLE, FORGE_AUTHORITY, PARTIES, SANDBOX, TOKEN, own_file};
 use super::settings::{ServerSettings, invalid};
 use crate::found::enrolment::{self, Enrolment, PartyRole};
-use crate::found::{self, Enrol, Install, Repository, configs};
+use crate::found::{self, Enrol, Install, RepositorySource, configs};
 use crate::instance::Instance;
 use crate::invite::CONSOLE_FOLDER;
 
@@ -96,14 +96,14 @@ impl Party {
     /// Whether a restore gives the party new keys. That applies to verifiers, sentinel and actuator. They start with an
     /// empty disk, so they would not remember what their old keys have signed, and could sign twice.
     pub(super) fn is_replaced_by_restore(&self) -> bool {
-        self.role.has_seat() && self.role != PartyRole::Node
+        self.role.is_roster_member() && self.role != PartyRole::Node
     }
 
     /// Enrols the party, and returns its enrolment. The keys of an earlier attempt are reused. The enrolment file is
     /// written anew, because the server's name or the build may have changed since that attempt.
     pub(super) fn enrol(&self, settings: &ServerSettings) -> Result<Enrolment, Failure> {
         host::delete(self.enrolment_file())?;
-        let is_seat = self.role.has_seat();
+        let is_seat = self.role.is_roster_member();
         let request = Enrol {
             role: self.role,
             name: self.name.clone(),
@@ -123,12 +123,12 @@ impl Party {
     pub(super) fn request(&self, settings: &ServerSettings) -> Install {
         let later_file = ["admission", "act"].iter().map(|it| self.folder.join(it)).find(|it| it.exists());
         let fetches = matches!(self.role, PartyRole::Verifier | PartyRole::Runner);
-        let repository = Repository { name: settings.realm(), source: settings.url().into() };
+        let repository = RepositorySource { name: settings.realm(), source: settings.url().into() };
         Install {
             bundle: later_file.unwrap_or_else(|| own_file(BUNDLE)),
             folder: self.folder.clone(),
             data: (self.name == "console").then(|| Path::new(CONSOLE_FOLDER).join("state")),
-            listen: self.role.has_seat().then_some(Ipv4Addr::UNSPECIFIED.into()),
+            listen: self.role.is_roster_member().then_some(Ipv4Addr::UNSPECIFIED.into()),
             repository: Vec::from_iter((fetches || self.role == PartyRole::Operator).then_some(repository)),
             token_file: fetches.then(|| own_file(TOKEN)),
             authority: Some(own_file(FORGE_AUTHORITY)).filter(|it| fetches && it.exists()),

@@ -62,7 +62,7 @@ fn the_nodes_accept_a_genesis_with_all_rules_and_autonomy_only_on_request() {
     let settings = founded();
     let enrolments = parties::all(&settings).unwrap().into_iter().zip(0..).map(|(party, number)| {
         let mut enrolment = samples::party(number, party.role, &party.name);
-        if party.role.has_seat() {
+        if party.role.is_roster_member() {
             enrolment.domain = ONE_SERVER_DOMAIN.to_owned();
         }
         enrolment

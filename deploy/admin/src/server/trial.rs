@@ -9,8 +9,8 @@ use toml::Table;
 use super::parties::RUNNERS;
 use super::settings::{ServerSettings, invalid};
 use super::{host, units};
-use crate::check::trial::Site;
-use crate::found::configs::runner::Sandbox;
+use crate::check::trial::TrialEnvironment;
+use crate::found::configs::runner::SandboxSection;
 use crate::found::one_server::RepositoryRules;
 use crate::instance::Instance;
 
@@ -19,7 +19,7 @@ use crate::instance::Instance;
 pub(super) async fn run(
     settings: &ServerSettings,
     rules: &RepositoryRules,
-    sandbox: &Sandbox,
+    sandbox: &SandboxSection,
     fetched: &Path,
     reporter: &Reporter,
 ) -> Result<Trial, Failure> {
@@ -29,7 +29,7 @@ pub(super) async fn run(
     units::create_accounts()?;
     let account = host::account(&Instance::new("runner", RUNNERS[0]).account(), &fetched.to_string_lossy())?;
     let clone = fetched.join("clone").display().to_string();
-    let site = Site {
+    let site = TrialEnvironment {
         repo: &clone,
         protection: rules.protection.clone(),
         sandbox: Table::try_from(sandbox).map_err(invalid)?,

@@ -191,7 +191,7 @@ pub(super) async fn restart_console(settings: &ServerSettings) -> Result<(), Fai
 /// Stops relay, watcher and runners. Then restarts the seats (nodes, verifiers, sentinel and actuator), so that they
 /// use the installed programs and settings.
 pub(super) fn restart_seats() -> Result<(), Failure> {
-    let seats = units_of(PartyRole::has_seat);
+    let seats = units_of(PartyRole::is_roster_member);
     call("systemctl", &["stop", RELAY, WATCHER])?;
     systemctl(&["stop"], &units_of(|it| it == PartyRole::Runner))?;
     systemctl(&["stop"], &seats)?;

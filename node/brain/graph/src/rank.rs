@@ -11,7 +11,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use crate::error::Error;
-use crate::kinds::{self, Role};
+use crate::kinds::{self, FileRole};
 use crate::snapshot::{Change, Field, File, FileId, Postings, Snapshot};
 use crate::view::View;
 use crate::words;
@@ -389,11 +389,11 @@ impl Evidence {
         let mut ranked = Vec::new();
         for (file, signals) in self.signals.iter().enumerate().filter(|(_, it)| it.words + it.history > 0) {
             let factor = match snapshot.files()[file].role {
-                Role::Code => ONE,
-                Role::Test => test,
-                Role::Document => document,
-                Role::Other => other,
-                Role::Generated => generated,
+                FileRole::Code => ONE,
+                FileRole::Test => test,
+                FileRole::Document => document,
+                FileRole::Other => other,
+                FileRole::Generated => generated,
             };
             ranked.push((file, narrow(mix(&signals.values(), &weights.seek.values()) * factor / ONE)));
         }

@@ -21,11 +21,11 @@ use std::sync::OnceLock;
 use minicbor::{Decode, Decoder, Encode};
 use redlatch_brain_model::{Extraction, Extractor, Outcome};
 
-use crate::calibration::{Base, Calibration};
+use crate::calibration::{CalibrationBase, Calibration};
 use crate::error::Error;
 use crate::git::ObjectId;
-use crate::kinds::Role;
-use crate::pages::Pages;
+use crate::kinds::FileRole;
+use crate::pages::SnapshotPages;
 use crate::words;
 
 pub(crate) const SEGMENTS: usize = 32;
@@ -53,7 +53,7 @@ pub struct File {
     pub outcome: Outcome,
     /// Its purpose.
     #[n(3)]
-    pub role: Role,
+    pub role: FileRole,
     /// The number of its terms.
     #[n(4)]
     pub(crate) length: u32,
@@ -79,7 +79,7 @@ pub(crate) struct Head {
     pub(crate) files: Vec<File>,
     /// The commit at which the calibration was measured. `None` if the history is too short.
     #[n(5)]
-    pub(crate) base: Option<Base>,
+    pub(crate) base: Option<CalibrationBase>,
     #[n(6)]
     pub(crate) calibration: Calibration,
 }
@@ -192,21 +192,21 @@ pub(crate) fn segments(files: &[File]) -> Vec<Vec<FileId>> {
 
 /// Files, symbols, references, words and history of one commit.
 pub struct Snapshot {
-    pub(crate) pages: Pages,
+    pub(crate) pages: SnapshotPages,
     pub(crate) head: Head,
     pub(crate) segments: Vec<Vec<FileId>>,
     changes: OnceLock<Vec<Change>>,
 }
 
 impl Snapshot {
-    pub(crate) fn of_pages(pages: Pages) -> Result<Snapshot, Error> {
+    pub(crate) fn of_pages(pages: SnapshotPages) -> Result<Snapshot, Error> {
         let head: Head = minicbor::decode(&pages.read(0)?)?;
         Ok(Snapshot { segments: segments(&head.files), pages, head, changes: OnceLock::new() })
     }
 
     /// Opens a file with the [`Snapshot::bytes`] of a snapshot. Queries read only the parts that they need.
     pub fn open(path: &Path) -> Result<Snapshot, Error> {
-        Snapshot::of_pages(Pages::of_file(std::fs::File::open(path).map_err(Error::io("open the snapshot"))?)?)
+        Snapshot::of_pages(SnapshotPages::of_file(std::fs::File::open(path).map_err(Error::io("open the snapshot"))?)?)
     }
 
     /// The bytes of the whole snapshot, to be written to a file.

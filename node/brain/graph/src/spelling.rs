@@ -9,7 +9,7 @@ use std::path::Path;
 use redlatch_brain_model::Request;
 use redlatch_brain_model::record::{Kind, Query};
 
-use crate::git::{Repository, is_head, path_text};
+use crate::git::{IndexedRepository, is_head, path_text};
 use crate::{WORK_TREE, commits_of, kinds};
 
 /// What an argument of a request may be, which decides when it is taken as a path from the current folder.
@@ -25,14 +25,14 @@ enum Expected {
 
 /// The caller's folder in a clone.
 pub struct Folder<'a> {
-    repository: &'a Repository,
+    repository: &'a IndexedRepository,
     /// Its path from the top.
     prefix: String,
 }
 
 impl<'a> Folder<'a> {
     /// The folder `path` of `repository`.
-    pub fn new(repository: &'a Repository, path: &Path) -> Folder<'a> {
+    pub fn new(repository: &'a IndexedRepository, path: &Path) -> Folder<'a> {
         Folder { repository, prefix: inside(repository, path).unwrap_or_default() }
     }
 
@@ -104,8 +104,8 @@ impl<'a> Folder<'a> {
 
     /// The second revision of `OLD..NEW`, which is `HEAD` if it is left out. Returns `None` if `target` is no range, or
     /// is an existing file with dots in its name, such as `[...slug].ts`.
-    pub fn last_commit<'t>(repository: &Repository, target: &'t str) -> Option<&'t str> {
-        let (_, new) = commits_of(target)?;
+    pub fn last_commit<'t>(repository: &IndexedRepository, target: &'t str) -> Option<&'t str> {
+        let new = commits_of(target)?.new;
         let new = new.trim_start_matches('.');
         let top = Folder { repository, prefix: String::new() };
         if top.metadata(target).is_some_and(|it| !it.is_dir()) {
@@ -133,7 +133,7 @@ impl<'a> Folder<'a> {
 }
 
 /// The path of a folder from the top of the work tree. Returns `None` if the folder does not exist, or is outside.
-fn inside(repository: &Repository, folder: &Path) -> Option<String> {
+fn inside(repository: &IndexedRepository, folder: &Path) -> Option<String> {
     let folder = folder.canonicalize().ok()?;
     Some(path_text(folder.strip_prefix(repository.work_tree()?).ok()?.as_os_str().as_bytes()))
 }

@@ -4,14 +4,14 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::process::Command;
 
-use redlatch_brain_extract::InProcess;
+use redlatch_brain_extract::InProcessExtractor;
 
-use crate::{Paths, Plan, Repository, Snapshot, View, ingest};
+use crate::{PermittedPaths, IngestPlan, IndexedRepository, Snapshot, View, ingest};
 
 /// A work tree in a temporary folder.
 pub(crate) struct Project {
     folder: tempfile::TempDir,
-    pub(crate) repository: Repository,
+    pub(crate) repository: IndexedRepository,
 }
 
 pub(crate) fn git(folder: &Path, arguments: &[&str]) -> String {
@@ -27,7 +27,7 @@ impl Project {
     pub(crate) fn new() -> Project {
         let folder = tempfile::tempdir().unwrap();
         git(folder.path(), &["init", "--quiet", "--initial-branch=main"]);
-        Project { repository: Repository::open(folder.path()).unwrap(), folder }
+        Project { repository: IndexedRepository::open(folder.path()).unwrap(), folder }
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -50,17 +50,17 @@ impl Project {
     }
 
     /// The plan for `HEAD`.
-    pub(crate) fn plan<'a>(&self, paths: &'a Paths) -> Plan<'a> {
+    pub(crate) fn plan<'a>(&self, paths: &'a PermittedPaths) -> IngestPlan<'a> {
         let commit = self.repository.resolve("HEAD").unwrap();
-        Plan { commit, paths, previous: None, extractor: &InProcess, progress: &|_| ControlFlow::Continue(()) }
+        IngestPlan { commit, paths, previous: None, extractor: &InProcessExtractor, progress: &|_| ControlFlow::Continue(()) }
     }
 
     /// Builds the snapshot of `HEAD`, without reusing an earlier snapshot.
     pub(crate) fn snapshot(&self) -> Snapshot {
-        ingest(&self.repository, &self.plan(&Paths::all())).unwrap().0
+        ingest(&self.repository, &self.plan(&PermittedPaths::all())).unwrap().snapshot
     }
 
     pub(crate) fn view<'a>(&'a self, snapshot: &'a Snapshot) -> View<'a> {
-        View { repository: &self.repository, snapshot, generation: 1, extractor: &InProcess }
+        View { repository: &self.repository, snapshot, generation: 1, extractor: &InProcessExtractor }
     }
 }

@@ -11,8 +11,8 @@ use redlatch_brain_model::{
 use sha2::{Digest, Sha256};
 
 use crate::error::Error;
-use crate::git::{Blob, Repository};
-use crate::kinds::{self, Role};
+use crate::git::{Blob, IndexedRepository};
+use crate::kinds::{self, FileRole};
 use crate::snapshot::{FileId, Snapshot};
 use crate::words;
 
@@ -23,7 +23,7 @@ pub const QUESTION_BYTES_MAX: usize = 8_192;
 #[derive(Clone, Copy)]
 pub struct View<'a> {
     /// The clone from which the files' contents are read.
-    pub repository: &'a Repository,
+    pub repository: &'a IndexedRepository,
     /// The snapshot.
     pub snapshot: &'a Snapshot,
     /// The number of ingests up to this snapshot.
@@ -116,12 +116,12 @@ pub(crate) fn some_of<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
 impl View<'_> {
     /// The commit id to show in answers and anchors. For the snapshot of a work tree, this is the id of `HEAD`.
     pub fn commit(&self) -> String {
-        self.repository.committed(self.snapshot.commit()).to_string()
+        self.repository.shown_commit(self.snapshot.commit()).to_string()
     }
 
     /// The number of files with uncommitted changes. `None` if the snapshot is that of a real commit.
     fn uncommitted(&self) -> Option<usize> {
-        self.repository.overlay(self.snapshot.commit()).map(|it| it.paths.len())
+        self.repository.work_tree_commit(self.snapshot.commit()).map(|it| it.paths.len())
     }
 
     /// The path of a file.
@@ -155,7 +155,7 @@ impl View<'_> {
         let mut unread: Vec<_> = self.snapshot.files().iter().filter(|it| !it.outcome.is_read()).collect();
         if !unread.is_empty() {
             // Only the first few paths are shown, so put code first, and then files whose parser failed.
-            unread.sort_by_key(|it| (it.role != Role::Code, it.outcome != Outcome::Failed));
+            unread.sort_by_key(|it| (it.role != FileRole::Code, it.outcome != Outcome::Failed));
             let text = format!(
                 "{} not read: {}",
                 counted(unread.len(), "file"),

@@ -25,7 +25,7 @@ use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 
 use crate::error::Error;
-use crate::git::{Blob, ObjectId, Overlay, Repository, output_of, path_text};
+use crate::git::{Blob, ObjectId, WorkTreeCommit, IndexedRepository, output_of, path_text};
 use crate::view::{counted, some_of};
 
 /// The word that stands for the work tree in a range of commits, as in `HEAD..WORKTREE`.
@@ -47,7 +47,7 @@ const AUTHOR: &str = "brain <brain@redlatch.invalid> 4000000000 +0000";
 
 /// The files of a clone as they are now.
 pub struct WorkTree {
-    repository: Repository,
+    repository: IndexedRepository,
     /// A message that says which changes could not be read, and why. `None` if all were read.
     gap: Option<String>,
     /// The paths with an unresolved merge conflict.
@@ -57,7 +57,7 @@ pub struct WorkTree {
 impl WorkTree {
     /// Reads the work tree, without the untracked files in the brain's `own_folder`. A bare repository has no changes.
     /// If reading fails, the result has the files of `HEAD`, and [`WorkTree::qualify`] adds a warning to each answer.
-    pub fn read(clone: &Repository, own_folder: &Path) -> WorkTree {
+    pub fn read(clone: &IndexedRepository, own_folder: &Path) -> WorkTree {
         let mut tree = WorkTree { repository: clone.reopen(), gap: None, conflicts: Vec::new() };
         if let Some(top) = clone.work_tree()
             && let Err(error) = tree.add_changes(clone, top, own_folder)
@@ -67,7 +67,7 @@ impl WorkTree {
         tree
     }
 
-    fn add_changes(&mut self, clone: &Repository, top: &Path, own_folder: &Path) -> Result<(), Error> {
+    fn add_changes(&mut self, clone: &IndexedRepository, top: &Path, own_folder: &Path) -> Result<(), Error> {
         let scanner = Scanner { clone, top, no_filters: no_filters(clone)? };
         let mut status = scanner.status()?;
         status.files.extend(scanner.unchecked_files()?);
@@ -76,24 +76,24 @@ impl WorkTree {
         }
         self.gap = scanner.admit_untracked(&mut status);
         if !status.entries.is_empty() || !status.files.is_empty() {
-            self.repository.overlay = Some(scanner.commit(&status)?).filter(|it| !it.paths.is_empty());
+            self.repository.work_tree_commit = Some(scanner.commit(&status)?).filter(|it| !it.paths.is_empty());
         }
         self.conflicts = status.conflicts;
         Ok(())
     }
 
     /// The repository, with the objects of [`WorkTree::commit`].
-    pub fn repository(&self) -> &Repository {
+    pub fn repository(&self) -> &IndexedRepository {
         &self.repository
     }
 
     /// The commit to ingest. Without changes it is `HEAD`.
     pub fn commit(&self) -> Result<ObjectId, Error> {
-        self.repository.overlay.as_ref().map_or_else(|| self.repository.resolve("HEAD"), |it| Ok(it.commit))
+        self.repository.work_tree_commit.as_ref().map_or_else(|| self.repository.resolve("HEAD"), |it| Ok(it.commit))
     }
 
     fn paths(&self) -> &[String] {
-        self.repository.overlay.as_ref().map_or(&[], |it| &it.paths)
+        self.repository.work_tree_commit.as_ref().map_or(&[], |it| &it.paths)
     }
 
     /// Whether the files may differ from `HEAD`.
@@ -105,7 +105,7 @@ impl WorkTree {
     /// commit yet, `HEAD..WORKTREE` becomes `..`, so that every file counts as added.
     pub fn change(&self, target: &str) -> String {
         match target.trim().trim_end_matches(WORK_TREE) {
-            "HEAD.." if self.repository.overlay.as_ref().is_some_and(|it| it.base.is_none()) => "..".to_owned(),
+            "HEAD.." if self.repository.work_tree_commit.as_ref().is_some_and(|it| it.base.is_none()) => "..".to_owned(),
             range => range.to_owned(),
         }
     }
@@ -151,7 +151,7 @@ pub fn doubt(request: &Request, answer: &mut Answer, text: String) {
 
 /// The options that turn off every configured git filter. They use `--config-env`, because `-c` cannot set a key whose
 /// name contains an equals sign.
-fn no_filters(clone: &Repository) -> Result<Vec<OsString>, Error> {
+fn no_filters(clone: &IndexedRepository) -> Result<Vec<OsString>, Error> {
     let keys = clone.run(&["config", "--list", "--name-only", "-z"], &[])?;
     let filters = keys.split(|it| *it == 0).filter(|it| it.starts_with(b"filter."));
     Ok(filters
@@ -181,7 +181,7 @@ fn entry(mode: &[u8], blob: &[u8], path: &[u8]) -> Vec<u8> {
 
 /// Runs git on a work tree.
 struct Scanner<'a> {
-    clone: &'a Repository,
+    clone: &'a IndexedRepository,
     top: &'a Path,
     no_filters: Vec<OsString>,
 }
@@ -316,7 +316,7 @@ impl Scanner<'_> {
 
     /// Builds the temporary commit: loads `HEAD` into a temporary index, applies the changes in `status`, and commits
     /// it.
-    fn commit(&self, status: &Status) -> Result<Overlay, Error> {
+    fn commit(&self, status: &Status) -> Result<WorkTreeCommit, Error> {
         let folder = self.temporary_folder().map_err(Error::io("create a temporary folder"))?;
         let run = |arguments: &[&str], input: &[u8]| self.run(Some(folder.path()), arguments, input);
         let create = |arguments: &[&str], input: &str| {
@@ -349,6 +349,6 @@ impl Scanner<'_> {
             ["diff-tree", "--stdin", "--root", "--no-commit-id", "-r", "-z", "--name-only", "--ignore-submodules=none"];
         let names = run(&list, format!("{commit}\n").as_bytes())?;
         let paths = names.split(|it| *it == 0).filter(|it| !it.is_empty()).map(path_text).collect();
-        Ok(Overlay { folder, commit, base, paths })
+        Ok(WorkTreeCommit { folder, commit, base, paths })
     }
 }

@@ -15,7 +15,7 @@ use redlatch_brain_model::{Answer, Block, Limit, LimitKind, Verdict};
 
 use crate::error::Error;
 use crate::ingest::history;
-use crate::kinds::{self, Role};
+use crate::kinds::{self, FileRole};
 use crate::snapshot::FileId;
 use crate::view::{View, bounded, counted, some_of};
 pub(crate) use uses::crate_name;
@@ -49,13 +49,13 @@ impl View<'_> {
         let uses = uses::all(*self)?;
         let members = |block| {
             let block_files: BTreeSet<FileId> = (0..files.len()).filter(|it| covers(block, self.path(*it))).collect();
-            let users = block_files.iter().rev().filter(|it| files[**it].role == Role::Code);
+            let users = block_files.iter().rev().filter(|it| files[**it].role == FileRole::Code);
             let used = users.flat_map(|user| uses[*user].iter().map(|file| (*file, *user)));
             Members { block, used: used.filter(|(file, _)| !block_files.contains(file)).collect(), files: block_files }
         };
         let blocks: Vec<Members<'_>> = ratified.iter().map(members).collect();
         let is_unowned = |file: &FileId| {
-            matches!(files[*file].role, Role::Code | Role::Test) && blocks.iter().all(|it| !it.files.contains(file))
+            matches!(files[*file].role, FileRole::Code | FileRole::Test) && blocks.iter().all(|it| !it.files.contains(file))
         };
         let unowned: Vec<FileId> = (0..files.len()).filter(is_unowned).collect();
         let mut suggestions = suggest::suggestions(*self, &unowned, &uses, ratified);

@@ -14,7 +14,7 @@ mod tests;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use redlatch_brain_graph::{Paths, View};
+use redlatch_brain_graph::{PermittedPaths, View};
 use redlatch_brain_model::garden::Garden;
 use redlatch_brain_model::job::Jobs;
 use redlatch_brain_model::{Answer, Block, Request};
@@ -33,7 +33,7 @@ pub struct Brain<'a> {
     /// The name of the repository.
     pub name: &'a str,
     /// The served paths.
-    pub paths: &'a Paths,
+    pub paths: &'a PermittedPaths,
     /// The records of this repository.
     pub store: &'a Store,
     /// The store that all repositories share. It has the promotions, which share a note beyond its repository, and the

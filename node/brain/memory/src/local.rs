@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use redlatch_base::{keys, world};
-use redlatch_brain_graph::{Paths, View};
+use redlatch_brain_graph::{PermittedPaths, View};
 use redlatch_brain_model::{Answer, Request};
 use redlatch_types::SigningKey;
 
@@ -65,7 +65,7 @@ impl Local {
         let brain = Brain {
             view,
             name: LOCAL,
-            paths: &Paths::all(),
+            paths: &PermittedPaths::all(),
             store: &self.store,
             shared: &self.store,
             marks: &self.marks,

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_brain_graph::Paths;
+use redlatch_brain_graph::PermittedPaths;
 use redlatch_brain_model::Block;
 use redlatch_types::PublicKey;
 
@@ -26,7 +26,7 @@ pub struct Organism {
     pub keys: BTreeMap<String, Vec<PublicKey>>,
     /// The served paths of each repository, by its name. A shared note is shown only if its own repository serves the
     /// note's files.
-    pub served: BTreeMap<String, Paths>,
+    pub served: BTreeMap<String, PermittedPaths>,
 }
 
 /// A mission.

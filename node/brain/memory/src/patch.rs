@@ -7,7 +7,7 @@ use std::io::{self, Seek, Write};
 use std::process::Command;
 
 use redlatch_base::file::{self, Access};
-use redlatch_brain_graph::{self as graph, ObjectId, Paths, Repository, path_text};
+use redlatch_brain_graph::{self as graph, ObjectId, PermittedPaths, IndexedRepository, path_text};
 use redlatch_brain_model::{Answer, Limit, LimitKind};
 
 use crate::error::{Error, at_most};
@@ -27,7 +27,7 @@ const SETTINGS: [&str; 5] = [
 
 /// A commit with a patch on top.
 pub(crate) struct Patched<'a> {
-    repository: &'a Repository,
+    repository: &'a IndexedRepository,
     base: String,
     tree: String,
     folder: tempfile::TempDir,
@@ -55,7 +55,7 @@ fn records(output: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// Returns `path` as text, or refuses it if it is outside the served paths.
-fn permitted(paths: &Paths, path: &[u8]) -> Result<String, Error> {
+fn permitted(paths: &PermittedPaths, path: &[u8]) -> Result<String, Error> {
     let path = path_text(path);
     if !paths.permits(&path) {
         return Err(Error::Refused(format!("{path} is outside the served paths")));
@@ -66,9 +66,9 @@ fn permitted(paths: &Paths, path: &[u8]) -> Result<String, Error> {
 impl<'a> Patched<'a> {
     /// Applies `patch` to `base`, if it names only permitted files.
     pub(crate) fn new(
-        repository: &'a Repository,
+        repository: &'a IndexedRepository,
         base: ObjectId,
-        paths: &Paths,
+        paths: &PermittedPaths,
         patch: &str,
     ) -> Result<Patched<'a>, Error> {
         at_most("bytes in the patch", patch.len(), PATCH_BYTES_MAX)?;
@@ -150,7 +150,7 @@ impl<'a> Patched<'a> {
     }
 
     /// The touched files. A rename is a deletion and an addition.
-    pub(crate) fn differences(&self, paths: &Paths) -> Result<Vec<Difference>, Error> {
+    pub(crate) fn differences(&self, paths: &PermittedPaths) -> Result<Vec<Difference>, Error> {
         let arguments = [
             "diff-tree",
             "-r",
@@ -203,7 +203,7 @@ impl<'a> Patched<'a> {
 ///
 /// # Errors
 /// If git cannot unpack the commit.
-pub fn receive(repository: &Repository, answer: &mut Answer) -> Result<(), Error> {
+pub fn receive(repository: &IndexedRepository, answer: &mut Answer) -> Result<(), Error> {
     let Some(candidate) = &mut answer.candidate else {
         return Ok(());
     };
@@ -222,7 +222,7 @@ pub fn receive(repository: &Repository, answer: &mut Answer) -> Result<(), Error
 }
 
 /// A value of git's configuration.
-pub(crate) fn setting(repository: &Repository, name: &str) -> Option<String> {
+pub(crate) fn setting(repository: &IndexedRepository, name: &str) -> Option<String> {
     let output = repository.run(&["config", "--get", name], &[]).ok()?;
     Some(first_line(&output)).filter(|it| !it.is_empty())
 }

@@ -12,8 +12,8 @@ use std::process::Command;
 use clap::{Args, Subcommand};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::{config, file, text};
-use redlatch_brain_graph::bench::{self, Programs, Report, Run};
-use redlatch_brain_graph::{self as graph, ObjectId, Repository};
+use redlatch_brain_graph::bench::{self, SpeedCallbacks, QualityReport, QualityRun};
+use redlatch_brain_graph::{self as graph, ObjectId, IndexedRepository};
 use redlatch_brain_model::report::{self, DriftKind, FindingState, Truth, Xray};
 use redlatch_brain_model::{Answer, Request};
 use redlatch_client::{Failure, escape};
@@ -133,13 +133,13 @@ enum Part {
 /// A clone at a commit.
 struct Pinned {
     name: String,
-    repository: Repository,
+    repository: IndexedRepository,
     head: ObjectId,
 }
 
 impl Pinned {
     fn open(folder: &Path, at: Option<&str>) -> Result<Pinned, Failure> {
-        let repository = Repository::open(folder).map_err(failure)?;
+        let repository = IndexedRepository::open(folder).map_err(failure)?;
         let head = repository.resolve(at.unwrap_or("HEAD")).map_err(failure)?;
         let name = repository.work_tree().unwrap_or(repository.common_dir()).file_name().unwrap_or_default();
         Ok(Pinned { name: escape::line(&name.to_string_lossy()), repository, head })
@@ -154,13 +154,13 @@ impl Pinned {
     }
 
     /// Runs a benchmark on this clone, and prints its progress.
-    fn measure<T>(&self, work: impl FnOnce(bench::Bench<'_>) -> Result<T, graph::Error>) -> Result<T, Failure> {
+    fn measure<T>(&self, work: impl FnOnce(bench::BrainBench<'_>) -> Result<T, graph::Error>) -> Result<T, Failure> {
         let progress = |done: usize, total: usize| {
             if done.is_multiple_of(PROGRESS_STEPS) {
                 output::note(&format!("{}: {done} of {total}", self.name));
             }
         };
-        work(bench::Bench { repository: &self.repository, head: self.head, extractor: &parsers(), progress: &progress })
+        work(bench::BrainBench { repository: &self.repository, tip: self.head, extractor: &parsers(), progress: &progress })
             .map_err(failure)
     }
 }
@@ -201,7 +201,7 @@ impl Bench {
     }
 
     /// Measures how often the brain's answers are right, in each clone.
-    fn quality(&self, source: &Source) -> Result<Report, Failure> {
+    fn quality(&self, source: &Source) -> Result<QualityReport, Failure> {
         let earlier = self.against.as_deref().map(earlier_runs).transpose()?.unwrap_or_default();
         let named = self.clones.iter().map(|it| Pinned::named(it, source.at.as_deref()));
         let mut clones: Vec<Pinned> = named.collect::<Result<_, _>>()?;
@@ -215,18 +215,18 @@ impl Bench {
             // clone.
             let other = unrelated.as_ref().or((clones.len() > 1).then_some(next));
             runs.push(clone.measure(|bench| {
-                let other = other.map(|it| bench::Bench { repository: &it.repository, head: it.head, ..bench });
+                let other = other.map(|it| bench::BrainBench { repository: &it.repository, tip: it.head, ..bench });
                 bench.quality(&clone.name, self.tasks.into(), other.as_ref())
             })?);
         }
-        Ok(Report::new(runs, &earlier))
+        Ok(QualityReport::new(runs, &earlier))
     }
 }
 
-fn earlier_runs(path: &Path) -> Result<Vec<Run>, Failure> {
+fn earlier_runs(path: &Path) -> Result<Vec<QualityRun>, Failure> {
     #[derive(Deserialize)]
     struct Earlier {
-        runs: Vec<Run>,
+        runs: Vec<QualityRun>,
     }
     let invalid = |why: String| {
         let text = format!("cannot read the earlier run {}: {why}", path.display());
@@ -239,7 +239,7 @@ fn earlier_runs(path: &Path) -> Result<Vec<Run>, Failure> {
 }
 
 /// Runs the speed benchmark. Queries and cost measurements start this program as a new process, with a temporary cache.
-fn speed(clone: &Pinned, tasks: u16) -> Result<bench::Speed, Failure> {
+fn speed(clone: &Pinned, tasks: u16) -> Result<bench::SpeedReport, Failure> {
     let cache = tempfile::tempdir()
         .map_err(|it| Failure::new(ExitCode::Error, format!("cannot create a temporary folder: {it}")))?;
     let folder = clone.repository.work_tree().unwrap_or(clone.repository.common_dir());
@@ -261,7 +261,7 @@ fn speed(clone: &Pinned, tasks: u16) -> Result<bench::Speed, Failure> {
             Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned()))
         }
     };
-    let programs = Programs {
+    let programs = SpeedCallbacks {
         query: &|query, words| program(&[query, "--", words]).map(drop),
         cost: &|every| Ok(serde_json::from_slice(&program(&["bench", "cost", &every.to_string()])?)?),
         parse: redlatch_brain_extract::parse_only,

@@ -2,7 +2,7 @@
 //! verifier, the target of `impact` is a git revision, or the caller's clone has work that has not landed and that the
 //! service therefore cannot see.
 
-use redlatch_brain_graph::{Folder, Repository};
+use redlatch_brain_graph::{Folder, IndexedRepository};
 use redlatch_brain_model::{Answer, HitKind, Impact, Limit, LimitKind, Request};
 use redlatch_client::{ExitCode, Failure};
 
@@ -100,19 +100,19 @@ fn lag(text: String) -> Limit {
 }
 
 /// Whether `HEAD` has commits that `landed` lacks. `None` if the clone lacks that commit.
-fn is_ahead(clone: &Repository, landed: &str) -> Option<bool> {
+fn is_ahead(clone: &IndexedRepository, landed: &str) -> Option<bool> {
     let landed = clone.resolve(landed).ok()?.to_string();
     Some(clone.run(&["merge-base", "--is-ancestor", "HEAD", &landed], &[]).is_err())
 }
 
 /// Whether a remote-tracking branch contains `HEAD`.
-fn is_pushed(clone: &Repository) -> bool {
+fn is_pushed(clone: &IndexedRepository) -> bool {
     clone.run(&["rev-list", "-1", "HEAD", "--not", "--remotes", "--"], &[]).is_ok_and(|it| it.is_empty())
 }
 
 #[cfg(test)]
 mod tests {
-    use redlatch_brain_extract::InProcess;
+    use redlatch_brain_extract::InProcessExtractor;
     use redlatch_brain_memory::Organism;
     use redlatch_brain_model::Verdict;
     use serde_json::{Value, json};
@@ -134,7 +134,7 @@ mod tests {
     }
 
     fn ask(clone: &Checkout, at: Option<&str>, request: &Request) -> Result<Answer, Failure> {
-        let asking = local::Asking { at, subject: Some("ann"), organism: Organism::default(), extractor: &InProcess };
+        let asking = local::Asking { at, subject: Some("ann"), organism: Organism::default(), extractor: &InProcessExtractor };
         clone.answer(request, &asking)
     }
 

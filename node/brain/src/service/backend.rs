@@ -12,8 +12,8 @@ use std::time::Duration;
 use redlatch_base::Ignore;
 use redlatch_base::exit::{ExitCode, Failure, chain};
 use redlatch_base::{file, world};
-use redlatch_brain_extract::Parsers;
-use redlatch_brain_graph::{self as graph, ObjectId, Paths, Plan, Repository, Snapshot, View};
+use redlatch_brain_extract::ParserPool;
+use redlatch_brain_graph::{self as graph, ObjectId, PermittedPaths, IngestPlan, IndexedRepository, Snapshot, View};
 use redlatch_brain_memory::checkpoint::Checkpoints;
 use redlatch_brain_memory::{Brain, Caller, Marks, Organism};
 use redlatch_brain_model::{Answer, Request};
@@ -37,7 +37,7 @@ const GIT_OUTPUT_BYTES_MAX: u64 = 1 << 20;
 #[derive(Clone)]
 pub(super) struct Source {
     pub(super) url: Option<String>,
-    pub(super) paths: Paths,
+    pub(super) paths: PermittedPaths,
 }
 
 impl PartialEq for Source {
@@ -48,7 +48,7 @@ impl PartialEq for Source {
 
 /// A snapshot with the clone that has its files.
 pub(super) struct Ingested {
-    repository: Repository,
+    repository: IndexedRepository,
     pub(super) snapshot: Snapshot,
     /// The journal's position before the fetch.
     position: u64,
@@ -65,7 +65,7 @@ pub(super) struct Question {
 
 pub(super) struct Disk {
     data: PathBuf,
-    parsers: Parsers,
+    parsers: ParserPool,
     gardener: Gardener,
     pub(super) stores: Stores,
     /// The journal's latest position.
@@ -128,7 +128,7 @@ fn fetch(clone: &Path, url: &str, branch: &str, head: ObjectId, is_cancelled: &A
 }
 
 impl Disk {
-    pub(super) fn open(data: &Path, parsers: Parsers) -> Result<Disk, Failure> {
+    pub(super) fn open(data: &Path, parsers: ParserPool) -> Result<Disk, Failure> {
         let unstarted = |error| Failure::new(ExitCode::Error, format!("cannot start the parsers: {error}"));
         for protection in parsers.missing_protections().map_err(unstarted)? {
             tracing::warn!(%protection, "the parsers run without this protection");
@@ -216,7 +216,7 @@ impl Backend for Disk {
             return Ok(None);
         };
         let open = || {
-            let repository = Repository::open(&self.clone_of(name))?;
+            let repository = IndexedRepository::open(&self.clone_of(name))?;
             let snapshot = Snapshot::open(&checkpoint.snapshot)?;
             repository.resolve(&snapshot.commit().to_string())?;
             Ok::<_, graph::Error>((
@@ -254,8 +254,8 @@ impl Backend for Disk {
             return Ok(None);
         }
         fetch(&clone, url, branch, head, is_cancelled)?;
-        let repository = Repository::open(&clone).map_err(text)?;
-        let plan = Plan {
+        let repository = IndexedRepository::open(&clone).map_err(text)?;
+        let plan = IngestPlan {
             commit: repository.resolve(FETCHED).map_err(text)?,
             paths: &source.paths,
             previous: previous.map(|it| &it.snapshot),
@@ -266,10 +266,10 @@ impl Backend for Disk {
         };
         let built = match graph::ingest(&repository, &plan) {
             // The previous snapshot is damaged, so build the new one without it.
-            Err(graph::Error::Corrupt) => graph::ingest(&repository, &Plan { previous: None, ..plan }),
+            Err(graph::Error::Corrupt) => graph::ingest(&repository, &IngestPlan { previous: None, ..plan }),
             other => other,
         };
-        let (snapshot, _) = built.map_err(text)?;
+        let snapshot = built.map_err(text)?.snapshot;
         Ok(Some(Ingested { snapshot, repository, position }))
     }
 

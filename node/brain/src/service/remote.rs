@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use redlatch_base::transport::{self, Failed, Link};
 use redlatch_base::world::{self, Monotonic};
-use redlatch_brain_graph::Repository;
+use redlatch_brain_graph::IndexedRepository;
 use redlatch_brain_memory::{is_write, receive, sign};
 use redlatch_brain_model::{Answer, Request};
 use redlatch_client::{Client, ExitCode, Failure};
@@ -32,7 +32,7 @@ pub async fn ask(
     repository: Option<&str>,
     request: &Request,
     min_revision: u64,
-    clone: Option<&Repository>,
+    clone: Option<&IndexedRepository>,
 ) -> Result<Answer, Failure> {
     let repository = repository.unwrap_or_default();
     let link = client.brain_link(repository).await?;

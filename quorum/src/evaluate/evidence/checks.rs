@@ -55,7 +55,7 @@ pub(super) async fn judge(
             is_defining: &is_defining,
             reads_sources: check.reads_sources(),
             // From the feature level of these rules on, the journal accepts only receipts with typed notes.
-            is_covering: checked.notes.is_some(),
+            has_level12_rules: checked.notes.is_some(),
         };
         judge_definition(quarantine, case, landing, (check, checked, criteria), &paths, report).await?;
         judge_tests(quarantine, case, landing, (check, checked, criteria), &paths, report).await?;

@@ -19,7 +19,7 @@ use std::time::Duration;
 use http::uri::PathAndQuery;
 use prost::Message;
 use redlatch_admin::dev::{self, Child};
-use redlatch_admin::found::init::certificates::Authority;
+use redlatch_admin::found::init::certificates::CertificateAuthority;
 use redlatch_admin::found::init::configs;
 use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
@@ -142,7 +142,7 @@ impl Etcd {
         let genesis = setup::read_genesis(&organism.join("genesis.cbor"))?;
         let id = genesis.record().organism_id();
         let places = places(id, folder)?;
-        let authority = Authority::open(&organism.join("authority"))?;
+        let authority = CertificateAuthority::open(&organism.join("authority"))?;
         let mut tls = Tls {
             organism: id.to_string(),
             certificate: organism.join("clients/agent/tls.pem"),

@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use redlatch_admin::found::init::Shape;
+use redlatch_admin::found::init::InitOptions;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::Access;
 use redlatch_base::world::Monotonic;
@@ -87,7 +87,7 @@ pub(super) async fn run(arguments: &Growth, common: &Common) -> Done {
     // Check the picture's destination first, because the measurement takes many minutes.
     let picture = arguments.out.as_deref().map(output::destination);
     let picture = picture.transpose()?;
-    let mut measuring = Measuring::start(&Shape::for_benchmarks()?, common).await?;
+    let mut measuring = Measuring::start(&InitOptions::for_benchmarks()?, common).await?;
     let mut actions = 0;
     let mut points = Vec::new();
     for target in targets(arguments.to) {
@@ -110,7 +110,7 @@ fn targets(to: u64) -> impl Iterator<Item = u64> {
 }
 
 impl Measuring {
-    async fn start(shape: &Shape, common: &Common) -> Result<Measuring, Failure> {
+    async fn start(shape: &InitOptions, common: &Common) -> Result<Measuring, Failure> {
         let organism = Organism::start_as(shape).await?;
         let common = organism.common(common);
         let client = common.current_client("agent").await?;

@@ -11,8 +11,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use redlatch_admin::dev::{self, Process, Processes};
-use redlatch_admin::found::init::{self, Shape};
+use redlatch_admin::dev::{self, DevProcess, Processes};
+use redlatch_admin::found::init::{self, InitOptions};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::waiting::waiting_for;
 use redlatch_base::world::{self, Monotonic};
@@ -45,11 +45,11 @@ impl Organism {
     /// # Errors
     /// [`Failure`] if the folder cannot be written, or if a process does not become ready.
     pub(super) async fn start() -> Result<Organism, Failure> {
-        Organism::start_as(&Shape::for_benchmarks()?).await
+        Organism::start_as(&InitOptions::for_benchmarks()?).await
     }
 
     /// Like [`Organism::start`], for an organism of another shape.
-    pub(super) async fn start_as(shape: &Shape) -> Result<Organism, Failure> {
+    pub(super) async fn start_as(shape: &InitOptions) -> Result<Organism, Failure> {
         let mut starts = 1;
         loop {
             match Organism::try_start(shape).await {
@@ -59,7 +59,7 @@ impl Organism {
         }
     }
 
-    async fn try_start(shape: &Shape) -> Result<Organism, Failure> {
+    async fn try_start(shape: &InitOptions) -> Result<Organism, Failure> {
         let temporary = temporary_folder()?;
         let folder = temporary.path().join("organism");
         output::note(&format!("starting an organism in {}", folder.display()));
@@ -131,7 +131,7 @@ impl Organism {
     /// # Errors
     /// [`Failure`] if a process has ended.
     pub(super) fn lower_priority(&self, names: &[&str], steps: i32) -> Result<(), Failure> {
-        let lower = |it: &Process| lower_priority(it.child.pid(), steps);
+        let lower = |it: &DevProcess| lower_priority(it.child.pid(), steps);
         self.named(names)
             .try_for_each(lower)
             .map_err(|error| Failure::new(ExitCode::Error, format!("cannot lower the priority of a process: {error}")))
@@ -143,7 +143,7 @@ impl Organism {
         }
     }
 
-    fn named(&self, names: &[&str]) -> impl Iterator<Item = &Process> {
+    fn named(&self, names: &[&str]) -> impl Iterator<Item = &DevProcess> {
         let processes = self.processes.all().iter();
         processes.filter(move |it| names.contains(&it.name.as_str()))
     }

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use clap::Args;
 use futures::future::try_join_all;
-use redlatch_admin::found::init::Shape;
+use redlatch_admin::found::init::InitOptions;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::{ComparedRow, ComparedRows};
 use redlatch_client::approve::Approve;
@@ -138,7 +138,7 @@ impl Team {
         };
         // A development organism always has the first agent and the first runner, so only the others are added.
         let node_count = 3;
-        let shape = Shape::on_hosts(node_count, &agents[1..], |_| Ipv4Addr::LOCALHOST.into());
+        let shape = InitOptions::on_hosts(node_count, &agents[1..], |_| Ipv4Addr::LOCALHOST.into());
         let mut organism = Organism::start_as(&shape.with_checks(vec![check.record().map_err(failed)?])).await?;
         let folder = organism.folder();
         project::create_gated(folder, Content::Generated(FILES)).await?;

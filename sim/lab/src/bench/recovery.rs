@@ -158,7 +158,7 @@ mod tests {
     fn reads_the_timing_of_a_new_organism() {
         let folder = tempfile::tempdir().expect("a folder");
         let organism = folder.path().join("organism");
-        init::make(&organism, &init::Shape::default()).expect("made");
+        init::make(&organism, &init::InitOptions::default()).expect("made");
         assert!(!election_max(&organism).expect("valid").is_zero());
     }
 

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use redlatch_admin::dev::{Child, Program};
-use redlatch_admin::found::init::{self, Shape};
+use redlatch_admin::dev::{Child, ProcessCommand};
+use redlatch_admin::found::init::{self, InitOptions};
 use redlatch_base::Ignore;
 use redlatch_base::file::{self, Access};
 use redlatch_base::world::{self, Monotonic};
@@ -44,7 +44,7 @@ command = """echo '{"verdict": "APPROVE", "summary": "a drill"}'"""
 pub(super) struct Hosts(Mutex<BTreeMap<String, Host>>);
 
 struct Host {
-    program: Program,
+    program: ProcessCommand,
     disk: PathBuf,
     /// `None` while a fault keeps the service down.
     service: Option<Child>,
@@ -85,7 +85,7 @@ impl Hosts {
             runners: vec![RUNNER.to_owned()],
             ..Check::default()
         };
-        let shape = Shape::on_hosts(nodes, agents, network::address).with_reviewer(REVIEWER);
+        let shape = InitOptions::on_hosts(nodes, agents, network::address).with_reviewer(REVIEWER);
         init::make(Path::new(FOLDER), &shape.with_checks(vec![check.record().map_err(failed)?]))?;
         let config = Path::new(FOLDER).join(format!("clients/{REVIEWER}/runner.toml"));
         let settings = [&file::read_file(&config)?[..], APPROVING_PROGRAM.as_bytes()].concat();
@@ -212,7 +212,7 @@ impl Hosts {
 
 impl Host {
     fn of(name: &str) -> Result<Host, Failure> {
-        let program = Program::find(Path::new(FOLDER), name)?;
+        let program = ProcessCommand::find(Path::new(FOLDER), name)?;
         let is_client = [GATE, EFFECTOR, RUNNER, REVIEWER].contains(&name);
         let disk = program.file.with_file_name(if is_client { "state" } else { "data" });
         Ok(Host { program, disk, service: None, ended: None, wrapper: String::new() })

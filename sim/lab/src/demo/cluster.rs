@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, FromArgMatches};
-use redlatch_admin::dev::{DevArguments, Process, Processes};
+use redlatch_admin::dev::{DevArguments, DevProcess, Processes};
 use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
@@ -302,6 +302,6 @@ impl DemoCluster {
     }
 }
 
-fn print_process(process: &Process) -> Result<(), Failure> {
+fn print_process(process: &DevProcess) -> Result<(), Failure> {
     print_detail(&process.name, &format!("process {}, ready", process.child.pid()))
 }

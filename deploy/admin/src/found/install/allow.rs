@@ -2,7 +2,7 @@
 //!
 //! Besides the addresses of `--allow`, the firewall accepts the *seats* (the parties of the roster) that call this
 //! process. Verifiers call the sentinel, and the sentinel calls the actuator. The addresses of these seats come from
-//! the bundle or act that is being installed, and are stored in the party's folder as `Callers`.
+//! the bundle or act that is being installed, and are stored in the party's folder as `AllowedCallers`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,7 +11,7 @@ use redlatch_client::{ExitCode, Failure};
 
 use super::public_file::PublicFile;
 use crate::Advised;
-use crate::firewall::{self, Callers, Wanted};
+use crate::firewall::{self, AllowedCallers, WantedRules};
 use crate::found::enrolment::PartyRole;
 use crate::found::system::is_empty;
 
@@ -40,7 +40,7 @@ impl FirewallRequest<'_> {
         if !self.allow.is_empty() {
             return self.load();
         }
-        match Callers::read(self.folder)? {
+        match AllowedCallers::read(self.folder)? {
             None if self.is_needed => {
                 Err(Failure::new(ExitCode::Usage, format!("the {} has no firewall", self.role)).hint(NAME_CALLERS))
             }
@@ -53,10 +53,10 @@ impl FirewallRequest<'_> {
 
     fn load(&self) -> Result<Advised<Vec<String>>, Failure> {
         let _lock = firewall::lock(self.folder)?;
-        let stored = Callers::read(self.folder)?;
+        let stored = AllowedCallers::read(self.folder)?;
         let is_first = stored.is_none();
         let has_new_seats = stored.as_ref().is_none_or(|it| it.bundle != self.public.fingerprint());
-        let wanted = block_on(Wanted::find(self.folder, self.callers(stored.unwrap_or_default())))?;
+        let wanted = block_on(WantedRules::find(self.folder, self.callers(stored.unwrap_or_default())))?;
         let refuse = |why: &str, hint: &str| {
             Err(Failure::new(ExitCode::Refused, format!("the firewall is unchanged, because {why}")).hint(hint))
         };
@@ -78,7 +78,7 @@ impl FirewallRequest<'_> {
 
     /// Returns the stored callers, updated with this request. The seats are replaced only if the bundle or act differs
     /// from the stored one, because the administrator may have corrected their addresses.
-    fn callers(&self, mut stored: Callers) -> Callers {
+    fn callers(&self, mut stored: AllowedCallers) -> AllowedCallers {
         let role = self.role;
         let bundle = self.public.fingerprint();
         if let PublicFile::Bundle(file) = self.public
@@ -99,12 +99,12 @@ impl FirewallRequest<'_> {
         }
         // Port 22 is the default, so only other ssh ports are stored.
         stored.ssh_ports.extend(firewall::ssh_ports_in_use().into_iter().filter(|it| *it != 22));
-        Callers { role: role.to_string(), bundle, allow: self.allow.iter().cloned().collect(), ..stored }
+        AllowedCallers { role: role.to_string(), bundle, allow: self.allow.iter().cloned().collect(), ..stored }
     }
 }
 
 /// Runs `work` to its end on a new thread, because the caller's thread may already have an async runtime.
-fn block_on(work: impl Future<Output = Result<Wanted, Failure>> + Send) -> Result<Wanted, Failure> {
+fn block_on(work: impl Future<Output = Result<WantedRules, Failure>> + Send) -> Result<WantedRules, Failure> {
     let run = || match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime.block_on(work),
         Err(error) => Err(Failure::new(ExitCode::Error, format!("cannot start the async runtime: {error}"))),

@@ -14,8 +14,8 @@ use redlatch_client::config::is_unset;
 use redlatch_client::{Failure, environment};
 
 use super::public_file::PublicFile;
-use crate::firewall::Network;
-use crate::found::configs::Repository;
+use crate::firewall::IpRange;
+use crate::found::configs::RepositorySource;
 use crate::found::configs::verifiers::GitHost;
 use crate::found::enrolment::{self, PartyRole};
 use crate::found::provider::{Provider, REVIEWER, WORKER};
@@ -47,7 +47,7 @@ pub struct Install {
     /// A repository that a verifier judges, or a runner service or a brain uses, and the path or URL from which it fetches candidates; may be
     /// repeated. For a git gate, the repository that it protects.
     #[arg(long, value_name = "NAME=PATH-OR-URL", value_parser = repository)]
-    pub repository: Vec<Repository>,
+    pub repository: Vec<RepositorySource>,
     /// A verifier fetches added repositories only below this URL or folder; may be repeated. Default: beside each
     /// --repository. Other services use their login there.
     #[arg(long, value_name = "PREFIX")]
@@ -107,7 +107,7 @@ pub struct Install {
 /// Parses a value of `--allow`.
 fn allowed_address(text: &str) -> Result<String, &'static str> {
     let text = text.trim().to_lowercase();
-    let is_valid = Network::parse(&text).is_some() || enrolment::check_address(&text).is_ok();
+    let is_valid = IpRange::parse(&text).is_some() || enrolment::check_address(&text).is_ok();
     is_valid.then_some(text).ok_or("write an IP address, a range like 192.0.2.0/24, or a host name, without a port")
 }
 
@@ -130,13 +130,13 @@ impl Install {
         let (uses_https, uses_ssh) = self.protocols(role)?;
         let has_url = self.repository.iter().any(|it| !is_unset(&it.source));
         let has_login = self.token_file.is_some() || self.ssh_key.is_some() || self.authority.is_some();
-        let listens = role.has_seat() || role == Brain || is_effector;
+        let listens = role.is_roster_member() || role == Brain || is_effector;
         let repository_count = self.repository.len();
-        let asks_brain = !role.has_seat() && !matches!(role, Gate | Brain);
+        let asks_brain = !role.is_roster_member() && !matches!(role, Gate | Brain);
         // Each row: the option, whether it is given, whether it has an effect, and which party it is for.
         let tolerated = [
             ("--listen", self.listen.is_some(), listens, "a party that accepts calls"),
-            ("--repository", repository_count > 0, fetches || !role.has_seat(), "a party that uses a repository"),
+            ("--repository", repository_count > 0, fetches || !role.is_roster_member(), "a party that uses a repository"),
             ("a second --repository", repository_count > 1, role != Gate, "a party that is not an executor"),
             ("the URL in --repository", has_url, role != Gate, "other parties (a git gate takes --repo or --connect)"),
             (
@@ -239,14 +239,14 @@ fn is_ssh(url: &str) -> bool {
 }
 
 /// Parses `NAME=PATH-OR-URL`. Makes a path absolute, because the process runs in another folder.
-pub(crate) fn repository(text: &str) -> Result<Repository, String> {
+pub(crate) fn repository(text: &str) -> Result<RepositorySource, String> {
     let (name, source) = text.split_once('=').unwrap_or((text, ""));
     let source = if source.is_empty() || source.contains(':') {
         PathBuf::from(source)
     } else {
         std::path::absolute(source).map_err(|error| error.to_string())?
     };
-    Ok(Repository { name: name.to_owned(), source })
+    Ok(RepositorySource { name: name.to_owned(), source })
 }
 
 pub(super) fn absolute(path: &Path) -> Result<PathBuf, Failure> {

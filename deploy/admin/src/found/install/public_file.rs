@@ -15,11 +15,11 @@ use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{Genesis, fingerprint};
 use redlatch_types::{Canonical, Digest, OrganismId};
 
-use crate::found::act_file::{ActFile, EncodedActFile, Pinned};
+use crate::found::act_file::{ActFile, EncodedActFile, PinnedFiles};
 use crate::found::admission::{AdmissionFile, EncodedAdmissionFile};
 use crate::found::authority::self_signed;
 use crate::found::bundle::Bundle;
-use crate::found::configs::{self, HostSettings, Surroundings};
+use crate::found::configs::{self, HostSettings, OrganismSettings};
 use crate::found::enrolment::Enrolment;
 use crate::found::plan::Plan;
 use crate::found::{certificates, enrol, genesis};
@@ -98,7 +98,7 @@ impl PublicFile {
     pub(super) fn check_party(&self, party: &Enrolment) -> Result<(), Failure> {
         match self {
             PublicFile::Bundle(it) => check_enrolled(party, &it.plan),
-            PublicFile::Act(it) if it.seats(party) => Ok(()),
+            PublicFile::Act(it) if it.admits(party) => Ok(()),
             PublicFile::Act(_) => {
                 let text =
                     format!("the act does not name {} with the fingerprint {}", party.party(), party.fingerprint());
@@ -146,7 +146,7 @@ impl PublicFile {
         issued: Option<&Path>,
     ) -> Result<Vec<(&'static str, Vec<u8>)>, Failure> {
         let mut settings = toml::Table::new();
-        let (mut files, surroundings) = match self {
+        let (mut files, organism_settings) = match self {
             PublicFile::Bundle(it) => {
                 let mut files = vec![
                     ("genesis.cbor", it.record.genesis.to_canonical()),
@@ -154,7 +154,7 @@ impl PublicFile {
                     (CERTIFICATE, certificate(it, party)?.to_vec()),
                 ];
                 files.extend(configs::builds(&it.plan, party.role).map(|it| ("builds.txt", it.into_bytes())));
-                (files, Surroundings::of_bundle(it)?)
+                (files, OrganismSettings::of_bundle(it)?)
             }
             PublicFile::Admission(it) => {
                 let files = vec![
@@ -163,12 +163,12 @@ impl PublicFile {
                     (CERTIFICATE, admitted_certificate(it, party, folder, issued)?),
                     ("tls/roster.cbor", it.roster.to_canonical()),
                 ];
-                (files, it.surroundings(party.port_offset))
+                (files, it.organism_settings(party.port_offset))
             }
             PublicFile::Act(it) => {
                 let setup = &it.record.setup;
                 let expires_at = world::now_unix_ms() + FIRST_CERTIFICATE_MS;
-                let pinned = Pinned::find(party.role, &it.act.roster, &setup.pinned)?;
+                let pinned = PinnedFiles::find(party.role, &it.act.roster, &setup.pinned)?;
                 let mut files = vec![
                     ("genesis.cbor", setup.genesis.to_canonical()),
                     ("tls/ca.pem", setup.authority.0.clone()),
@@ -177,11 +177,11 @@ impl PublicFile {
                 ];
                 files.extend(pinned.files);
                 settings = pinned.settings;
-                (files, it.surroundings(party))
+                (files, it.organism_settings(party))
             }
         };
         files.insert(1, ("trust-policy.txt", genesis::policy(self.genesis())?.to_string().into_bytes()));
-        for (name, text) in configs::print(party, &surroundings, host)? {
+        for (name, text) in configs::print(party, &organism_settings, host)? {
             files.push((name, configs::with_settings(text, &settings)?.into_bytes()));
         }
         files.push((self.name(), self.to_bytes()));
@@ -222,7 +222,7 @@ fn self_signed_certificate(
     let key = enrol::tls_key(&folder.join("tls/tls.key"))?;
     // The validity begins a day early, because clocks differ. It ends a second early, because a certificate stays valid
     // during its whole last second.
-    let validity = (world::now_unix_ms().saturating_sub(DAY_MS), expires_at.saturating_sub(1_000));
+    let validity = world::now_unix_ms().saturating_sub(DAY_MS)..=expires_at.saturating_sub(1_000);
     Ok(self_signed(&certificates::identity(organism, party)?, &key, validity)?.into_bytes())
 }
 

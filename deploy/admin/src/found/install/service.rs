@@ -74,7 +74,7 @@ impl Service {
         }
         let data = arguments.data.as_deref().map(absolute).transpose()?;
         let outside_data = data.filter(|data| account.as_ref().is_some_and(|it| !data.starts_with(&it.home)));
-        let is_client = !is_gate && !role.has_seat();
+        let is_client = !is_gate && !role.is_roster_member();
         // In a container, this process already runs as the account of a client's service, such as a runner.
         let account = account.or_else(|| {
             let (home, _) = system.unit_folders(role, &folder)?;

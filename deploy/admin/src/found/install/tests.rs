@@ -20,7 +20,7 @@ use super::super::plan::Plan;
 use super::super::{certificates, genesis, samples};
 use super::options::repository;
 use super::*;
-use crate::found::authority::{Authority, AuthorityFiles};
+use crate::found::authority::{CertificateAuthority, AuthorityFiles};
 
 /// An enrolled host, and the bundle of its organism.
 struct Host {
@@ -46,7 +46,7 @@ impl Host {
         let (party, number) = parties.find(|(party, _)| party.role == role).expect("a party with this role");
         let tls = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
         party.tls_key = BASE64_STANDARD.encode(tls.subject_public_key_info());
-        if role.has_seat() {
+        if role.is_roster_member() {
             party.address = "192.0.2.1".to_owned();
         }
         let party = party.clone();
@@ -113,7 +113,7 @@ impl Host {
 
     fn install_with(&self, arguments: &Install) -> Result<InstalledFiles, Failure> {
         let public = PublicFile::Bundle(Box::new(self.bundle.clone()));
-        let installation = Installation::new(&self.system, arguments, &public)?;
+        let installation = PartyInstallation::new(&self.system, arguments, &public)?;
         installation.confirm(&Reporter::default(), |_| Ok(false))?;
         installation.write()
     }
@@ -151,12 +151,12 @@ fn bundle(plan: &Plan, created_at: u64) -> Bundle {
     let root = SigningKey::from_seed([9; 32]);
     let genesis = genesis::of(plan, root.public_key(), created_at, Digest::ZERO);
     let genesis = genesis.expect("a genesis");
-    let files = AuthorityFiles::draw("test authority").expect("an authority");
-    let authority = Authority::of_pem(&files.certificate, &files.key).expect("an authority");
+    let files = AuthorityFiles::generate("test authority").expect("an authority");
+    let authority = CertificateAuthority::of_pem(&files.certificate, &files.key).expect("an authority");
     let issued = certificates::issue(&authority, &genesis, plan).expect("certificates");
     let sealed = Envelope::seal(genesis.scope(), &root, &genesis);
     let authority = files.certificate.into_bytes();
-    Bundle::seal(&root, sealed, plan, authority, issued).expect("a bundle")
+    Bundle::sign(&root, sealed, plan, authority, issued).expect("a bundle")
 }
 
 #[test]
@@ -210,7 +210,7 @@ fn only_an_agent_becomes_a_worker_and_never_its_own_reviewer() {
     agent.assert_refused(&both, "an agent of their own");
 
     let (arguments, public) = (as_worker(&agent), PublicFile::Bundle(Box::new(agent.bundle.clone())));
-    let installation = Installation::new(&agent.system, &arguments, &public).expect("its bundle");
+    let installation = PartyInstallation::new(&agent.system, &arguments, &public).expect("its bundle");
     installation.write().expect("written");
     let next = installation.next_step();
     // A repeat without the option keeps the service.
@@ -243,7 +243,7 @@ fn tells_persons_to_agree_and_operators_to_start() {
         let host = Host::new(role);
         let arguments = host.arguments();
         let public = PublicFile::Bundle(Box::new(host.bundle.clone()));
-        let installation = Installation::new(&host.system, &arguments, &public).expect("its bundle");
+        let installation = PartyInstallation::new(&host.system, &arguments, &public).expect("its bundle");
         let next = installation.next_step();
         assert!(next.contains(command), "{next}");
     }
@@ -307,9 +307,9 @@ fn a_repeat_finishes_what_was_cut_off() {
     for name in ["bundle", "node.toml"] {
         std::fs::remove_file(host.path(name)).expect("removed");
     }
-    file::create_private_folder(&host.path(STAGING).join("tls")).expect("created");
+    file::create_private_folder(&host.path(STAGING_FOLDER).join("tls")).expect("created");
     assert_eq!(host.install().written, ["node.toml", "bundle"]);
-    assert!(!host.path(STAGING).exists());
+    assert!(!host.path(STAGING_FOLDER).exists());
 }
 
 #[test]
@@ -377,7 +377,7 @@ fn refuses_a_certificate_that_peers_would_reject() {
     let early = Host::founded_at(PartyRole::Node, now + 3 * certificates::DAY_MS);
     early.assert_refused(&early.arguments(), "is not valid before");
     let mut host = Host::new(PartyRole::Node);
-    let other = AuthorityFiles::draw("other authority").expect("an authority");
+    let other = AuthorityFiles::generate("other authority").expect("an authority");
     host.bundle.record.authority = Bytes(other.certificate.into_bytes());
     host.assert_refused(&host.arguments(), "another authority");
 }
@@ -435,7 +435,7 @@ fn one_request_serves_a_node_and_a_verifier_for_later_repositories() {
     node.packaged("redlatch-node", &settings);
     let (arguments, uid) = host.packaged("redlatch-verifier", &host.system.folder_for(PartyRole::Verifier, &settings));
     let arguments = Install { folder: settings, fetch_from: vec!["https://git.example/team".to_owned()], ..arguments };
-    let (first, second) = requests(&host.system, &arguments, &PublicFile::Bundle(Box::new(host.bundle.clone())));
+    let HostRequests { main: first, verifier: second } = requests(&host.system, &arguments, &PublicFile::Bundle(Box::new(host.bundle.clone())));
     assert!(first.folder == arguments.folder && first.fetch_from.is_empty());
     host.install_with(&second.expect("a verifier")).expect("installed");
     host.assert_private(uid, &["var/lib/redlatch-verifier"]);
@@ -574,6 +574,6 @@ fn an_instance_gets_its_own_unit_data_and_ports() {
     }
     assert!(host.text("etc/systemd/system/redlatch-verifier@v1.service").contains("User=redlatch-verifier-v1"));
     assert_eq!(host.install_with(&arguments).expect("repeated"), InstalledFiles::default());
-    let others = configs::Surroundings::of_bundle(&host.bundle).expect("valid keys");
+    let others = configs::OrganismSettings::of_bundle(&host.bundle).expect("valid keys");
     assert_eq!(others.addresses.verifiers["v1"], "192.0.2.1:7510");
 }

@@ -7,10 +7,10 @@ use redlatch_client::Failure;
 use redlatch_types::limits::FAILURE_DOMAINS_MIN;
 use redlatch_types::records::Roster;
 
-use crate::found::configs::Addresses;
+use crate::found::configs::MemberAddresses;
 
 /// Refuses a roster whose seats, at these addresses, are not on separate servers.
-pub(super) fn check_separate(roster: &Roster, addresses: &Addresses) -> Result<(), Failure> {
+pub(super) fn check_separate(roster: &Roster, addresses: &MemberAddresses) -> Result<(), Failure> {
     let node_hosts = Vec::from_iter(addresses.nodes.values().map(|it| host(it)));
     let has_most_nodes = |server: &&str| 2 * node_hosts.iter().filter(|it| *it == server).count() >= node_hosts.len();
     // The distinct pairs of a verifier's server and its failure domain.
@@ -53,7 +53,7 @@ mod tests {
         }
         let at = |index: usize| format!("{}:{index}", &servers[index..=index]);
         let verifiers = roster.verifiers.iter().zip(3..).map(|(it, index)| (it.verifier_id.to_string(), at(index)));
-        let addresses = Addresses {
+        let addresses = MemberAddresses {
             peers: BTreeMap::new(),
             nodes: (0..3).map(|index| (format!("n{index}"), at(index))).collect(),
             verifiers: verifiers.collect(),

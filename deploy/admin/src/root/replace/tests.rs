@@ -104,7 +104,7 @@ fn a_new_sentinel_gets_the_latest_builds_and_the_whole_policy() {
     assert!(refusal(&successors, &act).contains("Cedar"));
     successors.learn_file(b"permit".to_vec()).expect("a text");
     let texts = successors.pinned_texts(&act.roster).expect("all texts");
-    let pinned = Pinned::find(PartyRole::Sentinel, &act.roster, &texts).expect("all texts");
+    let pinned = PinnedFiles::find(PartyRole::Sentinel, &act.roster, &texts).expect("all texts");
     let settings =
         "builds = './builds.txt'\n[rules]\npolicies = './policies.cedar'\n[[rules.tripwires]]\nname = 'wire'";
     assert_eq!(pinned.settings, settings.parse::<toml::Table>().expect("TOML"));

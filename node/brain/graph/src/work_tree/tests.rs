@@ -3,12 +3,12 @@
 use std::ops::ControlFlow;
 use std::os::unix::fs::symlink;
 
-use redlatch_brain_extract::InProcess;
+use redlatch_brain_extract::InProcessExtractor;
 use redlatch_brain_model::Impact;
 
 use super::*;
 use crate::testing::{Project, git};
-use crate::{Cache, Paths, Plan, View};
+use crate::{SnapshotCache, PermittedPaths, IngestPlan, View};
 
 const RETRY: &str = "def pause_for():\n    return 1\n";
 const CALLER: &str = "from retry import pause_for\npause_for()\n";
@@ -19,15 +19,15 @@ fn write(top: &Path, files: &[(&str, &str)]) {
 }
 
 fn read(top: &Path) -> WorkTree {
-    WorkTree::read(&Repository::open(top).unwrap(), &top.join("cache"))
+    WorkTree::read(&IndexedRepository::open(top).unwrap(), &top.join("cache"))
 }
 
 fn impact(top: &Path, target: &str) -> Answer {
-    let (tree, extractor) = (read(top), &InProcess);
+    let (tree, extractor) = (read(top), &InProcessExtractor);
     let (repository, commit) = (tree.repository(), tree.commit().unwrap());
     let plan =
-        Plan { commit, paths: &Paths::all(), previous: None, extractor, progress: &|_| ControlFlow::Continue(()) };
-    let cached = Cache::new(&top.join("cache")).get(repository, &plan).unwrap();
+        IngestPlan { commit, paths: &PermittedPaths::all(), previous: None, extractor, progress: &|_| ControlFlow::Continue(()) };
+    let cached = SnapshotCache::new(&top.join("cache")).get(repository, &plan).unwrap();
     let view = View { repository, snapshot: &cached.snapshot, generation: cached.generation, extractor };
     let request = Impact { target: tree.change(target), limit: None };
     let mut answer = view.impact(&request).unwrap();

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use redlatch_brain_model::Block;
 use redlatch_brain_model::report::Suggestion;
 
-use crate::kinds::{self, Role, folder};
+use crate::kinds::{self, FileRole, folder};
 use crate::snapshot::FileId;
 use crate::view::View;
 use crate::words::quoted;
@@ -56,7 +56,7 @@ pub(super) fn suggestions(
         let home = homes[file];
         groups.entry(home).or_insert_with(|| Group { folders: vec![home], ..Group::default() }).files.insert(file);
     }
-    let is_tests = |group: &Group<'_>| group.files.iter().all(|it| view.snapshot.files()[*it].role == Role::Test);
+    let is_tests = |group: &Group<'_>| group.files.iter().all(|it| view.snapshot.files()[*it].role == FileRole::Test);
     let test_homes = Vec::from_iter(groups.iter().filter(|(_, group)| is_tests(group)).map(|(home, _)| *home));
     for tests in test_homes {
         let mut used = references(uses, &groups[tests], &homes);
@@ -146,7 +146,7 @@ fn patterns(view: View<'_>, group: &Group<'_>, homes: &[&str]) -> Vec<String> {
     let others = files
         .iter()
         .enumerate()
-        .filter(|(id, it)| matches!(it.role, Role::Code | Role::Test) && !group.files.contains(id));
+        .filter(|(id, it)| matches!(it.role, FileRole::Code | FileRole::Test) && !group.files.contains(id));
     let mut foreign_folders = BTreeSet::from([""]);
     let mut foreign_kinds = BTreeSet::new();
     for path in others.map(|(_, file)| file.path.as_str()) {

@@ -11,7 +11,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use redlatch_base::short_id::{LookupError, ShortId};
-use redlatch_brain_graph::{Plan, View, ingest};
+use redlatch_brain_graph::{IngestPlan, View, ingest};
 use redlatch_brain_model::record::{Kind, Query, Recall, Record, State};
 use redlatch_brain_model::{Answer, Context, Impact, Limit, LimitKind, North, Seek, Verdict};
 
@@ -145,14 +145,14 @@ impl<'a> Call<'a> {
         let mut view = self.brain.view;
         let rebuilt_snapshot;
         if commit != view.snapshot.commit().to_string() {
-            let plan = Plan {
+            let plan = IngestPlan {
                 commit: view.repository.resolve(commit)?,
                 paths: self.brain.paths,
                 previous: Some(view.snapshot),
                 extractor: view.extractor,
                 progress: &|_| ControlFlow::Continue(()),
             };
-            rebuilt_snapshot = ingest(view.repository, &plan)?.0;
+            rebuilt_snapshot = ingest(view.repository, &plan)?.snapshot;
             // Only published snapshots get a generation number, and this one is built just for this query.
             view = View { snapshot: &rebuilt_snapshot, generation: 0, ..view };
         }

@@ -10,8 +10,8 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::process::Command;
 
-use redlatch_brain_extract::InProcess;
-use redlatch_brain_graph::{Plan, Repository, Snapshot, ingest};
+use redlatch_brain_extract::InProcessExtractor;
+use redlatch_brain_graph::{IngestPlan, IndexedRepository, Snapshot, ingest};
 use redlatch_brain_model::record::{Record, State};
 use redlatch_service::store::SimDisk;
 use redlatch_types::{Digest, SigningKey};
@@ -31,11 +31,11 @@ const FILES: [(&str, &str); 4] = [
 
 struct World {
     folder: tempfile::TempDir,
-    repository: Repository,
+    repository: IndexedRepository,
     snapshot: Snapshot,
     generation: u64,
     name: &'static str,
-    paths: Paths,
+    paths: PermittedPaths,
     store: Store,
     shared: Store,
     marks: Marks,
@@ -61,10 +61,10 @@ fn write(folder: &Path, files: &[(&str, &str)]) {
     git(folder, &["add", "--all"]);
 }
 
-fn snapshot_of(repository: &Repository, paths: &Paths) -> Snapshot {
+fn snapshot_of(repository: &IndexedRepository, paths: &PermittedPaths) -> Snapshot {
     let commit = repository.resolve("HEAD").unwrap();
-    let plan = Plan { commit, paths, previous: None, extractor: &InProcess, progress: &|_| ControlFlow::Continue(()) };
-    ingest(repository, &plan).unwrap().0
+    let plan = IngestPlan { commit, paths, previous: None, extractor: &InProcessExtractor, progress: &|_| ControlFlow::Continue(()) };
+    ingest(repository, &plan).unwrap().snapshot
 }
 
 fn key(subject: &str) -> SigningKey {
@@ -75,8 +75,8 @@ fn empty_store() -> Store {
     Store::over(SimDisk::new().open().unwrap()).unwrap()
 }
 
-fn without_secrets() -> Paths {
-    Paths::new(vec!["src".to_owned(), "HANDOVER.md".to_owned()], |it| it.starts_with("src/") || it == "HANDOVER.md")
+fn without_secrets() -> PermittedPaths {
+    PermittedPaths::new(vec!["src".to_owned(), "HANDOVER.md".to_owned()], |it| it.starts_with("src/") || it == "HANDOVER.md")
 }
 
 fn mission(id: &str, agent: &str) -> Mission {
@@ -105,21 +105,21 @@ impl World {
         git(folder.path(), &["init", "--quiet", "--initial-branch=main"]);
         write(folder.path(), &FILES);
         git(folder.path(), &["commit", "--quiet", "--message", "Start"]);
-        let repository = Repository::open(folder.path()).unwrap();
+        let repository = IndexedRepository::open(folder.path()).unwrap();
         let organism = Organism {
             is_founded: true,
             maintainers: ["mia".to_owned()].into(),
             keys: ["ann", "bob", "mia"].map(|it| (it.to_owned(), vec![key(it).public_key()])).into(),
-            served: [("app".to_owned(), Paths::all())].into(),
+            served: [("app".to_owned(), PermittedPaths::all())].into(),
             ..Organism::default()
         };
         World {
-            snapshot: snapshot_of(&repository, &Paths::all()),
+            snapshot: snapshot_of(&repository, &PermittedPaths::all()),
             folder,
             repository,
             generation: 1,
             name: "app",
-            paths: Paths::all(),
+            paths: PermittedPaths::all(),
             store: empty_store(),
             shared: empty_store(),
             marks: Marks::default(),
@@ -139,7 +139,7 @@ impl World {
         self.serve(self.paths.clone());
     }
 
-    fn serve(&mut self, paths: Paths) {
+    fn serve(&mut self, paths: PermittedPaths) {
         self.snapshot = snapshot_of(&self.repository, &paths);
         (self.paths, self.generation) = (paths, self.generation + 1);
     }
@@ -149,7 +149,7 @@ impl World {
             repository: &self.repository,
             snapshot: &self.snapshot,
             generation: self.generation,
-            extractor: &InProcess,
+            extractor: &InProcessExtractor,
         }
     }
 

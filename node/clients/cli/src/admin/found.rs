@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use redlatch_admin::admit::{self, Admit};
-use redlatch_admin::found::init::{self, Shape};
+use redlatch_admin::found::init::{self, InitOptions};
 use redlatch_admin::found::{self, Agree, Enrol, Gather, Sign, Start};
 use redlatch_client::answer::{CreatedOrganism, EnrolledParty, FoundingAnswer, FoundingPlan, SignedFounding};
 use redlatch_client::{ExitCode, Failure, Refusal, escape};
@@ -22,7 +22,7 @@ pub(crate) struct Init {
     #[arg(long, value_name = "DIR")]
     dev: Option<PathBuf>,
     #[command(flatten)]
-    shape: Shape,
+    shape: InitOptions,
 }
 
 #[derive(Subcommand)]

@@ -6,7 +6,7 @@ use std::path::Path;
 use clap::Subcommand;
 use redlatch_admin::doctor::{self, Doctor};
 use redlatch_admin::firewall::{self, Firewall};
-use redlatch_admin::found::{self, Agree, Install, Installed, renew};
+use redlatch_admin::found::{self, Agree, Install, InstallOutcome, renew};
 use redlatch_client::answer::{Diagnosis, FoundingAnswer, InstalledCertificate, InstalledParty, IssuedCertificates};
 use redlatch_client::{ExitCode, Failure, Unsuccessful};
 use redlatch_terminal::{Common, Done, output, screen};
@@ -26,7 +26,7 @@ pub(crate) enum CertificateCommand {
 }
 
 pub(crate) async fn install(request: &Install, common: &Common) -> Done {
-    let Installed { party, mut problem } = found::install(request, &output::reporter(), is_same_fingerprint)?;
+    let InstallOutcome { party, mut problem } = found::install(request, &output::reporter(), is_same_fingerprint)?;
     let mut agreement_text = String::new();
     if request.agree && problem.is_none() {
         match agree(Path::new(&party.answer.folder), common).await {

@@ -2,7 +2,7 @@
 //! `redlatch join`. `redlatch attach` connects a coding agent to redlatch's tools.
 
 use redlatch_admin::dev;
-use redlatch_admin::found::Installed;
+use redlatch_admin::found::InstallOutcome;
 use redlatch_admin::invite::{self, Invite, Join};
 use redlatch_client::Unsuccessful;
 use redlatch_door::Attach;
@@ -15,7 +15,7 @@ pub(crate) fn invite(request: &Invite, common: &Common) -> Done {
 }
 
 pub(crate) async fn join(request: &Join, common: &Common) -> Done {
-    let Installed { party, problem } = invite::join(request, &output::reporter()).await?;
+    let InstallOutcome { party, problem } = invite::join(request, &output::reporter()).await?;
     let done = common.print_result(Unsuccessful::unless(problem, party.answer), |it| {
         output::lines(&[("joined", it.party.clone()), ("organism", it.organism.clone()), ("folder", it.folder.clone())])
     });

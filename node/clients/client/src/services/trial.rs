@@ -8,7 +8,7 @@
 use std::path::{Path, PathBuf};
 
 use redlatch_base::exit::ExitCode;
-use redlatch_test_reports::{Outcome, Report};
+use redlatch_test_reports::{TestOutcome, TestReport};
 use redlatch_types::endpoint::as_typed;
 use redlatch_types::records::{CheckRule, GateVerdict, RefProtection, TestProtection, Text, path_matcher};
 use redlatch_types::{Bytes, Digest};
@@ -134,7 +134,7 @@ async fn judge(workspace: &Workspace<'_>, check: &CheckRule, head: &str) -> Resu
         broken => broken?,
     };
     let report = ran.seen.report.clone().unwrap_or_default();
-    let has_no_tests = workspace.test_protection == TestProtection::Report && report.count(Outcome::Passed) == 0;
+    let has_no_tests = workspace.test_protection == TestProtection::Report && report.count(TestOutcome::Passed) == 0;
     let (verdict, text) = match broken {
         None => {
             (TrialVerdict::NoSources, format!("passes on {head}, which has no source file that the trial could break"))
@@ -227,13 +227,13 @@ fn unread_text(check: &CheckRule, sources: &[(&str, &str)], seen: &Seen) -> Opti
 }
 
 /// How many tests have run, and what protects them.
-fn protection_text(check: &CheckRule, report: &Report) -> String {
+fn protection_text(check: &CheckRule, report: &TestReport) -> String {
     let protection = check.options.protection;
     match protection {
         TestProtection::Report if report.names_its_tests() => {
             format!("{}; a commit that removes or skips one of these tests needs a person's approval", report.summary())
         }
-        TestProtection::Report if report.count(Outcome::Passed) > 0 => format!(
+        TestProtection::Report if report.count(TestOutcome::Passed) > 0 => format!(
             "{}; a commit needs a person's approval if it passes with fewer tests, or changes a script that starts them\n\
              redlatch can only count some or all of them; to let it notice which one is missing, make the test command print \
              their names, usually with -v",

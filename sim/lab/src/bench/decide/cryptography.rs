@@ -359,7 +359,7 @@ mod tests {
 
     /// Creates an organism, and freezes a landing in a journal in memory. Returns the leaf.
     fn freeze(folder: &Path) -> (Genesis, Vec<u8>) {
-        let genesis = init::make(folder, &init::Shape::default()).expect("made");
+        let genesis = init::make(folder, &init::InitOptions::default()).expect("made");
         let mut state = State::new();
         let root = load_key(&folder.join("authority/root.key")).expect("a key");
         let bootstrap = RawCommand::Bootstrap(Envelope::seal(genesis.scope(), &root, &genesis));
@@ -394,7 +394,7 @@ mod tests {
     #[test]
     fn refuses_a_leaf_that_is_no_freeze() {
         let folder = tempfile::tempdir().expect("a folder");
-        let genesis = init::make(&folder.path().join("organism"), &init::Shape::default()).expect("made");
+        let genesis = init::make(&folder.path().join("organism"), &init::InitOptions::default()).expect("made");
         let known = GovernanceInForce::of_genesis(&genesis);
         assert!(TrialBallot::new(known, b"no leaf").is_err());
     }

@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use redlatch_admin::found::init::Shape;
+use redlatch_admin::found::init::InitOptions;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
@@ -46,7 +46,7 @@ struct Times {
 }
 
 pub(super) async fn rows(leaves: u64, common: &Common) -> Result<Vec<ComparedRow>, Failure> {
-    let mut measuring = Measuring::start(&Shape::for_benchmarks()?.with_checks(Vec::new()), common).await?;
+    let mut measuring = Measuring::start(&InitOptions::for_benchmarks()?.with_checks(Vec::new()), common).await?;
     measuring.set_evidence_rule().await?;
     let short = measuring.count_times(FIRST_LEAVES).await?;
     let long = measuring.count_times(leaves).await?;

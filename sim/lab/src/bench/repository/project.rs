@@ -8,7 +8,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use redlatch_admin::found::init::Shape;
+use redlatch_admin::found::init::InitOptions;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
 use redlatch_base::world::{self, Monotonic};
@@ -73,7 +73,7 @@ pub(super) struct Project {
 
 impl Project {
     pub(super) async fn start(content: Content<'_>, common: &Common) -> Result<Project, Failure> {
-        let organism = Organism::start_as(&Shape::default().with_checks(vec![empty_check()?])).await?;
+        let organism = Organism::start_as(&InitOptions::default().with_checks(vec![empty_check()?])).await?;
         let folder = organism.folder();
         let clone = folder.join("clone");
         create_gated(folder, content).await?;

@@ -36,20 +36,20 @@ fn an_unread_document_or_a_shallow_clone_never_has_zero_broken_citations() {
     struct Crashing;
     impl Extractor for Crashing {
         fn provider(&self, path: &str) -> &'static str {
-            InProcess.provider(path)
+            InProcessExtractor.provider(path)
         }
         fn extract(&self, _: &str, _: &[u8]) -> std::io::Result<Extraction> {
             Ok(Extraction::empty(Outcome::Failed, "it has crashed"))
         }
     }
     let mut world = World::new();
-    let (commit, paths) = (world.repository.resolve("HEAD").unwrap(), &Paths::all());
-    let plan = Plan { commit, paths, previous: None, extractor: &Crashing, progress: &|_| ControlFlow::Continue(()) };
-    world.snapshot = ingest(&world.repository, &plan).unwrap().0;
+    let (commit, paths) = (world.repository.resolve("HEAD").unwrap(), &PermittedPaths::all());
+    let plan = IngestPlan { commit, paths, previous: None, extractor: &Crashing, progress: &|_| ControlFlow::Continue(()) };
+    world.snapshot = ingest(&world.repository, &plan).unwrap().snapshot;
     assert_eq!(counts(&world)[1], None);
 
     std::fs::write(world.folder.path().join(".git/shallow"), world.git(&["rev-parse", "HEAD"])).unwrap();
-    world.repository = Repository::open(world.folder.path()).unwrap();
+    world.repository = IndexedRepository::open(world.folder.path()).unwrap();
     world.commit(&[("plan.md", "# Plan\n")]);
     assert_eq!(counts(&world)[1], None);
 }

@@ -108,7 +108,7 @@ fn the_caller_of_a_service_receives_a_commit_that_it_can_push() {
     let before = contents(world.folder.path());
     let mut answer = world.apply("ann", &patch).unwrap();
     assert!(contents(world.folder.path()) == before);
-    receive(&Repository::open(clone.path()).unwrap(), &mut answer).unwrap();
+    receive(&IndexedRepository::open(clone.path()).unwrap(), &mut answer).unwrap();
     let candidate = answer.candidate.unwrap();
     assert_eq!(candidate.pack, None);
     git(clone.path(), &["push", "--quiet", "origin", &format!("{}:refs/heads/next", candidate.commit.unwrap())]);

@@ -243,7 +243,7 @@ fn a_clone_creates_its_store_with_the_first_record_and_shares_it_between_writers
             );
             scope.spawn(move || {
                 local
-                    .answer(View { repository, snapshot, generation: 1, extractor: &InProcess }, None, &request, 1)
+                    .answer(View { repository, snapshot, generation: 1, extractor: &InProcessExtractor }, None, &request, 1)
                     .unwrap()
             });
         }

@@ -105,7 +105,7 @@ fn a_shared_note_keeps_its_origin_and_its_audit() {
 
     world.organism.served.insert("app".to_owned(), without_secrets());
     assert_eq!(elsewhere(&mut world, |it| it.recall("mia", json!({"all": true}))).records, []);
-    world.organism.served.insert("app".to_owned(), Paths::all());
+    world.organism.served.insert("app".to_owned(), PermittedPaths::all());
 
     world.remember("ann", audit("rejection", &promotion)).unwrap();
     assert_eq!(elsewhere(&mut world, |it| it.seek("bob", "zebra")).records, []);

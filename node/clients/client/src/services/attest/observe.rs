@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::BoxFuture;
-use redlatch_test_reports::{Outcome, Report, Unreadable};
+use redlatch_test_reports::{TestOutcome, TestReport, UnreadableReport};
 use redlatch_types::records::{GateFindings, GateVerdict, Text};
 
 use super::{Hosts, Setup, SetupEnd, Task, TaskEnd};
@@ -64,14 +64,14 @@ impl Observed {
 /// What a sandbox has seen of one run, with the reports parsed.
 #[derive(Clone, Debug)]
 pub(crate) struct Seen {
-    pub(crate) report: Result<Report, Unreadable>,
+    pub(crate) report: Result<TestReport, UnreadableReport>,
     pub(crate) reads: Option<BTreeMap<String, f64>>,
     pub(crate) setup_reads: BTreeSet<String>,
 }
 
 impl Default for Seen {
     fn default() -> Seen {
-        Seen { report: Ok(Report::default()), reads: None, setup_reads: BTreeSet::new() }
+        Seen { report: Ok(TestReport::default()), reads: None, setup_reads: BTreeSet::new() }
     }
 }
 
@@ -83,8 +83,8 @@ impl Seen {
 
     pub(super) fn of(observed: Observed, wants_report: bool) -> Seen {
         let files = Vec::from_iter(observed.files.iter().map(Vec::as_slice));
-        let report = if wants_report { Report::read(&observed.output, &files) } else { Ok(Report::default()) };
-        let report = if observed.has_succeeded { report.map(Report::accepting_retries) } else { report };
+        let report = if wants_report { TestReport::read(&observed.output, &files) } else { Ok(TestReport::default()) };
+        let report = if observed.has_succeeded { report.map(TestReport::accepting_retries) } else { report };
         Seen { report, reads: observed.reads, setup_reads: observed.setup_reads }
     }
 
@@ -92,10 +92,10 @@ impl Seen {
     /// unreadable.
     pub(crate) fn failed_tests(&self) -> Option<String> {
         let report = self.report.as_ref().ok()?;
-        let named = Vec::from_iter(report.tests(Outcome::Failed).take(NAMED_MAX));
+        let named = Vec::from_iter(report.tests(TestOutcome::Failed).take(NAMED_MAX));
         // A test can occur several times in the report. `count` says how often.
         let unnamed_count =
-            named.iter().fold(report.count(Outcome::Failed), |rest, (_, count)| rest.saturating_sub(*count));
+            named.iter().fold(report.count(TestOutcome::Failed), |rest, (_, count)| rest.saturating_sub(*count));
         let names =
             named.iter().map(|(it, _)| String::from_iter(escape::line(&it.to_string()).chars().take(NAME_CHARS_MAX)));
         let names = Vec::from_iter(names.chain((unnamed_count > 0).then(|| format!("and {unnamed_count} more"))));

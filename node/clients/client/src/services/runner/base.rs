@@ -12,7 +12,7 @@ use std::time::Duration;
 use redlatch_base::Ignore;
 use redlatch_base::file::{self, Access};
 use redlatch_base::world::{self, Monotonic};
-use redlatch_test_reports::{Outcome, Test};
+use redlatch_test_reports::{TestOutcome, Test};
 use redlatch_types::limits::{CHECK_TTL_MS, COVERAGE_LEVEL};
 use redlatch_types::records::{GateReceipt, Text};
 use redlatch_types::{Bytes, Digest};
@@ -187,7 +187,7 @@ impl ProvenJob {
         };
         // A recent pass is not enough if a package registry may be down now, or if a failed test may be flaky.
         let has_failed_setup = has_finding(&failed.receipt, SETUP_FAILED);
-        let has_failed_test = failed.seen.report.as_ref().is_ok_and(|it| it.count(Outcome::Failed) > 0);
+        let has_failed_test = failed.seen.report.as_ref().is_ok_and(|it| it.count(TestOutcome::Failed) > 0);
         if !has_failed_setup && !has_failed_test && self.has_base_passed() {
             return Ok(Some(BASE_PASSES));
         }

@@ -4,7 +4,7 @@
 //! it. A check that reads reports has tested nothing unless a test has reported a pass. Nor has one that cannot
 //! fail.
 
-use redlatch_test_reports::Outcome;
+use redlatch_test_reports::TestOutcome;
 use redlatch_types::records::{CheckRule, TestProtection, UntestedCause, UntestedFiles, path_matcher};
 
 use crate::escape;
@@ -129,7 +129,7 @@ pub(super) async fn untested(
 ) -> Result<UntestedFiles, Failure> {
     let mut left = needing_a_test(check, files, &empty_object("blob", workspace.commit()));
     let has_no_tests = check.options.protection == TestProtection::Report
-        && !seen.report.as_ref().is_ok_and(|it| it.count(Outcome::Passed) > 0);
+        && !seen.report.as_ref().is_ok_and(|it| it.count(TestOutcome::Passed) > 0);
     let cause = match &seen.reads {
         _ if has_no_tests => UntestedCause::NoTests,
         _ if check.terms.cannot_fail => UntestedCause::CannotFail,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
-use redlatch_test_reports::{Outcome, Report};
+use redlatch_test_reports::{TestOutcome, TestReport};
 use redlatch_types::endpoint::as_typed;
 use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::{
@@ -73,7 +73,7 @@ impl DryRun<'_> {
         {
             return Err(without_verdict("the setup fails on the base", &log));
         }
-        let kept = fs::read_to_string(self.report_file(base)?).ok().and_then(|it| Report::from_list(&it));
+        let kept = fs::read_to_string(self.report_file(base)?).ok().and_then(|it| TestReport::from_list(&it));
         if let Some(report) = kept {
             job.recent.reports.insert(self.check, base, report);
         }
@@ -95,7 +95,7 @@ impl DryRun<'_> {
             let reasons = vec![Reason::naming(ReasonCause::CheckFailed, failure_text(&ran), &[])];
             return Ok(DryRunEnd { findings, reasons, log: String::from_utf8_lossy(&ran.log).into_owned() });
         }
-        if ran.seen.report.as_ref().is_ok_and(|it| it.count(Outcome::Passed) == 0) {
+        if ran.seen.report.as_ref().is_ok_and(|it| it.count(TestOutcome::Passed) == 0) {
             findings.push(NO_TESTS.to_owned());
         }
         let mut reasons = judged.reasons();

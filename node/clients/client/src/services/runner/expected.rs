@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_test_reports::{Outcome, Report};
+use redlatch_test_reports::{TestOutcome, TestReport};
 use redlatch_types::records::{CheckRule, path_matcher};
 
 use super::coverage::{ChangedFile, judged_by_text};
@@ -71,12 +71,12 @@ struct Cases<'a> {
 
 impl<'a> Cases<'a> {
     /// The commit's reads would not do, because a check need not open the file of an excused case.
-    fn of(check: &CheckRule, base_listing: &'a str, base_report: &'a Report) -> Cases<'a> {
+    fn of(check: &CheckRule, base_listing: &'a str, base_report: &'a TestReport) -> Cases<'a> {
         let is_test = path_matcher(&check.terms.test_paths);
         let paths = base_listing.split_terminator('\0');
         let names = paths.clone().filter(|it| is_test(it) || !has_source_ending(it)).map(|it| split(it).1);
         let stems = paths.filter(|it| is_test(it)).filter_map(|it| Some(split(it).1.rsplit_once('.')?.0));
-        let tests = base_report.tests(Outcome::Passed).map(|(test, _)| test.name.as_str());
+        let tests = base_report.tests(TestOutcome::Passed).map(|(test, _)| test.name.as_str());
         let is_no_number = |it: &&str| it.contains(char::is_alphabetic);
         Cases { files: names.chain(stems).filter(is_no_number).collect(), tests: tests.filter(is_no_number).collect() }
     }
@@ -163,7 +163,7 @@ impl<'a> Passed<'a> {
     ///
     /// # Errors
     /// [`Failure`] if git does not work.
-    pub(super) async fn weakenings(&self, base_report: &Report) -> Result<Vec<String>, Failure> {
+    pub(super) async fn weakenings(&self, base_report: &TestReport) -> Result<Vec<String>, Failure> {
         let is_test = path_matcher(&self.check.terms.test_paths);
         let paths = self.files.iter().map(|it| it.path.as_str());
         let edits = self.edits(&Vec::from_iter(paths.filter(|it| has_source_ending(it) && !is_test(it)))).await?;
@@ -191,7 +191,7 @@ impl<'a> Passed<'a> {
 
     /// Only added lines leave expected data intact, and only if they excuse nothing. The run with the base's version
     /// shows whether the code needs them.
-    async fn changed_data(&self, base_report: &Report) -> Result<Vec<String>, Failure> {
+    async fn changed_data(&self, base_report: &TestReport) -> Result<Vec<String>, Failure> {
         let mut data = self.data();
         data.extend(self.awaited_data().await?);
         if data.len() > SOUGHT_MAX {

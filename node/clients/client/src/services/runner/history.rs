@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_test_reports::{Outcome, Report, Test};
+use redlatch_test_reports::{TestOutcome, TestReport, Test};
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::CheckRule;
 use serde::{Deserialize, Serialize};
@@ -89,7 +89,7 @@ impl History {
     }
 
     /// Adds a run on a tree. `reports` has its report, and any earlier report of the same tree.
-    pub(super) fn add_run(&mut self, check: &CheckRule, tree: &str, timing: Timing, reports: &[&Report], now_ms: u64) {
+    pub(super) fn add_run(&mut self, check: &CheckRule, tree: &str, timing: Timing, reports: &[&TestReport], now_ms: u64) {
         let mut runs = self.take(check, tree, now_ms);
         runs.at_ms = now_ms;
         match timing {
@@ -106,7 +106,7 @@ impl History {
         for report in reports {
             // One name can stand for several tests. If one of them has failed in this run, the others prove nothing.
             let failed = BTreeSet::from_iter(failed_tests(report));
-            let passed = report.tests(Outcome::Passed).map(|(it, _)| it).filter(|it| !failed.contains(it));
+            let passed = report.tests(TestOutcome::Passed).map(|(it, _)| it).filter(|it| !failed.contains(it));
             runs.unsteady.extend(passed.filter_map(|it| runs.failed.take(&id_of(it))));
         }
         self.put_back(check, runs);
@@ -145,8 +145,8 @@ impl History {
     }
 
     /// Whether the report has a failed test, and each failed test is flaky.
-    pub(super) fn has_only_flaky_failures(&self, check: &CheckRule, report: &Report) -> bool {
-        report.count(Outcome::Failed) > 0 && failed_tests(report).all(|it| self.is_flaky(check, it))
+    pub(super) fn has_only_flaky_failures(&self, check: &CheckRule, report: &TestReport) -> bool {
+        report.count(TestOutcome::Failed) > 0 && failed_tests(report).all(|it| self.is_flaky(check, it))
     }
 
     /// Names each flaky test with its check, the latest first.
@@ -170,8 +170,8 @@ impl History {
     }
 }
 
-pub(super) fn failed_tests(report: &Report) -> impl Iterator<Item = &Test> {
-    report.tests(Outcome::Failed).map(|(it, _)| it)
+pub(super) fn failed_tests(report: &TestReport) -> impl Iterator<Item = &Test> {
+    report.tests(TestOutcome::Failed).map(|(it, _)| it)
 }
 
 #[cfg(test)]
@@ -185,9 +185,9 @@ mod tests {
     }
 
     /// A report from words such as `passed:a`.
-    fn report(words: &str) -> Report {
+    fn report(words: &str) -> TestReport {
         let lines = words.split_whitespace().map(|it| it.replace(':', "\t1\t\t") + "\n");
-        Report::from_list(&String::from_iter(lines)).expect("a list")
+        TestReport::from_list(&String::from_iter(lines)).expect("a list")
     }
 
     /// The history after these runs. Each is a tree with the words of its report, or with `landed`.

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use redlatch_base::world;
 use redlatch_gate::push::LOG_BYTES_MAX;
-use redlatch_test_reports::{Loss, Report};
+use redlatch_test_reports::{TestLoss, TestReport};
 use redlatch_types::limits::COVERAGE_LEVEL;
 use redlatch_types::records::{
     BoundedText, CheckNotes, GateReceipt, OldTests, TestFinding, TestProtection, UntestedFiles,
@@ -96,7 +96,7 @@ impl ProvenJob {
             judged.second_run = Some(workspace.run_copy(restored, cache).await?);
         }
         let reports = [ran].into_iter().chain(&judged.second_run).filter_map(|it| it.seen.report.as_ref().ok());
-        let retried = BTreeSet::from_iter(reports.flat_map(Report::retried).filter(|it| !self.is_flaky(it)));
+        let retried = BTreeSet::from_iter(reports.flat_map(TestReport::retried).filter(|it| !self.is_flaky(it)));
         judged.retries = retried.iter().map(|it| format!("has passed only after a failure: {it}")).collect();
         if !check.reads_sources() {
             return Ok(judged);
@@ -167,7 +167,7 @@ impl ProvenJob {
         // If the commit's report were enough, a commit could get the milder rule by adding the first report.
         let base_report = self.recent.reports.get(check, &Bytes(base.bytes().to_vec()));
         let base_names_tests = base_report.is_some_and(|it| it.names_its_tests());
-        judged.redefinition = if base_names_tests && seen.report.as_ref().is_ok_and(Report::names_its_tests) {
+        judged.redefinition = if base_names_tests && seen.report.as_ref().is_ok_and(TestReport::names_its_tests) {
             let script = scripts.first_needed(base, files, seen.reads.as_ref()).await?;
             script.map(|it| format!("this check starts {it:.160}, and has not passed with the base's version"))
         } else {
@@ -180,12 +180,12 @@ impl ProvenJob {
 
 /// One sentence for each loss. Leaves out a missing test whose removal is already in `named`, the sentences from the
 /// comparison of the test files.
-fn unnamed_losses(losses: Vec<Loss>, named: &[String]) -> Vec<String> {
-    let is_named = |loss: &Loss| match loss {
-        Loss::Missing(test) => {
+fn unnamed_losses(losses: Vec<TestLoss>, named: &[String]) -> Vec<String> {
+    let is_named = |loss: &TestLoss| match loss {
+        TestLoss::Missing(test) => {
             named.iter().take(NAMED_MAX).any(|it| it.contains(&format!(" removes {} of ", test.name)))
         }
-        Loss::Skipped(_) | Loss::Fewer(_) => false,
+        TestLoss::Skipped(_) | TestLoss::Fewer(_) => false,
     };
     losses.iter().filter(|it| !is_named(it)).map(ToString::to_string).collect()
 }

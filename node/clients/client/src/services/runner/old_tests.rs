@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use redlatch_old_tests::{Criteria, FILE_BYTES_MAX};
-use redlatch_test_reports::{Outcome, Report};
+use redlatch_test_reports::{TestOutcome, TestReport};
 use redlatch_types::limits::COVERAGE_LEVEL;
 use redlatch_types::records::{CheckRule, Text, path_matcher};
 
@@ -44,8 +44,8 @@ pub(super) struct Compared {
 
 /// The check, whose test paths also have each `changed` source file that is named like a passed test, such as the
 /// `xmltest.cpp` of CTest's `xmltest`. The name must contain "test", because many tests are named after their subject.
-pub(super) fn with_reported_tests(check: &CheckRule, report: &Report, changed: &[String]) -> CheckRule {
-    let passed = report.tests(Outcome::Passed).map(|(test, _)| test.name.as_str());
+pub(super) fn with_reported_tests(check: &CheckRule, report: &TestReport, changed: &[String]) -> CheckRule {
+    let passed = report.tests(TestOutcome::Passed).map(|(test, _)| test.name.as_str());
     let names = BTreeSet::from_iter(passed.filter(|it| it.to_lowercase().contains("test")));
     let is_reported =
         |path: &str| Path::new(path).file_stem().and_then(OsStr::to_str).is_some_and(|it| names.contains(it));
@@ -78,7 +78,7 @@ pub(super) async fn compare(
         is_test: &is_test,
         is_defining: &is_defining,
         reads_sources: check.reads_sources(),
-        is_covering: feature_level >= COVERAGE_LEVEL,
+        has_level12_rules: feature_level >= COVERAGE_LEVEL,
     };
     let has_definition = criteria.compares_definition(changed);
     let has_guarded = criteria.compares_guarded(changed);
@@ -195,7 +195,7 @@ mod tests {
             is_test: &|it| it.starts_with("tests/"),
             is_defining: &|_| false,
             reads_sources: false,
-            is_covering: true,
+            has_level12_rules: true,
         };
         for (may_change, change) in [(false, &["tests/b is removed", "tests/a has changed"][..]), (true, &[])] {
             check.terms.old_tests_may_change = may_change;

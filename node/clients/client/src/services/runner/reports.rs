@@ -10,7 +10,7 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use redlatch_test_reports::{Loss, Report};
+use redlatch_test_reports::{TestLoss, TestReport};
 use redlatch_types::records::{CheckRule, GateReceipt, GateVerdict, Text, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, Envelope};
 
@@ -26,25 +26,25 @@ use crate::services::attest::isolated::{Ran, Workspace};
 const KEPT_MAX: usize = 32;
 
 /// The digest of a check, a commit on which it has passed, and the report.
-type Kept = (Digest, Bytes, Arc<Report>);
+type Kept = (Digest, Bytes, Arc<TestReport>);
 
 /// The result of comparing a report with that of the base.
 pub(super) struct Comparison {
-    pub(super) base: Arc<Report>,
-    pub(super) losses: Vec<Loss>,
+    pub(super) base: Arc<TestReport>,
+    pub(super) losses: Vec<TestLoss>,
 }
 
 /// The tests that pass on both a commit and its base. The default has no tests.
 #[derive(Default)]
 pub(super) struct SharedTests {
-    pub(super) base: Arc<Report>,
-    pub(super) commit: Report,
+    pub(super) base: Arc<TestReport>,
+    pub(super) commit: TestReport,
 }
 
 impl SharedTests {
     /// Fails the run on a changed copy of the commit unless it has passed all these tests, whatever its exit code.
     pub(super) fn require_in(&self, copy: &mut Ran) {
-        let no_tests = Report::default();
+        let no_tests = TestReport::default();
         let losses = copy.seen.report.as_ref().unwrap_or(&no_tests).lost_since(&self.base, &self.commit);
         if let Some(loss) = losses.first().filter(|_| copy.has_passed()) {
             let found = &mut copy.receipt.verdict_and_findings;
@@ -63,12 +63,12 @@ impl Reports {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn get(&self, check: &CheckRule, commit: &Bytes) -> Option<Arc<Report>> {
+    pub(super) fn get(&self, check: &CheckRule, commit: &Bytes) -> Option<Arc<TestReport>> {
         let key = (check.digest(), commit);
         self.kept().iter().rfind(|(check, commit, _)| (*check, commit) == key).map(|(.., report)| Arc::clone(report))
     }
 
-    pub(super) fn insert(&self, check: &CheckRule, commit: &Bytes, report: Report) {
+    pub(super) fn insert(&self, check: &CheckRule, commit: &Bytes, report: TestReport) {
         let mut kept = self.kept();
         kept.push_back((check.digest(), commit.clone(), Arc::new(report)));
         if kept.len() > KEPT_MAX {
@@ -90,7 +90,7 @@ impl Reports {
         workspace: &Workspace<'_>,
         check: &CheckRule,
         (base, cache): (&ObjectId, Cache),
-        report: &Report,
+        report: &TestReport,
     ) -> Result<Result<Comparison, String>, Failure> {
         let commit = Bytes(base.bytes().to_vec());
         let first = match self.get(check, &commit) {
@@ -131,7 +131,7 @@ impl Reports {
 impl Client {
     /// Fetches the test report of a job's base, which a signed receipt of one of the check's runners names. `None` if
     /// there is no such receipt, or if the report cannot be fetched.
-    pub(super) async fn signed_report(&self, proven: &ProvenJob, git: &Git) -> Option<Report> {
+    pub(super) async fn signed_report(&self, proven: &ProvenJob, git: &Git) -> Option<TestReport> {
         let check = &proven.job.check;
         let client = self.for_call().await.ok()?;
         let base = candidate_digest(&check.repository, proven.job.request.base_commit());
@@ -147,9 +147,9 @@ impl Client {
         let digest = receipt.artifact_digests.first()?;
         // An empty list of tests is not stored in the repository.
         if *digest == Digest::of(b"") {
-            return Some(Report::default());
+            return Some(TestReport::default());
         }
         let list = read_log(git, &proven.address, digest).await.ok()?;
-        Report::from_list(str::from_utf8(&list).ok()?)
+        TestReport::from_list(str::from_utf8(&list).ok()?)
     }
 }
