@@ -1,6 +1,6 @@
 //! Identifies the running build by the digest of its executable.
 //!
-//! Services report this *build id*, and compare it with the builds that the organism has approved. A test compares it
+//! Services report this digest, and compare it with the builds that the organism has approved. A test compares it
 //! with the digest of the file that the test meant to start, and so never tests a stale binary.
 
 use std::fs::File;
@@ -34,8 +34,8 @@ pub fn build_id() -> &'static str {
 /// The I/O error if the file cannot be read.
 pub fn build_id_of(path: &Path) -> io::Result<String> {
     let mut file = File::open(path)?;
-    // Every service hashes its executable at its start. Without the processor's SHA instructions, ring is twice as fast as
-    // the crate sha2.
+    // Every service hashes its executable at its start. Without the processor's SHA instructions, ring is twice as fast
+    // as the crate sha2.
     let mut hash = Context::new(&SHA256);
     let mut chunk = vec![0; CHUNK_BYTES];
     loop {

@@ -1,11 +1,8 @@
 //! Reads a peer's identity from its X.509 certificate, and checks its organism, role, usage and pinned key.
 //!
-//! Here, a *leaf* is the peer's own certificate, as opposed to that of the certificate authority. The leaf holds the
-//! identity as a URI in its subject alternative name (SAN). An *admission* says which peers a connection accepts.
-//!
-//! Of the leaf, only the SAN URI, the extended key usages, the basic constraints, the validity and the key are read.
-//! The subject (CN) and the serial number identify nobody and are ignored. `transport::verify` has already checked the
-//! chain to the organism's authority.
+//! The identity is a URI in the subject alternative name (SAN). Apart from it, only the extended key usages, the basic
+//! constraints, the validity and the key are read. The subject (CN) and the serial number are ignored.
+//! `transport::verify` has already checked the chain to the organism's authority.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
@@ -21,7 +18,7 @@ use crate::validity::Validity;
 
 /// The end of a connection that presents a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
+pub enum ConnectionEnd {
     /// The end that connects.
     Client,
     /// The end that listens.
@@ -48,7 +45,7 @@ pub enum NotAuthorised {
     NotAnIdentity(#[from] NotAnIdentity),
     /// It may not be used at this end of a connection.
     #[error("the certificate may not be used by a {}", end_name(*.0))]
-    WrongUsage(End),
+    WrongUsage(ConnectionEnd),
     /// It belongs to another organism.
     #[error("the certificate belongs to organism {found}, not {expected}")]
     WrongOrganism {
@@ -68,7 +65,7 @@ pub enum NotAuthorised {
         /// Who answered.
         found: String,
     },
-    /// The peer has no pin, although its role is *fixed*: node, verifier, sentinel and actuator always need a pin.
+    /// The peer has no pin, although a node, verifier, sentinel or actuator always needs one.
     #[error("{0} has no pinned key")]
     NotPinned(String),
     /// The right name with another key.
@@ -76,16 +73,16 @@ pub enum NotAuthorised {
     WrongKey(String),
 }
 
-fn end_name(end: End) -> &'static str {
+fn end_name(end: ConnectionEnd) -> &'static str {
     match end {
-        End::Client => "client",
-        End::Server => "server",
+        ConnectionEnd::Client => "client",
+        ConnectionEnd::Server => "server",
     }
 }
 
-/// The contents of a leaf certificate. Nothing is checked yet.
+/// The certificate of a process, as opposed to that of an authority. Nothing is checked yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Leaf {
+pub struct ProcessCertificate {
     /// The identity that it names.
     pub identity: PeerIdentity,
     /// SHA-256 of its SubjectPublicKeyInfo in DER.
@@ -94,16 +91,16 @@ pub struct Leaf {
     pub not_before_s: i64,
     /// End of its validity, in seconds since 1970.
     pub not_after_s: i64,
-    client: bool,
-    server: bool,
+    has_client_usage: bool,
+    has_server_usage: bool,
 }
 
-impl Leaf {
+impl ProcessCertificate {
     /// Reads a DER certificate.
     ///
     /// # Errors
     /// [`NotAuthorised`] if it is not a process's certificate with exactly one SAN URI that is an identity.
-    pub fn parse(der: &[u8]) -> Result<Leaf, NotAuthorised> {
+    pub fn parse(der: &[u8]) -> Result<ProcessCertificate, NotAuthorised> {
         let (rest, certificate) = X509Certificate::from_der(der).map_err(|_| NotAuthorised::Unparsable)?;
         if !rest.is_empty() {
             return Err(NotAuthorised::Unparsable);
@@ -114,13 +111,13 @@ impl Leaf {
         }
         let usage = certificate.extended_key_usage().map_err(unparsable)?;
         let identity = sole_uri(&certificate)?.parse::<PeerIdentity>()?;
-        Ok(Leaf {
+        Ok(ProcessCertificate {
             identity,
             spki: Digest::of(certificate.public_key().raw),
             not_before_s: certificate.validity().not_before.timestamp(),
             not_after_s: certificate.validity().not_after.timestamp(),
-            client: usage.as_ref().is_some_and(|usage| usage.value.client_auth),
-            server: usage.as_ref().is_some_and(|usage| usage.value.server_auth),
+            has_client_usage: usage.as_ref().is_some_and(|usage| usage.value.client_auth),
+            has_server_usage: usage.as_ref().is_some_and(|usage| usage.value.server_auth),
         })
     }
 
@@ -128,8 +125,8 @@ impl Leaf {
     /// Returns `None` if the authority has not signed it.
     ///
     /// # Errors
-    /// [`NotAuthorised`] if either text has no certificate, or as from [`Leaf::parse`].
-    pub fn issued_by(authority: &[u8], pem: &[u8]) -> Result<Option<Leaf>, NotAuthorised> {
+    /// [`NotAuthorised`] if either text has no certificate, or as from [`ProcessCertificate::parse`].
+    pub fn issued_by(authority: &[u8], pem: &[u8]) -> Result<Option<ProcessCertificate>, NotAuthorised> {
         let authority = first_certificate(authority)?;
         let certificate = first_certificate(pem)?;
         let parse = |der| X509Certificate::from_der(der).map_err(|_| NotAuthorised::Unparsable);
@@ -138,8 +135,8 @@ impl Leaf {
         let is_signed = issuer.is_ca()
             && issued.issuer() == issuer.subject()
             && issued.verify_signature(Some(issuer.public_key())).is_ok();
-        let leaf = Leaf::parse(certificate.as_ref())?;
-        Ok(is_signed.then_some(leaf))
+        let parsed = ProcessCertificate::parse(certificate.as_ref())?;
+        Ok(is_signed.then_some(parsed))
     }
 
     /// Its validity in milliseconds.
@@ -154,26 +151,31 @@ impl Leaf {
     }
 
     /// Whether its extended key usages allow this end of a connection. A certificate without usages allows neither end.
-    pub fn usable_by(&self, end: End) -> bool {
+    pub fn usable_by(&self, end: ConnectionEnd) -> bool {
         match end {
-            End::Client => self.client,
-            End::Server => self.server,
+            ConnectionEnd::Client => self.has_client_usage,
+            ConnectionEnd::Server => self.has_server_usage,
         }
     }
 
-    /// Checks usage, admission and pin, in this order.
-    pub fn authorise(self, end: End, admission: &Admission, pins: &Pins) -> Result<PeerIdentity, NotAuthorised> {
-        self.check_caller(end, admission)?;
+    /// Checks usage, identity and pin, in this order.
+    pub fn authorise(
+        self,
+        end: ConnectionEnd,
+        allowed_peers: &AllowedPeers,
+        pins: &PinnedKeys,
+    ) -> Result<PeerIdentity, NotAuthorised> {
+        self.check_caller(end, allowed_peers)?;
         pins.check(&self.identity, &self.spki)?;
         Ok(self.identity)
     }
 
-    /// Checks usage and admission, for a key that needs no configured pin.
-    pub fn check_caller(&self, end: End, admission: &Admission) -> Result<(), NotAuthorised> {
+    /// Checks usage and identity, for a key that needs no configured pin.
+    pub fn check_caller(&self, end: ConnectionEnd, allowed_peers: &AllowedPeers) -> Result<(), NotAuthorised> {
         if !self.usable_by(end) {
             return Err(NotAuthorised::WrongUsage(end));
         }
-        admission.check(&self.identity)
+        allowed_peers.check(&self.identity)
     }
 }
 
@@ -191,7 +193,9 @@ pub fn validity_of(der: &[u8]) -> Option<Validity> {
 
 /// Whether a DER certificate is signed with its own key.
 pub fn is_self_signed(der: &[u8]) -> bool {
-    X509Certificate::from_der(der).is_ok_and(|(_, it)| it.issuer() == it.subject() && it.verify_signature(None).is_ok())
+    X509Certificate::from_der(der).is_ok_and(|(_, certificate)| {
+        certificate.issuer() == certificate.subject() && certificate.verify_signature(None).is_ok()
+    })
 }
 
 fn first_certificate(pem: &[u8]) -> Result<CertificateDer<'static>, NotAuthorised> {
@@ -215,9 +219,9 @@ fn sole_uri<'a>(certificate: &'a X509Certificate<'_>) -> Result<&'a str, NotAuth
     }
 }
 
-/// Which peers are admitted.
+/// The peers that one end of a connection accepts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Admission {
+pub enum AllowedPeers {
     /// Every peer of the organism with one of these roles. Each method decides which roles may call it.
     Roles {
         /// The organism.
@@ -229,21 +233,21 @@ pub enum Admission {
     Exactly(PeerIdentity),
 }
 
-impl Admission {
-    /// Checks whether `identity` is admitted.
+impl AllowedPeers {
+    /// Checks whether `identity` is one of these peers.
     pub fn check(&self, identity: &PeerIdentity) -> Result<(), NotAuthorised> {
         let expected = match self {
-            Admission::Roles { organism, .. } => *organism,
-            Admission::Exactly(peer) => peer.organism,
+            AllowedPeers::Roles { organism, .. } => *organism,
+            AllowedPeers::Exactly(peer) => peer.organism,
         };
         if identity.organism != expected {
             return Err(NotAuthorised::WrongOrganism { expected, found: identity.organism });
         }
         match self {
-            Admission::Roles { roles, .. } if !roles.contains(&identity.role) => {
+            AllowedPeers::Roles { roles, .. } if !roles.contains(&identity.role) => {
                 Err(NotAuthorised::WrongRole(identity.role))
             }
-            Admission::Exactly(peer) if peer != identity => {
+            AllowedPeers::Exactly(peer) if peer != identity => {
                 Err(NotAuthorised::WrongPeer { expected: peer.short(), found: identity.short() })
             }
             _ => Ok(()),
@@ -253,20 +257,20 @@ impl Admission {
 
 /// Pinned keys: for each `role/name`, the SHA-256 of each SubjectPublicKeyInfo that its holder may use.
 ///
-/// Nodes, verifiers, sentinel and actuator (the *fixed* roles) need a pin. For other roles a pin is optional, but it is
+/// Nodes, verifiers, sentinel and actuator need a pin. For other roles a pin is optional, but it is
 /// enforced if it exists. During a key change a name may have two pins.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Pins(BTreeMap<(Role, String), BTreeSet<Digest>>);
+pub struct PinnedKeys(BTreeMap<(Role, String), BTreeSet<Digest>>);
 
 /// A malformed pin.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not a pin: expected \"role/name\" = [\"<sha256 of the public key info, hex>\"]")]
 pub struct NotAPin(pub String);
 
-impl Pins {
+impl PinnedKeys {
     /// No pins.
-    pub fn none() -> Pins {
-        Pins::default()
+    pub fn none() -> PinnedKeys {
+        PinnedKeys::default()
     }
 
     /// Adds a pin.
@@ -275,8 +279,8 @@ impl Pins {
     }
 
     /// Reads the `[tls.pins]` table of a configuration file.
-    pub fn parse(table: &BTreeMap<String, Vec<String>>) -> Result<Pins, NotAPin> {
-        let mut pins = Pins::none();
+    pub fn parse(table: &BTreeMap<String, Vec<String>>) -> Result<PinnedKeys, NotAPin> {
+        let mut pins = PinnedKeys::none();
         for (holder, keys) in table {
             let (role, name) = holder.split_once('/').ok_or_else(|| NotAPin(holder.clone()))?;
             let role = Role::from_str(role).map_err(|_| NotAPin(holder.clone()))?;
@@ -296,7 +300,7 @@ impl Pins {
         match self.0.get(&(identity.role, identity.name.clone())) {
             Some(keys) if keys.contains(spki) => Ok(()),
             Some(_) => Err(NotAuthorised::WrongKey(identity.short())),
-            None if identity.role.is_fixed() => Err(NotAuthorised::NotPinned(identity.short())),
+            None if identity.role.is_in_roster() => Err(NotAuthorised::NotPinned(identity.short())),
             None => Ok(()),
         }
     }

@@ -1,9 +1,8 @@
 //! Writes files that survive power loss, and keeps private files private.
 //!
 //! [`replace_file`] is the only way in which this product replaces a file. A crash leaves the old file or the new one,
-//! never half of a file. The function *stages* the bytes: it writes and syncs a temporary file beside the target. Then
-//! it renames that file, and syncs the folder. The target is the file that remains after following all symbolic links.
-//! The target keeps its owner and its mode.
+//! never half of a file. The function follows all symbolic links, and writes and syncs a temporary file beside the
+//! target. Then it renames that file, and syncs the folder. The target keeps its owner and its mode.
 //!
 //! For a file that a user names on the command line, use [`Destination`]: it can also be a pipe or a device.
 
@@ -26,7 +25,7 @@ use crate::exit::{ExitCode, ProcessError};
 use crate::platform;
 use crate::waiting::{WaitNotice, waiting_for};
 
-pub use credentials::{CREDENTIALS, credentials};
+pub use credentials::{CREDENTIALS, credentials_folder};
 pub use destination::Destination;
 
 /// Most symbolic links to follow from a name to its file. Linux has the same limit.
@@ -155,7 +154,7 @@ impl ProcessError for FileError {
             FileError::NotRegular { .. } => Some("name a regular file".into()),
             FileError::NotPrivate { .. } => Some("write it to another filesystem".into()),
             FileError::TooLarge { .. } => Some("check that this is the right file".into()),
-            FileError::Io { verb: sealed::UNSEAL, .. } => {
+            FileError::Io { verb: sealed::DECRYPT_VERB, .. } => {
                 Some("it opens only for root, on its own host, after the same boot: see docs/operate/boot.md".into())
             }
             FileError::Missing { .. } | FileError::Io { .. } => None,
@@ -171,13 +170,13 @@ impl ProcessError for FileError {
 /// [`FileError::NotRegular`] without a change, or [`FileError::Io`]. After an I/O error the file is either old or new,
 /// never in between.
 pub fn replace_file(path: &Path, bytes: &[u8], access: Access) -> Result<(), FileError> {
-    let (path, old) = find(path)?;
+    let LinkTarget { path, metadata: old } = follow_links(path)?;
     if old.as_ref().is_some_and(|old| !old.is_file()) {
         return Err(FileError::NotRegular { path });
     }
-    let staged = stage(&path, bytes, access, old.as_ref())?;
-    fs::rename(&staged, &path).map_err(|error| {
-        fs::remove_file(&staged).ignore("the first error is reported, and the next write replaces the file");
+    let temporary = write_temporary(&path, bytes, access, old.as_ref())?;
+    fs::rename(&temporary, &path).map_err(|error| {
+        fs::remove_file(&temporary).ignore("the first error is reported, and the next write replaces the file");
         FileError::io("rename into", &path)(error)
     })?;
     sync_folder(&path)
@@ -188,17 +187,17 @@ pub fn replace_file(path: &Path, bytes: &[u8], access: Access) -> Result<(), Fil
 /// # Errors
 /// [`FileError::Exists`] without a change, or [`FileError::Io`].
 pub fn create_file(path: &Path, bytes: &[u8], access: Access) -> Result<(), FileError> {
-    let (target, old) = find(path)?;
+    let LinkTarget { path: target, metadata: old } = follow_links(path)?;
     if old.is_some() {
         return Err(FileError::Exists { path: path.to_owned() });
     }
-    let staged = stage(&target, bytes, access, None)?;
+    let temporary = write_temporary(&target, bytes, access, None)?;
     // Unlike a rename, a hard link fails if the name is taken.
-    let placed = fs::hard_link(&staged, &target).or_else(|error| match error.kind() {
-        io::ErrorKind::PermissionDenied | io::ErrorKind::Unsupported => create_without_hard_link(&staged, &target),
+    let placed = fs::hard_link(&temporary, &target).or_else(|error| match error.kind() {
+        io::ErrorKind::PermissionDenied | io::ErrorKind::Unsupported => create_without_hard_link(&temporary, &target),
         _ => Err(error),
     });
-    fs::remove_file(&staged).ignore("the first error is reported, and the next write replaces the file");
+    fs::remove_file(&temporary).ignore("the first error is reported, and the next write replaces the file");
     match placed {
         Ok(()) => sync_folder(&target),
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Err(FileError::Exists { path: path.to_owned() }),
@@ -206,22 +205,27 @@ pub fn create_file(path: &Path, bytes: &[u8], access: Access) -> Result<(), File
     }
 }
 
-/// Puts a staged file in place on a filesystem without hard links, such as FAT on a USB stick. First reserves the name
-/// with an empty file, and then renames the staged file over it. A crash between the two steps leaves the empty file.
-fn create_without_hard_link(staged: &Path, path: &Path) -> io::Result<()> {
+/// Puts a temporary file in place on a filesystem without hard links, such as FAT on a USB stick. First reserves the
+/// name with an empty file, and then renames the file over it. A crash between the two steps leaves the empty file.
+fn create_without_hard_link(temporary: &Path, path: &Path) -> io::Result<()> {
     OpenOptions::new().write(true).create_new(true).open(path)?;
-    fs::rename(staged, path)
+    fs::rename(temporary, path)
 }
 
-/// Follows all links. Returns the last path, and its metadata if it exists.
-fn find(path: &Path) -> Result<(PathBuf, Option<Metadata>), FileError> {
+struct LinkTarget {
+    path: PathBuf,
+    /// `None` if the target does not exist.
+    metadata: Option<Metadata>,
+}
+
+fn follow_links(path: &Path) -> Result<LinkTarget, FileError> {
     // Let the system follow the links of the given name. It refuses links that another user left in a shared folder.
-    let found = match fs::metadata(path) {
-        Ok(found) => Some(found),
+    let metadata = match fs::metadata(path) {
+        Ok(metadata) => Some(metadata),
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         Err(error) => return Err(FileError::io("find", path)(error)),
     };
-    Ok((end_of_links(path)?, found))
+    Ok(LinkTarget { path: end_of_links(path)?, metadata })
 }
 
 /// Follows links to a name that is not a link. Stops at an open descriptor (`/dev/fd/1`), because its file may
@@ -251,20 +255,20 @@ fn end_of_links(path: &Path) -> Result<PathBuf, FileError> {
 
 /// Writes and syncs a temporary file beside `path`, and returns its name. The caller then moves that file to `path`.
 /// `old` is the metadata of the file that will be replaced, or `None` if there is no such file.
-fn stage(path: &Path, bytes: &[u8], access: Access, old: Option<&Metadata>) -> Result<PathBuf, FileError> {
+fn write_temporary(path: &Path, bytes: &[u8], access: Access, old: Option<&Metadata>) -> Result<PathBuf, FileError> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(format!(".{}.new", std::process::id()));
-    let staged = path.with_file_name(name);
+    let temporary = path.with_file_name(name);
     // A killed process with the same id may have left this file, perhaps with other permissions.
-    match fs::remove_file(&staged) {
+    match fs::remove_file(&temporary) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            return Err(FileError::io("remove", &staged)(error));
+            return Err(FileError::io("remove", &temporary)(error));
         }
         _ => {}
     }
     let mut options = OpenOptions::new();
     options.write(true).create_new(true).mode(access.mode());
-    let failed = |error| FileError::io("write", &staged)(error);
+    let failed = |error| FileError::io("write", &temporary)(error);
     let write = |mut file: File| {
         let mode = file.metadata().map_err(failed)?.mode();
         check_private(path, mode, access)?;
@@ -274,10 +278,10 @@ fn stage(path: &Path, bytes: &[u8], access: Access, old: Option<&Metadata>) -> R
         }
         file.sync_all().map_err(failed)
     };
-    match options.open(&staged).map_err(failed).and_then(write) {
-        Ok(()) => Ok(staged),
+    match options.open(&temporary).map_err(failed).and_then(write) {
+        Ok(()) => Ok(temporary),
         Err(error) => {
-            fs::remove_file(&staged).ignore("the target is in place, or its error is reported");
+            fs::remove_file(&temporary).ignore("the target is in place, or its error is reported");
             Err(error)
         }
     }
@@ -390,15 +394,15 @@ fn notice_for_slow_input(path: &Path) -> Option<WaitNotice> {
 /// [`FileError::TooOpen`] if group or others have any permission, [`FileError::Missing`], [`FileError::Io`].
 pub fn read_private(path: &Path) -> Result<Zeroizing<Vec<u8>>, FileError> {
     let _notice = notice_for_slow_input(path);
-    // If only the file's TPM-sealed form exists, read the secret from there.
+    // If only the file's TPM-encrypted form exists, read the secret from there.
     if sealed::replaces(path) {
-        return sealed::open(&sealed::path_of(path));
+        return sealed::decrypt(&sealed::path_of(path));
     }
     let file = File::open(path).map_err(FileError::io("read", path))?;
     // Check the permissions of the open file and not of the path, because the path may lead to another file by now.
     let metadata = file.metadata().map_err(FileError::io("read", path))?;
     let mode = metadata.permissions().mode() & 0o7777;
-    if mode & 0o077 != 0 && !is_credential(path, credentials().as_deref()) {
+    if mode & 0o077 != 0 && !is_credential(path, credentials_folder().as_deref()) {
         return Err(FileError::TooOpen { path: path.to_owned(), mode });
     }
     let mut bytes = Zeroizing::new(Vec::new());
@@ -421,7 +425,7 @@ pub fn create_private_folder(path: &Path) -> Result<(), FileError> {
 #[cfg(not(madsim))]
 pub fn has_room(folder: &Path) -> bool {
     const FREE_BYTES_MIN: u64 = 64 << 20;
-    rustix::fs::statvfs(folder).is_ok_and(|it| it.f_bavail.saturating_mul(it.f_frsize) >= FREE_BYTES_MIN)
+    rustix::fs::statvfs(folder).is_ok_and(|volume| volume.f_bavail.saturating_mul(volume.f_frsize) >= FREE_BYTES_MIN)
 }
 
 #[cfg(test)]
@@ -519,10 +523,10 @@ mod tests {
     #[test]
     fn never_overwrites_a_file_on_a_filesystem_without_hard_links() {
         let folder = tempfile::tempdir().expect("a temporary folder");
-        let (staged, path) = (folder.path().join("staged"), folder.path().join("act"));
+        let (temporary, path) = (folder.path().join("staged"), folder.path().join("act"));
         for taken in [false, true] {
-            fs::write(&staged, "act").expect("the write must succeed");
-            assert_eq!(create_without_hard_link(&staged, &path).is_err(), taken);
+            fs::write(&temporary, "act").expect("the write must succeed");
+            assert_eq!(create_without_hard_link(&temporary, &path).is_err(), taken);
             assert_eq!(fs::read(&path).expect("the read must succeed"), b"act");
         }
     }

@@ -1,8 +1,7 @@
-//! Finds *flaws* in a configuration. A flaw is a setting with which the process can run, but which cannot work as
-//! written, such as one address for two different peers.
+//! Finds settings with which a process can run, but which cannot work as written, such as one address for two peers.
 //!
-//! A flaw never prevents a start: an upgrade must not take down a process that ran before. The process logs the flaw
-//! and counts it in a metric. `config check` refuses the flaw, unless the operator may have a reason to keep it.
+//! Such a flaw never prevents a start: an upgrade must not take down a process that ran before. The process logs it
+//! and counts it in a metric. `config check` refuses it, unless the operator may have a reason to keep it.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -20,10 +19,10 @@ pub struct Flaw {
 
 /// The addresses of other processes in a configuration.
 #[derive(Clone, Debug, Default)]
-pub struct Addresses<'a>(Vec<Address<'a>>);
+pub struct Addresses<'a>(Vec<ConfiguredAddress<'a>>);
 
 #[derive(Clone, Debug)]
-struct Address<'a> {
+struct ConfiguredAddress<'a> {
     key: String,
     /// The name of a node or verifier. `None` for the sentinel and the actuator.
     name: Option<&'a str>,
@@ -54,7 +53,7 @@ impl<'a> Addresses<'a> {
             None => address,
         };
         if !target.is_empty() {
-            self.0.push(Address { key, name, target });
+            self.0.push(ConfiguredAddress { key, name, target });
         }
     }
 
@@ -63,7 +62,7 @@ impl<'a> Addresses<'a> {
     pub fn flaws(&self, genesis: &Path) -> Vec<Flaw> {
         let genesis = setup::read_genesis(genesis).ok();
         let roster = genesis.as_ref().map(|it| &it.record().roster);
-        self.shared(|name| {
+        self.duplicates(|name| {
             roster.is_some_and(|roster| {
                 let nodes = roster.nodes.iter().map(|it| it.name.as_str());
                 let verifiers = roster.verifiers.iter().map(|it| it.verifier_id.as_str());
@@ -73,8 +72,8 @@ impl<'a> Addresses<'a> {
     }
 
     /// One flaw for each setting that repeats the address of an earlier setting.
-    fn shared(&self, is_founding: impl Fn(&str) -> bool) -> Vec<Flaw> {
-        let mut first_users: BTreeMap<&str, &Address<'_>> = BTreeMap::new();
+    fn duplicates(&self, is_founding: impl Fn(&str) -> bool) -> Vec<Flaw> {
+        let mut first_users: BTreeMap<&str, &ConfiguredAddress<'_>> = BTreeMap::new();
         let mut flaws = Vec::new();
         for address in &self.0 {
             let first = *first_users.entry(&address.target).or_insert(address);
@@ -103,7 +102,7 @@ mod tests {
             let peers = [("n2", "127.0.0.1:1"), (second, address)];
             let peers = BTreeMap::from(peers.map(|(name, at)| (name.to_owned(), at.to_owned())));
             let addresses = Addresses::default().table("peers", &peers);
-            addresses.single("sentinel", "").shared(|it| it != "n4")
+            addresses.single("sentinel", "").duplicates(|it| it != "n4")
         };
         assert_eq!(flaws("n3", "127.0.0.1:2"), []);
         let [flaw] = &flaws("n3", "LocalHost:1")[..] else {

@@ -68,8 +68,8 @@ impl Role {
         }
     }
 
-    /// Whether peers accept holders of this role only with a pinned key.
-    pub const fn is_fixed(self) -> bool {
+    /// Whether the roster lists the holders of this role. Peers accept them only with a pinned key.
+    pub const fn is_in_roster(self) -> bool {
         matches!(self, Role::Node | Role::Verifier | Role::Sentinel | Role::Actuator)
     }
 }

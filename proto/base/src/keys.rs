@@ -3,9 +3,7 @@
 //! `openssl genpkey -algorithm ed25519` writes the same format. Keys leave this module only as [`SigningKey`]. The
 //! caller decides what a key may sign.
 //!
-//! The key of the root or of a service can be in a PKCS #11 *token*, a device that signs and never reveals its key. The
-//! key's file then holds only a *reference*, which says where to find the key. To *seal* a record here means to sign it
-//! and wrap it in an envelope.
+//! The key of the root or of a service can be in a PKCS #11 token. The key's file then only says where to find the key.
 
 pub mod backup;
 mod token;
@@ -171,7 +169,7 @@ pub fn create_key_in(
 ///
 /// # Errors
 /// [`CannotSign`] if the token fails.
-pub async fn seal<T: Record + Send + 'static>(
+pub async fn sign_record<T: Record + Send + 'static>(
     scope: Scope,
     key: &SigningKey,
     record: T,
@@ -184,9 +182,13 @@ pub async fn seal<T: Record + Send + 'static>(
 }
 
 /// Signs a record that must not be lost. If the key's token fails, retries without a time limit.
-pub async fn seal_when_able<T: Record + Clone + Send + 'static>(scope: Scope, key: &SigningKey, record: T) -> Envelope {
+pub async fn sign_until_success<T: Record + Clone + Send + 'static>(
+    scope: Scope,
+    key: &SigningKey,
+    record: T,
+) -> Envelope {
     loop {
-        match seal(scope, key, record.clone()).await {
+        match sign_record(scope, key, record.clone()).await {
             Ok(envelope) => return envelope,
             Err(_) => world::sleep(RETRY_PAUSE).await,
         }

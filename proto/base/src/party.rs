@@ -1,5 +1,5 @@
-//! The client side of the Meet call, which asks another *party* (a sentinel, an actuator or a verifier) which build and
-//! policy it runs. The caller may report its own build and policy too. The server side is in `redlatch-service`.
+//! The client side of the Meet call, which asks a sentinel, an actuator or a verifier which build and policy it runs.
+//! The caller may report its own build and policy too. The server side is in `redlatch-service`.
 
 use std::time::Duration;
 

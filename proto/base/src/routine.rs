@@ -1,12 +1,12 @@
-//! The background loops of a service. Each loop is a *routine*, and records the result of each of its *rounds*.
+//! Tracks the results of a service's background loops, and reports those that are overdue.
 //!
 //! ```text
-//!   round ─▶ Routine::note ─▶ Routines ─┬─▶ report to the nodes ─▶ redlatch status
-//!                                       └─▶ /readyz, /metrics ─▶ the alert RedlatchRoutineOverdue
+//!   iteration ─▶ Routine::note ─▶ Routines ─┬─▶ report to the nodes ─▶ redlatch status
+//!                                           └─▶ /readyz, /metrics ─▶ the alert RedlatchRoutineOverdue
 //! ```
 //!
-//! A routine is *overdue* if its rounds keep failing, or if no round ends. The reader computes that from the clock, so
-//! a loop that hangs or has panicked shows too. Routines only inform persons: no decision depends on them.
+//! A routine is overdue if its iterations keep failing, or if none ends. The reader computes that from the clock, so a
+//! loop that hangs or has panicked shows too. Routines only inform persons: no decision depends on them.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -24,20 +24,20 @@ const IDLE: GaugeName = GaugeName::new("redlatch_routine_success_age_millisecond
 /// Labels: `routine`, `repository`.
 const IS_OVERDUE: GaugeName = GaugeName::new("redlatch_routine_is_overdue");
 
-/// The shortest pause after a failed round.
+/// The shortest pause after a failure.
 const RETRY_PAUSE_MIN: Duration = Duration::from_secs(2);
-/// The longest pause after a failed round. It must not be much shorter, because forges ban an address after many
+/// The longest pause after a failure. It must not be much shorter, because forges ban an address after many
 /// refused logins.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(15);
 
 /// What a routine does, and when it is overdue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Plan {
+pub struct RoutinePlan {
     /// One word, for metrics and `/readyz`.
     pub name: &'static str,
     /// Completes the sentence "cannot …". Empty if each error is such a sentence already.
     pub task: &'static str,
-    /// For how long its rounds may fail.
+    /// For how long its iterations may fail.
     pub patience: Duration,
     /// The longest time between two results. `None` for a condition, which is set only when it changes.
     pub silence_max: Option<Duration>,
@@ -47,75 +47,82 @@ pub struct Plan {
     pub quotes_servers: bool,
 }
 
-impl Plan {
-    /// A routine that may fail for half a minute, and that ends a round at least every ten minutes.
+impl RoutinePlan {
+    /// A routine that may fail for half a minute, and that ends an iteration at least every ten minutes.
     #[must_use]
-    pub const fn new(name: &'static str, task: &'static str) -> Plan {
+    pub const fn new(name: &'static str, task: &'static str) -> RoutinePlan {
         let silence_max = Some(Duration::from_secs(600));
-        Plan { name, task, patience: Duration::from_secs(30), silence_max, is_blocking: false, quotes_servers: false }
+        RoutinePlan {
+            name,
+            task,
+            patience: Duration::from_secs(30),
+            silence_max,
+            is_blocking: false,
+            quotes_servers: false,
+        }
     }
 }
 
 #[derive(Debug)]
-struct Failing {
+struct FailureStreak {
     since: Monotonic,
     error: String,
 }
 
 #[derive(Debug)]
-struct Results {
+struct IterationResults {
     succeeded_at: Monotonic,
     ended_at: Monotonic,
-    failing: Option<Failing>,
+    failing: Option<FailureStreak>,
 }
 
 #[derive(Debug)]
-struct Shared {
-    plan: Plan,
+struct RoutineState {
+    plan: RoutinePlan,
     repository: String,
-    results: Mutex<Results>,
+    results: Mutex<IterationResults>,
     log: fn(&str),
 }
 
 /// One background loop. Clones share it, and it is no longer listed once the last clone is dropped.
 #[derive(Clone, Debug)]
-pub struct Routine(Arc<Shared>);
+pub struct Routine(Arc<RoutineState>);
 
 /// The state of a routine at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Standing {
+pub struct RoutineStatus {
     /// Its plan.
-    pub plan: Plan,
+    pub plan: RoutinePlan,
     /// Empty if the routine works for all repositories.
     pub repository: String,
     /// The time since its last success, or since its start.
     pub idle: Duration,
     /// What is wrong, as the end of a sentence about the service. `None` unless the routine is overdue.
-    pub trouble: Option<String>,
+    pub overdue_reason: Option<String>,
 }
 
 impl Routine {
-    fn results(&self) -> MutexGuard<'_, Results> {
+    fn results(&self) -> MutexGuard<'_, IterationResults> {
         self.0.results.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Its plan.
-    pub fn plan(&self) -> Plan {
+    pub fn plan(&self) -> RoutinePlan {
         self.0.plan
     }
 
-    /// Records the result of a round. Logs an error unless the previous round had the same one.
+    /// Records the result of an iteration. Logs an error unless the previous iteration had the same one.
     pub fn note<E: Display>(&self, result: Result<(), E>) {
         self.note_at(result.map_err(|it| it.to_string()), Monotonic::now());
     }
 
-    /// Records a round without an error.
+    /// Records an iteration without an error.
     pub fn succeeded(&self) {
         self.note_at(Ok(()), Monotonic::now());
     }
 
     fn note_at(&self, result: Result<(), String>, now: Monotonic) {
-        let Shared { plan, repository, log, .. } = &*self.0;
+        let RoutineState { plan, repository, log, .. } = &*self.0;
         let mut results = self.results();
         results.ended_at = now;
         let earlier = results.failing.take();
@@ -124,8 +131,8 @@ impl Routine {
             return;
         };
         let is_new = earlier.as_ref().is_none_or(|it| it.error != error);
-        let line = (is_new && plan.silence_max.is_some()).then(|| sentence(plan, &error));
-        results.failing = Some(Failing { since: earlier.map_or(now, |it| it.since), error });
+        let line = (is_new && plan.silence_max.is_some()).then(|| failure_sentence(plan, &error));
+        results.failing = Some(FailureStreak { since: earlier.map_or(now, |it| it.since), error });
         drop(results);
         match line {
             Some(line) if repository.is_empty() => log(&line),
@@ -134,56 +141,60 @@ impl Routine {
         }
     }
 
-    /// Whether the last round has failed.
+    /// Whether the last iteration has failed.
     pub fn is_failing(&self) -> bool {
         self.results().failing.is_some()
     }
 
-    /// The pause before the next round: `usual` after a success, and a growing pause while rounds fail.
+    /// The pause before the next iteration: `usual` after a success, and a growing pause after failures.
     pub fn pause(&self, usual: Duration) -> Duration {
         let results = self.results();
-        results.failing.as_ref().map_or(usual, |it| (it.since.elapsed() / 2).clamp(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX))
+        results
+            .failing
+            .as_ref()
+            .map_or(usual, |failing| (failing.since.elapsed() / 2).clamp(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX))
     }
 
-    /// Runs rounds for ever, with the `usual` pause after each success.
-    pub async fn repeat<E: Display, F>(&self, usual: Duration, mut round: impl FnMut() -> F) -> !
+    /// Runs `iteration` for ever, with the `usual` pause after each success.
+    pub async fn repeat<E: Display, F>(&self, usual: Duration, mut iteration: impl FnMut() -> F) -> !
     where
         F: Future<Output = Result<(), E>>,
     {
         loop {
-            self.note(round().await);
+            self.note(iteration().await);
             world::sleep(self.pause(world::poll_pause(usual))).await;
         }
     }
 
-    fn standing(&self, now: Monotonic) -> Standing {
+    fn status_at(&self, now: Monotonic) -> RoutineStatus {
         let plan = self.0.plan;
         let results = self.results();
         let is_silent = plan.silence_max.is_some_and(|it| now.since(results.ended_at) > it);
-        // A round that is under way may still succeed, so only ended rounds count. A condition has no rounds.
+        // A running iteration may still succeed, so only ended ones count. A condition has no iterations.
         let known_until = if plan.silence_max.is_some() { results.ended_at } else { now };
-        let failing = results.failing.as_ref().filter(|it| is_silent || known_until.since(it.since) >= plan.patience);
-        let trouble = match failing {
-            Some(failing) => Some(sentence(&plan, &failing.error)),
+        let failing =
+            results.failing.as_ref().filter(|failing| is_silent || known_until.since(failing.since) >= plan.patience);
+        let overdue_reason = match failing {
+            Some(failing) => Some(failure_sentence(&plan, &failing.error)),
             None => is_silent.then(|| format!("ends no round of its routine {}", plan.name)),
         };
         let is_met = plan.silence_max.is_none() && results.failing.is_none();
         let idle = if is_met { Duration::ZERO } else { now.since(results.succeeded_at) };
-        Standing { plan, repository: self.0.repository.clone(), idle, trouble }
+        RoutineStatus { plan, repository: self.0.repository.clone(), idle, overdue_reason }
     }
 }
 
-fn sentence(plan: &Plan, error: &str) -> String {
+fn failure_sentence(plan: &RoutinePlan, error: &str) -> String {
     if plan.task.is_empty() { error.to_owned() } else { format!("cannot {} yet: {error}", plan.task) }
 }
 
-impl Standing {
+impl RoutineStatus {
     /// The fault that every subject may read, if the routine is overdue.
     fn fault(&self) -> Option<v1::Fault> {
-        let trouble = self.trouble.as_ref()?;
+        let overdue_reason = self.overdue_reason.as_ref()?;
         // The task and the first clause of an error are redlatch's own words.
         let own_clauses = if self.plan.task.is_empty() { 1 } else { 2 };
-        let clauses = trouble.split(": ").take(if self.plan.quotes_servers { own_clauses } else { usize::MAX });
+        let clauses = overdue_reason.split(": ").take(if self.plan.quotes_servers { own_clauses } else { usize::MAX });
         let text = Vec::from_iter(clauses).join(": ");
         let is_condition = self.plan.silence_max.is_none();
         Some(v1::Fault {
@@ -201,7 +212,7 @@ impl Standing {
 /// All routines of a process. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct Routines {
-    all: Arc<Mutex<Vec<Weak<Shared>>>>,
+    all: Arc<Mutex<Vec<Weak<RoutineState>>>>,
     log: Arc<OnceLock<fn(&str)>>,
 }
 
@@ -213,37 +224,37 @@ impl Routines {
 
     /// Adds a routine. `repository` is empty if it works for all repositories.
     #[must_use]
-    pub fn add(&self, plan: Plan, repository: &str) -> Routine {
+    pub fn add(&self, plan: RoutinePlan, repository: &str) -> Routine {
         let now = Monotonic::now();
-        let results = Mutex::new(Results { succeeded_at: now, ended_at: now, failing: None });
+        let results = Mutex::new(IterationResults { succeeded_at: now, ended_at: now, failing: None });
         let log = self.log.get().copied().unwrap_or(|line| tracing::warn!("{line}"));
-        let shared = Arc::new(Shared { plan, repository: repository.to_owned(), results, log });
+        let state = Arc::new(RoutineState { plan, repository: repository.to_owned(), results, log });
         let mut all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|it| it.strong_count() > 0);
-        all.push(Arc::downgrade(&shared));
-        Routine(shared)
+        all.push(Arc::downgrade(&state));
+        Routine(state)
     }
 
     /// The present state of each routine.
-    pub fn standings(&self) -> Vec<Standing> {
+    pub fn statuses(&self) -> Vec<RoutineStatus> {
         let all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Monotonic::now();
-        all.iter().filter_map(Weak::upgrade).map(|it| Routine(it).standing(now)).collect()
+        all.iter().filter_map(Weak::upgrade).map(|it| Routine(it).status_at(now)).collect()
     }
 
     /// One fault for each overdue routine.
     pub fn faults(&self) -> Vec<v1::Fault> {
-        self.standings().iter().filter_map(Standing::fault).collect()
+        self.statuses().iter().filter_map(RoutineStatus::fault).collect()
     }
 
     /// The metrics of all routines, in the text format of Prometheus.
     pub fn metrics(&self) -> String {
         // Several routines can have the same labels. The worst one counts.
         let mut worst: BTreeMap<String, (bool, Duration)> = BTreeMap::new();
-        for it in self.standings() {
-            let known = worst.entry(format!("{{repository={:?},routine={:?}}}", it.repository, it.plan.name));
-            let known = known.or_default();
-            *known = (it.trouble.is_some(), it.idle).max(*known);
+        for status in self.statuses() {
+            let labels = format!("{{repository={:?},routine={:?}}}", status.repository, status.plan.name);
+            let worst_so_far = worst.entry(labels).or_default();
+            *worst_so_far = (status.overdue_reason.is_some(), status.idle).max(*worst_so_far);
         }
         let idle = worst.iter().map(|(labels, (_, idle))| format!("{labels} {}", idle.as_millis()));
         let overdue = worst.iter().map(|(labels, (is_overdue, _))| format!("{labels} {}", u8::from(*is_overdue)));
@@ -256,7 +267,7 @@ impl Routines {
 mod tests {
     use super::*;
 
-    const SURVEY: Plan = Plan::new("survey", "compare the refs");
+    const SURVEY: RoutinePlan = RoutinePlan::new("survey", "compare the refs");
 
     fn after(start: Monotonic, seconds: u64) -> Monotonic {
         start.plus(Duration::from_secs(seconds))
@@ -275,10 +286,10 @@ mod tests {
         ] {
             routine.note_at(result.map_err(str::to_owned), after(start, second));
             let expected = is_overdue.then(|| "cannot compare the refs yet: disk full".to_owned());
-            assert_eq!(routine.standing(after(start, second)).trouble, expected, "at {second}");
+            assert_eq!(routine.status_at(after(start, second)).overdue_reason, expected, "at {second}");
         }
-        assert_eq!(routine.standing(after(start, 200)).trouble, None, "one failure may be an accident");
-        assert_eq!(routine.standing(after(start, 200)).idle, Duration::from_secs(169));
+        assert_eq!(routine.status_at(after(start, 200)).overdue_reason, None, "one failure may be an accident");
+        assert_eq!(routine.status_at(after(start, 200)).idle, Duration::from_secs(169));
     }
 
     #[test]
@@ -286,17 +297,17 @@ mod tests {
         let routine = Routines::default().add(SURVEY, "demo");
         let start = Monotonic::now();
         routine.note_at(Ok(()), start);
-        assert_eq!(routine.standing(after(start, 600)).trouble, None);
-        let trouble = routine.standing(after(start, 601)).trouble;
-        assert_eq!(trouble.as_deref(), Some("ends no round of its routine survey"));
+        assert_eq!(routine.status_at(after(start, 600)).overdue_reason, None);
+        let overdue_reason = routine.status_at(after(start, 601)).overdue_reason;
+        assert_eq!(overdue_reason.as_deref(), Some("ends no round of its routine survey"));
     }
 
     #[test]
     fn every_routine_shows_in_faults_and_metrics_until_it_is_dropped() {
         let routines = Routines::default();
-        let impatient = Plan { patience: Duration::ZERO, ..SURVEY };
+        let impatient = RoutinePlan { patience: Duration::ZERO, ..SURVEY };
         let local = routines.add(impatient, "demo");
-        let remote = routines.add(Plan { quotes_servers: true, ..impatient }, "web");
+        let remote = routines.add(RoutinePlan { quotes_servers: true, ..impatient }, "web");
         local.note(Err("git update-ref failed: packed-refs.lock exists"));
         remote.note(Err("git push failed: bad token hunter2"));
         assert_eq!(

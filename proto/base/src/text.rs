@@ -7,8 +7,6 @@
 //!                                                                character that may have caused it
 //! ```
 //!
-//! A *typographic* character is one that a word processor puts in place of a plain one, such as a curly quote.
-//!
 //! A byte-order mark, CRLF line ends and a missing last line end have no meaning in the files that this product reads.
 //! Nothing else is changed. A caller that needs a digest or a signature must take it over the original bytes.
 
@@ -129,46 +127,46 @@ pub fn trust_policy(bytes: &[u8]) -> Result<Policy, String> {
     parse(bytes, "#", |text| Policy::parse(text.as_bytes()))
 }
 
-/// A character that word processors, chat programs and web pages put in place of a plain one.
+/// A character that word processors, chat programs and web pages put in place of a plain one, such as a curly quote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Typographic {
+struct TypographicChar {
     position: Position,
     character: char,
 }
 
 /// What to type instead of a typographic character.
-enum Plain {
+enum PlainForm {
     Text(char),
     Blank,
     Nothing,
 }
 
-impl Plain {
+impl PlainForm {
     /// Returns `None` if the character is not typographic.
-    fn replacement_of(character: char) -> Option<Plain> {
+    fn of(character: char) -> Option<PlainForm> {
         Some(match character {
-            '“' | '”' | '„' | '‟' | '«' | '»' | '″' => Plain::Text('"'),
-            '‘' | '’' | '‚' | '‛' | '‹' | '›' | '′' => Plain::Text('\''),
-            '\u{2010}'..='\u{2015}' | '\u{2212}' => Plain::Text('-'),
-            '\u{a0}' | '\u{2000}'..='\u{200a}' | '\u{202f}' | '\u{205f}' | '\u{3000}' => Plain::Blank,
-            '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' => Plain::Nothing,
+            '“' | '”' | '„' | '‟' | '«' | '»' | '″' => PlainForm::Text('"'),
+            '‘' | '’' | '‚' | '‛' | '‹' | '›' | '′' => PlainForm::Text('\''),
+            '\u{2010}'..='\u{2015}' | '\u{2212}' => PlainForm::Text('-'),
+            '\u{a0}' | '\u{2000}'..='\u{200a}' | '\u{202f}' | '\u{205f}' | '\u{3000}' => PlainForm::Blank,
+            '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' => PlainForm::Nothing,
             // Full-width forms of ASCII.
             '\u{ff01}'..='\u{ff5e}' => {
                 let plain = u32::from(character) - 0xfee0;
-                Plain::Text(char::from_u32(plain)?)
+                PlainForm::Text(char::from_u32(plain)?)
             }
             _ => return None,
         })
     }
 }
 
-impl fmt::Display for Typographic {
+impl fmt::Display for TypographicChar {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let found = self.character;
         let code = u32::from(self.character);
-        match Plain::replacement_of(found) {
-            Some(Plain::Text(plain)) => write!(f, "type {plain} instead of {found} (U+{code:04X})"),
-            Some(Plain::Blank) => write!(f, "type a plain space instead of U+{code:04X}"),
+        match PlainForm::of(found) {
+            Some(PlainForm::Text(plain)) => write!(f, "type {plain} instead of {found} (U+{code:04X})"),
+            Some(PlainForm::Blank) => write!(f, "type a plain space instead of U+{code:04X}"),
             _ => write!(f, "delete the invisible character U+{code:04X}"),
         }
     }
@@ -176,14 +174,14 @@ impl fmt::Display for Typographic {
 
 /// Returns the first typographic character outside comments and strings. A string that does not end on its line does
 /// not count as a string: the typographic character may be its intended end.
-fn find_typographic(text: &str, comment: &str) -> Option<Typographic> {
+fn find_typographic(text: &str, comment: &str) -> Option<TypographicChar> {
     for (index, line) in text.split('\n').enumerate() {
         let mut quote = None;
         let mut escaped = false;
         let mut found_in_string = None;
         for (column, (at, character)) in line.char_indices().enumerate() {
-            let found = Plain::replacement_of(character)
-                .map(|_| Typographic { position: Position { line: index + 1, column: column + 1 }, character });
+            let found = PlainForm::of(character)
+                .map(|_| TypographicChar { position: Position { line: index + 1, column: column + 1 }, character });
             // `quote` is the character that opened the current string, or `None` outside a string.
             match quote {
                 None if line[at..].starts_with(comment) => break,
@@ -206,7 +204,8 @@ fn find_typographic(text: &str, comment: &str) -> Option<Typographic> {
 /// Normalizes an id that a user has pasted: 40 or 64 hexadecimal digits, possibly with capitals or spaces. Returns
 /// `None` for any other text.
 pub fn pasted_id(text: &str) -> Option<String> {
-    let blank = |it: &char| it.is_whitespace() || matches!(Plain::replacement_of(*it), Some(Plain::Nothing));
+    let blank =
+        |character: &char| character.is_whitespace() || matches!(PlainForm::of(*character), Some(PlainForm::Nothing));
     let digits: String = text.chars().filter(|it| !blank(it)).collect();
     let is_id = matches!(digits.len(), 40 | 64) && digits.bytes().all(|it| it.is_ascii_hexdigit());
     is_id.then(|| digits.to_ascii_lowercase())

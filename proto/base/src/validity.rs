@@ -20,7 +20,7 @@ pub struct Validity {
 
 /// The state of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Health {
+pub enum CertificateHealth {
     /// Nothing has to be done.
     Good,
     /// An operator must act, but peers still accept it.
@@ -31,11 +31,11 @@ pub enum Health {
 
 impl Validity {
     /// Returns the state of the certificate at `now_ms`, in milliseconds since 1970.
-    pub fn health(&self, now_ms: u64) -> Health {
+    pub fn health(&self, now_ms: u64) -> CertificateHealth {
         const ADVICE: &str = "issue a new one, then reload the process";
         let expiry = rfc3339(self.expires_at_ms);
         if now_ms >= self.expires_at_ms {
-            return Health::Expired(format!("it expired at {expiry}: {ADVICE}"));
+            return CertificateHealth::Expired(format!("it expired at {expiry}: {ADVICE}"));
         }
         let mut warnings = Vec::new();
         if now_ms < self.starts_at_ms {
@@ -51,7 +51,7 @@ impl Validity {
             let why = &self.refused_reload;
             warnings.push(format!("the last reload was refused: {why}"));
         }
-        if warnings.is_empty() { Health::Good } else { Health::Warning(warnings.join("; ")) }
+        if warnings.is_empty() { CertificateHealth::Good } else { CertificateHealth::Warning(warnings.join("; ")) }
     }
 }
 
@@ -81,29 +81,29 @@ mod tests {
 
     const EXPIRY: u64 = 100 * DAY_MS;
 
-    fn health(now_ms: u64, refused_reload: &str) -> Health {
+    fn health(now_ms: u64, refused_reload: &str) -> CertificateHealth {
         let validity =
             Validity { starts_at_ms: DAY_MS, expires_at_ms: EXPIRY, refused_reload: refused_reload.to_owned() };
         validity.health(now_ms)
     }
 
     #[track_caller]
-    fn warns(health: &Health, words: &str) {
-        assert!(matches!(health, Health::Warning(text) if text.contains(words)), "{words}: {health:?}");
+    fn warns(health: &CertificateHealth, words: &str) {
+        assert!(matches!(health, CertificateHealth::Warning(text) if text.contains(words)), "{words}: {health:?}");
     }
 
     #[test]
     fn warns_thirty_days_before_the_expiry() {
-        assert_eq!(health(EXPIRY - WARNING_PERIOD_MS - 1, ""), Health::Good);
+        assert_eq!(health(EXPIRY - WARNING_PERIOD_MS - 1, ""), CertificateHealth::Good);
         warns(&health(EXPIRY - WARNING_PERIOD_MS, ""), "in 30 days");
         warns(&health(EXPIRY - 1, ""), "in 0 days");
-        assert!(matches!(health(EXPIRY, ""), Health::Expired(_)));
+        assert!(matches!(health(EXPIRY, ""), CertificateHealth::Expired(_)));
     }
 
     #[test]
     fn warns_of_a_refused_reload_and_of_a_clock_that_is_behind() {
         warns(&health(DAY_MS, "no such file"), "refused: no such file");
         warns(&health(DAY_MS - 1, ""), "set the clock");
-        assert_eq!(health(DAY_MS, ""), Health::Good);
+        assert_eq!(health(DAY_MS, ""), CertificateHealth::Good);
     }
 }

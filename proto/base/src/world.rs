@@ -24,7 +24,7 @@ use crate::Ignore;
 use futures::future::BoxFuture;
 use rand_chacha::ChaCha20Rng;
 #[cfg(madsim)]
-pub use skewed_clock::{monotonic, set_clock, wait};
+pub use skewed_clock::{monotonic, set_clock, true_duration};
 #[cfg(madsim)]
 pub use slow_disk::set_disk;
 pub use tokio::task::JoinHandle;
@@ -42,7 +42,7 @@ fn wall_time() -> Duration {
     std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default()
 }
 
-/// Returns the pause before the next round of a poll: at most `interval`, whatever the wall clock says.
+/// Returns the pause before the next poll: at most `interval`, whatever the wall clock says.
 ///
 /// The pause ends at a multiple of `interval` on the wall clock. So all polls on a machine wake up together, which
 /// saves work because a wake-up costs more than the poll itself. Do not use this function for retries or elections. A
@@ -105,7 +105,7 @@ where
 /// Waits for `span`.
 pub async fn sleep(span: Duration) {
     #[cfg(madsim)]
-    let span = skewed_clock::wait(span);
+    let span = skewed_clock::true_duration(span);
     tokio::time::sleep(span).await;
 }
 
@@ -120,7 +120,7 @@ pub async fn sleep_until(at: Monotonic) {
 /// [`DeadlinePassed`]. The future is then dropped.
 pub async fn timeout<F: Future>(span: Duration, future: F) -> Result<F::Output, DeadlinePassed> {
     #[cfg(madsim)]
-    let span = skewed_clock::wait(span);
+    let span = skewed_clock::true_duration(span);
     tokio::time::timeout(span, future).await.map_err(|_| DeadlinePassed)
 }
 

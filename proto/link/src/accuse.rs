@@ -1,8 +1,7 @@
-//! Reports a fork to the sentinel. The *accusation* holds two signed heads (length and hash) that cannot belong to the
-//! same journal.
+//! Reports a fork to the sentinel: two signed tree heads that cannot belong to the same journal.
 //!
-//! A node or a witness that sees such heads calls [`accuse`]. The sentinel then stops everything, and answers once its
-//! RED is durable. Until then the report is repeated, and all repeats lead to one RED.
+//! A node or a witness that sees them calls [`accuse`]. The sentinel then stops everything, and answers once its RED is
+//! durable. Until then the report is repeated, and all repeats lead to one RED.
 
 use std::time::Duration;
 
@@ -20,8 +19,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Sends a signed accusation to the sentinel at the other end of `link`. Retries until the sentinel confirms it.
 pub async fn accuse(link: &Link, accusation: &Envelope) {
-    type Sentinel = client_type!(SentinelClient);
-    let mut sentinel: Sentinel = SentinelClient::with_interceptor(link.channel(), link.interceptor());
+    let mut sentinel: client_type!(SentinelClient) =
+        SentinelClient::with_interceptor(link.channel(), link.interceptor());
     loop {
         let request = AlarmRequest { alarm: accusation.to_canonical() };
         match world::timeout(CALL_TIMEOUT, sentinel.alarm(request)).await {

@@ -2,12 +2,10 @@
 //! Attestation Framework 1.0).
 //!
 //! ```text
-//!   file ─▶ Envelope ─▶ whose signatures count? ─▶ Statement ─▶ about this commit?
+//!   file ─▶ DsseEnvelope ─▶ whose signatures count? ─▶ Statement ─▶ about this commit?
 //! ```
 //!
-//! In in-toto's terms, a *subject* is the artifact that a statement is about, and the *predicate* is the claim about
-//! it.
-//! The digest in a subject binds an attestation to a commit. Names and paths in a subject are ignored.
+//! Only the digest of an in-toto subject binds an attestation to a commit. Its names and paths are ignored.
 //!
 //! Agents check a file with this module before they submit it as evidence. Verifiers check the file before they accept
 //! it. Each verifier configures the keys and predicate types that it accepts.
@@ -20,7 +18,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::json;
-pub use dsse::{Envelope, pre_authentication};
+pub use dsse::{DsseEnvelope, message_to_sign};
 
 /// Payload type of a statement in JSON.
 pub const PAYLOAD_TYPE: &str = "application/vnd.in-toto+json";
@@ -53,7 +51,7 @@ struct Subject {
     digest: BTreeMap<String, String>,
 }
 
-impl Envelope {
+impl DsseEnvelope {
     /// Checks the type of the payload.
     ///
     /// # Errors

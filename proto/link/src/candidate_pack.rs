@@ -1,6 +1,5 @@
-//! Checks the *pack* that a git gate sends for a landing, so that verifiers need not fetch from the repository. A pack
-//! holds the git objects of the candidate, the evidence files, and the gate's signed *statement* about both. The leader
-//! forwards it to the verifiers in a *hint*, a message that lets them prepare. This module does no I/O.
+//! Checks the git objects and evidence files that a git gate sends for a landing, with its signed statement about them.
+//! The leader forwards this pack, so that verifiers need not fetch from the repository. This module does no I/O.
 //!
 //! ```text
 //!   git gate ─ pack, evidence files, statement ─▶ leader ─ hint ─▶ each verifier

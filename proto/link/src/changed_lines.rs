@@ -1,7 +1,7 @@
 //! Lists the lines that differ between two commits. Proposers, gates and verifiers all use this code, and must agree.
 //!
 //! The journal compares these lists to notice when a landing brings back work that persons have refused. Each line and
-//! path is stored as a *fingerprint*, the first 32 bits of its hash.
+//! path is stored as the first 32 bits of its hash.
 //!
 //! Git only lists the changed files. This code then counts how often each line occurs in both versions of a file, and
 //! runs no diff algorithm. So the result does not depend on the version or the settings of git.
@@ -24,7 +24,7 @@ const SUBMODULE: &str = "160000";
 const NO_FILE: &str = "000000";
 
 /// One changed path, as `git diff-tree --raw` prints it.
-struct Change<'a> {
+struct ChangedPath<'a> {
     path: &'a [u8],
     new_mode: &'a str,
     /// The ids of the old and the new blob. `None` if that version has no file at the path.
@@ -34,14 +34,14 @@ struct Change<'a> {
     new_id: &'a str,
 }
 
-impl<'a> Change<'a> {
-    fn parse(header: &'a [u8], path: &'a [u8]) -> Option<Change<'a>> {
+impl<'a> ChangedPath<'a> {
+    fn parse(header: &'a [u8], path: &'a [u8]) -> Option<ChangedPath<'a>> {
         let words = Vec::from_iter(str::from_utf8(header).ok()?.strip_prefix(':')?.split(' '));
         let [old_mode, new_mode, old, new, _] = words[..] else {
             return None;
         };
         let blob = |mode: &str, id: &'a str| if mode == SUBMODULE || mode == NO_FILE { None } else { Some(id) };
-        Some(Change { path, new_mode, old: blob(old_mode, old), new: blob(new_mode, new), new_id: new })
+        Some(ChangedPath { path, new_mode, old: blob(old_mode, old), new: blob(new_mode, new), new_id: new })
     }
 }
 
@@ -52,16 +52,17 @@ impl<'a> Change<'a> {
 pub async fn between(objects: &dyn Objects, old: &Bytes, new: &Bytes) -> Result<Option<ChangedLines>, String> {
     let [old, new] = [old, new].map(|it| hex::encode(&it.0));
     let diff = ["diff-tree", "-r", "-z", "--raw", "--no-renames", "--ignore-submodules=none", &old, &new];
-    let listed = run(objects, &diff, b"").await?;
+    let listed = run_git(objects, &diff, b"").await?;
     let fields = Vec::from_iter(listed.split(|it| *it == 0));
     // Each change has two fields: its header and its path.
     if fields.len() / 2 > CHANGED_FILES_MAX {
         return Ok(None);
     }
-    let changes: Option<Vec<_>> = fields.as_chunks::<2>().0.iter().map(|it| Change::parse(it[0], it[1])).collect();
+    let changes: Option<Vec<_>> =
+        fields.as_chunks::<2>().0.iter().map(|pair| ChangedPath::parse(pair[0], pair[1])).collect();
     let mut changes = changes.ok_or("cannot parse the output of git diff-tree")?;
     skip_moved_blobs(&mut changes);
-    let blobs = BTreeSet::from_iter(changes.iter().flat_map(|it| [it.old, it.new]).flatten());
+    let blobs = BTreeSet::from_iter(changes.iter().flat_map(|change| [change.old, change.new]).flatten());
     let Some(texts) = read_texts(objects, &blobs).await? else {
         return Ok(None);
     };
@@ -71,7 +72,7 @@ pub async fn between(objects: &dyn Objects, old: &Bytes, new: &Bytes) -> Result<
 
 /// Takes the blob out of the changes of each file that has only moved, so that its lines count neither as removed nor
 /// as added.
-fn skip_moved_blobs(changes: &mut [Change<'_>]) {
+fn skip_moved_blobs(changes: &mut [ChangedPath<'_>]) {
     let deleted = BTreeSet::from_iter(changes.iter().filter(|it| it.new.is_none()).filter_map(|it| it.old));
     let created = BTreeSet::from_iter(changes.iter().filter(|it| it.old.is_none()).filter_map(|it| it.new));
     for change in changes {
@@ -94,7 +95,7 @@ async fn read_texts<'a>(
     }
     let one_per_line = |ids: &mut dyn Iterator<Item = &'a str>| String::from_iter(ids.flat_map(|it| [it, "\n"]));
     let listed = one_per_line(&mut blobs.iter().copied());
-    let sizes = run(objects, &["cat-file", "--batch-check=%(objectsize)"], listed.as_bytes()).await?;
+    let sizes = run_git(objects, &["cat-file", "--batch-check=%(objectsize)"], listed.as_bytes()).await?;
     let sizes: Option<Vec<u64>> = String::from_utf8_lossy(&sizes).lines().map(|it| it.parse().ok()).collect();
     let Some(sizes) = sizes.filter(|it| it.len() == blobs.len()) else {
         return Ok(None);
@@ -105,7 +106,7 @@ async fn read_texts<'a>(
     }
     let listed = one_per_line(&mut small.iter().map(|(id, _)| *id));
     // With this format, git prints a line feed before and after each content.
-    let output = run(objects, &["cat-file", "--batch="], listed.as_bytes()).await?;
+    let output = run_git(objects, &["cat-file", "--batch="], listed.as_bytes()).await?;
     let mut rest = &output[..];
     let mut texts = BTreeMap::new();
     for (id, size) in small {
@@ -121,9 +122,9 @@ async fn read_texts<'a>(
     Ok(Some(texts))
 }
 
-/// Returns the fingerprints of the added and the removed lines of one path. Whitespace around a line is ignored, and so
+/// Returns the hashes of the added and the removed lines of one path. Whitespace around a line is ignored, and so
 /// are lines that have only punctuation, such as `}`.
-fn compare(change: &Change<'_>, texts: &BTreeMap<&str, Vec<u8>>) -> FileLines {
+fn compare(change: &ChangedPath<'_>, texts: &BTreeMap<&str, Vec<u8>>) -> FileLines {
     // For each line, how much more often the new version has it than the old one.
     let mut surplus: BTreeMap<&[u8], i64> = BTreeMap::new();
     for (blob, sign) in [(change.new, 1), (change.old, -1)] {
@@ -137,23 +138,23 @@ fn compare(change: &Change<'_>, texts: &BTreeMap<&str, Vec<u8>>) -> FileLines {
     }
     let with_sign = |sign: i64| {
         let lines = surplus.iter().filter(|(_, count)| count.signum() == sign);
-        Vec::from_iter(BTreeSet::from_iter(lines.map(|(line, _)| fingerprint(&[line]))))
+        Vec::from_iter(BTreeSet::from_iter(lines.map(|(line, _)| short_hash(&[line]))))
     };
-    let mut file = FileLines { path: fingerprint(&[change.path]), added: with_sign(1), removed: with_sign(-1) };
+    let mut file = FileLines { path: short_hash(&[change.path]), added: with_sign(1), removed: with_sign(-1) };
     // No line differs, so the change is a move, a new mode or a reordering, for example. Identify such a change by one
-    // fingerprint of its exact result.
+    // hash of its exact result.
     if file.added.is_empty() && file.removed.is_empty() {
-        file.added.push(fingerprint(&[change.path, change.new_mode.as_bytes(), change.new_id.as_bytes()]));
+        file.added.push(short_hash(&[change.path, change.new_mode.as_bytes(), change.new_id.as_bytes()]));
     }
     file
 }
 
-fn fingerprint(parts: &[&[u8]]) -> u32 {
+fn short_hash(parts: &[&[u8]]) -> u32 {
     let Digest([a, b, c, d, ..]) = Digest::of_parts(parts);
     u32::from_be_bytes([a, b, c, d])
 }
 
-async fn run(objects: &dyn Objects, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, String> {
+async fn run_git(objects: &dyn Objects, arguments: &[&str], input: &[u8]) -> Result<Vec<u8>, String> {
     let output = objects.git(arguments, input).await?;
     if !output.status.success() {
         return Err(String::from_utf8_lossy(&output.stderr).lines().take(1).collect());

@@ -31,7 +31,7 @@ pub fn checked_fetch<'a>(options: &[&'a str]) -> Vec<&'a str> {
 
 /// Whether git's messages say that the source lacks what a fetch has asked for, or that its objects are malformed. Any
 /// other failure of a fetch says nothing about the commit. Git has one exit code for all of them.
-pub fn is_verdict_of_fetch(messages: &str) -> bool {
+pub fn reports_missing_or_bad_objects(messages: &str) -> bool {
     let verdicts = ["not our ref", "couldn't find remote ref", "unadvertised object", "fsck error"];
     verdicts.iter().any(|it| messages.contains(it))
 }

@@ -1,10 +1,8 @@
-//! Lets a party of a new production organism agree to the beginning of the journal.
+//! Lets a party of a new production organism send its signed consent to the founding bundle.
 //!
-//! A *word* is a party's signed agreement to the bundle. A *seat* is a node, a verifier, the sentinel or the actuator.
-//! From its start on, a seat sends its word to every node, until the journal has begun on that node.
-//!
-//! The word of a seat also states whether the seat's store is *empty*, which means that it holds nothing about the
-//! organism. The seat reads its store again before each word, so that this statement is true.
+//! From its start on, each member of the roster sends its consent to every node, until the journal has begun on that
+//! node. The consent also states whether the member's store holds nothing about the organism. The member reads its
+//! store again each time, so that this statement is true.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -27,11 +25,12 @@ pub const BUNDLE_FILE: &str = "bundle";
 
 /// Timeout of one call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Pause before a seat repeats its word. It must repeat the word, because a node forgets all words when it restarts.
+/// Pause before a roster member repeats its consent. It must repeat the consent, because a node forgets all consents
+/// when it restarts.
 const REPEAT_PAUSE: Duration = Duration::from_secs(5);
 
 /// A generated client of one node.
-type Client = client_type!(FoundingClient);
+type FoundingRpcClient = client_type!(FoundingClient);
 
 /// The digest of the bundle beside a genesis file. `None` if there is no bundle.
 ///
@@ -47,7 +46,7 @@ pub fn bundle_digest(genesis_file: &Path, genesis: &Envelope) -> Result<Option<D
     let envelope = Envelope::from_canonical(&bytes).ok();
     let matching = envelope.filter(|envelope| {
         let bundle = envelope.open::<FoundingBundle>();
-        bundle.is_ok_and(|it| it.record().genesis == *genesis && *it.key() == genesis.key)
+        bundle.is_ok_and(|signed| signed.record().genesis == *genesis && *signed.key() == genesis.key)
     });
     match matching {
         Some(envelope) => Ok(Some(envelope.evidence_digest())),
@@ -60,7 +59,7 @@ pub fn bundle_digest(genesis_file: &Path, genesis: &Envelope) -> Result<Option<D
 
 /// A party that agrees to the beginning.
 #[derive(Clone, Debug)]
-pub struct Speaker {
+pub struct ConsentingParty {
     /// The scope of the genesis.
     pub scope: Scope,
     /// Role and name, for example `node/n1` or `person/anna`.
@@ -71,16 +70,16 @@ pub struct Speaker {
     pub bundle_digest: Digest,
 }
 
-impl Speaker {
-    /// The signed word. `is_empty` says that the party is a seat without any memory of the organism.
-    pub fn word(&self, is_empty: bool) -> Envelope {
-        let word = FoundingConsent {
+impl ConsentingParty {
+    /// The signed consent. `is_empty` says that the party is a roster member without any memory of the organism.
+    pub fn sign_consent(&self, is_empty: bool) -> Envelope {
+        let consent = FoundingConsent {
             bundle_digest: self.bundle_digest,
             party: Text::lossy(&self.party),
             is_empty,
             signed_at: world::now_unix_ms(),
         };
-        Envelope::seal(self.scope, &self.key, &word)
+        Envelope::seal(self.scope, &self.key, &consent)
     }
 }
 
@@ -89,7 +88,7 @@ impl Speaker {
 pub struct FoundingNode {
     /// The node's name.
     pub name: String,
-    client: Client,
+    client: FoundingRpcClient,
 }
 
 impl FoundingNode {
@@ -107,12 +106,12 @@ impl FoundingNode {
         })
     }
 
-    /// Sends a word. Returns whether the journal has begun on the node.
+    /// Sends a consent. Returns whether the journal has begun on the node.
     ///
     /// # Errors
     /// The node's status, or that of the transport.
-    pub async fn say(&self, word: &Envelope) -> Result<bool, Status> {
-        let request = v1::SayRequest { word: word.to_canonical() };
+    pub async fn send_consent(&self, consent: &Envelope) -> Result<bool, Status> {
+        let request = v1::SayRequest { word: consent.to_canonical() };
         let mut client = self.client.clone();
         let answer = with_call_timeout(async move { client.say(request).await }).await?;
         Ok(answer.into_inner().begun)
@@ -122,7 +121,7 @@ impl FoundingNode {
     ///
     /// # Errors
     /// The node's status, or that of the transport.
-    pub async fn words(&self) -> Result<v1::WordsResponse, Status> {
+    pub async fn missing_consents(&self) -> Result<v1::WordsResponse, Status> {
         let mut client = self.client.clone();
         let answer = with_call_timeout(async move { client.words(v1::WordsRequest {}).await }).await?;
         Ok(answer.into_inner())
@@ -146,12 +145,16 @@ async fn with_call_timeout<T>(call: impl Future<Output = Result<T, Status>>) -> 
     answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer in time")))
 }
 
-/// Sends the word of a seat to every node, again and again. Ends when the journal has begun on all nodes. Also ends
-/// when the journal has begun on at least one node, and the seat's store is not empty.
+/// Sends the consent of a roster member to every node, again and again. Ends when the journal has begun on all nodes.
+/// Also ends when the journal has begun on at least one node, and the roster member's store is not empty.
 ///
 /// `is_empty` reads the store. In case of any doubt, it must return `false`.
-pub async fn say_until_begun<F>(dialer: Dialer, nodes: BTreeMap<String, String>, speaker: Speaker, is_empty: F)
-where
+pub async fn send_consent_until_begun<F>(
+    dialer: Dialer,
+    nodes: BTreeMap<String, String>,
+    party: ConsentingParty,
+    is_empty: F,
+) where
     F: Fn() -> bool + Clone + Send + Sync + 'static,
 {
     let mut waiting = Vec::new();
@@ -167,32 +170,32 @@ where
         if has_begun && !is_empty {
             return;
         }
-        let word = speaker.word(is_empty);
+        let consent = party.sign_consent(is_empty);
         // An external key, such as a hardware token, has failed to sign. Try again later.
-        if word.lacks_signature() {
+        if consent.lacks_signature() {
             world::sleep(REPEAT_PAUSE).await;
             continue;
         }
-        let calls = waiting.into_iter().map(|node| tell(node, word.clone()));
-        let answers: Vec<(FoundingNode, bool)> = join_all(calls).await;
-        has_begun |= answers.iter().any(|(_, begun)| *begun);
-        let not_begun = answers.into_iter().filter(|(_, begun)| !begun);
-        waiting = not_begun.map(|(node, _)| node).collect();
+        let calls = waiting.into_iter().map(|node| send_to_node(node, consent.clone()));
+        let answers = join_all(calls).await;
+        has_begun |= answers.iter().any(Option::is_none);
+        waiting = answers.into_iter().flatten().collect();
         world::sleep(REPEAT_PAUSE).await;
     }
 }
 
-/// Sends a word to one node. Returns the node, and whether the journal has begun there (`false` if the call fails).
-async fn tell(node: FoundingNode, word: Envelope) -> (FoundingNode, bool) {
-    let begun = node.say(&word).await.unwrap_or_else(|status| {
+/// Sends a consent to one node. Returns the node, unless it answers that the journal has begun there.
+async fn send_to_node(node: FoundingNode, consent: Envelope) -> Option<FoundingNode> {
+    let begun = node.send_consent(&consent).await.unwrap_or_else(|status| {
         tracing::debug!(node = %node.name, %status, "the word was not received");
         false
     });
-    (node, begun)
+    (!begun).then_some(node)
 }
 
-/// Returns `found`, but turns an error into "no bundle" if the seat's store is not empty. Such a seat must start even
-/// with a damaged bundle, because a stop must not depend on a file that only the beginning of the journal needs.
+/// Returns `found`, but turns an error into "no bundle" if the roster member's store is not empty. Such a roster member
+/// must start even with a damaged bundle, because a stop must not depend on a file that only the beginning of the
+/// journal needs.
 fn usable_bundle(
     found: Result<Option<Digest>, SetupFailure>,
     is_empty: impl Fn() -> bool,
@@ -206,13 +209,14 @@ fn usable_bundle(
     }
 }
 
-/// Starts the background task in which a seat sends its word. Does nothing without a bundle, because only production
-/// organisms have a bundle.
+/// Starts the background task in which a roster member sends its consent. Does nothing without a bundle, because only
+/// production organisms have a bundle.
 ///
 /// # Errors
-/// [`SetupFailure`] as from [`bundle_digest`], unless the seat remembers a journal.
+/// [`SetupFailure`] as from [`bundle_digest`], unless the roster member remembers a journal.
 pub fn agree<F>(
-    (genesis_file, genesis): (&Path, &Envelope),
+    genesis_file: &Path,
+    genesis: &Envelope,
     dialer: Dialer,
     nodes: &BTreeMap<String, String>,
     key: SigningKey,
@@ -226,8 +230,8 @@ where
         return Ok(());
     };
     let identity = dialer.identity();
-    let speaker = Speaker { scope: genesis.scope, party: identity.short(), key, bundle_digest };
-    world::spawn(say_until_begun(dialer, nodes.clone(), speaker, is_empty));
+    let party = ConsentingParty { scope: genesis.scope, party: identity.short(), key, bundle_digest };
+    world::spawn(send_consent_until_begun(dialer, nodes.clone(), party, is_empty));
     Ok(())
 }
 

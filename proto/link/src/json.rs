@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 /// # Errors
 /// A message if the bytes are not one JSON object that is a `T`, or if a member occurs twice.
 pub fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    let Unique(value) = serde_json::from_slice(bytes).map_err(|fault| fault.to_string())?;
+    let DuplicateFree(value) = serde_json::from_slice(bytes).map_err(|fault| fault.to_string())?;
     if !value.is_object() {
         // `serde_json` would otherwise accept an array of a struct's members as the struct.
         return Err("it is not an object".to_owned());
@@ -19,17 +19,17 @@ pub fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
 }
 
 /// A JSON value in which no object has the same member twice.
-struct Unique(Value);
+struct DuplicateFree(Value);
 
-impl<'de> Deserialize<'de> for Unique {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Unique, D::Error> {
-        deserializer.deserialize_any(Reader).map(Unique)
+impl<'de> Deserialize<'de> for DuplicateFree {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<DuplicateFree, D::Error> {
+        deserializer.deserialize_any(DuplicateFreeVisitor).map(DuplicateFree)
     }
 }
 
-struct Reader;
+struct DuplicateFreeVisitor;
 
-impl<'de> Visitor<'de> for Reader {
+impl<'de> Visitor<'de> for DuplicateFreeVisitor {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -62,7 +62,7 @@ impl<'de> Visitor<'de> for Reader {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Value, A::Error> {
         let mut read = Vec::new();
-        while let Some(Unique(item)) = items.next_element()? {
+        while let Some(DuplicateFree(item)) = items.next_element()? {
             read.push(item);
         }
         Ok(Value::Array(read))
@@ -70,7 +70,7 @@ impl<'de> Visitor<'de> for Reader {
 
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Value, A::Error> {
         let mut read = Map::new();
-        while let Some((name, Unique(value))) = members.next_entry::<String, Unique>()? {
+        while let Some((name, DuplicateFree(value))) = members.next_entry::<String, DuplicateFree>()? {
             if read.contains_key(&name) {
                 return Err(de::Error::custom(format!("`{name}` occurs twice")));
             }

@@ -16,12 +16,12 @@ pub fn remove(folder: &Path, age_min: Duration) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         // Git may remove a file meanwhile.
-        let Ok(facts) = path.symlink_metadata() else { continue };
+        let Ok(metadata) = path.symlink_metadata() else { continue };
         let is_object = folder.parent().is_some_and(|it| it.ends_with("objects"));
-        let is_leftover = path.extension().is_some_and(|it| it == "lock") || is_object && facts.len() == 0;
-        if facts.is_dir() {
+        let is_leftover = path.extension().is_some_and(|it| it == "lock") || is_object && metadata.len() == 0;
+        if metadata.is_dir() {
             remove(&path, age_min)?;
-        } else if is_leftover && facts.modified()?.elapsed().unwrap_or_default() >= age_min {
+        } else if is_leftover && metadata.modified()?.elapsed().unwrap_or_default() >= age_min {
             fs::remove_file(path)?;
         }
     }

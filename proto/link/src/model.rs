@@ -1,7 +1,7 @@
 //! Asks a language model in the format of the OpenAI or the Anthropic API, and retries while the provider is busy.
 //!
-//! Verifiers and reviewers use this module to let a model judge a change. A *provider* here is the HTTP service that
-//! runs the model, and the *key* is its API key. Most errors are plain sentences that the caller can show.
+//! Verifiers and reviewers use this module to let a model judge a change. Most errors are plain sentences that the
+//! caller can show.
 
 mod settings;
 
@@ -40,7 +40,7 @@ pub type Exchange = Result<Response<Vec<u8>>, HttpError>;
 pub struct Outage(pub String);
 
 /// One model at one provider.
-pub struct Provider {
+pub struct ModelClient {
     service: HttpService,
     api: Api,
     model: String,
@@ -59,11 +59,11 @@ pub fn object_schema(properties: Value) -> Value {
 
 /// Returns the line that marks the start and the end of untrusted text in a question. The author of that text must not
 /// know the nonce. Then the text cannot contain this line, and so cannot pretend that the untrusted part has ended.
-pub fn data_mark(nonce: &Digest) -> String {
+pub fn data_delimiter(nonce: &Digest) -> String {
     format!("DATA-{}", &nonce.to_string()[..24])
 }
 
-/// Reads the key from a file, which must be readable only by its owner. `None` for an empty path.
+/// Reads the API key from a file, which must be readable only by its owner. `None` for an empty path.
 ///
 /// # Errors
 /// A sentence, if the file cannot be used.
@@ -79,13 +79,13 @@ pub fn read_key(path: &Path) -> Result<Option<String>, String> {
     Ok(Some(key))
 }
 
-impl Provider {
+impl ModelClient {
     /// Creates the client of a model whose answers must follow this JSON schema. Sends nothing yet.
-    pub fn new(config: &ModelConfig, schema: Value) -> Result<Provider, BadSetting> {
+    pub fn new(config: &ModelConfig, schema: Value) -> Result<ModelClient, BadSetting> {
         if config.model.is_empty() {
             return Err(BadSetting::new("model", "not set: name the model"));
         }
-        let provider = Provider {
+        let provider = ModelClient {
             service: config.service()?,
             api: config.api,
             model: config.model.clone(),
@@ -100,8 +100,8 @@ impl Provider {
 
     /// Uses the proxy that the environment names, if any.
     #[must_use]
-    pub fn through_system_proxy(self) -> Provider {
-        Provider { service: self.service.through_system_proxy(), ..self }
+    pub fn through_system_proxy(self) -> ModelClient {
+        ModelClient { service: self.service.through_system_proxy(), ..self }
     }
 
     /// The model's name at the provider.
@@ -125,7 +125,7 @@ impl Provider {
         Ok(self.service.call(Method::POST, &self.headers()?, body, RESPONSE_BYTES_MAX).await)
     }
 
-    /// Like [`Provider::ask`], for a caller that wraps [`Provider::send`] to count or refuse each request.
+    /// Like [`ModelClient::ask`], for a caller that wraps [`ModelClient::send`] to count or refuse each request.
     pub async fn ask_through<F: Future<Output = Result<Exchange, String>>>(
         &self,
         system: &str,
@@ -136,7 +136,7 @@ impl Provider {
         self.try_ask(system, question, until, send).await?.map_err(|Outage(sentence)| sentence)
     }
 
-    /// Like [`Provider::ask_through`], but returns an outage as the inner error, and all other faults as the outer
+    /// Like [`ModelClient::ask_through`], but returns an outage as the inner error, and all other faults as the outer
     /// error.
     pub async fn try_ask<F: Future<Output = Result<Exchange, String>>>(
         &self,
@@ -177,7 +177,7 @@ impl Provider {
         }
     }
 
-    /// The headers with the key.
+    /// The headers with the API key.
     ///
     /// # Errors
     /// A sentence, if the file of the key cannot be used.
@@ -224,12 +224,12 @@ impl Provider {
         let (end, normal_end, answers): (_, _, Vec<Option<String>>) = match self.api {
             Api::OpenAi => {
                 let choices = items_of(&body["choices"]).into_iter();
-                let answers = choices.map(|it| Some(it["message"]["content"].as_str()?.to_owned()));
+                let answers = choices.map(|choice| Some(choice["message"]["content"].as_str()?.to_owned()));
                 (&body["choices"][0]["finish_reason"], "stop", answers.collect())
             }
             Api::Anthropic => {
                 let texts = items_of(&body["content"]).into_iter().filter(|it| it["type"] == "text");
-                let answers = texts.map(|it| Some(it["text"].as_str()?.to_owned()));
+                let answers = texts.map(|block| Some(block["text"].as_str()?.to_owned()));
                 (&body["stop_reason"], "end_turn", answers.collect())
             }
         };
@@ -252,7 +252,7 @@ fn error_in(body: &[u8], key: &str) -> Option<String> {
     let key_parts = key.as_bytes().windows(key.len().clamp(1, KEY_PART_BYTES));
     let has_key = |word: &str| key_parts.clone().any(|part| word.as_bytes().windows(part.len()).any(|it| it == part));
     let message = BoundedText::<ERROR_BYTES_MAX>::lossy(message);
-    let words = message.as_str().split_whitespace().map(|it| if has_key(it) { "[masked]" } else { it });
+    let words = message.as_str().split_whitespace().map(|word| if has_key(word) { "[masked]" } else { word });
     Some(Vec::from_iter(words).join(" "))
 }
 

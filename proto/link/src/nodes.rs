@@ -2,7 +2,7 @@
 //! command.
 //!
 //! ```text
-//!   submit ──▶ node ──▶ reply: accepted or refused                          Ok(Submitted)
+//!   submit ──▶ node ──▶ reply: accepted or refused                          Ok(SubmitOutcome)
 //!     ▲         ├─ not_leader, unavailable, limit: nothing happened ──▶ next node, until the deadline
 //!     │         ├─ a certificate is not accepted: nothing happened ──▶ next node, each node once
 //!     │         ├─ silence: the same bytes to the next node as well, the first reply counts
@@ -13,12 +13,11 @@
 //! call begins with the node that answered last.
 //!
 //! It is safe to send the same bytes again, because the journal answers a repeated command with its first outcome. The
-//! caller says in [`Retry`] whether to do so. A command's *key* is its subject and its event id. At the deadline, the
-//! error says whether nothing happened (*unavailable*) or the outcome is unknown (*indeterminate*).
+//! caller says in [`Retry`] whether to do so. At the deadline, the error says whether nothing happened
+//! ([`CallError::Unavailable`]) or the outcome is unknown ([`CallError::Indeterminate`]).
 //!
-//! This module checks signed statuses against the node's key and the request's nonce. It returns receipts (proofs that
-//! the journal has an event) and leaves (events of the journal) unchecked. An answer documented as *unproven* is the
-//! claim of one node.
+//! This module checks signed statuses against the node's key and the request's nonce. It returns receipts and leaves
+//! unchecked. An unproven answer is only the claim of one node.
 
 mod attempts;
 mod call;
@@ -41,7 +40,7 @@ use std::time::Duration;
 
 use redlatch_base::exit::{ExitCode, ProcessError};
 use redlatch_base::identity::{PeerIdentity, Role};
-use redlatch_base::transport::{Dialer, Link, NotTrusted, Service, TransportError};
+use redlatch_base::transport::{Dialer, Link, ListenerKind, NotTrusted, TransportError};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_types::event::{Accepted, Reply};
@@ -52,8 +51,8 @@ use redlatch_types::{
 };
 use tonic::{Request, Response, Status};
 
-use attempts::Attempts;
-use call::{AttemptOutcome, call};
+use attempts::CallAttempts;
+use call::{AttemptOutcome, EndedAttempt, call};
 pub(crate) use waiting::EndWatch;
 pub use waiting::{allowed_rollback_wait, allowed_wait};
 
@@ -70,7 +69,7 @@ const NO_ANSWER_IN_TIME: &str = "no answer in time";
 
 /// One node as its clients know it.
 #[derive(Clone, Debug)]
-pub struct Member {
+pub struct ClusterMember {
     /// The name in its certificate.
     pub name: String,
     /// `host:port` of its client listener.
@@ -92,27 +91,41 @@ pub struct OpenRollback {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Retry {
     /// Yes, but first ask for the outcome that the journal remembers under this key.
-    ByKey(SubjectId, EventId),
+    ByKey {
+        /// The sender of the command.
+        subject: SubjectId,
+        /// Its event id.
+        event: EventId,
+    },
     /// Yes: the journal answers a repeat with the first outcome.
     SameAnswer,
     /// No: the caller must read the state first.
     Never,
 }
 
+/// The Raft entry of a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CommandEntry {
+    /// Its term.
+    pub term: u64,
+    /// Its index.
+    pub index: u64,
+}
+
 /// The outcome of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Submitted {
+pub struct SubmitOutcome {
     /// The journal's reply.
     pub reply: Reply,
-    /// Term and index of its Raft entry, if this reply came with one.
-    pub entry: Option<(u64, u64)>,
+    /// Its Raft entry, if this reply came with one.
+    pub entry: Option<CommandEntry>,
     /// Positions of its leaves.
     pub leaves: Range<u64>,
     /// The receipt of its last leaf, if one was requested and came in time.
     pub receipt: Option<String>,
 }
 
-impl Submitted {
+impl SubmitOutcome {
     /// Returns what the command led to, or why nothing happened.
     pub fn accepted(self) -> Result<Accepted, Refusal> {
         self.reply.into()
@@ -183,19 +196,24 @@ impl ProcessError for CallError {
 }
 
 /// A node and its gRPC client.
-struct Peer {
-    member: Member,
+struct MemberClient {
+    member: ClusterMember,
     client: Client,
     quarantine: quarantine::QuarantineClient,
 }
 
+struct PeerAnswer<'a, T> {
+    peer: &'a MemberClient,
+    answer: T,
+}
+
 /// A client of all nodes. Clones share the connections and the preferred node.
 #[derive(Clone)]
-pub struct Nodes(Arc<Shared>);
+pub struct Nodes(Arc<NodesState>);
 
-struct Shared {
+struct NodesState {
     organism: OrganismId,
-    peers: Arc<[Peer]>,
+    peers: Arc<[MemberClient]>,
     /// Index of the node that answered last. It is asked first.
     preferred: AtomicUsize,
 }
@@ -205,19 +223,19 @@ impl Nodes {
     ///
     /// # Errors
     /// [`TransportError::NotAnAddress`] for an address or name that cannot be dialled.
-    pub fn new(dialer: &Dialer, members: &[Member]) -> Result<Nodes, TransportError> {
+    pub fn new(dialer: &Dialer, members: &[ClusterMember]) -> Result<Nodes, TransportError> {
         let organism = dialer.identity().organism;
-        let peer = |member: &Member| -> Result<Peer, TransportError> {
+        let peer = |member: &ClusterMember| -> Result<MemberClient, TransportError> {
             let refuse = |_| TransportError::NotAnAddress(member.name.clone());
             let identity = PeerIdentity::new(organism, Role::Node, member.name.as_str());
             let link = dialer.channel(&member.address, &identity.map_err(refuse)?)?;
-            Ok(Peer { member: member.clone(), client: client(&link), quarantine: quarantine::client(&link) })
+            Ok(MemberClient { member: member.clone(), client: client(&link), quarantine: quarantine::client(&link) })
         };
-        let peers: Arc<[Peer]> = members.iter().map(peer).collect::<Result<_, _>>()?;
+        let peers: Arc<[MemberClient]> = members.iter().map(peer).collect::<Result<_, _>>()?;
         if peers.is_empty() {
             return Err(TransportError::NotAnAddress("no node".to_owned()));
         }
-        Ok(Nodes(Arc::new(Shared { organism, peers, preferred: AtomicUsize::new(0) })))
+        Ok(Nodes(Arc::new(NodesState { organism, peers, preferred: AtomicUsize::new(0) })))
     }
 
     /// Creates a link to every node of a proven roster that has a configured or an admitted address. If no node has an
@@ -229,7 +247,7 @@ impl Nodes {
     ) -> Result<Nodes, TransportError> {
         let directory = dialer.directory();
         directory.learn_roster(roster);
-        let addresses = directory.addresses(Service::Node, configured);
+        let addresses = directory.addresses(ListenerKind::Node, configured);
         let mut found = members(roster, &addresses);
         if found.is_empty()
             && let Some(latest) = directory.roster()
@@ -240,7 +258,7 @@ impl Nodes {
     }
 
     /// The members, in the order they were given.
-    pub fn members(&self) -> impl Iterator<Item = &Member> {
+    pub fn members(&self) -> impl Iterator<Item = &ClusterMember> {
         self.0.peers.iter().map(|peer| &peer.member)
     }
 
@@ -252,8 +270,8 @@ impl Nodes {
         deadline: Duration,
     ) -> Result<Option<Reply>, CallError> {
         let request = v1::OutcomeRequest { subject: subject.to_string(), event_id: event.0.0.to_vec() };
-        let ask = async |client: &mut Client, it| client.outcome(it).await;
-        let (peer, answer) = self.ask(request, deadline, ask).await?;
+        let ask = async |client: &mut Client, request| client.outcome(request).await;
+        let PeerAnswer { peer, answer } = self.ask(request, deadline, ask).await?;
         answer.reply.map(|reply| Reply::from_canonical(&reply)).transpose().map_err(|fault| misbehaved(peer, &fault))
     }
 
@@ -272,8 +290,8 @@ impl Nodes {
         let request =
             v1::StatusRequest { nonce: nonce.0.to_vec(), intent_digest: intent.map(|digest| digest.0.0.to_vec()) };
         let mut client = peer.client.clone();
-        let outcome = call(deadline, request, async |it| client.status(it).await).await;
-        let answer = outcome.read()?;
+        let outcome = call(deadline, request, async |request| client.status(request).await).await;
+        let answer = outcome.into_answer()?;
         self.checked_status(peer, &answer.status, nonce, intent)
     }
 
@@ -308,19 +326,19 @@ impl Nodes {
     ) -> Result<Signed<NodeStatement>, CallError> {
         let request =
             v1::StatusRequest { nonce: nonce.0.to_vec(), intent_digest: intent.map(|digest| digest.0.0.to_vec()) };
-        let ask = async |client: &mut Client, it: Request<(v1::StatusRequest, u64)>| {
-            let (metadata, extensions, (request, history)) = it.into_parts();
+        let ask = async |client: &mut Client, request_with_history: Request<(v1::StatusRequest, u64)>| {
+            let (metadata, extensions, (request, history)) = request_with_history.into_parts();
             let request = Request::from_parts(metadata, extensions, request);
             refuse_earlier(history, client.status(request).await?)
         };
-        let (peer, answer) = self.ask((request, history), deadline, ask).await?;
+        let PeerAnswer { peer, answer } = self.ask((request, history), deadline, ask).await?;
         self.checked_status(peer, &answer.status, nonce, intent)
     }
 
     /// Decodes a status. Checks that `peer` has signed it, for this organism, this nonce and this intent.
     fn checked_status(
         &self,
-        peer: &Peer,
+        peer: &MemberClient,
         bytes: &[u8],
         nonce: Digest,
         intent: Option<IntentDigest>,
@@ -338,8 +356,8 @@ impl Nodes {
         }
     }
 
-    /// Returns the receipt of a leaf as text. Waits until a head that includes the leaf has the cosignatures that this
-    /// kind of leaf needs: see [`redlatch_types::proven::required_signers`].
+    /// Returns the receipt of a leaf as text. Waits until a tree head that includes the leaf has the cosignatures that
+    /// this kind of leaf needs: see [`redlatch_types::proven::required_signers`].
     ///
     /// # Errors
     /// [`CallError`]; [`CallError::NotYet`] if that takes longer than `deadline`.
@@ -362,11 +380,9 @@ impl Nodes {
             wait_ms: millis(deadline),
             nodes_suffice: required_signers == RequiredSigners::Nodes,
         };
-        let ask = async |client: &mut Client, it| client.receipt(it).await;
+        let ask = async |client: &mut Client, request| client.receipt(request).await;
         let timeout = deadline.saturating_add(RECEIPT_GRACE);
-        let answer = self.ask_with_timeout(request, timeout, timeout, Duration::ZERO, ask).await;
-        let (_, answer) = answer?;
-        Ok(answer.receipt)
+        Ok(self.ask_with_timeout(request, timeout, timeout, Duration::ZERO, ask).await?.answer.receipt)
     }
 
     /// Returns the position and the bytes of one leaf, unproven.
@@ -375,24 +391,24 @@ impl Nodes {
     /// [`CallError`]; [`CallError::Absent`] if the journal did not have the leaf when the call began.
     pub async fn leaf(&self, leaf: v1::leaf_at::At, deadline: Duration) -> Result<(u64, Vec<u8>), CallError> {
         let request = v1::LeafRequest { leaf: Some(v1::LeafAt { at: Some(leaf) }) };
-        let ask = async |client: &mut Client, it| client.leaf(it).await;
-        let (_, answer) = self.ask(request, deadline, ask).await?;
+        let ask = async |client: &mut Client, request| client.leaf(request).await;
+        let answer = self.ask(request, deadline, ask).await?.answer;
         Ok((answer.position, answer.leaf))
     }
 
     /// Returns the head of a resource, unproven.
     pub async fn resource(&self, resource: ResourceId, deadline: Duration) -> Result<v1::ResourceResponse, CallError> {
         let request = v1::ResourceRequest { resource_id: resource.0.0.to_vec(), call: Vec::new() };
-        let ask = async |client: &mut Client, it| client.resource(it).await;
-        Ok(self.ask(request, deadline, ask).await?.1)
+        let ask = async |client: &mut Client, request| client.resource(request).await;
+        Ok(self.ask(request, deadline, ask).await?.answer)
     }
 
     /// Returns the state of the decision on an intent, with the answers so far, unproven. Before the decision, only the
     /// leader knows the answers.
     pub async fn progress(&self, intent: IntentDigest, deadline: Duration) -> Result<v1::ProgressResponse, CallError> {
         let request = v1::ProgressRequest { intent_digest: intent.0.0.to_vec() };
-        let ask = async |client: &mut Client, it| client.progress(it).await;
-        Ok(self.ask(request, deadline, ask).await?.1)
+        let ask = async |client: &mut Client, request| client.progress(request).await;
+        Ok(self.ask(request, deadline, ask).await?.answer)
     }
 
     /// Sends the leader a person's answer, or receipts that a decision needs. A repeat is safe.
@@ -405,15 +421,15 @@ impl Nodes {
         deadline: Duration,
     ) -> Result<v1::SupportResponse, CallError> {
         let request = v1::SupportRequest { support: Some(support) };
-        let ask = async |client: &mut Client, it| client.support(it).await;
-        Ok(self.ask(request, deadline, ask).await?.1)
+        let ask = async |client: &mut Client, request| client.support(request).await;
+        Ok(self.ask(request, deadline, ask).await?.answer)
     }
 
     /// Returns the rules and parties in force, unproven.
     pub async fn governance(&self, deadline: Duration) -> Result<v1::GovernanceResponse, CallError> {
-        let ask = async |client: &mut Client, it| client.governance(it).await;
+        let ask = async |client: &mut Client, request| client.governance(request).await;
         let request = v1::GovernanceRequest {};
-        Ok(self.ask(request, deadline, ask).await?.1)
+        Ok(self.ask(request, deadline, ask).await?.answer)
     }
 
     /// Returns `executor`'s effects that must be undone, unproven. The node first catches up with the leader.
@@ -440,13 +456,13 @@ impl Nodes {
         let peer = self.peer(node)?;
         let mut client = peer.client.clone();
         let request = v1::RollbacksRequest { executor: executor.to_string() };
-        let outcome = call(deadline.saturating_add(wait), (request, wait), async |it| {
-            client.rollbacks(waiting::with_wait(it)).await
+        let outcome = call(deadline.saturating_add(wait), (request, wait), async |waiting_request| {
+            client.rollbacks(waiting::with_wait(waiting_request)).await
         })
         .await;
-        let open = outcome.read()?.rollbacks.into_iter().map(|it| {
-            let order = RollbackOrder::from_canonical(&it.order)?;
-            let answer = it.answer;
+        let open = outcome.into_answer()?.rollbacks.into_iter().map(|rollback| {
+            let order = RollbackOrder::from_canonical(&rollback.order)?;
+            let answer = rollback.answer;
             Ok(OpenRollback { order, answer })
         });
         let open: Result<_, redlatch_types::NotCanonical> = open.collect();
@@ -458,24 +474,24 @@ impl Nodes {
         let peer = self.peer(node)?;
         let mut client = peer.client.clone();
         let request = v1::FeatureRequest {};
-        let outcome = call(deadline, request, async |it| client.feature(it).await).await;
-        let answer = outcome.read()?;
+        let outcome = call(deadline, request, async |request| client.feature(request).await).await;
+        let answer = outcome.into_answer()?;
         Envelope::from_canonical(&answer.support).map_err(|fault| misbehaved(peer, &fault))
     }
 
     /// Returns what one node reports about itself.
     pub async fn cluster(&self, node: &str, deadline: Duration) -> Result<v1::ClusterResponse, CallError> {
-        self.shown(node, v1::ClusterRequest::default(), deadline).await
+        self.cluster_with(node, v1::ClusterRequest::default(), deadline).await
     }
 
     /// Like [`Nodes::cluster`], with the options in `request`.
-    pub async fn shown(
+    pub async fn cluster_with(
         &self,
         node: &str,
         request: v1::ClusterRequest,
         deadline: Duration,
     ) -> Result<v1::ClusterResponse, CallError> {
-        self.shown_or_quarantined(node, request, deadline).await.0
+        self.cluster_or_quarantined(node, request, deadline).await.0
     }
 
     /// Streams leaves from a position on, from any node. With `follow` the stream does not end by itself.
@@ -486,11 +502,21 @@ impl Nodes {
         deadline: Duration,
     ) -> Result<tonic::Streaming<v1::JournalLeaf>, CallError> {
         let request = v1::JournalRequest { from, follow };
-        let ask = async |client: &mut Client, it: tonic::Request<v1::JournalRequest>| {
+        let ask = async |client: &mut Client, request: tonic::Request<v1::JournalRequest>| {
             // A deadline in the request would also end the stream.
-            client.journal(it.into_inner()).await
+            client.journal(request.into_inner()).await
         };
-        Ok(self.ask(request, deadline, ask).await?.1)
+        Ok(self.ask(request, deadline, ask).await?.answer)
+    }
+
+    /// Streams the leaves from a position up to the node's last one.
+    pub async fn existing_leaves(
+        &self,
+        from: u64,
+        deadline: Duration,
+    ) -> Result<tonic::Streaming<v1::JournalLeaf>, CallError> {
+        let follow = false;
+        self.journal(from, follow, deadline).await
     }
 
     /// Asks nodes until one answers. Only for requests that change nothing.
@@ -499,7 +525,7 @@ impl Nodes {
         message: Q,
         deadline: Duration,
         ask: impl AsyncFn(&mut Client, Request<Q>) -> Result<Response<T>, Status>,
-    ) -> Result<(&Peer, T), CallError> {
+    ) -> Result<PeerAnswer<'_, T>, CallError> {
         self.ask_with_timeout(message, deadline, ATTEMPT_TIMEOUT, Duration::ZERO, ask).await
     }
 
@@ -511,18 +537,18 @@ impl Nodes {
         attempt_timeout: Duration,
         first_wait: Duration,
         ask: impl AsyncFn(&mut Client, Request<Q>) -> Result<Response<T>, Status>,
-    ) -> Result<(&Peer, T), CallError> {
-        let start = |at| self.attempt(at, message.clone(), attempt_timeout, &ask);
+    ) -> Result<PeerAnswer<'_, T>, CallError> {
+        let start = |node_index| self.attempt(node_index, message.clone(), attempt_timeout, &ask);
         let mut attempts = self.attempts(deadline).with_first_wait(first_wait);
         let mut failure = CallError::Unavailable(NO_ANSWER_IN_TIME.to_owned());
         let mut lacks_call = vec![false; self.0.peers.len()];
-        while let Some((at, outcome)) = attempts.next(start).await {
+        while let Some(EndedAttempt { node_index, outcome }) = attempts.next(start).await {
             let leader = outcome.leader().and_then(|name| self.index(name));
-            lacks_call[at] = matches!(outcome, AttemptOutcome::UnknownCall(_));
-            match outcome.read() {
+            lacks_call[node_index] = matches!(outcome, AttemptOutcome::UnknownCall(_));
+            match outcome.into_answer() {
                 Ok(answer) => {
-                    self.prefer(at);
-                    return Ok((&self.0.peers[at], answer));
+                    self.prefer(node_index);
+                    return Ok(PeerAnswer { peer: &self.0.peers[node_index], answer });
                 }
                 // Every node runs an earlier build that lacks this call, so a retry cannot help.
                 Err(unknown) if lacks_call.iter().all(|lacks| *lacks) => return Err(unknown),
@@ -534,7 +560,7 @@ impl Nodes {
                 }
                 // This node may be behind. A slower node that is still being asked may have the data.
                 Err(missing) if is_missing(&missing) && attempts.has_pending() => {
-                    self.prefer(at);
+                    self.prefer(node_index);
                     failure = missing;
                     attempts.shorten_deadline();
                 }
@@ -543,26 +569,26 @@ impl Nodes {
             if let Some(reason) = attempts.not_trusted() {
                 return Err(reason.into());
             }
-            attempts.failed(at, leader);
+            attempts.failed(node_index, leader);
         }
         Err(timeout_error(&attempts, failure))
     }
 
-    fn attempts<T, F: Future<Output = (usize, AttemptOutcome<T>)>>(&self, deadline: Duration) -> Attempts<F> {
-        Attempts::new(self.0.peers.len(), self.preferred(), deadline)
+    fn attempts<T, F: Future<Output = EndedAttempt<T>>>(&self, deadline: Duration) -> CallAttempts<F> {
+        CallAttempts::new(self.0.peers.len(), self.preferred(), deadline)
     }
 
-    /// Asks the node with the index `at`. Returns the index with the outcome.
+    /// Asks the node with this index.
     async fn attempt<Q, T>(
         &self,
-        at: usize,
+        node_index: usize,
         message: Q,
         timeout: Duration,
         ask: &impl AsyncFn(&mut Client, Request<Q>) -> Result<Response<T>, Status>,
-    ) -> (usize, AttemptOutcome<T>) {
-        let mut client = self.0.peers[at].client.clone();
-        let outcome = call(timeout, message, async |it| ask(&mut client, it).await).await;
-        (at, outcome)
+    ) -> EndedAttempt<T> {
+        let mut client = self.0.peers[node_index].client.clone();
+        let outcome = call(timeout, message, async |request| ask(&mut client, request).await).await;
+        EndedAttempt { node_index, outcome }
     }
 
     /// Asks another node first from now on, because the current one may be behind.
@@ -574,7 +600,7 @@ impl Nodes {
     /// ask first.
     #[must_use]
     pub fn with_own_preference(&self) -> Nodes {
-        Nodes(Arc::new(Shared {
+        Nodes(Arc::new(NodesState {
             organism: self.0.organism,
             peers: Arc::clone(&self.0.peers),
             preferred: AtomicUsize::new(self.preferred()),
@@ -583,13 +609,13 @@ impl Nodes {
 
     /// Asks this node first from now on, if it is a member.
     pub fn prefer_node(&self, name: &str) {
-        if let Some(at) = self.index(name) {
-            self.prefer(at);
+        if let Some(node_index) = self.index(name) {
+            self.prefer(node_index);
         }
     }
 
-    fn prefer(&self, at: usize) {
-        self.0.preferred.store(at, Ordering::Relaxed);
+    fn prefer(&self, node_index: usize) {
+        self.0.preferred.store(node_index, Ordering::Relaxed);
     }
 
     fn preferred(&self) -> usize {
@@ -600,17 +626,17 @@ impl Nodes {
         self.members().position(|member| member.name == name)
     }
 
-    fn peer(&self, name: &str) -> Result<&Peer, CallError> {
-        let at = self.index(name).ok_or_else(|| CallError::Invalid(format!("no node is called {name}")))?;
-        Ok(&self.0.peers[at])
+    fn peer(&self, name: &str) -> Result<&MemberClient, CallError> {
+        let node_index = self.index(name).ok_or_else(|| CallError::Invalid(format!("no node is called {name}")))?;
+        Ok(&self.0.peers[node_index])
     }
 }
 
 /// The members of a roster with their configured addresses. Nodes without an address are left out.
-pub fn members(roster: &Roster, addresses: &BTreeMap<String, String>) -> Vec<Member> {
+pub fn members(roster: &Roster, addresses: &BTreeMap<String, String>) -> Vec<ClusterMember> {
     let member = |node: &redlatch_types::records::RosterNode| {
         let address = addresses.get(node.name.as_str())?.clone();
-        Some(Member { name: node.name.to_string(), address, record_key: node.record_key })
+        Some(ClusterMember { name: node.name.to_string(), address, record_key: node.record_key })
     };
     roster.nodes.iter().filter_map(member).collect()
 }
@@ -619,11 +645,11 @@ fn client(link: &Link) -> Client {
     v1::authority_client::AuthorityClient::with_interceptor(link.channel(), link.interceptor())
 }
 
-/// Turns a status from before `history` into the error *unavailable*, so that the next node is asked. Checks nothing
+/// Treats a node whose status is from before `history` as unavailable, so that the next node is asked. Checks nothing
 /// else, not even the signature.
 fn refuse_earlier(history: u64, answer: Response<v1::StatusResponse>) -> Result<Response<v1::StatusResponse>, Status> {
     let envelope = Envelope::from_canonical(&answer.get_ref().status).ok();
-    let status = envelope.and_then(|it| NodeStatement::from_canonical(&it.body.0).ok());
+    let status = envelope.and_then(|envelope| NodeStatement::from_canonical(&envelope.body.0).ok());
     match status.filter(|it| it.history < history) {
         None => Ok(answer),
         Some(earlier) => Err(NoAnswer::Unavailable.status(format!(
@@ -633,7 +659,7 @@ fn refuse_earlier(history: u64, answer: Response<v1::StatusResponse>) -> Result<
     }
 }
 
-fn misbehaved(peer: &Peer, fault: &dyn std::fmt::Display) -> CallError {
+fn misbehaved(peer: &MemberClient, fault: &dyn std::fmt::Display) -> CallError {
     CallError::Misbehaved { node: peer.member.name.clone(), what: fault.to_string() }
 }
 
@@ -643,10 +669,7 @@ fn is_missing(error: &CallError) -> bool {
 }
 
 /// The error of a call whose deadline has passed: the rejected certificate if that was the cause, or else `failure`.
-fn timeout_error<T, F: Future<Output = (usize, AttemptOutcome<T>)>>(
-    attempts: &Attempts<F>,
-    failure: CallError,
-) -> CallError {
+fn timeout_error<T, F: Future<Output = EndedAttempt<T>>>(attempts: &CallAttempts<F>, failure: CallError) -> CallError {
     attempts.not_trusted().map_or(failure, CallError::from)
 }
 

@@ -1,16 +1,15 @@
 //! Finds resource prefixes that match nothing, and offers the right spelling.
 //!
-//! People write a set of resources as `realm:prefix`, which this file calls a *rule*. The prefix is compared with the
-//! beginning of a resource's path, letter by letter. So `demo:main` and `demo:refs/heads/release/*` look right, but
-//! match no branch. The client checks the rules in a proposal with this module, and the sentinel those in its
-//! configuration.
+//! The prefix in a rule `realm:prefix` is compared with the beginning of a resource's path, letter by letter. So
+//! `demo:main` and `demo:refs/heads/release/*` look right, but match no branch. The client checks the rules in a
+//! proposal with this module, and the sentinel those in its configuration.
 
 use std::collections::BTreeSet;
 
 use redlatch_base::config::nearest;
 use redlatch_types::records::{CALLS, ORGANISM_REALM, RELEASES};
 
-use crate::spelling::{BRANCHES, Fault, NO_ADVICE, Remedy, explain, prefix_fault, ref_fault};
+use crate::spelling::{BRANCHES, NO_ADVICE, Remedy, SpellingMistake, explain, prefix_mistake, ref_mistake};
 
 /// The folders of refs to which a prefix may refer. Benchmarks use `refs/bench/`.
 const REF_FOLDERS: [&str; 3] = [BRANCHES, "refs/tags/", "refs/bench/"];
@@ -63,20 +62,20 @@ impl<'a> Realms<'a> {
             let (realm, current_prefix) = text.split_once(':')?;
             if let Some(all) = self.all.as_ref().filter(|it| !it.contains(&realm)) {
                 let spelling = nearest(realm, all).map(|realm| format!("{realm}:{current_prefix}"));
-                return Some(("no other rule or subject names this realm", remedy(spelling)));
+                return Some(SpellingMistake::new("no other rule or subject names this realm", remedy(spelling)));
             }
-            let (reason, remedy) = match realm {
+            let SpellingMistake { reason, remedy } = match realm {
                 _ if prefix.is_empty() => None,
-                ORGANISM_REALM => path_fault(current_prefix).or_else(|| part_fault(current_prefix)),
-                _ if is_git(realm) => full_ref_fault(current_prefix),
-                _ => path_fault(current_prefix),
+                ORGANISM_REALM => path_mistake(current_prefix).or_else(|| part_mistake(current_prefix)),
+                _ if is_git(realm) => full_ref_mistake(current_prefix),
+                _ => path_mistake(current_prefix),
             }?;
             Some(match remedy {
                 Remedy::Write(texts) => {
                     let rules = texts.iter().map(|it| format!("{realm}:{it}"));
-                    (reason, Remedy::Write(rules.collect()))
+                    SpellingMistake::new(reason, Remedy::Write(rules.collect()))
                 }
-                advice @ Remedy::Advice(_) => (reason, advice),
+                advice @ Remedy::Advice(_) => SpellingMistake::new(reason, advice),
             })
         })
     }
@@ -87,29 +86,29 @@ fn remedy(spelling: Option<impl Into<String>>) -> Remedy {
     spelling.map_or(Remedy::Advice(NO_ADVICE), Remedy::write)
 }
 
-fn path_fault(prefix: &str) -> Option<Fault> {
+fn path_mistake(prefix: &str) -> Option<SpellingMistake> {
     if prefix.is_empty() {
-        return Some(("it is empty", Remedy::Advice(NO_ADVICE)));
+        return Some(SpellingMistake::new("it is empty", Remedy::Advice(NO_ADVICE)));
     }
-    prefix_fault(prefix)
+    prefix_mistake(prefix)
 }
 
-/// Finds the fault of a prefix in the organism's own realm: it must be the beginning of one of `ORGANISM_PARTS`.
-fn part_fault(prefix: &str) -> Option<Fault> {
+/// Finds the mistake of a prefix in the organism's own realm: it must be the beginning of one of `ORGANISM_PARTS`.
+fn part_mistake(prefix: &str) -> Option<SpellingMistake> {
     let exists = ORGANISM_PARTS.iter().any(|it| it.starts_with(prefix));
-    (!exists).then(|| ("the organism has no such part", remedy(nearest(prefix, &ORGANISM_PARTS))))
+    (!exists).then(|| SpellingMistake::new("the organism has no such part", remedy(nearest(prefix, &ORGANISM_PARTS))))
 }
 
-/// Finds the fault of a prefix in a repository. A resource has the full name of its ref, so the short form `main` is a
-/// fault. A prefix that ends within the name of a folder, such as `refs/he`, is fine.
-fn full_ref_fault(prefix: &str) -> Option<Fault> {
+/// Finds the mistake of a prefix in a repository. A resource has the full name of its ref, so the short form `main` is
+/// a mistake. A prefix that ends within the name of a folder, such as `refs/he`, is fine.
+fn full_ref_mistake(prefix: &str) -> Option<SpellingMistake> {
     if !prefix.is_empty() && REF_FOLDERS.iter().any(|it| it.starts_with(prefix)) {
         return None;
     }
-    ref_fault(prefix).or_else(|| {
+    ref_mistake(prefix).or_else(|| {
         let is_full = REF_FOLDERS.iter().any(|it| prefix.starts_with(it));
         let full = format!("{BRANCHES}{}", prefix.strip_prefix("heads/").unwrap_or(prefix));
-        (!is_full).then(|| ("a branch is named by its full ref", Remedy::write(full)))
+        (!is_full).then(|| SpellingMistake::new("a branch is named by its full ref", Remedy::write(full)))
     })
 }
 

@@ -3,9 +3,6 @@
 //! People bring the habits of shells, `.gitignore` and CI files: `src/{a,b}`, `release/*`, `origin/main`. Records take such
 //! text literally, so the rule would silently apply to nothing. These functions judge only what people type. The journal
 //! does not use them, and stored definitions keep their meaning.
-//!
-//! A function `*_fault` finds one mistake in a text, and returns its reason with a remedy. A function `*_flaw` returns
-//! the whole sentence for the user.
 
 pub(crate) const BRANCHES: &str = "refs/heads/";
 const TAGS: &str = "refs/tags/";
@@ -38,11 +35,20 @@ pub fn price_name_flaw(name: &str) -> Option<String> {
     })
 }
 
-/// The reason why a text matches nothing, and the remedy.
-pub(crate) type Fault = (&'static str, Remedy);
+/// Why a text matches nothing.
+pub(crate) struct SpellingMistake {
+    pub(crate) reason: &'static str,
+    pub(crate) remedy: Remedy,
+}
+
+impl SpellingMistake {
+    pub(crate) fn new(reason: &'static str, remedy: Remedy) -> SpellingMistake {
+        SpellingMistake { reason, remedy }
+    }
+}
 
 pub(crate) enum Remedy {
-    /// The user should write all these texts instead. They may still have other faults.
+    /// The user should write all these texts instead. They may still have other mistakes.
     Write(Vec<String>),
     /// General advice, for cases in which any corrected spelling would be a guess.
     Advice(&'static str),
@@ -61,40 +67,41 @@ pub fn plain_pattern(typed: &str) -> &str {
 
 /// Says why a pattern of paths in a repository matches nothing, and what to write. `None` if it can match.
 pub fn pattern_flaw(typed: &str) -> Option<String> {
-    explain(typed, |it| {
-        let plain = plain_pattern(it);
-        syntax_fault(plain).or_else(|| place_fault(plain))
+    explain(typed, |pattern| {
+        let plain = plain_pattern(pattern);
+        syntax_mistake(plain).or_else(|| impossible_path_mistake(plain))
     })
 }
 
 /// Like [`pattern_flaw`], for files on a disk, which may lie in any folder.
 pub fn file_pattern_flaw(typed: &str) -> Option<String> {
-    explain(typed, syntax_fault)
+    explain(typed, syntax_mistake)
 }
 
 /// Says why a prefix of refs matches nothing, and what to write. `None` if it can match. The prefix may be short
 /// (`release/`) or full (`refs/heads/release/`).
 pub fn ref_prefix_flaw(typed: &str) -> Option<String> {
-    explain(typed, ref_fault)
+    explain(typed, ref_mistake)
 }
 
 /// Says why a short or full name is not the branch or tag that was meant, and what to write. `None` if it can be.
 pub fn ref_name_flaw(typed: &str) -> Option<String> {
-    explain(typed, |it| {
-        let is_several = it.contains(['*', '?', '[']) || alternatives(it).is_some();
-        if is_several || it.is_empty() || it.ends_with(['/', '.']) || it.ends_with(".lock") {
+    explain(typed, |name| {
+        let is_several = name.contains(['*', '?', '[']) || alternatives(name).is_some();
+        if is_several || name.is_empty() || name.ends_with(['/', '.']) || name.ends_with(".lock") {
             let advice = Remedy::Advice("name one branch, such as main");
-            return Some(("it is not the name of a branch", advice));
+            return Some(SpellingMistake::new("it is not the name of a branch", advice));
         }
-        // Git allows braces in a name, except after `@`, but `ref_fault` would report them as a wildcard.
-        ref_fault(it).filter(|_| !it.contains('{') || it.contains("@{"))
+        // Git allows braces in a name, except after `@`, but `ref_mistake` would report them as a wildcard.
+        ref_mistake(name).filter(|_| !name.contains('{') || name.contains("@{"))
     })
 }
 
-/// Returns the sentence that describes the first fault of `typed`. `None` if `find` finds no fault. To suggest working
-/// spellings, it applies the remedies of `find` again and again, until no fault is left or a remedy is only advice.
-pub(crate) fn explain(typed: &str, find: impl Fn(&str) -> Option<Fault>) -> Option<String> {
-    let (reason, _) = find(typed)?;
+/// Returns the sentence that describes the first mistake of `typed`. `None` if `find` finds no mistake. To suggest
+/// working spellings, it applies the remedies of `find` again and again, until no mistake is left or a remedy is only
+/// advice.
+pub(crate) fn explain(typed: &str, find: impl Fn(&str) -> Option<SpellingMistake>) -> Option<String> {
+    let reason = find(typed)?.reason;
     let mut pending = vec![typed.to_owned()];
     let mut spellings = Vec::new();
     let mut advice = NO_ADVICE.to_owned();
@@ -103,10 +110,10 @@ pub(crate) fn explain(typed: &str, find: impl Fn(&str) -> Option<Fault>) -> Opti
             advice = format!("write {}", spellings.join(" and "));
             break;
         };
-        match find(&text) {
+        match find(&text).map(|it| it.remedy) {
             None => spellings.push(format!("{text:?}")),
-            Some((_, Remedy::Write(texts))) => pending.extend(texts.into_iter().rev()),
-            Some((_, Remedy::Advice(text))) => {
+            Some(Remedy::Write(texts)) => pending.extend(texts.into_iter().rev()),
+            Some(Remedy::Advice(text)) => {
                 text.clone_into(&mut advice);
                 break;
             }
@@ -120,26 +127,26 @@ pub(crate) fn explain(typed: &str, find: impl Fn(&str) -> Option<Fault>) -> Opti
 fn alternatives(text: &str) -> Option<Vec<String>> {
     text.match_indices('}').find_map(|(end, _)| {
         let (before, list) = text[..end].rsplit_once('{')?;
-        let expand = |it: &str| format!("{before}{}{}", it.trim(), &text[end + 1..]);
+        let expand = |alternative: &str| format!("{before}{}{}", alternative.trim(), &text[end + 1..]);
         (list.contains(',') && !list.contains('}')).then(|| list.split(',').map(expand).collect())
     })
 }
 
-/// The faults that patterns and prefixes share.
-fn shell_fault(text: &str) -> Option<Fault> {
+/// The mistakes that patterns and prefixes share.
+fn shell_mistake(text: &str) -> Option<SpellingMistake> {
     if text.trim() != text {
-        return Some(("it begins or ends with white space", Remedy::write(text.trim())));
+        return Some(SpellingMistake::new("it begins or ends with white space", Remedy::write(text.trim())));
     }
     if text.contains('\\') {
         let unescaped = text.replace("\\[", "[").replace("\\]", "]").replace("\\ ", " ");
         let reason = "a backslash neither separates nor escapes";
-        return Some((reason, Remedy::write(unescaped.replace('\\', "/"))));
+        return Some(SpellingMistake::new(reason, Remedy::write(unescaped.replace('\\', "/"))));
     }
-    alternatives(text).map(|it| ("braces are not expanded", Remedy::Write(it)))
+    alternatives(text).map(|expanded| SpellingMistake::new("braces are not expanded", Remedy::Write(expanded)))
 }
 
 /// Finds the syntax of other pattern languages.
-fn syntax_fault(pattern: &str) -> Option<Fault> {
+fn syntax_mistake(pattern: &str) -> Option<SpellingMistake> {
     let is_regex = pattern.starts_with('^') || pattern.ends_with('$') || pattern.contains('|');
     let (reason, advice) = if pattern.starts_with('!') {
         ("a leading ! would exclude nothing", "list the paths that you mean")
@@ -148,9 +155,9 @@ fn syntax_fault(pattern: &str) -> Option<Fault> {
     } else if has_class(pattern) {
         ("brackets are no set of characters", "write ? for one character, or one pattern for each")
     } else {
-        return shell_fault(pattern);
+        return shell_mistake(pattern);
     };
-    Some((reason, Remedy::Advice(advice)))
+    Some(SpellingMistake::new(reason, Remedy::Advice(advice)))
 }
 
 /// Whether brackets are meant as a set of characters: `[0-9]`, `[!a]`, `[Mm]` or `*.[ch]`. Other brackets are accepted,
@@ -160,7 +167,7 @@ fn has_class(pattern: &str) -> bool {
         let Some((set, _)) = pattern[at + 1..].split_once(']') else {
             return false;
         };
-        let is_range = |it: &[u8]| matches!(it, [from, b'-', to] if from < to);
+        let is_range = |chunk: &[u8]| matches!(chunk, [from, b'-', to] if from < to);
         let is_both_cases = matches!(set.as_bytes(), [a, b] if a != b && a.eq_ignore_ascii_case(b));
         let has_only_ranges = !set.is_empty() && set.as_bytes().chunks(3).all(is_range);
         has_only_ranges || is_both_cases || set.starts_with(['!', '^']) || pattern[..at].ends_with("*.")
@@ -168,64 +175,67 @@ fn has_class(pattern: &str) -> bool {
 }
 
 /// Finds paths that cannot occur in a commit, such as an absolute path or `.git`.
-fn place_fault(pattern: &str) -> Option<Fault> {
+fn impossible_path_mistake(pattern: &str) -> Option<SpellingMistake> {
     let has = |name: &str| pattern.split('/').any(|it| it == name);
     Some(if matches!(pattern, "" | "." | "...") {
-        ("it names no file or folder", Remedy::Advice("write '**' for every path"))
+        SpellingMistake::new("it names no file or folder", Remedy::Advice("write '**' for every path"))
     } else if pattern.starts_with('/') || pattern.starts_with("~/") || has("..") {
         let advice = "begin at the top of the repository, without a slash, as in src/app";
-        ("an absolute path, or a path with .., is not a path pattern", Remedy::Advice(advice))
+        SpellingMistake::new("an absolute path, or a path with .., is not a path pattern", Remedy::Advice(advice))
     } else if has("") || has(".") {
-        let parts = Vec::from_iter(pattern.split('/').filter(|it| !matches!(*it, "" | ".")));
-        ("a path has no empty part and no part .", Remedy::write(parts.join("/")))
+        let parts = Vec::from_iter(pattern.split('/').filter(|part| !matches!(*part, "" | ".")));
+        SpellingMistake::new("a path has no empty part and no part .", Remedy::write(parts.join("/")))
     } else if has("...") {
-        ("only Go reads ... as all folders", Remedy::write(pattern.replace("...", "**")))
+        SpellingMistake::new("only Go reads ... as all folders", Remedy::write(pattern.replace("...", "**")))
     } else if has(".git") {
-        ("no commit contains .git", Remedy::Advice(NO_ADVICE))
+        SpellingMistake::new("no commit contains .git", Remedy::Advice(NO_ADVICE))
     } else {
         return None;
     })
 }
 
 /// Finds wildcards and other shell syntax in a prefix. A prefix is compared literally, so these match nothing.
-pub(crate) fn prefix_fault(prefix: &str) -> Option<Fault> {
-    shell_fault(prefix).or_else(|| {
+pub(crate) fn prefix_mistake(prefix: &str) -> Option<SpellingMistake> {
+    shell_mistake(prefix).or_else(|| {
         let (literal, rest) = prefix.split_at(prefix.find(['*', '?', '[', '{'])?);
         let remedy = match rest.trim_matches(['*', '/']) {
             "" => Remedy::write(literal),
             _ => Remedy::Advice("write the beginning that the names share, or list the names"),
         };
-        Some(("a prefix has no wildcards", remedy))
+        Some(SpellingMistake::new("a prefix has no wildcards", remedy))
     })
 }
 
-/// Finds the fault of a short or full prefix of refs. After `refs/heads/`, every name that git allows is taken as
+/// Finds the mistake of a short or full prefix of refs. After `refs/heads/`, every name that git allows is taken as
 /// intended, even one such as `origin/main`.
-pub(crate) fn ref_fault(prefix: &str) -> Option<Fault> {
+pub(crate) fn ref_mistake(prefix: &str) -> Option<SpellingMistake> {
     if prefix.is_empty() {
-        return Some(("it is empty", Remedy::write(BRANCHES)));
+        return Some(SpellingMistake::new("it is empty", Remedy::write(BRANCHES)));
     }
-    prefix_fault(prefix).or_else(|| beginning_fault(prefix)).or_else(|| {
-        let is_illegal = prefix.contains(|it: char| it.is_control() || " ~^:".contains(it))
+    prefix_mistake(prefix).or_else(|| beginning_mistake(prefix)).or_else(|| {
+        let is_illegal = prefix.contains(|character: char| character.is_control() || " ~^:".contains(character))
             || ["..", "//", "/.", ".lock/", "@{"].iter().any(|it| prefix.contains(it))
             || prefix.starts_with('.');
-        is_illegal.then_some(("git allows no such ref", Remedy::Advice(NO_ADVICE)))
+        is_illegal.then_some(SpellingMistake::new("git allows no such ref", Remedy::Advice(NO_ADVICE)))
     })
 }
 
 /// Finds a wrong beginning of a ref, such as `HEAD`, `origin/` or `refs/head/`.
-fn beginning_fault(prefix: &str) -> Option<Fault> {
+fn beginning_mistake(prefix: &str) -> Option<SpellingMistake> {
     // Benchmarks use `refs/bench/`.
     if [BRANCHES, TAGS, "refs/bench/"].iter().any(|it| prefix.starts_with(it)) {
         return None;
     }
     if prefix == "HEAD" {
-        return Some(("HEAD is no branch", Remedy::Advice("name the branch, such as main")));
+        return Some(SpellingMistake::new("HEAD is no branch", Remedy::Advice("name the branch, such as main")));
     }
     let remote_branch = prefix.trim_start_matches("refs/").strip_prefix("remotes/");
     let remote_branch = remote_branch.and_then(|it| it.split_once('/')).map(|(_remote, name)| name);
     if let Some(name) = remote_branch.or(prefix.strip_prefix("origin/")) {
-        return Some(("only a clone has the name of a remote before a branch", Remedy::write(name)));
+        return Some(SpellingMistake::new(
+            "only a clone has the name of a remote before a branch",
+            Remedy::write(name),
+        ));
     }
     let meant = match prefix {
         "refs/heads" | "refs/tags" => format!("{prefix}/"),
@@ -234,7 +244,7 @@ fn beginning_fault(prefix: &str) -> Option<Fault> {
             beginning.eq_ignore_ascii_case(wrong).then(|| format!("{right}{rest}"))
         })?,
     };
-    Some(("a full ref begins with refs/heads/ or refs/tags/", Remedy::write(meant)))
+    Some(SpellingMistake::new("a full ref begins with refs/heads/ or refs/tags/", Remedy::write(meant)))
 }
 
 #[cfg(test)]

@@ -1,5 +1,4 @@
-//! Keeps the trailers of squashed commits. A *trailer* is a line such as `Signed-off-by: …` in the last paragraph of a
-//! commit message.
+//! Keeps the git trailers of squashed commits, such as `Signed-off-by: …`.
 
 /// Most trailers of one message.
 const TRAILERS_MAX: usize = 200;
@@ -46,22 +45,30 @@ impl Trailers {
     /// Like [`Trailers::take_from`], but leaves the first line alone: a subject such as "fix: typo" only looks like a
     /// trailer.
     pub fn take_from_message(&mut self, message: &str) -> String {
-        let (subject, body) = split_subject(message);
+        let MessageParts { subject, body } = split_subject(message);
         paragraphs(&[&subject, &self.take_from(&body)])
     }
 }
 
 fn is_trailer(line: &str) -> bool {
-    let is_key = |key: &str| !key.is_empty() && key.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-');
+    let is_key = |key: &str| !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
     line.split_once(": ").is_some_and(|(key, _)| is_key(key) || key == "BREAKING CHANGE")
         || line.starts_with("(cherry picked from commit ")
 }
 
-/// The first line of a message, and the rest.
-pub fn split_subject(message: &str) -> (String, String) {
+/// The two parts of a commit message.
+pub struct MessageParts {
+    /// The first line.
+    pub subject: String,
+    /// The rest.
+    pub body: String,
+}
+
+/// Cleans a message, and splits it after its first line.
+pub fn split_subject(message: &str) -> MessageParts {
     let message = clean(message);
     let (subject, body) = message.split_once('\n').unwrap_or((&message, ""));
-    (subject.to_owned(), clean(body))
+    MessageParts { subject: subject.to_owned(), body: clean(body) }
 }
 
 /// Joins the parts that are not empty, with an empty line between two of them.
@@ -71,6 +78,6 @@ pub fn paragraphs(parts: &[&str]) -> String {
 
 /// A text without control characters, blanks at the ends of lines, and empty lines at its ends.
 pub fn clean(text: &str) -> String {
-    let text = text.replace(|it: char| it.is_control() && it != '\n' && it != '\t', "");
+    let text = text.replace(|character: char| character.is_control() && character != '\n' && character != '\t', "");
     Vec::from_iter(text.lines().map(str::trim_end)).join("\n").trim_matches('\n').to_owned()
 }

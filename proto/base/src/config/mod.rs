@@ -26,7 +26,7 @@ use serde::de::DeserializeOwned;
 
 use crate::exit::{ExitCode, ProcessError};
 use crate::file::FileError;
-use value::Node;
+use value::ConfigNode;
 
 pub use nearest::nearest;
 pub use relative_path::path_or_url;
@@ -38,7 +38,7 @@ pub const ENV_FILE: &str = "REDLATCH_CONFIG";
 
 /// Where a value was set.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Origin {
+pub enum SettingOrigin {
     /// In the file, on this line (from 1).
     File {
         /// The file.
@@ -52,12 +52,12 @@ pub enum Origin {
     Flag(String),
 }
 
-impl fmt::Display for Origin {
+impl fmt::Display for SettingOrigin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Origin::File { path, line } => write!(f, "{}:{line}", path.display()),
-            Origin::Env(name) => write!(f, "environment variable {name}"),
-            Origin::Flag(name) => write!(f, "flag --{name}"),
+            SettingOrigin::File { path, line } => write!(f, "{}:{line}", path.display()),
+            SettingOrigin::Env(name) => write!(f, "environment variable {name}"),
+            SettingOrigin::Flag(name) => write!(f, "flag --{name}"),
         }
     }
 }
@@ -80,7 +80,7 @@ pub enum ConfigError {
     #[error("{origin}: not TOML: {message}")]
     Syntax {
         /// Where the parser stopped.
-        origin: Origin,
+        origin: SettingOrigin,
         /// What the parser said.
         message: String,
     },
@@ -88,7 +88,7 @@ pub enum ConfigError {
     #[error("{origin}: unknown key `{key}`{}", suggestion(nearest))]
     UnknownKey {
         /// Where the key was set.
-        origin: Origin,
+        origin: SettingOrigin,
         /// The whole key, dotted.
         key: String,
         /// The most similar valid key, dotted, if there is one.
@@ -100,7 +100,7 @@ pub enum ConfigError {
     #[error("{}`{key}`: {message}", origin_prefix(origin))]
     Invalid {
         /// Where the value was set. `None` for a missing key.
-        origin: Option<Origin>,
+        origin: Option<SettingOrigin>,
         /// The whole key, dotted.
         key: String,
         /// What is wrong.
@@ -118,7 +118,7 @@ fn suggestion(nearest: &Option<String>) -> String {
     nearest.as_ref().map(|key| format!("; did you mean `{key}`?")).unwrap_or_default()
 }
 
-fn origin_prefix(origin: &Option<Origin>) -> String {
+fn origin_prefix(origin: &Option<SettingOrigin>) -> String {
     origin.as_ref().map(|origin| format!("{origin}: ")).unwrap_or_default()
 }
 
@@ -204,17 +204,17 @@ impl Sources {
         self
     }
 
-    fn merged(&self) -> Result<Node, ConfigError> {
+    fn merged(&self) -> Result<ConfigNode, ConfigError> {
         let mut root = match &self.file {
             Some(path) => value::parse_file(path)?,
-            None => Node::root(),
+            None => ConfigNode::root(),
         };
         for (name, text) in &self.env {
             let key = name.strip_prefix(ENV_PREFIX).unwrap_or(name).to_ascii_lowercase();
-            root.set(key.split("__"), text, &Origin::Env(name.clone()));
+            root.set(key.split("__"), text, &SettingOrigin::Env(name.clone()));
         }
         for (key, text) in &self.flags {
-            root.set(key.split('.'), text, &Origin::Flag(key.clone()));
+            root.set(key.split('.'), text, &SettingOrigin::Flag(key.clone()));
         }
         Ok(root)
     }

@@ -16,19 +16,19 @@ pub(super) const SERDE_PATH: &str = "path string";
 /// Deserializes a text that is a path or a URL. A text that begins with `./` or `../` is resolved against the folder of
 /// the configuration file.
 pub fn path_or_url<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-    struct Text;
-    impl<'de> Visitor<'de> for Text {
+    struct PathOrUrlVisitor;
+    impl<'de> Visitor<'de> for PathOrUrlVisitor {
         type Value = String;
 
         fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
             f.write_str(PATH_OR_URL)
         }
 
-        fn visit_newtype_struct<D: Deserializer<'de>>(self, it: D) -> Result<String, D::Error> {
-            String::deserialize(it)
+        fn visit_newtype_struct<D: Deserializer<'de>>(self, inner: D) -> Result<String, D::Error> {
+            String::deserialize(inner)
         }
     }
-    deserializer.deserialize_newtype_struct(PATH_OR_URL, Text)
+    deserializer.deserialize_newtype_struct(PATH_OR_URL, PathOrUrlVisitor)
 }
 
 /// Whether a path is explicitly relative to the folder of the configuration file.

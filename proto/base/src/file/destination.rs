@@ -12,7 +12,7 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
-use super::{Access, FileError, create_file, find, replace_file};
+use super::{Access, FileError, LinkTarget, create_file, follow_links, replace_file};
 use crate::platform;
 
 /// Where to write. [`Destination::of`] only inspects the path, and does not open it.
@@ -38,7 +38,7 @@ impl Destination {
         if path == Path::new("-") {
             return Ok(Destination::StandardOutput);
         }
-        let (target, found) = find(path)?;
+        let LinkTarget { path: target, metadata: found } = follow_links(path)?;
         // A name such as `/dev/stdout` leads into the folder that lists this process's open descriptors by number.
         let descriptor_folder = fs::canonicalize(platform::OWN_DESCRIPTORS).ok();
         if target.parent() == descriptor_folder.as_deref() {

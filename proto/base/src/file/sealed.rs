@@ -1,8 +1,8 @@
-//! Seals private files with `systemd-creds`. A *sealed* file is encrypted so that only this host's TPM can *open*
-//! (decrypt) it, and only while the TPM's boot measurements are unchanged.
+//! Encrypts private files with `systemd-creds`, for `redlatch key seal`. Only this host's TPM can decrypt them, and
+//! only while its boot measurements are unchanged.
 //!
-//! `FILE.sealed` takes the place of the *plain* `FILE`. For a service, the service manager opens the sealed file. For
-//! commands that the user root runs, such as `doctor` and `config check`, [`super::read_private`] opens it.
+//! `FILE.sealed` replaces `FILE`. For a service, the service manager decrypts it. For commands that the user root runs,
+//! such as `doctor` and `config check`, [`super::read_private`] does.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -12,41 +12,41 @@ use zeroize::Zeroizing;
 
 use super::FileError;
 
-/// The verb in the error about a sealed file that does not open.
-pub(super) const UNSEAL: &str = "unseal";
-/// The arguments with which `systemd-creds` opens a sealed file. The empty name accepts a credential of any name.
-const DECRYPT: [&str; 2] = ["decrypt", "--name="];
+/// The verb in the error about a file that cannot be decrypted.
+pub(super) const DECRYPT_VERB: &str = "unseal";
+/// The arguments with which `systemd-creds` decrypts a file. The empty name accepts a credential of any name.
+const DECRYPT_ARGUMENTS: [&str; 2] = ["decrypt", "--name="];
 
-/// The name of the sealed form of a file.
+/// The name of the encrypted form of a file.
 pub fn path_of(plain: &Path) -> PathBuf {
     super::beside(plain, ".sealed")
 }
 
-/// Whether only the sealed form of a file exists.
+/// Whether only the encrypted form of a file exists.
 pub fn replaces(plain: &Path) -> bool {
     !plain.exists() && path_of(plain).exists()
 }
 
-/// Returns the secret in a sealed file. The error is never [`FileError::Missing`], because a caller would then generate
-/// a new key.
-pub(super) fn open(sealed: &Path) -> Result<Zeroizing<Vec<u8>>, FileError> {
-    let opened = std::fs::read(sealed).and_then(|it| run_systemd_creds(&DECRYPT, &it));
-    opened.map(|it| Zeroizing::new(it.stdout)).map_err(FileError::io(UNSEAL, sealed))
+/// Returns the secret in an encrypted file. The error is never [`FileError::Missing`], because a caller would then
+/// generate a new key.
+pub(super) fn decrypt(encrypted: &Path) -> Result<Zeroizing<Vec<u8>>, FileError> {
+    let decrypted = std::fs::read(encrypted).and_then(|bytes| run_systemd_creds(&DECRYPT_ARGUMENTS, &bytes));
+    decrypted.map(|it| Zeroizing::new(it.stdout)).map_err(FileError::io(DECRYPT_VERB, encrypted))
 }
 
-/// Whether the sealed form of a file opens now.
-pub fn opens(plain: &Path) -> bool {
-    open(&path_of(plain)).is_ok()
+/// Whether the encrypted form of a file can be decrypted now.
+pub fn can_decrypt(plain: &Path) -> bool {
+    decrypt(&path_of(plain)).is_ok()
 }
 
-/// Checks that the sealed and the plain form of a file hold the same secret, if both exist. They must agree, because a
-/// service then gets the sealed form, while a command reads the plain form.
+/// Checks that the encrypted and the plain form of a file hold the same secret, if both exist. They must agree, because
+/// a service then gets the encrypted form, while a command reads the plain form.
 ///
 /// # Errors
-/// [`FileError`] if the sealed form does not open, or holds another secret.
+/// [`FileError`] if the encrypted form cannot be decrypted, or holds another secret.
 pub fn compare(plain: &Path) -> Result<(), FileError> {
-    let sealed = path_of(plain);
-    if plain.exists() && sealed.exists() && open(&sealed)? != super::read_private(plain)? {
+    let encrypted = path_of(plain);
+    if plain.exists() && encrypted.exists() && decrypt(&encrypted)? != super::read_private(plain)? {
         let why = io::Error::other(
             "the service gets another secret from the sealed file: remove this file, or use it with `redlatch key seal`",
         );
@@ -55,22 +55,22 @@ pub fn compare(plain: &Path) -> Result<(), FileError> {
     Ok(())
 }
 
-/// Returns the sealed form of a private file, as the credential `name`. It opens only while these registers of the TPM
-/// have their present values.
+/// Encrypts a private file as the credential `name`. It can be decrypted only while these registers of the TPM have
+/// their present values.
 ///
 /// # Errors
-/// [`FileError`] if sealing fails. A mere notice from systemd counts as a failure too. systemd prints one, for example,
+/// [`FileError`] if that fails. A mere notice from systemd counts as a failure too. systemd prints one, for example,
 /// about registers that hold no measurement.
-pub fn seal(plain: &Path, name: &str, registers: &[u8]) -> Result<Vec<u8>, FileError> {
+pub fn encrypt(plain: &Path, name: &str, registers: &[u8]) -> Result<Vec<u8>, FileError> {
     let secret = super::read_private(plain)?;
     let registers = Vec::from_iter(registers.iter().map(u8::to_string)).join("+");
-    let encrypt = ["encrypt", "--with-key=tpm2", &format!("--tpm2-pcrs={registers}"), &format!("--name={name}")];
-    let checked = run_systemd_creds(&encrypt, &secret).and_then(|sealed| {
-        if !sealed.stderr.is_empty() {
-            return Err(error_from_stderr(&sealed));
+    let arguments = ["encrypt", "--with-key=tpm2", &format!("--tpm2-pcrs={registers}"), &format!("--name={name}")];
+    let checked = run_systemd_creds(&arguments, &secret).and_then(|encrypted| {
+        if !encrypted.stderr.is_empty() {
+            return Err(error_from_stderr(&encrypted));
         }
-        let opened = Zeroizing::new(run_systemd_creds(&DECRYPT, &sealed.stdout)?.stdout);
-        (opened == secret).then_some(sealed.stdout).ok_or_else(|| io::Error::other("it opens as another secret"))
+        let decrypted = Zeroizing::new(run_systemd_creds(&DECRYPT_ARGUMENTS, &encrypted.stdout)?.stdout);
+        (decrypted == secret).then_some(encrypted.stdout).ok_or_else(|| io::Error::other("it opens as another secret"))
     });
     checked.map_err(FileError::io("seal", plain))
 }
@@ -81,7 +81,7 @@ fn run_systemd_creds(arguments: &[&str], input: &[u8]) -> io::Result<Output> {
     let mut command = Command::new("systemd-creds");
     command.args(arguments).args(["-", "-"]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command.envs([("SYSTEMD_LOG_LEVEL", "notice"), ("SYSTEMD_LOG_TARGET", "console"), ("TSS2_LOG", "all+none")]);
-    let mut child = command.spawn().map_err(|it| io::Error::other(format!("cannot run systemd-creds: {it}")))?;
+    let mut child = command.spawn().map_err(|error| io::Error::other(format!("cannot run systemd-creds: {error}")))?;
     let written = child.stdin.take().map_or(Ok(()), |mut it| it.write_all(input));
     let output = child.wait_with_output()?;
     if output.status.success() { written.map(|()| output) } else { Err(error_from_stderr(&output)) }

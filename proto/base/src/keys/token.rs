@@ -1,17 +1,13 @@
 //! Signs with keys in PKCS #11 tokens, which can fail or hang.
 //!
-//! A *module* is the library that the token's maker supplies, and each module has one thread. After a failure, a key
-//! remembers the *fault* and refuses to sign until a *probe*, a test signature, succeeds. A key's *turn* is a lock that
-//! lets only one caller of that key use the module at a time.
-//!
 //! ```text
-//!   caller ─▶ known fault? ─▶ the key's turn ─▶ the module's thread ─▶ token
+//!   caller ─▶ known fault? ─▶ the key's lock ─▶ the module's thread ─▶ token
 //!                 └─ fails at once                  └─ error or timeout: a fault, until `probe_tokens` succeeds
 //! ```
 //!
-//! Only the module's thread calls the maker's library, so a hanging token blocks no caller beyond its timeout. Because
-//! of the lock, the keys alternate at the module. So on a node, many requests for signed statuses cannot starve the key
-//! that signs the journal's heads.
+//! Each PKCS #11 module has one thread, and only that thread calls it. So a hanging token blocks no caller beyond its
+//! timeout. Because of the lock, the keys alternate at the module. So on a node, many requests for signed statuses
+//! cannot starve the key that signs the journal's tree heads.
 
 mod module;
 
@@ -36,11 +32,11 @@ const CALLERS_MAX: usize = 64;
 /// Most calls that wait for a module.
 const JOBS_MAX: usize = 8;
 
-type Job = Box<dyn FnOnce(&mut Module) + Send>;
+type ModuleJob = Box<dyn FnOnce(&mut Module) + Send>;
 
 /// The job queue of each module's thread, by the path of its library. A module keeps one state for the whole process,
 /// so it gets only one thread.
-static MODULES: Mutex<BTreeMap<PathBuf, SyncSender<Job>>> = Mutex::new(BTreeMap::new());
+static MODULES: Mutex<BTreeMap<PathBuf, SyncSender<ModuleJob>>> = Mutex::new(BTreeMap::new());
 /// The keys that this process has opened.
 static KEYS: Mutex<Vec<Weak<TokenKey>>> = Mutex::new(Vec::new());
 
@@ -48,16 +44,18 @@ struct TokenKey {
     reference: KeyReference,
     timeout: Duration,
     callers: Semaphore,
-    turn: Mutex<()>,
+    /// Lets only one caller of this key use the module at a time.
+    signing_lock: Mutex<()>,
+    /// While this is set, the key refuses to sign.
     fault: Mutex<Option<CannotSign>>,
 }
 
 impl TokenKey {
     /// Asks the token for a signature. A failure becomes the key's fault, and a success clears the fault.
-    fn ask(&self, message: &[u8]) -> Result<Signature, CannotSign> {
+    fn sign_in_token(&self, message: &[u8]) -> Result<Signature, CannotSign> {
         let key = self.reference.clone();
         let message = message.to_vec();
-        let signed = call(&self.reference.token, self.timeout, move |module| module.sign(&key, &message));
+        let signed = call_module(&self.reference.token, self.timeout, move |module| module.sign(&key, &message));
         *lock(&self.fault) = signed.as_ref().err().cloned();
         signed
     }
@@ -69,10 +67,10 @@ impl ExternalKey for TokenKey {
         fail_on_known_fault()?;
         let _permit = self.callers.try_acquire().map_err(|_| cannot_sign(&self.reference.token, &TokenFault::Busy))?;
         without_blocking_tasks(|| {
-            let _turn = lock(&self.turn);
+            let _guard = lock(&self.signing_lock);
             // The token may have failed while this caller waited.
             fail_on_known_fault()?;
-            self.ask(message)
+            self.sign_in_token(message)
         })
     }
 
@@ -85,7 +83,8 @@ impl ExternalKey for TokenKey {
 pub(super) fn open(reference: KeyReference, timeout: Duration) -> SigningKey {
     let public_key = reference.public_key;
     let callers = Semaphore::new(CALLERS_MAX);
-    let key = Arc::new(TokenKey { reference, timeout, callers, turn: Mutex::default(), fault: Mutex::default() });
+    let key =
+        Arc::new(TokenKey { reference, timeout, callers, signing_lock: Mutex::default(), fault: Mutex::default() });
     lock(&KEYS).push(Arc::downgrade(&key));
     SigningKey::external(public_key, key)
 }
@@ -94,7 +93,7 @@ pub(super) fn open(reference: KeyReference, timeout: Duration) -> SigningKey {
 pub(super) fn generate(token: &TokenUri, id: Digest, purpose: &str) -> Result<KeyReference, CannotSign> {
     let uri = token.clone();
     let label = format!("{} {purpose}", token.object.as_deref().unwrap_or("redlatch"));
-    call(token, COMMAND_TIMEOUT, move |module| {
+    call_module(token, COMMAND_TIMEOUT, move |module| {
         Ok(KeyReference { public_key: module.generate(&uri, id, &label)?, token: uri, id })
     })
 }
@@ -114,22 +113,22 @@ pub fn probe_tokens() -> Result<Duration, CannotSign> {
     // Collect first, so that every key is probed even after a fault.
     let times = Vec::from_iter(keys.iter().map(|key| {
         let begun = Monotonic::now();
-        key.ask(PROBE).map(|_| begun.elapsed())
+        key.sign_in_token(PROBE).map(|_| begun.elapsed())
     }));
     times.into_iter().try_fold(Duration::ZERO, |longest, time| Ok(longest.max(time?)))
 }
 
 /// Runs `work` in the thread of the token's module.
-fn call<T: Send + 'static>(
+fn call_module<T: Send + 'static>(
     token: &TokenUri,
     timeout: Duration,
     work: impl FnOnce(&mut Module) -> Result<T, TokenFault> + Send + 'static,
 ) -> Result<T, CannotSign> {
     let (result_sender, result_receiver) = mpsc::channel();
-    let job: Job = Box::new(move |module| {
+    let job: ModuleJob = Box::new(move |module| {
         result_sender.send(work(module).inspect_err(|_| module.reset())).ignore("the caller may have timed out");
     });
-    let result = thread_of(&token.module).and_then(|jobs| {
+    let result = job_queue_of(&token.module).and_then(|jobs| {
         jobs.try_send(job).map_err(|_| TokenFault::Timeout)?;
         result_receiver.recv_timeout(timeout).map_err(|_| TokenFault::Timeout)?
     });
@@ -137,14 +136,14 @@ fn call<T: Send + 'static>(
 }
 
 /// Returns the job queue of the thread for the module at `path`. Starts that thread on first use.
-fn thread_of(path: &Path) -> Result<SyncSender<Job>, TokenFault> {
+fn job_queue_of(path: &Path) -> Result<SyncSender<ModuleJob>, TokenFault> {
     // Two paths of the same library share its state, so they must lead to the same thread.
     let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let mut modules = lock(&MODULES);
     if let Some(jobs) = modules.get(&path) {
         return Ok(jobs.clone());
     }
-    let (jobs, queue) = mpsc::sync_channel::<Job>(JOBS_MAX);
+    let (jobs, queue) = mpsc::sync_channel::<ModuleJob>(JOBS_MAX);
     let library = path.clone();
     let serve = move || {
         let mut module = Module::new(library);
@@ -160,7 +159,7 @@ fn without_blocking_tasks<T>(wait: impl FnOnce() -> T) -> T {
     #[cfg(not(madsim))]
     {
         use tokio::runtime::{Handle, RuntimeFlavor};
-        if Handle::try_current().is_ok_and(|it| it.runtime_flavor() == RuntimeFlavor::MultiThread) {
+        if Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread) {
             return tokio::task::block_in_place(wait);
         }
     }
@@ -184,14 +183,14 @@ mod tests {
         let token: TokenUri = "pkcs11:token=a?module-path=/absent/hanging.so".parse().unwrap();
         let (release, released) = mpsc::channel::<()>();
         let hang = move |_: &mut Module| Ok(released.recv());
-        assert_eq!(call(&token, Duration::ZERO, hang), Err(cannot_sign(&token, &TokenFault::Timeout)));
+        assert_eq!(call_module(&token, Duration::ZERO, hang), Err(cannot_sign(&token, &TokenFault::Timeout)));
         let public_key = SigningKey::from_seed([1; 32]).public_key();
         let key = open(KeyReference { token: token.clone(), id: Digest::ZERO, public_key }, Duration::from_millis(50));
         assert_eq!(key.fault(), None);
         let timeout = key.try_sign(b"a").unwrap_err();
         assert_eq!(key.fault(), Some(cannot_sign(&token, &TokenFault::Timeout)));
         drop(release);
-        call(&token, COMMAND_TIMEOUT, |_| Ok(())).unwrap();
+        call_module(&token, COMMAND_TIMEOUT, |_| Ok(())).unwrap();
         assert_eq!(key.try_sign(b"b"), Err(timeout), "the module would now report its missing library");
     }
 }

@@ -79,7 +79,7 @@ impl FromStr for TokenUri {
             *field = Some(value.into_owned());
         }
         let module = absolute("module-path", &module.unwrap_or_default())?;
-        let pin_file = pin_file.map(|it| absolute("pin-source", it.trim_start_matches("file:"))).transpose()?;
+        let pin_file = pin_file.map(|source| absolute("pin-source", source.trim_start_matches("file:"))).transpose()?;
         Ok(TokenUri { text: text.to_owned(), selector: Box::new(selector), object, module, pin_file })
     }
 }

@@ -14,11 +14,11 @@ pub fn processes() -> Vec<Process> {
         return Vec::new();
     }
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    entries.filter_map(|it| read(it.file_name().to_str()?)).collect()
+    entries.filter_map(|entry| read_process(entry.file_name().to_str()?)).collect()
 }
 
 /// Reads the entry `name` of `/proc`. `None` if it is no process, or if the process is gone.
-fn read(name: &str) -> Option<Process> {
+fn read_process(name: &str) -> Option<Process> {
     let id = Pid::from_raw(name.parse().ok()?)?;
     let stat = fs::read(format!("/proc/{name}/stat")).ok()?;
     let stat = String::from_utf8_lossy(&stat);
@@ -43,7 +43,7 @@ pub fn command_lines() -> Vec<(u32, Vec<String>)> {
 pub fn ignores_signal(number: i32) -> bool {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|it| it.strip_prefix("SigIgn:"));
-    let mask = mask.and_then(|it| u64::from_str_radix(it.trim(), 16).ok()).unwrap_or(0);
+    let mask = mask.and_then(|digits| u64::from_str_radix(digits.trim(), 16).ok()).unwrap_or(0);
     // The lowest bit is signal 1.
     (1..=64).contains(&number) && (mask >> (number - 1)) & 1 == 1
 }

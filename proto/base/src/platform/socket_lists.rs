@@ -26,20 +26,20 @@ pub(crate) async fn peer_user(peer: SocketAddr, own: SocketAddr) -> Option<u32> 
 
 /// Finds the user of the open socket at `peer` that is connected to `own`.
 fn find_user(list: &str, peer: SocketAddr, own: SocketAddr) -> Option<u32> {
-    let ends = [peer, own].map(|it| Some((it.ip().to_canonical(), it.port())));
+    let ends = [peer, own].map(|end| Some(SocketAddr::new(end.ip().to_canonical(), end.port())));
     list.lines().find_map(|line| {
         // The columns: number, local address, remote address, state, queues, timer, retransmissions, user.
         let words: Vec<&str> = line.split_whitespace().take(8).collect();
         let [_, from, to, state, _, _, _, user] = words[..] else {
             return None;
         };
-        let is_found = state == ESTABLISHED && [address(from), address(to)] == ends;
+        let is_found = state == ESTABLISHED && [parse_address(from), parse_address(to)] == ends;
         if is_found { user.parse().ok() } else { None }
     })
 }
 
 /// Reads `ADDRESS:PORT` in hexadecimal. The system prints each four bytes of the address as one little-endian number.
-fn address(text: &str) -> Option<(IpAddr, u16)> {
+fn parse_address(text: &str) -> Option<SocketAddr> {
     let (ip, port) = text.split_once(':')?;
     let mut bytes = hex::decode(ip).ok()?;
     for number in bytes.as_chunks_mut::<4>().0 {
@@ -50,7 +50,7 @@ fn address(text: &str) -> Option<(IpAddr, u16)> {
         Err(_) => IpAddr::from(<[u8; 16]>::try_from(bytes.as_slice()).ok()?),
     };
     // Convert an IPv4-mapped address to plain IPv4, because a program can reach an IPv4 address through an IPv6 socket.
-    Some((ip.to_canonical(), u16::from_str_radix(port, 16).ok()?))
+    Some(SocketAddr::new(ip.to_canonical(), u16::from_str_radix(port, 16).ok()?))
 }
 
 #[cfg(test)]

@@ -44,11 +44,19 @@ pub fn check_addresses<'a>(
     addresses: &BTreeMap<String, String>,
     is_first_start: bool,
 ) -> Result<(), TransportError> {
-    let mut found = names.filter_map(|name| addresses.get(name)).peekable();
-    if is_first_start && found.peek().is_none() {
+    let mut configured = names.filter(|name| addresses.contains_key(*name)).peekable();
+    if is_first_start && configured.peek().is_none() {
         return Err(TransportError::NotAnAddress("no node".to_owned()));
     }
-    found.try_for_each(|address| check_address(address))
+    check_optional_addresses(configured, addresses)
+}
+
+/// Rejects a malformed entry in `addresses` for any of `names`. None of them needs an entry.
+pub fn check_optional_addresses<'a>(
+    names: impl Iterator<Item = &'a str>,
+    addresses: &BTreeMap<String, String>,
+) -> Result<(), TransportError> {
+    names.filter_map(|name| addresses.get(name)).try_for_each(|address| check_address(address))
 }
 
 #[cfg(test)]

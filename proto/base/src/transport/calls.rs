@@ -7,8 +7,7 @@
 //!
 //! So the resources of one identity are bounded, however many connections it opens, and other callers are still served.
 //! A [`CallPermit`] keeps a call counted. This module holds the permit until the response is ready or the caller
-//! disconnects.
-//! A handler whose work continues after that must hold a clone: see [`call_permit`].
+//! disconnects. A handler whose work continues after that must hold a clone: see [`call_permit`].
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,7 +18,7 @@ use http::{Request, Response};
 use redlatch_proto::answer::NoAnswer;
 use tonic::body::Body;
 
-use super::listener::Caller;
+use super::listener::ProvenCaller;
 use crate::identity::PeerIdentity;
 
 /// Counts the open calls of each caller. As a tower layer, it sees every call of a server.
@@ -113,7 +112,7 @@ where
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         // A call without an identity is not counted. The service itself rejects it.
         let mut permit = CallPermit::default();
-        if let Some(Caller(caller, _)) = request.extensions().get::<Caller>() {
+        if let Some(ProvenCaller { identity: caller, .. }) = request.extensions().get::<ProvenCaller>() {
             let Some(counted) = self.limiter.count_call(caller) else {
                 let text = format!("{} has too many open calls here", caller.short());
                 let refused = NoAnswer::Limit.status(text).into_http();
@@ -178,7 +177,7 @@ mod tests {
             response.take().expect("the test makes one call")
         }));
         let mut request = Request::new(Body::default());
-        request.extensions_mut().insert(Caller(caller.clone(), u64::MAX));
+        request.extensions_mut().insert(ProvenCaller { identity: caller.clone(), expires_at_ms: u64::MAX });
         let mut call = service.call(request);
         assert!((&mut call).now_or_never().is_none(), "the handler waits");
         assert!(limiter.count_call(&caller).is_none(), "the limit is reached");

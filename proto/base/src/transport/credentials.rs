@@ -4,8 +4,7 @@
 //! files. Open connections continue until one of their certificates expires. A failed reload changes nothing. Session
 //! resumption is off, so every connection passes all checks.
 //!
-//! Nodes, sentinel and actuator can start with an expired certificate, because a pinned key suffices on the RED line,
-//! the connection over which the sentinel sends its stops.
+//! Nodes, sentinel and actuator can start with an expired certificate, because a pinned key suffices on the RED line.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -22,7 +21,7 @@ use rustls::sign::CertifiedKey;
 use rustls::{CertificateError, RootCertStore, SignatureScheme};
 
 use super::{Directory, Tls, TransportError};
-use crate::certificate::{End, Leaf, NotAuthorised, Pins, is_self_signed};
+use crate::certificate::{ConnectionEnd, NotAuthorised, PinnedKeys, ProcessCertificate, is_self_signed};
 use crate::exit;
 use crate::file;
 use crate::identity::{PeerIdentity, Role};
@@ -32,35 +31,34 @@ use crate::world;
 
 /// This process's identity, with the means to prove it and to check peers. Clones share one state.
 #[derive(Clone)]
-pub struct Credentials(Arc<Shared>);
+pub struct Credentials(Arc<CredentialsState>);
 
-struct Shared {
+struct CredentialsState {
     config: Tls,
     provider: Arc<CryptoProvider>,
-    current: ArcSwap<Material>,
+    current: ArcSwap<CredentialFiles>,
     directory: Directory,
     /// Why the last reload was refused.
     refused_reload: ArcSwapOption<String>,
 }
 
 /// The checked content of all files.
-pub(super) struct Material {
+pub(super) struct CredentialFiles {
     pub(super) identity: PeerIdentity,
     pub(super) roots: Arc<RootCertStore>,
-    pub(super) clients: Arc<dyn ClientCertVerifier>,
-    pub(super) pins: Pins,
+    pub(super) client_verifier: Arc<dyn ClientCertVerifier>,
+    pub(super) pins: PinnedKeys,
     pub(super) validity: Validity,
     /// This process's certificate chain and private key.
-    own: Arc<CertifiedKey>,
+    certified_key: Arc<CertifiedKey>,
 }
 
 /// What to do if this process's own certificate has expired or is not valid yet.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum OutOfValidity {
-    /// Reject the certificate.
-    Refused,
-    /// Accept the certificate if this process uses the RED line: if it is a node, the sentinel or the actuator.
-    OpensTheRedLine,
+enum OwnExpiryPolicy {
+    Reject,
+    /// Accept the certificate of a node, the sentinel or the actuator.
+    AcceptForRedLine,
 }
 
 impl Credentials {
@@ -70,8 +68,9 @@ impl Credentials {
     /// [`TransportError`] that names the key or file at fault.
     pub fn load(config: &Tls) -> Result<Credentials, TransportError> {
         let provider = super::tls_provider();
-        let current = ArcSwap::from_pointee(Material::load(config, &provider, OutOfValidity::OpensTheRedLine)?);
-        Ok(Credentials(Arc::new(Shared {
+        let current =
+            ArcSwap::from_pointee(CredentialFiles::load(config, &provider, OwnExpiryPolicy::AcceptForRedLine)?);
+        Ok(Credentials(Arc::new(CredentialsState {
             config: config.clone(),
             provider,
             current,
@@ -102,7 +101,7 @@ impl Credentials {
     fn replace(&self) -> Result<(), TransportError> {
         let config = &self.0.config;
         let provider = &self.0.provider;
-        let fresh = Material::load(config, provider, OutOfValidity::Refused)?;
+        let fresh = CredentialFiles::load(config, provider, OwnExpiryPolicy::Reject)?;
         let before = self.identity();
         if fresh.identity != before {
             return Err(TransportError::OwnCertificate {
@@ -138,7 +137,7 @@ impl Credentials {
         }
     }
 
-    pub(super) fn material(&self) -> Arc<Material> {
+    pub(super) fn files(&self) -> Arc<CredentialFiles> {
         self.0.current.load_full()
     }
 
@@ -155,13 +154,13 @@ impl std::fmt::Debug for Credentials {
 
 impl ResolvesServerCert for Credentials {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        Some(Arc::clone(&self.0.current.load().own))
+        Some(Arc::clone(&self.0.current.load().certified_key))
     }
 }
 
 impl ResolvesClientCert for Credentials {
     fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        Some(Arc::clone(&self.0.current.load().own))
+        Some(Arc::clone(&self.0.current.load().certified_key))
     }
 
     fn has_certs(&self) -> bool {
@@ -169,33 +168,40 @@ impl ResolvesClientCert for Credentials {
     }
 }
 
-impl Material {
+impl CredentialFiles {
     fn load(
         config: &Tls,
         provider: &Arc<CryptoProvider>,
-        out_of_validity: OutOfValidity,
-    ) -> Result<Material, TransportError> {
-        let organism = organism(config)?;
-        let pins = Pins::parse(&config.pins)?;
-        let roots = Arc::new(roots(required_path("authority", &config.authority)?)?);
-        let certificate = required_path("certificate", &config.certificate)?;
-        let key = required_path("key", &config.key)?;
-        let own = Arc::new(pair(certificate, key, provider)?);
-        let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(provider))
+        expiry_policy: OwnExpiryPolicy,
+    ) -> Result<CredentialFiles, TransportError> {
+        let organism = parse_organism(config)?;
+        let pins = PinnedKeys::parse(&config.pins)?;
+        let roots = Arc::new(read_roots(required_path("authority", &config.authority)?)?);
+        let certificate_file = required_path("certificate", &config.certificate)?;
+        let key_file = required_path("key", &config.key)?;
+        let certified_key = Arc::new(read_certified_key(certificate_file, key_file, provider)?);
+        let client_verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(provider))
             .build()
             .map_err(|_| TransportError::NotAnAuthority { path: config.authority.clone() })?;
-        let leaf = own_leaf(config, organism, &own, &pins)?;
-        let on_red_line = matches!(leaf.identity.role, Role::Node | Role::Sentinel | Role::Actuator);
-        match check_chain(config, &leaf, &own, &roots, &*clients, provider) {
+        let certificate = own_certificate(config, organism, &certified_key, &pins)?;
+        let on_red_line = matches!(certificate.identity.role, Role::Node | Role::Sentinel | Role::Actuator);
+        match check_chain(config, &certificate, &certified_key, &roots, &*client_verifier, provider) {
             Err(TransportError::OutOfValidity { .. })
-                if on_red_line && out_of_validity == OutOfValidity::OpensTheRedLine => {}
+                if on_red_line && expiry_policy == OwnExpiryPolicy::AcceptForRedLine => {}
             checked => checked?,
         }
-        Ok(Material { validity: leaf.validity(), identity: leaf.identity, roots, clients, pins, own })
+        Ok(CredentialFiles {
+            validity: certificate.validity(),
+            identity: certificate.identity,
+            roots,
+            client_verifier,
+            pins,
+            certified_key,
+        })
     }
 }
 
-fn organism(config: &Tls) -> Result<OrganismId, TransportError> {
+fn parse_organism(config: &Tls) -> Result<OrganismId, TransportError> {
     if config.organism.is_empty() {
         return Err(TransportError::NotSet { key: "organism" });
     }
@@ -208,7 +214,7 @@ fn required_path<'a>(key: &'static str, path: &'a Path) -> Result<&'a Path, Tran
     if path.as_os_str().is_empty() { Err(TransportError::NotSet { key }) } else { Ok(path) }
 }
 
-fn certificates(what: &'static str, path: &Path) -> Result<Vec<CertificateDer<'static>>, TransportError> {
+fn read_chain(what: &'static str, path: &Path) -> Result<Vec<CertificateDer<'static>>, TransportError> {
     let pem = file::read_file(path).map_err(|source| TransportError::File { what, source })?;
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text::without_byte_order_mark(&pem)).collect();
     match chain {
@@ -221,10 +227,10 @@ fn certificates(what: &'static str, path: &Path) -> Result<Vec<CertificateDer<'s
 ///
 /// # Errors
 /// [`TransportError`] if the file has no certificate of a process.
-pub fn read_certificate(path: &Path) -> Result<Leaf, TransportError> {
-    let chain = certificates("certificate", path)?;
-    let der = chain.first().map(|leaf| leaf.as_ref()).unwrap_or_default();
-    Leaf::parse(der).map_err(|source| TransportError::OwnCertificate { path: path.to_owned(), source })
+pub fn read_certificate(path: &Path) -> Result<ProcessCertificate, TransportError> {
+    let chain = read_chain("certificate", path)?;
+    let der = chain.first().map(|first| first.as_ref()).unwrap_or_default();
+    ProcessCertificate::parse(der).map_err(|source| TransportError::OwnCertificate { path: path.to_owned(), source })
 }
 
 fn not_pem(what: &'static str, path: &Path, bytes: &[u8]) -> TransportError {
@@ -233,17 +239,21 @@ fn not_pem(what: &'static str, path: &Path, bytes: &[u8]) -> TransportError {
 }
 
 /// Reads the authorities in a file.
-pub(super) fn roots(path: &Path) -> Result<RootCertStore, TransportError> {
+pub(super) fn read_roots(path: &Path) -> Result<RootCertStore, TransportError> {
     let mut roots = RootCertStore::empty();
-    for certificate in certificates("certificate authority", path)? {
+    for certificate in read_chain("certificate authority", path)? {
         roots.add(certificate).map_err(|_| TransportError::NotAnAuthority { path: path.to_owned() })?;
     }
     Ok(roots)
 }
 
 /// Reads a certificate chain and its key from two files. They must belong together.
-pub(super) fn pair(certificate: &Path, key: &Path, provider: &CryptoProvider) -> Result<CertifiedKey, TransportError> {
-    let chain = certificates("certificate", certificate)?;
+pub(super) fn read_certified_key(
+    certificate: &Path,
+    key: &Path,
+    provider: &CryptoProvider,
+) -> Result<CertifiedKey, TransportError> {
+    let chain = read_chain("certificate", certificate)?;
     let pem = file::read_private(key).map_err(|source| TransportError::File { what: "private key", source })?;
     let der = PrivateKeyDer::from_pem_slice(text::without_byte_order_mark(&pem))
         .map_err(|_| not_pem("private key", key, &pem))?;
@@ -251,49 +261,55 @@ pub(super) fn pair(certificate: &Path, key: &Path, provider: &CryptoProvider) ->
         .key_provider
         .load_private_key(der)
         .map_err(|_| TransportError::UnusableKey { path: key.to_owned() })?;
-    let own = CertifiedKey::new(chain, signing);
-    own.keys_match()
+    let certified_key = CertifiedKey::new(chain, signing);
+    certified_key
+        .keys_match()
         .map_err(|_| TransportError::KeyMismatch { certificate: certificate.to_owned(), key: key.to_owned() })?;
-    Ok(own)
+    Ok(certified_key)
 }
 
-/// Reads and checks the leaf of this process's own certificate.
-fn own_leaf(config: &Tls, organism: OrganismId, own: &CertifiedKey, pins: &Pins) -> Result<Leaf, TransportError> {
+/// Reads and checks this process's own certificate.
+fn own_certificate(
+    config: &Tls,
+    organism: OrganismId,
+    certified_key: &CertifiedKey,
+    pins: &PinnedKeys,
+) -> Result<ProcessCertificate, TransportError> {
     let path = || config.certificate.clone();
     let refuse = |source| TransportError::OwnCertificate { path: path(), source };
-    let der = own.cert.first().map(|leaf| leaf.as_ref()).unwrap_or_default();
-    let leaf = Leaf::parse(der).map_err(refuse)?;
-    if leaf.identity.organism != organism {
-        let found = leaf.identity.organism;
+    let der = certified_key.cert.first().map(|first| first.as_ref()).unwrap_or_default();
+    let certificate = ProcessCertificate::parse(der).map_err(refuse)?;
+    if certificate.identity.organism != organism {
+        let found = certificate.identity.organism;
         return Err(TransportError::WrongOrganism { path: path(), expected: organism, found });
     }
     // If the configuration pins this process's own name, its key must match. Peers would reject another key anyway, but
     // an error here can name the file.
-    if pins.knows(&leaf.identity) {
-        pins.check(&leaf.identity, &leaf.spki).map_err(refuse)?;
+    if pins.knows(&certificate.identity) {
+        pins.check(&certificate.identity, &certificate.spki).map_err(refuse)?;
     }
-    Ok(leaf)
+    Ok(certificate)
 }
 
 /// Checks whether peers with the same authority would accept our chain now.
 fn check_chain(
     config: &Tls,
-    leaf: &Leaf,
-    own: &CertifiedKey,
+    certificate: &ProcessCertificate,
+    certified_key: &CertifiedKey,
     roots: &RootCertStore,
-    clients: &dyn ClientCertVerifier,
+    client_verifier: &dyn ClientCertVerifier,
     provider: &CryptoProvider,
 ) -> Result<(), TransportError> {
     let path = || config.certificate.clone();
-    let Some((first, rest)) = own.cert.split_first() else {
+    let Some((first, rest)) = certified_key.cert.split_first() else {
         return Err(TransportError::NotPem { what: "certificate", path: path() });
     };
     let now = UnixTime::since_unix_epoch(std::time::Duration::from_millis(world::now_unix_ms()));
     let checked = if is_self_signed(first) {
         // A self-signed certificate has no chain. Peers accept it if the journal has admitted its key.
-        check_dates(leaf, now)
-    } else if leaf.usable_by(End::Client) {
-        clients.verify_client_cert(first, rest, now).map(drop)
+        check_dates(certificate, now)
+    } else if certificate.usable_by(ConnectionEnd::Client) {
+        client_verifier.verify_client_cert(first, rest, now).map(drop)
     } else {
         let algorithms = provider.signature_verification_algorithms.all;
         ParsedCertificate::try_from(first).and_then(|parsed| {
@@ -314,8 +330,8 @@ fn check_chain(
 }
 
 /// Checks that a certificate is valid now, as rustls does for a chain.
-pub(super) fn check_dates(leaf: &Leaf, now: UnixTime) -> Result<(), rustls::Error> {
-    let validity = leaf.validity();
+pub(super) fn check_dates(certificate: &ProcessCertificate, now: UnixTime) -> Result<(), rustls::Error> {
+    let validity = certificate.validity();
     let now_ms = now.as_secs().saturating_mul(1_000);
     if now_ms < validity.starts_at_ms {
         return Err(CertificateError::NotValidYet.into());

@@ -1,6 +1,5 @@
-//! Opens connections to other processes. A dialer creates a *link* for each peer. The link connects on first use, and
-//! again after a lost connection. Its *line* is its purpose, and decides how strictly the peer's certificate is
-//! checked.
+//! Opens connections to other processes. A [`Link`] connects on first use, and again after a lost connection. Its
+//! purpose decides how strictly the peer's certificate is checked.
 //!
 //! ```text
 //!   TCP ─▶ TLS: is this the dialled peer? ─▶ its first bytes: does it accept us? ─▶ requests
@@ -33,7 +32,7 @@ use super::config::{KEEPALIVE, KEEPALIVE_DEADLINE};
 use super::expiring::{self, Expiring};
 use super::last_message::LinkChannel;
 use super::{Credentials, Directory, TransportError, address, failure, verify};
-use crate::certificate::Leaf;
+use crate::certificate::ProcessCertificate;
 use crate::identity::PeerIdentity;
 use crate::world;
 
@@ -68,38 +67,38 @@ impl Dialer {
 
     /// Creates a link to `peer` at `address` (`host:port`). Does not connect yet.
     pub fn channel(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
-        self.link(address, peer, Line::Ordinary)
+        self.link(address, peer, LinkPurpose::Ordinary)
     }
 
     /// Like [`Dialer::channel`], for the delivery of REDs. The pinned key of `peer` suffices if its certificate has
     /// expired, and no expiry ends the connection.
     pub fn red_line(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
-        self.link(address, peer, Line::Red)
+        self.link(address, peer, LinkPurpose::Red)
     }
 
-    /// Like [`Dialer::channel`], but only for answers that carry their own proof, such as the changes of the roster. A
-    /// pinned or admitted key of `peer` suffices, because this process may have missed the renewal of the peer's
+    /// Like [`Dialer::channel`], but only for answers that contain their own proof, such as the changes of the roster.
+    /// A pinned or admitted key of `peer` suffices, because this process may have missed the renewal of the peer's
     /// admission.
-    pub fn roster_line(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
-        self.link(address, peer, Line::Rosters)
+    pub fn roster_channel(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
+        self.link(address, peer, LinkPurpose::Rosters)
     }
 
-    /// Like [`Dialer::roster_line`], but accepts any key, because this process may have missed the replacement of `peer`.
-    /// An impostor can answer. So send no secret, and ignore every answer that carries no proof of its own.
-    pub fn unverified_line(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
-        self.link(address, peer, Line::Unverified)
+    /// Like [`Dialer::roster_channel`], but accepts any key, because this process may have missed the replacement of
+    /// `peer`. An impostor can answer. So send no secret, and ignore every answer without a proof of its own.
+    pub fn unverified_channel(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
+        self.link(address, peer, LinkPurpose::Unverified)
     }
 
-    fn link(&self, address: &str, peer: &PeerIdentity, line: Line) -> Result<Link, TransportError> {
+    fn link(&self, address: &str, peer: &PeerIdentity, purpose: LinkPurpose) -> Result<Link, TransportError> {
         let uri = address::target(address)?;
-        let config = verify::client_config(&self.credentials, peer, line)
+        let config = verify::client_config(&self.credentials, peer, purpose)
             .map_err(|error| TransportError::Stopped(error.to_string()))?;
         let tls = TlsConnector::from(Arc::new(config));
-        let target = Arc::new(Target {
+        let target = Arc::new(DialTarget {
             address: address.to_owned(),
             peer: peer.clone(),
             credentials: self.credentials.clone(),
-            line,
+            purpose,
         });
         let channel = Endpoint::from(uri)
             .connect_timeout(CONNECT_DEADLINE)
@@ -112,16 +111,15 @@ impl Dialer {
 }
 
 /// The peer that a link dials.
-struct Target {
+struct DialTarget {
     address: String,
     peer: PeerIdentity,
     credentials: Credentials,
-    line: Line,
+    purpose: LinkPurpose,
 }
 
-/// The purpose of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Line {
+pub(super) enum LinkPurpose {
     Ordinary,
     /// Fetches the changes of the roster.
     Rosters,
@@ -131,28 +129,32 @@ pub(super) enum Line {
     Red,
 }
 
-type Connection = TokioIo<Expiring<TlsStream<TcpStream>>>;
+type OutgoingConnection = TokioIo<Expiring<TlsStream<TcpStream>>>;
 
 /// Connects to the peer at its configured address. After the root has replaced a party, the roster may give the peer
-/// another address, the *admitted* one. Then both are tried at the same time: the configured address may lead to a lost
-/// host, but it may also be this host's only route to the peer. If both fail, returns the admitted address's error.
-async fn connect(target: Arc<Target>, connector: TlsConnector) -> Result<Connection, tower::BoxError> {
+/// another address. Then both are tried at the same time: the configured address may lead to a lost host, but it may
+/// also be this host's only route to the peer. If both fail, returns the error for the roster's address.
+async fn connect(target: Arc<DialTarget>, connector: TlsConnector) -> Result<OutgoingConnection, tower::BoxError> {
     let configured = pin!(connect_at(&target, &target.address, &connector));
     let own_role = target.credentials.identity().role;
     let address = target.credentials.directory().address_after_replacement(own_role, &target.peer);
     let Some(address) = address.filter(|it| *it != target.address) else {
         return configured.await;
     };
-    let admitted = pin!(connect_at(&target, &address, &connector));
-    match select(admitted, configured).await {
+    let from_roster = pin!(connect_at(&target, &address, &connector));
+    match select(from_roster, configured).await {
         Either::Left((Ok(connection), _)) | Either::Right((Ok(connection), _)) => Ok(connection),
         Either::Left((Err(error), configured)) => configured.await.or(Err(error)),
-        Either::Right((Err(_), admitted)) => admitted.await,
+        Either::Right((Err(_), from_roster)) => from_roster.await,
     }
 }
 
 /// Connects, and returns once both ends have accepted each other.
-async fn connect_at(target: &Target, address: &str, connector: &TlsConnector) -> Result<Connection, tower::BoxError> {
+async fn connect_at(
+    target: &DialTarget,
+    address: &str,
+    connector: &TlsConnector,
+) -> Result<OutgoingConnection, tower::BoxError> {
     let tcp = TcpStream::connect(address).await?;
     tcp.set_nodelay(true)?;
     let classify_error = |error: io::Error| -> tower::BoxError {
@@ -172,13 +174,14 @@ async fn connect_at(target: &Target, address: &str, connector: &TlsConnector) ->
         let text = "the peer closed the connection before sending anything";
         return Err(io::Error::new(io::ErrorKind::UnexpectedEof, text).into());
     }
-    let leaf = tls.get_ref().1.peer_certificates().and_then(<[_]>::first);
-    let leaf = Leaf::parse(leaf.ok_or("no server certificate")?)?;
-    let end_ms = expiring::end_ms(world::now_unix_ms(), own_validity.expires_at_ms, leaf.validity().expires_at_ms);
-    let end_ms = (target.line != Line::Red).then_some(end_ms);
-    let closed = expiring::until_closed(target.credentials.clone(), leaf, end_ms);
-    // An unverified line accepts any key, so neither an expiry nor a replaced key closes it.
-    Ok(TokioIo::new(Expiring::new(tls, (target.line != Line::Unverified).then_some(closed))))
+    let certificate = tls.get_ref().1.peer_certificates().and_then(<[_]>::first);
+    let certificate = ProcessCertificate::parse(certificate.ok_or("no server certificate")?)?;
+    let end_ms =
+        expiring::end_ms(world::now_unix_ms(), own_validity.expires_at_ms, certificate.validity().expires_at_ms);
+    let end_ms = (target.purpose != LinkPurpose::Red).then_some(end_ms);
+    let closed = expiring::until_closed(target.credentials.clone(), certificate, end_ms);
+    // An unverified link accepts any key, so neither an expiry nor a replaced key closes it.
+    Ok(TokioIo::new(Expiring::new(tls, (target.purpose != LinkPurpose::Unverified).then_some(closed))))
 }
 
 /// A connection to one peer. Clones share it.

@@ -1,6 +1,5 @@
-//! The admissions that this process has learned from the journal. An *admission* binds the name of a party to a TLS key
-//! until an expiry, and may give its address. A *seat* is a position in the roster: a node, a verifier, the sentinel or
-//! the actuator. A *leaf* here is a peer's certificate.
+//! The TLS keys, expiries and addresses of the parties and subjects that the journal has admitted, as far as this
+//! process has learned of them.
 //!
 //! ```text
 //!   proven roster, admitted subjects ─▶ Directory ─┬▶ handshake: is this key admitted for this name?
@@ -11,7 +10,7 @@
 //! pass in only rosters and subjects that they have verified.
 //!
 //! When the root replaces a party, the configuration files still hold the old pin and address. So after the first
-//! replacement, a seat with an admission accepts only the admitted key, and a link also tries the admitted address.
+//! replacement, a party with an admission may use only the admitted key, and a link also tries the admitted address.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -22,13 +21,13 @@ use redlatch_types::{Canonical, SubjectId};
 use tokio::sync::Notify;
 
 use super::{Tls, TransportError};
-use crate::certificate::Leaf;
+use crate::certificate::ProcessCertificate;
 use crate::file;
 use crate::identity::{PeerIdentity, Role};
 
 /// The kinds of listener for which an admission gives an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Service {
+pub enum ListenerKind {
     /// A node, for all callers except nodes.
     Node,
     /// A node, for the other nodes.
@@ -40,7 +39,7 @@ pub enum Service {
 /// The known admissions.
 #[derive(Debug, Default)]
 pub struct Directory {
-    known: RwLock<Known>,
+    known: RwLock<KnownAdmissions>,
     /// Signals that a handshake has refused a peer that claims to be a node.
     unknown_node: Notify,
     /// Wakes the open connections after each change, so that they check whether their peer has been replaced.
@@ -48,7 +47,7 @@ pub struct Directory {
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct KnownAdmissions {
     roster: Option<Arc<Roster>>,
     /// The latest replacement in that roster.
     replacement: Option<Replacement>,
@@ -57,19 +56,20 @@ struct Known {
     pins_services: bool,
 }
 
-impl Known {
+impl KnownAdmissions {
     /// The admissions of all seats of a role, by name.
     fn seats(&self, role: Role) -> impl Iterator<Item = (&str, &TlsAdmission)> {
         let roster = self.roster.iter();
         let nodes = roster.clone().flat_map(|it| &it.nodes);
-        let nodes = nodes.map(|it| (Role::Node, it.name.as_str(), it.admission.as_deref()));
+        let nodes = nodes.map(|node| (Role::Node, node.name.as_str(), node.admission.as_deref()));
         let verifiers = roster.clone().flat_map(|it| &it.verifiers);
-        let verifiers = verifiers.map(|it| (Role::Verifier, it.verifier_id.as_str(), it.admission.as_deref()));
+        let verifiers =
+            verifiers.map(|verifier| (Role::Verifier, verifier.verifier_id.as_str(), verifier.admission.as_deref()));
         // The admissions of sentinel and actuator are in the replacement, so they exist only after one.
-        let sentinel_and_actuator = roster.zip(&self.replacement).flat_map(|(roster, it)| {
+        let sentinel_and_actuator = roster.zip(&self.replacement).flat_map(|(roster, replacement)| {
             [
-                (Role::Sentinel, roster.sentinel.name.as_str(), it.sentinel.as_ref()),
-                (Role::Actuator, roster.actuator.name.as_str(), it.actuator.as_ref()),
+                (Role::Sentinel, roster.sentinel.name.as_str(), replacement.sentinel.as_ref()),
+                (Role::Actuator, roster.actuator.name.as_str(), replacement.actuator.as_ref()),
             ]
         });
         let seats =
@@ -114,7 +114,7 @@ impl Directory {
     /// left.
     pub fn learn_roster(&self, roster: &Roster) {
         let mut known = self.write();
-        if known.roster.as_ref().is_none_or(|it| it.roster_epoch < roster.roster_epoch) {
+        if known.roster.as_ref().is_none_or(|current| current.roster_epoch < roster.roster_epoch) {
             known.roster = Some(Arc::new(roster.clone()));
             known.replacement = roster.replacement();
             drop(known);
@@ -137,22 +137,22 @@ impl Directory {
 
     /// Whether the journal has replaced the key of this certificate with another key. A replaced key is refused even if
     /// the configuration pins it, or the certificate authority has signed it.
-    pub fn is_replaced(&self, leaf: &Leaf) -> bool {
+    pub fn is_replaced(&self, certificate: &ProcessCertificate) -> bool {
         let known = self.read();
-        let peer = &leaf.identity;
+        let peer = &certificate.identity;
         if matches!(peer.role, Role::Gate | Role::Runner | Role::Brain) {
-            return known.pins_services && known.subjects.get(&peer.name).is_some_and(|it| it.pin != leaf.spki);
+            return known.pins_services && known.subjects.get(&peer.name).is_some_and(|it| it.pin != certificate.spki);
         }
         known.replacement.is_some()
-            && (known.seat(peer).is_some_and(|it| it.pin() != leaf.spki) || known.has_lost_seat(peer))
+            && (known.seat(peer).is_some_and(|it| it.pin() != certificate.spki) || known.has_lost_seat(peer))
     }
 
     /// Waits until [`Directory::is_replaced`] holds.
-    pub async fn until_replaced(&self, leaf: &Leaf) {
+    pub async fn until_replaced(&self, certificate: &ProcessCertificate) {
         loop {
             // Subscribe first, so that a change during the check is not missed.
             let changed = self.changed.notified();
-            if self.is_replaced(leaf) {
+            if self.is_replaced(certificate) {
                 return;
             }
             changed.await;
@@ -176,15 +176,15 @@ impl Directory {
     }
 
     /// `host:port` of each listener of this kind, by name. A configured address overrides an admitted one.
-    pub fn addresses(&self, service: Service, configured: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-        let role = match service {
-            Service::Node | Service::Peer => Role::Node,
-            Service::Verifier => Role::Verifier,
+    pub fn addresses(&self, kind: ListenerKind, configured: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+        let role = match kind {
+            ListenerKind::Node | ListenerKind::Peer => Role::Node,
+            ListenerKind::Verifier => Role::Verifier,
         };
         let known = self.read();
-        let admitted = known.seats(role).map(|(name, it)| match service {
-            Service::Peer => (name.to_owned(), it.peer_address.to_string()),
-            Service::Node | Service::Verifier => (name.to_owned(), it.address.to_string()),
+        let admitted = known.seats(role).map(|(name, admission)| match kind {
+            ListenerKind::Peer => (name.to_owned(), admission.peer_address.to_string()),
+            ListenerKind::Node | ListenerKind::Verifier => (name.to_owned(), admission.address.to_string()),
         });
         // One malformed address must not keep a process from calling the other parties.
         let usable = admitted.filter(|(_, address)| super::check_address(address).is_ok());
@@ -193,20 +193,20 @@ impl Directory {
 
     /// Whether an admission matches the certificate's key, role and name, and lasts at least as long as the
     /// certificate.
-    pub fn admits(&self, leaf: &Leaf) -> bool {
-        self.admitted_until(leaf).is_some_and(|end| leaf.validity().expires_at_ms <= end)
+    pub fn admits(&self, certificate: &ProcessCertificate) -> bool {
+        self.admitted_until(certificate).is_some_and(|end| certificate.validity().expires_at_ms <= end)
     }
 
     /// Returns when the admission that matches the certificate's key, role and name expires. `None` if none matches.
-    pub fn admitted_until(&self, leaf: &Leaf) -> Option<u64> {
-        let role = leaf.identity.role;
-        let name = leaf.identity.name.as_str();
+    pub fn admitted_until(&self, certificate: &ProcessCertificate) -> Option<u64> {
+        let role = certificate.identity.role;
+        let name = certificate.identity.name.as_str();
         let known = self.read();
         let subject = known.subjects.get(name).filter(|it| Role::of_subject(it.kind) == role);
-        let seat = known.seat(&leaf.identity);
-        let subject = subject.map(|it| (it.pin, it.expires_at));
-        let admitted = subject.or(seat.map(|it| (it.pin(), it.expires_at)));
-        admitted.and_then(|(pin, expires_at)| (pin == leaf.spki).then_some(expires_at))
+        let seat = known.seat(&certificate.identity);
+        let subject = subject.map(|subject| (subject.pin, subject.expires_at));
+        let admitted = subject.or(seat.map(|seat| (seat.pin(), seat.expires_at)));
+        admitted.and_then(|(pin, expires_at)| (pin == certificate.spki).then_some(expires_at))
     }
 
     /// Records that a handshake has refused a peer that calls itself a node.
@@ -220,12 +220,12 @@ impl Directory {
         self.unknown_node.notified().await;
     }
 
-    fn read(&self) -> RwLockReadGuard<'_, Known> {
+    fn read(&self) -> RwLockReadGuard<'_, KnownAdmissions> {
         // The values are replaced as a whole, so they stay usable after a panic elsewhere.
         self.known.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn write(&self) -> RwLockWriteGuard<'_, Known> {
+    fn write(&self) -> RwLockWriteGuard<'_, KnownAdmissions> {
         self.known.write().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::Credentials;
-use crate::certificate::Leaf;
+use crate::certificate::ProcessCertificate;
 use crate::world;
 
 /// The longest sleep before the clock is read again. People and time servers may change the clock.
@@ -29,7 +29,7 @@ pub(super) fn end_ms(now_ms: u64, own_ms: u64, peer_ms: u64) -> u64 {
 
 /// Waits until the connection to `peer` must end: at `end_ms`, or when the journal replaces the peer's key. Without
 /// `end_ms`, only a replacement ends the wait.
-pub(super) async fn until_closed(credentials: Credentials, peer: Leaf, end_ms: Option<u64>) {
+pub(super) async fn until_closed(credentials: Credentials, peer: ProcessCertificate, end_ms: Option<u64>) {
     tokio::select! {
         biased;
         () = credentials.directory().until_replaced(&peer) => {
@@ -43,13 +43,13 @@ pub(super) async fn until_closed(credentials: Credentials, peer: Leaf, end_ms: O
 
 /// Sleeps until `end_ms` by the clock of this process, in milliseconds since 1970.
 async fn sleep_until_unix_ms(end_ms: u64) {
-    while let Some(left) = left(end_ms, world::now_unix_ms()) {
+    while let Some(left) = next_sleep(end_ms, world::now_unix_ms()) {
         world::sleep(left).await;
     }
 }
 
 /// Returns how long to sleep before the clock is read again. `None` once `end_ms` is reached.
-fn left(end_ms: u64, now_ms: u64) -> Option<Duration> {
+fn next_sleep(end_ms: u64, now_ms: u64) -> Option<Duration> {
     let left = end_ms.checked_sub(now_ms).filter(|left| *left > 0)?;
     Some(Duration::from_millis(left).min(CLOCK_CHECK_INTERVAL))
 }
@@ -57,10 +57,10 @@ fn left(end_ms: u64, now_ms: u64) -> Option<Duration> {
 /// A stream that fails after its expiry.
 pub(super) struct Expiring<S> {
     stream: S,
-    end: Expiry,
+    end: ExpiryState,
 }
 
-enum Expiry {
+enum ExpiryState {
     Never,
     Pending(BoxFuture<'static, ()>),
     Passed,
@@ -69,7 +69,7 @@ enum Expiry {
 impl<S> Expiring<S> {
     /// Creates a stream that ends when `end` resolves. Without `end` it never ends.
     pub(super) fn new(stream: S, end: Option<impl Future<Output = ()> + Send + 'static>) -> Expiring<S> {
-        let end = end.map_or(Expiry::Never, |it| Expiry::Pending(Box::pin(it)));
+        let end = end.map_or(ExpiryState::Never, |it| ExpiryState::Pending(Box::pin(it)));
         Expiring { stream, end }
     }
 
@@ -83,17 +83,17 @@ impl<S> Expiring<S> {
     /// # Errors
     /// Once the stream has expired.
     fn check(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
-        if let Expiry::Pending(end) = &mut self.end
+        if let ExpiryState::Pending(end) = &mut self.end
             && end.as_mut().poll(cx).is_ready()
         {
-            self.end = Expiry::Passed;
+            self.end = ExpiryState::Passed;
         }
         match self.end {
-            Expiry::Passed => Err(io::Error::new(
+            ExpiryState::Passed => Err(io::Error::new(
                 io::ErrorKind::ConnectionAborted,
                 "the certificate of this connection has expired or was replaced",
             )),
-            Expiry::Never | Expiry::Pending(_) => Ok(()),
+            ExpiryState::Never | ExpiryState::Pending(_) => Ok(()),
         }
     }
 }
@@ -150,10 +150,10 @@ mod tests {
 
     #[test]
     fn the_clock_is_read_again_every_minute() {
-        assert_eq!(left(1_000, 999), Some(Duration::from_millis(1)));
-        assert_eq!(left(1_000, 1_000), None);
-        assert_eq!(left(1_000, 2_000), None);
-        assert_eq!(left(u64::MAX, 0), Some(CLOCK_CHECK_INTERVAL));
+        assert_eq!(next_sleep(1_000, 999), Some(Duration::from_millis(1)));
+        assert_eq!(next_sleep(1_000, 1_000), None);
+        assert_eq!(next_sleep(1_000, 2_000), None);
+        assert_eq!(next_sleep(u64::MAX, 0), Some(CLOCK_CHECK_INTERVAL));
     }
 
     #[tokio::test]

@@ -22,7 +22,7 @@ pub enum NotTrusted {
         /// The dialled peer and its address.
         peer: String,
         /// The reason, as far as TLS can transmit it.
-        reason: Rejection,
+        reason: CertificateRejection,
     },
     /// We reject the peer's certificate.
     #[error("the certificate shown for {peer} is not accepted here: {reason}")]
@@ -36,7 +36,7 @@ pub enum NotTrusted {
 
 /// Why a peer rejects a certificate, by the TLS alert that it sends (RFC 8446 §6.2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
-pub enum Rejection {
+pub enum CertificateRejection {
     /// `unknown_ca`.
     #[error("it was not issued by the authority that is trusted there")]
     UnknownAuthority,
@@ -65,15 +65,15 @@ impl ProcessError for NotTrusted {
     fn hint(&self) -> Option<String> {
         let hint = match self {
             NotTrusted::OurCertificate { reason, .. } => match reason {
-                Rejection::UnknownAuthority => {
+                CertificateRejection::UnknownAuthority => {
                     "use a certificate of the organism that runs there, issued by its authority"
                 }
-                Rejection::OutOfValidity => "issue a new certificate, or set the clocks of both machines",
-                Rejection::Revoked => "issue a new certificate",
-                Rejection::Missing | Rejection::Unusable => {
+                CertificateRejection::OutOfValidity => "issue a new certificate, or set the clocks of both machines",
+                CertificateRejection::Revoked => "issue a new certificate",
+                CertificateRejection::Missing | CertificateRejection::Unusable => {
                     "tls.certificate must be a certificate for TLS clients with one SAN URI"
                 }
-                Rejection::NotAdmitted => {
+                CertificateRejection::NotAdmitted => {
                     "use a certificate of this organism whose role may call there; the key of a fixed role must be the pinned one"
                 }
             },
@@ -87,7 +87,7 @@ impl ProcessError for NotTrusted {
 
 /// How a call has failed, if the failure came from the transport and not from the called service.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Failed {
+pub enum TransportFailure {
     /// No byte of the request was sent. Retries fail until a certificate is changed.
     NotTrusted(NotTrusted),
     /// No byte of the request was sent.
@@ -98,26 +98,30 @@ pub enum Failed {
 
 /// Classifies an error status that came from the transport, and not from the called service.
 #[cfg(not(madsim))]
-pub fn failed(status: &Status) -> Failed {
-    let mut failed = Failed::CutOff;
+pub fn classify_failure(status: &Status) -> TransportFailure {
+    let mut kind = TransportFailure::CutOff;
     let mut next: Option<&(dyn std::error::Error + 'static)> = std::error::Error::source(status);
     while let Some(error) = next {
         if let Some(reason) = error.downcast_ref::<NotTrusted>() {
-            return Failed::NotTrusted(reason.clone());
+            return TransportFailure::NotTrusted(reason.clone());
         }
         if error.is::<tonic::ConnectError>() {
-            failed = Failed::NeverConnected;
+            kind = TransportFailure::NeverConnected;
         }
         next = error.source();
     }
-    failed
+    kind
 }
 
 /// Classifies an error status that came from the transport, and not from the called service. The simulated network has
 /// no certificates, and marks a refused connection only by the word "refused" in the message.
 #[cfg(madsim)]
-pub fn failed(status: &Status) -> Failed {
-    if status.message().to_ascii_lowercase().contains("refused") { Failed::NeverConnected } else { Failed::CutOff }
+pub fn classify_failure(status: &Status) -> TransportFailure {
+    if status.message().to_ascii_lowercase().contains("refused") {
+        TransportFailure::NeverConnected
+    } else {
+        TransportFailure::CutOff
+    }
 }
 
 /// Returns the text of a status and of its sources, without repetitions.
@@ -155,16 +159,16 @@ pub(super) fn not_trusted(peer: &str, error: &std::io::Error) -> Option<NotTrust
 }
 
 #[cfg(not(madsim))]
-fn rejection(alert: rustls::AlertDescription) -> Option<Rejection> {
+fn rejection(alert: rustls::AlertDescription) -> Option<CertificateRejection> {
     use rustls::AlertDescription as A;
 
     Some(match alert {
-        A::UnknownCA => Rejection::UnknownAuthority,
-        A::CertificateExpired => Rejection::OutOfValidity,
-        A::CertificateRevoked => Rejection::Revoked,
-        A::CertificateRequired | A::NoCertificate => Rejection::Missing,
-        A::CertificateUnknown | A::AccessDenied => Rejection::NotAdmitted,
-        A::BadCertificate | A::UnsupportedCertificate | A::DecryptError => Rejection::Unusable,
+        A::UnknownCA => CertificateRejection::UnknownAuthority,
+        A::CertificateExpired => CertificateRejection::OutOfValidity,
+        A::CertificateRevoked => CertificateRejection::Revoked,
+        A::CertificateRequired | A::NoCertificate => CertificateRejection::Missing,
+        A::CertificateUnknown | A::AccessDenied => CertificateRejection::NotAdmitted,
+        A::BadCertificate | A::UnsupportedCertificate | A::DecryptError => CertificateRejection::Unusable,
         _ => return None,
     })
 }
@@ -200,6 +204,6 @@ mod tests {
     #[test]
     fn a_status_without_a_source_means_cut_off() {
         let status = Status::unavailable("transport error: connection refused");
-        assert_eq!(failed(&status), Failed::CutOff);
+        assert_eq!(classify_failure(&status), TransportFailure::CutOff);
     }
 }

@@ -1,5 +1,5 @@
 //! An HTTP client for services outside the organism, such as forges, language models and webhooks. It limits the size
-//! of answers. The caller sets the deadline. The *head* of an answer is its status and headers.
+//! of answers. The caller sets the deadline.
 //!
 //! Each connection serves one message. There are no redirects or retries, and no proxy unless the caller asks for one.
 
@@ -16,8 +16,8 @@ use crate::exit;
 
 /// Largest body of an answer, in bytes.
 const BODY_BYTES_MAX: usize = 64 * 1024;
-/// Largest head of an answer, in bytes.
-const HEAD_BYTES_MAX: usize = 16 * 1024;
+/// Most bytes in the headers of an answer.
+const HEADER_BYTES_MAX: usize = 16 * 1024;
 /// Most headers of an answer.
 const HEADERS_MAX: usize = 64;
 const JSON: &str = "application/json";
@@ -30,11 +30,11 @@ const IDENTITY: &str = "identity";
 pub struct HttpService {
     url: Uri,
     connector: ExternalConnector,
-    route: Route,
+    proxy_choice: ProxyChoice,
 }
 
-/// The way to a service. A proxy only forwards the TLS connection, and cannot read it.
-enum Route {
+/// A proxy only forwards the TLS connection, and cannot read it.
+enum ProxyChoice {
     Direct,
     /// As `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY` say.
     SystemProxy,
@@ -74,12 +74,12 @@ impl HttpService {
     /// # Errors
     /// A sentence, if the text is not `https://host[:port]/path`.
     pub fn parse_url(text: &str) -> Result<Uri, String> {
-        parse(text, "https")
+        parse_with_scheme(text, "https")
     }
 
     /// A service that the connector identifies by its certificate.
     pub fn new(url: Uri, connector: ExternalConnector) -> HttpService {
-        HttpService { url, connector, route: Route::Direct }
+        HttpService { url, connector, proxy_choice: ProxyChoice::Direct }
     }
 
     /// A service without TLS on this machine.
@@ -87,7 +87,7 @@ impl HttpService {
     /// # Errors
     /// A sentence, if the text is not `http://localhost[:port]/path`. The host may also be a loopback address.
     pub fn local(text: &str) -> Result<HttpService, String> {
-        let url = parse(text, "http")?;
+        let url = parse_with_scheme(text, "http")?;
         if !matches!(url.host(), Some("localhost" | "127.0.0.1" | "[::1]")) {
             return Err("only a service on this machine may do without TLS".to_owned());
         }
@@ -99,7 +99,7 @@ impl HttpService {
     #[must_use]
     pub fn through_system_proxy(mut self) -> HttpService {
         if self.url.scheme_str() == Some("https") {
-            self.route = Route::SystemProxy;
+            self.proxy_choice = ProxyChoice::SystemProxy;
         }
         self
     }
@@ -109,13 +109,13 @@ impl HttpService {
     /// # Errors
     /// A sentence, if the text is not `http://host[:port]`.
     pub fn through_proxy(mut self, proxy: &str) -> Result<HttpService, String> {
-        parse(proxy, "http")?;
+        parse_with_scheme(proxy, "http")?;
         let proxy = Proxy::https(proxy).map_err(|fault| exit::chain(&fault))?;
-        self.route = Route::Proxy(Box::new(proxy));
+        self.proxy_choice = ProxyChoice::Proxy(Box::new(proxy));
         Ok(self)
     }
 
-    /// Posts JSON and reads the whole answer. `check` sees the head of the answer before the body is read.
+    /// Posts JSON and reads the whole answer. `check` sees the status and the headers before the body is read.
     ///
     /// # Errors
     /// [`HttpError`]. If `check` refuses the answer, the error carries its message.
@@ -137,7 +137,11 @@ impl HttpService {
     }
 
     /// Posts JSON with additional headers. Returns the status of the answer, and does not read its body.
-    pub async fn tell(&self, headers: &[(&'static str, String)], body: Vec<u8>) -> Result<StatusCode, HttpError> {
+    pub async fn post_for_status(
+        &self,
+        headers: &[(&'static str, String)],
+        body: Vec<u8>,
+    ) -> Result<StatusCode, HttpError> {
         Ok(self.send(Method::POST, headers, body).await?.status())
     }
 
@@ -163,9 +167,9 @@ impl HttpService {
     pub async fn stream(&self, path: &str, headers: HeaderMap, body: Vec<u8>) -> Result<Response<Body>, HttpError> {
         let url = format!("{}/{}", self.url.to_string().trim_end_matches('/'), path.trim_start_matches('/'));
         let request = self.request(Method::POST, &url)?.headers(headers).header(CONTENT_TYPE, JSON);
-        let (head, body) = Response::<Body>::from(request.body(body).send().await?).into_parts();
-        check_head(&head).map_err(HttpError::NoAnswer)?;
-        Ok(Response::from_parts(head, body))
+        let (parts, body) = Response::<Body>::from(request.body(body).send().await?).into_parts();
+        check_headers(&parts).map_err(HttpError::NoAnswer)?;
+        Ok(Response::from_parts(parts, body))
     }
 
     async fn send(
@@ -189,10 +193,10 @@ impl HttpService {
             .redirect(redirect::Policy::none())
             .retry(retry::never())
             .http1_max_headers(HEADERS_MAX);
-        let builder = match &self.route {
-            Route::Direct => builder.no_proxy(),
-            Route::SystemProxy => builder,
-            Route::Proxy(proxy) => builder.proxy(Proxy::clone(proxy)),
+        let builder = match &self.proxy_choice {
+            ProxyChoice::Direct => builder.no_proxy(),
+            ProxyChoice::SystemProxy => builder,
+            ProxyChoice::Proxy(proxy) => builder.proxy(Proxy::clone(proxy)),
         };
         let request = builder.build()?.request(method, url);
         Ok(request.header(ACCEPT_ENCODING, IDENTITY))
@@ -224,7 +228,7 @@ fn refused_certificate(error: &(dyn Error + 'static)) -> Option<String> {
 }
 
 /// Parses a URL with this scheme and a host.
-fn parse(text: &str, scheme: &str) -> Result<Uri, String> {
+fn parse_with_scheme(text: &str, scheme: &str) -> Result<Uri, String> {
     let url: Uri = text.parse().map_err(|fault| format!("not a URL: {fault}"))?;
     let host = url.host().unwrap_or_default();
     // Refuse a login before an @, because its password would be printed with the configuration.
@@ -245,24 +249,24 @@ async fn read_whole(
     limit: usize,
     check: impl FnOnce(&response::Parts) -> Result<(), String>,
 ) -> Result<Response<Vec<u8>>, HttpError> {
-    let (head, body) = response.into_parts();
-    check_head(&head).and_then(|()| check(&head)).map_err(HttpError::NoAnswer)?;
+    let (parts, body) = response.into_parts();
+    check_headers(&parts).and_then(|()| check(&parts)).map_err(HttpError::NoAnswer)?;
 
     match Limited::new(body, limit).collect().await {
-        Ok(body) => Ok(Response::from_parts(head, body.to_bytes().to_vec())),
+        Ok(body) => Ok(Response::from_parts(parts, body.to_bytes().to_vec())),
         Err(fault) if fault.is::<LengthLimitError>() => Err(HttpError::TooLarge { limit }),
         Err(fault) => Err(HttpError::NoAnswer(exit::chain(&*fault))),
     }
 }
 
 /// Refuses an answer whose headers are too large. Also refuses a compressed body, because nothing here decompresses it.
-fn check_head(head: &response::Parts) -> Result<(), String> {
-    let headers = head.headers.iter();
+fn check_headers(parts: &response::Parts) -> Result<(), String> {
+    let headers = parts.headers.iter();
     let bytes: usize = headers.map(|(name, value)| name.as_str().len() + value.len()).sum();
-    if bytes > HEAD_BYTES_MAX {
-        return Err(format!("its headers have {bytes} bytes, and the limit is {HEAD_BYTES_MAX}"));
+    if bytes > HEADER_BYTES_MAX {
+        return Err(format!("its headers have {bytes} bytes, and the limit is {HEADER_BYTES_MAX}"));
     }
-    match head.headers.get(CONTENT_ENCODING) {
+    match parts.headers.get(CONTENT_ENCODING) {
         Some(encoding) if encoding != IDENTITY => Err("it is compressed, although the request forbids that".to_owned()),
         _ => Ok(()),
     }

@@ -2,12 +2,12 @@
 //! tonic.
 //!
 //! ```text
-//!   accept ──▶ handshake task (limited in time and number) ──▶ Connection{identity} ──▶ tonic ──▶ service
+//!   accept ──▶ handshake task (limited in time and number) ──▶ IncomingConnection ──▶ tonic ──▶ service
 //!     │                 └─ refused: alert, end of stream, then read and discard what the peer still sends
 //!     └─ an error never ends the loop; lack of descriptors slows it down
 //! ```
 //!
-//! A listener of the *RED line* receives the sentinel's stops. If it admits other roles too, a second server on
+//! A listener of the RED line receives the sentinel's stops. If it admits other roles too, a second server on
 //! separate threads handles all connections except the sentinel's. So their calls do not delay a RED.
 //!
 //! No byte of HTTP/2 is read from a peer that has not proved its identity. The accept loop runs inside the future that
@@ -37,10 +37,10 @@ use tonic::transport::server::Connected;
 use super::address::not_bound;
 use super::calls::CallLimiter;
 use super::expiring::{self, Expiring};
-use super::pending::{ConnectionSlot, Pending};
+use super::pending::{ConnectionLimiter, ConnectionSlot};
 use super::{Credentials, Limits, TransportError, own_threads, verify};
 use crate::Ignore;
-use crate::certificate::{Admission, Leaf};
+use crate::certificate::{AllowedPeers, ProcessCertificate};
 use crate::descriptors;
 use crate::exit;
 use crate::identity::{PeerIdentity, Role};
@@ -60,9 +60,9 @@ pub struct Listener {
     tcp: TcpListener,
     address: SocketAddr,
     credentials: Credentials,
-    admission: Admission,
+    allowed_peers: AllowedPeers,
     /// The role for which a pinned key suffices if the certificate has expired.
-    pin_suffices: Option<Role>,
+    pin_suffices_for: Option<Role>,
     limits: Limits,
 }
 
@@ -75,17 +75,17 @@ impl Listener {
         limits: Limits,
     ) -> Result<Listener, TransportError> {
         let organism = credentials.organism();
-        let admission = Admission::Roles { organism, roles: roles.iter().copied().collect() };
+        let allowed_peers = AllowedPeers::Roles { organism, roles: roles.iter().copied().collect() };
         let tcp = bind_tcp(address).await?;
         let address = tcp.local_addr().map_err(|source| TransportError::Bind { address, source })?;
-        Ok(Listener { tcp, address, credentials: credentials.clone(), admission, pin_suffices: None, limits })
+        Ok(Listener { tcp, address, credentials: credentials.clone(), allowed_peers, pin_suffices_for: None, limits })
     }
 
     /// Makes this a listener of the RED line. The sentinel's pinned key suffices if its certificate has expired, and no
     /// expiry ends its connections. All other connections get threads of their own.
     #[must_use]
     pub fn on_red_line(self) -> Listener {
-        Listener { pin_suffices: Some(Role::Sentinel), ..self }
+        Listener { pin_suffices_for: Some(Role::Sentinel), ..self }
     }
 
     /// The bound address, with the real port if port 0 was requested.
@@ -131,24 +131,24 @@ pub async fn serve(
     routes: Routes,
     stop: impl Future<Output = ()> + Send,
 ) -> Result<(), TransportError> {
-    let Listener { tcp, address: _, credentials, admission, pin_suffices, limits } = listener;
-    let admits_others = matches!(&admission, Admission::Roles { roles, .. } if roles.len() > 1);
-    let config = verify::server_config(&credentials, admission, pin_suffices)
+    let Listener { tcp, address: _, credentials, allowed_peers, pin_suffices_for, limits } = listener;
+    let admits_others = matches!(&allowed_peers, AllowedPeers::Roles { roles, .. } if roles.len() > 1);
+    let config = verify::server_config(&credentials, allowed_peers, pin_suffices_for)
         .map_err(|error| TransportError::Stopped(error.to_string()))?;
     let (drain, draining) = oneshot::channel::<()>();
     let draining = draining.map(drop).boxed().shared();
     let services =
-        Services { routes, limiter: CallLimiter::new(limits.calls_per_caller_max), draining: draining.clone() };
-    let (hand_over, connections) = ready_connections();
+        SharedServices { routes, limiter: CallLimiter::new(limits.calls_per_caller_max), draining: draining.clone() };
+    let (queue, connections) = ready_connections();
     // On the RED line, all other roles get a second server with its own queue. Otherwise there is only one queue.
-    let (hand_over_others, others) = match pin_suffices {
+    let (others_queue, others) = match pin_suffices_for {
         Some(_) if admits_others => {
-            let (hand_over, connections) = ready_connections();
-            let connections = connections.map(Connection::registered_here);
+            let (queue, connections) = ready_connections();
+            let connections = connections.map(IncomingConnection::move_to_current_runtime);
             let others = services.clone().answer(http2(&limits), connections);
-            (hand_over, Some(others))
+            (queue, Some(others))
         }
-        _ => (hand_over.clone(), None),
+        _ => (queue.clone(), None),
     };
     let server = services.answer(http2(&limits), connections);
     let mut server = pin!(run_servers(server, others));
@@ -156,11 +156,11 @@ pub async fn serve(
         let handshaker = Handshaker {
             acceptor: TlsAcceptor::from(Arc::new(config)),
             credentials,
-            pin_suffices,
-            pending: Pending::new(&limits),
+            pin_suffices_for,
+            limiter: ConnectionLimiter::new(&limits),
             deadline: limits.handshake_deadline,
-            hand_over,
-            hand_over_others,
+            queue,
+            others_queue,
             draining,
         };
         let accept = || accept(&tcp, limits.low_priority);
@@ -186,33 +186,33 @@ pub async fn serve(
 }
 
 /// Resolves when the listener stops.
-type Draining = Shared<BoxFuture<'static, ()>>;
+type DrainSignal = Shared<BoxFuture<'static, ()>>;
 
 /// What all connections of a listener share.
 #[derive(Clone)]
-struct Services {
+struct SharedServices {
     routes: Routes,
     limiter: CallLimiter,
-    draining: Draining,
+    draining: DrainSignal,
 }
 
-impl Services {
+impl SharedServices {
     /// Answers calls until the listener stops and open calls have ended.
     fn answer(
         self,
         server: Server,
-        connections: impl Stream<Item = Connection> + Send + 'static,
+        connections: impl Stream<Item = IncomingConnection> + Send + 'static,
     ) -> impl Future<Output = Result<(), tonic::transport::Error>> + Send + 'static {
-        let connections = connections.map(Ok::<Connection, !>);
+        let connections = connections.map(Ok::<IncomingConnection, !>);
         server.layer(self.limiter).add_routes(self.routes.0).serve_with_incoming_shutdown(connections, self.draining)
     }
 }
 
 /// Creates a queue of authenticated connections. Handshake tasks send into it, and a server reads the stream.
-fn ready_connections() -> (mpsc::Sender<Connection>, impl Stream<Item = Connection> + Send + 'static) {
-    let (hand_over, mut ready) = mpsc::channel(READY_CONNECTIONS_MAX);
+fn ready_connections() -> (mpsc::Sender<IncomingConnection>, impl Stream<Item = IncomingConnection> + Send + 'static) {
+    let (queue, mut ready) = mpsc::channel(READY_CONNECTIONS_MAX);
     let connections = futures::stream::poll_fn(move |context| ready.poll_recv(context));
-    (hand_over, connections)
+    (queue, connections)
 }
 
 /// Runs two servers until both have ended, or until one fails. The second one gets threads of its own.
@@ -292,28 +292,28 @@ fn pause_after(error: &io::Error, failures: u32) -> Duration {
 struct Handshaker {
     acceptor: TlsAcceptor,
     credentials: Credentials,
-    pin_suffices: Option<Role>,
-    pending: Arc<Pending>,
+    pin_suffices_for: Option<Role>,
+    limiter: Arc<ConnectionLimiter>,
     deadline: Duration,
-    hand_over: mpsc::Sender<Connection>,
+    queue: mpsc::Sender<IncomingConnection>,
     /// On the RED line, the queue for all connections except the sentinel's.
-    hand_over_others: mpsc::Sender<Connection>,
-    draining: Draining,
+    others_queue: mpsc::Sender<IncomingConnection>,
+    draining: DrainSignal,
 }
 
 impl Handshaker {
-    /// Runs the handshake in its own task, and then hands the connection over to a server. The task ends early if it is
-    /// *evicted*, which means that a newer handshake has taken its place in the limited table.
+    /// Runs the handshake in its own task, and then queues the connection for a server. The task ends early if a newer
+    /// handshake evicts it.
     fn open(&self, tcp: TcpStream, peer: SocketAddr) {
-        let (handshake, evicted) = self.pending.begin(peer.ip());
+        let (handshake, evicted) = self.limiter.begin(peer.ip());
         let acceptor = self.acceptor.clone();
         let deadline = self.deadline;
-        let hand_over = self.hand_over.clone();
-        let hand_over_others = self.hand_over_others.clone();
+        let queue = self.queue.clone();
+        let others_queue = self.others_queue.clone();
         let credentials = self.credentials.clone();
         let own_validity = credentials.validity();
-        let pin_suffices = self.pin_suffices;
-        let while_silent = Some(self.draining.clone());
+        let pin_suffices_for = self.pin_suffices_for;
+        let drain_while_silent = Some(self.draining.clone());
         world::spawn(async move {
             let mut evicted = evicted;
             let accepted = tokio::select! {
@@ -321,9 +321,9 @@ impl Handshaker {
                 _ = &mut evicted => return,
                 accepted = world::timeout(deadline, accept_tls(&acceptor, tcp)) => accepted,
             };
-            let (tls, leaf) = match accepted {
-                Ok(Ok(tls_and_leaf)) => tls_and_leaf,
-                Ok(Err((error, tcp))) => {
+            let AcceptedTls { tls, certificate } = match accepted {
+                Ok(Ok(accepted)) => accepted,
+                Ok(Err(FailedHandshake { error, tcp })) => {
                     tracing::info!(%peer, %error, "connection refused");
                     tokio::select! {
                         biased;
@@ -334,25 +334,28 @@ impl Handshaker {
                 }
                 Err(_) => return tracing::info!(%peer, "connection refused: no handshake in time"),
             };
-            let identity = leaf.identity.clone();
-            let (closes_at_ms, hand_over) = match pin_suffices {
+            let identity = certificate.identity.clone();
+            let (closes_at_ms, queue) = match pin_suffices_for {
                 // The sentinel's connection on the RED line never expires.
-                Some(role) if role == identity.role => (None, hand_over),
+                Some(role) if role == identity.role => (None, queue),
                 _ => {
-                    let peer_expiry_ms = leaf.validity().expires_at_ms;
+                    let peer_expiry_ms = certificate.validity().expires_at_ms;
                     let now_ms = world::now_unix_ms();
-                    (Some(expiring::end_ms(now_ms, own_validity.expires_at_ms, peer_expiry_ms)), hand_over_others)
+                    (Some(expiring::end_ms(now_ms, own_validity.expires_at_ms, peer_expiry_ms)), others_queue)
                 }
             };
             match handshake.establish() {
                 // Ignore a failed send, which only means that the server is stopping.
                 Some(slot) => drop(
-                    hand_over
-                        .send(Connection {
+                    queue
+                        .send(IncomingConnection {
                             identity,
-                            expires_at_ms: leaf.validity().expires_at_ms,
-                            tls: Expiring::new(tls, Some(expiring::until_closed(credentials, leaf, closes_at_ms))),
-                            while_silent,
+                            expires_at_ms: certificate.validity().expires_at_ms,
+                            tls: Expiring::new(
+                                tls,
+                                Some(expiring::until_closed(credentials, certificate, closes_at_ms)),
+                            ),
+                            drain_while_silent,
                             _slot: slot,
                         })
                         .await,
@@ -365,28 +368,34 @@ impl Handshaker {
     }
 }
 
-/// Runs the TLS handshake, and returns the stream with the peer's certificate. An error includes the socket, so that
-/// the caller can close it gracefully.
-async fn accept_tls(
-    acceptor: &TlsAcceptor,
+struct AcceptedTls {
+    tls: TlsStream<TcpStream>,
+    certificate: ProcessCertificate,
+}
+
+struct FailedHandshake {
+    error: io::Error,
+    /// The caller closes it gracefully.
     tcp: TcpStream,
-) -> Result<(TlsStream<TcpStream>, Leaf), (io::Error, TcpStream)> {
+}
+
+async fn accept_tls(acceptor: &TlsAcceptor, tcp: TcpStream) -> Result<AcceptedTls, FailedHandshake> {
     if let Err(error) = tcp.set_nodelay(true) {
-        return Err((error, tcp));
+        return Err(FailedHandshake { error, tcp });
     }
     let tls = acceptor.accept(tcp).into_fallible().await;
-    let tls = tls.map_err(|(error, tcp)| (verify::unwrapped(error), tcp))?;
-    match leaf(&tls) {
-        Ok(leaf) => Ok((tls, leaf)),
-        Err(error) => Err((error, tls.into_inner().0)),
+    let tls = tls.map_err(|(error, tcp)| FailedHandshake { error: verify::extract_refusal(error), tcp })?;
+    match peer_certificate(&tls) {
+        Ok(certificate) => Ok(AcceptedTls { tls, certificate }),
+        Err(error) => Err(FailedHandshake { error, tcp: tls.into_inner().0 }),
     }
 }
 
-fn leaf(tls: &TlsStream<TcpStream>) -> io::Result<Leaf> {
-    let leaf = tls.get_ref().1.peer_certificates().and_then(<[_]>::first);
+fn peer_certificate(tls: &TlsStream<TcpStream>) -> io::Result<ProcessCertificate> {
+    let certificate = tls.get_ref().1.peer_certificates().and_then(<[_]>::first);
     // The handshake has already checked this certificate, in `verify.rs`. Here it is only parsed again.
-    let leaf = leaf.ok_or_else(|| io::Error::other("no client certificate"))?;
-    Leaf::parse(leaf).map_err(io::Error::other)
+    let certificate = certificate.ok_or_else(|| io::Error::other("no client certificate"))?;
+    ProcessCertificate::parse(certificate).map_err(io::Error::other)
 }
 
 /// Closes a connection so that the peer can still read the TLS alert.
@@ -413,21 +422,21 @@ async fn close_gracefully(mut tcp: TcpStream) {
 }
 
 /// An authenticated connection.
-struct Connection {
+struct IncomingConnection {
     tls: Expiring<TlsStream<TcpStream>>,
     identity: PeerIdentity,
     /// The expiry of the peer's certificate.
     expires_at_ms: u64,
     /// Ends the connection, until the peer has sent its first byte. A client that gives up its call during the handshake
     /// leaves such a connection, and a stopping server would wait for it.
-    while_silent: Option<Draining>,
+    drain_while_silent: Option<DrainSignal>,
     _slot: ConnectionSlot,
 }
 
-impl Connection {
+impl IncomingConnection {
     /// Registers the socket with the runtime that calls this. Otherwise each packet would first wake the runtime that
     /// has accepted the connection.
-    fn registered_here(mut self) -> Connection {
+    fn move_to_current_runtime(mut self) -> IncomingConnection {
         let (tcp, _) = self.tls.get_mut().get_mut();
         let copy = tcp.as_fd().try_clone_to_owned();
         match copy.and_then(|copy| TcpStream::from_std(copy.into())) {
@@ -440,30 +449,33 @@ impl Connection {
 
 /// The identity at the other end, and the expiry of its certificate. tonic attaches both to each request.
 #[derive(Clone)]
-pub(super) struct Caller(pub(super) PeerIdentity, pub(super) u64);
+pub(super) struct ProvenCaller {
+    pub(super) identity: PeerIdentity,
+    pub(super) expires_at_ms: u64,
+}
 
-impl Connected for Connection {
-    type ConnectInfo = Caller;
+impl Connected for IncomingConnection {
+    type ConnectInfo = ProvenCaller;
 
-    fn connect_info(&self) -> Caller {
-        Caller(self.identity.clone(), self.expires_at_ms)
+    fn connect_info(&self) -> ProvenCaller {
+        ProvenCaller { identity: self.identity.clone(), expires_at_ms: self.expires_at_ms }
     }
 }
 
-impl AsyncRead for Connection {
+impl AsyncRead for IncomingConnection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let read = Pin::new(&mut self.tls).poll_read(cx, buf);
         if read.is_ready() {
-            self.while_silent = None;
-        } else if self.while_silent.as_mut().is_some_and(|it| it.poll_unpin(cx).is_ready()) {
-            self.while_silent = None;
+            self.drain_while_silent = None;
+        } else if self.drain_while_silent.as_mut().is_some_and(|it| it.poll_unpin(cx).is_ready()) {
+            self.drain_while_silent = None;
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
         read
     }
 }
 
-impl AsyncWrite for Connection {
+impl AsyncWrite for IncomingConnection {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.tls).poll_write(cx, buf)
     }
@@ -491,7 +503,7 @@ impl AsyncWrite for Connection {
 
 /// When the certificate of the caller's connection expires, in milliseconds since 1970.
 pub fn caller_expiry_ms<T>(request: &tonic::Request<T>) -> Option<u64> {
-    request.extensions().get::<Caller>().map(|it| it.1)
+    request.extensions().get::<ProvenCaller>().map(|it| it.expires_at_ms)
 }
 
 /// Returns the caller's identity, as proved by the certificate of its connection.
@@ -499,8 +511,8 @@ pub fn caller_expiry_ms<T>(request: &tonic::Request<T>) -> Option<u64> {
 /// # Errors
 /// `UNAUTHENTICATED` if the connection proves no identity.
 pub fn caller<T>(request: &tonic::Request<T>) -> Result<PeerIdentity, Status> {
-    match request.extensions().get::<Caller>() {
-        Some(Caller(identity, _)) => Ok(identity.clone()),
+    match request.extensions().get::<ProvenCaller>() {
+        Some(ProvenCaller { identity, .. }) => Ok(identity.clone()),
         None => Err(Status::unauthenticated("the connection proves no identity")),
     }
 }

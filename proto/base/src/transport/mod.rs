@@ -6,14 +6,13 @@
 //!     └──────────── Credentials (certificate, key, authority, pins; reloadable) ─────┘     caller(&request)
 //! ```
 //!
-//! [`failed`] classifies failed calls, for example by rejected certificates.
+//! [`classify_failure`] says why a call has failed, for example because of a rejected certificate.
 //!
-//! The real and the simulated transport (the two *worlds*) have the same names and signatures, so code that calls or
-//! serves needs no `cfg`. This module knows no RPC methods. Each method asks [`caller`] who is calling, and decides
-//! itself what that caller may do.
+//! The real and the simulated transport have the same names and signatures, so code that calls or serves needs no
+//! `cfg`. This module knows no RPC methods. Each method asks [`caller`] who is calling, and decides what it may do.
 //!
 //! The simulation has no TLS. There a link writes its identity into the metadata of each request, and the listener
-//! applies the same admission rule to it. The real transport never reads that metadata.
+//! applies the same rule to it. The real transport never reads that metadata.
 
 mod address;
 mod config;
@@ -23,7 +22,7 @@ mod failure;
 
 #[cfg(madsim)]
 #[path = "simulated.rs"]
-mod world;
+mod backend;
 
 #[cfg(not(madsim))]
 mod calls;
@@ -50,7 +49,7 @@ mod provider;
 #[cfg(not(madsim))]
 mod verify;
 #[cfg(not(madsim))]
-mod world {
+mod backend {
     pub use super::calls::{CallPermit, call_permit};
     pub use super::credentials::{Credentials, read_certificate};
     pub use super::dialer::{CallerHeader, Dialer, Link};
@@ -60,28 +59,28 @@ mod world {
 
 #[cfg(not(madsim))]
 pub use address::not_bound;
-pub use address::{check_address, check_addresses, loopback_only};
+pub use address::{check_address, check_addresses, check_optional_addresses, loopback_only};
+#[cfg(madsim)]
+pub use backend::{Arrival, DeliveryOutcome, delay, watch};
+pub use backend::{
+    CallPermit, CallerHeader, Credentials, Dialer, Link, Listener, Routes, call_permit, caller, caller_expiry_ms, serve,
+};
+#[cfg(not(madsim))]
+pub use backend::{LinkChannel, read_certificate};
 pub use config::{Limits, Tls};
-pub use directory::{Directory, Service};
+pub use directory::{Directory, ListenerKind};
 pub use error::TransportError;
 #[cfg(all(feature = "outside-http", not(madsim)))]
 pub use external::ExternalConnector;
-pub use failure::{Failed, NotTrusted, Rejection, failed, status_text};
+pub use failure::{CertificateRejection, NotTrusted, TransportFailure, classify_failure, status_text};
 #[cfg(all(feature = "outside-http", not(madsim)))]
 pub use https::{HttpError, HttpService};
 #[cfg(not(madsim))]
 pub use provider::tls_provider;
-#[cfg(madsim)]
-pub use world::{Arrival, Fate, delay, watch};
-pub use world::{
-    CallPermit, CallerHeader, Credentials, Dialer, Link, Listener, Routes, call_permit, caller, caller_expiry_ms, serve,
-};
-#[cfg(not(madsim))]
-pub use world::{LinkChannel, read_certificate};
 
 /// Names the type of a generated client that calls through a [`Link`]: `client_type!(path::to::NodeClient)`.
 ///
-/// The value is `NodeClient::with_interceptor(link.channel(), link.interceptor())` in both worlds.
+/// The value is `NodeClient::with_interceptor(link.channel(), link.interceptor())` with and without simulation.
 #[cfg(not(madsim))]
 #[macro_export]
 macro_rules! client_type {
@@ -106,7 +105,7 @@ macro_rules! client_type {
 
 /// Names the type of a generated server, for [`Routes::service`]: `server_type!(path::to::NodeServer<Service>)`.
 ///
-/// The value is `NodeServer::new(service)` in both worlds.
+/// The value is `NodeServer::new(service)` with and without simulation.
 #[cfg(not(madsim))]
 #[macro_export]
 macro_rules! server_type {

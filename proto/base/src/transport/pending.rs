@@ -15,44 +15,44 @@ use super::Limits;
 use crate::descriptors;
 
 /// The handshakes in progress, and the open connections.
-pub(super) struct Pending {
-    table: Mutex<Table>,
+pub(super) struct ConnectionLimiter {
+    table: Mutex<UsageTable>,
     handshakes_max: usize,
     handshakes_per_source_max: usize,
     connections_per_source_max: usize,
 }
 
 #[derive(Default)]
-struct Table {
+struct UsageTable {
     /// Number of the next handshake. Lower numbers are older.
     next: u64,
     /// The handshakes by number. Dropping a sender evicts its handshake.
     handshakes: BTreeMap<u64, oneshot::Sender<()>>,
-    sources: BTreeMap<IpAddr, Source>,
+    sources: BTreeMap<IpAddr, SourceUsage>,
 }
 
 #[derive(Default)]
-struct Source {
+struct SourceUsage {
     handshakes: BTreeSet<u64>,
     connections: usize,
 }
 
 /// One handshake in the table. Dropping it frees its entry.
 pub(super) struct Handshake {
-    pending: Arc<Pending>,
+    limiter: Arc<ConnectionLimiter>,
     source: IpAddr,
     number: u64,
 }
 
 /// One counted connection. Dropping it frees its entry.
 pub(super) struct ConnectionSlot {
-    pending: Arc<Pending>,
+    limiter: Arc<ConnectionLimiter>,
     source: IpAddr,
 }
 
-impl Pending {
-    pub(super) fn new(limits: &Limits) -> Arc<Pending> {
-        Arc::new(Pending {
+impl ConnectionLimiter {
+    pub(super) fn new(limits: &Limits) -> Arc<ConnectionLimiter> {
+        Arc::new(ConnectionLimiter {
             table: Mutex::default(),
             handshakes_max: limits.handshakes_max.max(1),
             handshakes_per_source_max: limits.handshakes_per_source_max.max(1),
@@ -84,10 +84,10 @@ impl Pending {
         table.handshakes.insert(number, evict);
         table.sources.entry(source).or_default().handshakes.insert(number);
         drop(table);
-        (Handshake { pending: Arc::clone(self), source, number }, evicted)
+        (Handshake { limiter: Arc::clone(self), source, number }, evicted)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Table> {
+    fn lock(&self) -> MutexGuard<'_, UsageTable> {
         // Ignore poisoning, because no panic can leave the table inconsistent.
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -102,7 +102,7 @@ fn source(peer: IpAddr) -> IpAddr {
     }
 }
 
-impl Table {
+impl UsageTable {
     /// Returns the oldest handshake of the source with most handshakes. If several sources have equally many, returns
     /// the oldest handshake among them.
     fn oldest_of_busiest_source(&self) -> Option<u64> {
@@ -121,20 +121,20 @@ impl Table {
 impl Handshake {
     /// Turns the handshake into a connection. Returns `None` if its source has too many connections.
     pub(super) fn establish(self) -> Option<ConnectionSlot> {
-        let mut table = self.pending.lock();
+        let mut table = self.limiter.lock();
         let usage = table.sources.entry(self.source).or_default();
-        if usage.connections >= self.pending.connections_per_source_max {
+        if usage.connections >= self.limiter.connections_per_source_max {
             return None;
         }
         usage.connections += 1;
         drop(table);
-        Some(ConnectionSlot { pending: Arc::clone(&self.pending), source: self.source })
+        Some(ConnectionSlot { limiter: Arc::clone(&self.limiter), source: self.source })
     }
 }
 
 impl Drop for Handshake {
     fn drop(&mut self) {
-        let mut table = self.pending.lock();
+        let mut table = self.limiter.lock();
         table.handshakes.remove(&self.number);
         if let Some(usage) = table.sources.get_mut(&self.source) {
             usage.handshakes.remove(&self.number);
@@ -145,7 +145,7 @@ impl Drop for Handshake {
 
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
-        let mut table = self.pending.lock();
+        let mut table = self.limiter.lock();
         if let Some(usage) = table.sources.get_mut(&self.source) {
             usage.connections = usage.connections.saturating_sub(1);
         }
@@ -157,8 +157,8 @@ impl Drop for ConnectionSlot {
 mod tests {
     use super::*;
 
-    fn table(handshakes: usize, per_source: usize, connections: usize) -> Arc<Pending> {
-        Pending::new(&Limits {
+    fn table(handshakes: usize, per_source: usize, connections: usize) -> Arc<ConnectionLimiter> {
+        ConnectionLimiter::new(&Limits {
             handshakes_max: handshakes,
             handshakes_per_source_max: per_source,
             connections_per_source_max: connections,
@@ -176,9 +176,9 @@ mod tests {
 
     #[test]
     fn a_source_at_its_limit_evicts_only_its_own_handshakes() {
-        let pending = table(100, 2, 10);
-        let (_quiet, mut quiet) = pending.begin(address(1));
-        let mut silent: Vec<_> = (0..5).map(|_| pending.begin(address(2))).collect();
+        let limiter = table(100, 2, 10);
+        let (_quiet, mut quiet) = limiter.begin(address(1));
+        let mut silent: Vec<_> = (0..5).map(|_| limiter.begin(address(2))).collect();
         let fate: Vec<bool> = silent.iter_mut().map(|(_, evicted)| is_evicted(evicted)).collect();
         assert_eq!(fate, [true, true, true, false, false]);
         assert!(!is_evicted(&mut quiet));
@@ -186,20 +186,20 @@ mod tests {
 
     #[test]
     fn a_new_handshake_evicts_the_oldest_one_if_the_table_is_full() {
-        let pending = table(2, 2, 10);
-        let (_first, mut first) = pending.begin(address(1));
-        let (_second, mut second) = pending.begin(address(2));
-        let (_third, mut third) = pending.begin(address(3));
+        let limiter = table(2, 2, 10);
+        let (_first, mut first) = limiter.begin(address(1));
+        let (_second, mut second) = limiter.begin(address(2));
+        let (_third, mut third) = limiter.begin(address(3));
         assert_eq!([&mut first, &mut second, &mut third].map(is_evicted), [true, false, false]);
     }
 
     #[test]
     fn a_full_table_evicts_handshakes_of_the_busiest_source() {
-        let pending = table(4, 4, 10);
-        let (_quiet, mut quiet) = pending.begin(address(1));
-        let crowd: Vec<_> = (0..1_000).map(|_| pending.begin(address(2))).collect();
+        let limiter = table(4, 4, 10);
+        let (_quiet, mut quiet) = limiter.begin(address(1));
+        let crowd: Vec<_> = (0..1_000).map(|_| limiter.begin(address(2))).collect();
         assert!(!is_evicted(&mut quiet));
-        let (_new, mut new) = pending.begin(address(3));
+        let (_new, mut new) = limiter.begin(address(3));
         let fate = crowd.into_iter().map(|(_, mut evicted)| is_evicted(&mut evicted));
         assert_eq!(fate.filter(|gone| !gone).count(), 2);
         assert!(!is_evicted(&mut quiet) && !is_evicted(&mut new));
@@ -215,12 +215,12 @@ mod tests {
 
     #[test]
     fn frees_the_share_of_a_source_when_its_connection_ends() {
-        let pending = table(2, 2, 1);
-        let slot = pending.begin(address(1)).0.establish().expect("room");
-        assert!(pending.begin(address(1)).0.establish().is_none(), "share used up");
+        let limiter = table(2, 2, 1);
+        let slot = limiter.begin(address(1)).0.establish().expect("room");
+        assert!(limiter.begin(address(1)).0.establish().is_none(), "share used up");
         drop(slot);
-        assert!(pending.begin(address(1)).0.establish().is_some());
-        let table = pending.lock();
+        assert!(limiter.begin(address(1)).0.establish().is_some());
+        let table = limiter.lock();
         assert!(table.handshakes.is_empty() && table.sources.is_empty());
     }
 }

@@ -29,7 +29,7 @@ use tonic::{Request, Response, Status};
 
 use super::config::{KEEPALIVE, KEEPALIVE_DEADLINE};
 use super::{Directory, Limits, Tls, TransportError};
-use crate::certificate::{Admission, Leaf};
+use crate::certificate::{AllowedPeers, ProcessCertificate};
 use crate::exit;
 use crate::file;
 use crate::identity::{PeerIdentity, Role};
@@ -53,14 +53,14 @@ pub struct Arrival<'a> {
 
 /// What happens to a call or a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum DeliveryOutcome {
     /// It is served.
     Arrives,
     /// It is lost: it is neither served nor rejected, and the caller notices only by its keepalive.
     Lost,
 }
 
-type Watcher = Box<dyn Fn(Arrival<'_>) -> Fate>;
+type Watcher = Box<dyn Fn(Arrival<'_>) -> DeliveryOutcome>;
 type Delay = Box<dyn Fn([&PeerIdentity; 2], &dyn Any) -> Duration>;
 
 thread_local! {
@@ -69,7 +69,7 @@ thread_local! {
 }
 
 /// Calls `watcher` for every call that arrives in this thread's simulation. Replaces the previous watcher.
-pub fn watch(watcher: impl Fn(Arrival<'_>) -> Fate + 'static) {
+pub fn watch(watcher: impl Fn(Arrival<'_>) -> DeliveryOutcome + 'static) {
     WATCHER.set(Some(Box::new(watcher)));
 }
 
@@ -81,16 +81,16 @@ pub fn delay(delay: impl Fn([&PeerIdentity; 2], &dyn Any) -> Duration + 'static)
 
 /// When a request was sent. The simulated network carries request extensions to the receiver.
 #[derive(Clone, Copy)]
-struct Sent(Instant);
+struct SentAt(Instant);
 
 /// The two ends of a call, and its method.
-struct Route {
+struct CallRoute {
     caller: PeerIdentity,
     callee: PeerIdentity,
     path: PathAndQuery,
 }
 
-impl Route {
+impl CallRoute {
     /// Waits as long as a message takes on this route.
     fn travel(&self, message: Option<&Result<BoxMessage, Status>>) -> impl Future<Output = ()> + use<> {
         let delay = DELAY.with_borrow(|delay| match (delay, message) {
@@ -105,10 +105,10 @@ impl Route {
     }
 
     /// Asks the watcher, if there is one.
-    fn fate(&self, sent: Option<Instant>) -> Fate {
+    fn delivery(&self, sent: Option<Instant>) -> DeliveryOutcome {
         WATCHER.with_borrow(|watcher| {
             let Some(watcher) = watcher else {
-                return Fate::Arrives;
+                return DeliveryOutcome::Arrives;
             };
             watcher(Arrival {
                 caller: &self.caller,
@@ -123,11 +123,11 @@ impl Route {
 /// Wraps a request stream so that the watcher and the delay apply to each message. After a lost message, no further
 /// message arrives, as on a half-open connection. `has_first` says that the first message arrived together with the
 /// call. That message is exempt, because the call itself was already watched and delayed.
-fn watched(route: Route, messages: BoxMessageStream, has_first: bool) -> BoxMessageStream {
+fn watched(route: CallRoute, messages: BoxMessageStream, has_first: bool) -> BoxMessageStream {
     let state = (route, messages, has_first);
     Box::pin(futures::stream::unfold(state, |(route, mut messages, is_first)| async move {
         let message = messages.next().await?;
-        if !is_first && route.fate(None) == Fate::Lost {
+        if !is_first && route.delivery(None) == DeliveryOutcome::Lost {
             std::future::pending::<()>().await;
         }
         route.travel((!is_first).then_some(&message)).await;
@@ -143,7 +143,10 @@ async fn lost_call<T>() -> Result<T, Status> {
 
 /// This process's identity.
 #[derive(Clone, Debug)]
-pub struct Credentials(Arc<PeerIdentity>, Arc<Directory>);
+pub struct Credentials {
+    identity: Arc<PeerIdentity>,
+    directory: Arc<Directory>,
+}
 
 impl Credentials {
     /// The identity that the configured certificate names.
@@ -156,13 +159,14 @@ impl Credentials {
         let pem = file::read_file(path).map_err(|source| TransportError::File { what, source })?;
         let der =
             CertificateDer::from_pem_slice(&pem).map_err(|_| TransportError::NotPem { what, path: path.clone() })?;
-        let leaf = Leaf::parse(&der).map_err(|source| TransportError::OwnCertificate { path: path.clone(), source })?;
-        Ok(Credentials(Arc::new(leaf.identity), Arc::new(Directory::load(config)?)))
+        let certificate = ProcessCertificate::parse(&der)
+            .map_err(|source| TransportError::OwnCertificate { path: path.clone(), source })?;
+        Ok(Credentials { identity: Arc::new(certificate.identity), directory: Arc::new(Directory::load(config)?) })
     }
 
     /// An identity without a certificate.
     pub fn simulated(identity: PeerIdentity) -> Credentials {
-        Credentials(Arc::new(identity), Arc::default())
+        Credentials { identity: Arc::new(identity), directory: Arc::default() }
     }
 
     /// Does nothing: there are no files to read again.
@@ -180,24 +184,24 @@ impl Credentials {
 
     /// The identity of this process.
     pub fn identity(&self) -> PeerIdentity {
-        (*self.0).clone()
+        (*self.identity).clone()
     }
 
     /// The admissions that this process knows.
     pub fn directory(&self) -> &Directory {
-        &self.1
+        &self.directory
     }
 
     /// The organism this process belongs to.
     pub fn organism(&self) -> OrganismId {
-        self.0.organism
+        self.identity.organism
     }
 }
 
 /// An address to serve on.
 pub struct Listener {
     address: SocketAddr,
-    rule: Rule,
+    rule: ListenerRule,
 }
 
 impl Listener {
@@ -212,8 +216,8 @@ impl Listener {
         _: Limits,
     ) -> Result<Listener, TransportError> {
         let organism = credentials.organism();
-        let admission = Admission::Roles { organism, roles: roles.iter().copied().collect() };
-        Ok(Listener { address, rule: Rule { own: credentials.identity(), admission } })
+        let allowed_peers = AllowedPeers::Roles { organism, roles: roles.iter().copied().collect() };
+        Ok(Listener { address, rule: ListenerRule { own: credentials.identity(), allowed_peers } })
     }
 
     /// Does nothing: certificates do not expire here.
@@ -229,16 +233,16 @@ impl Listener {
 }
 
 /// The rule that every request must meet.
-struct Rule {
+struct ListenerRule {
     own: PeerIdentity,
-    admission: Admission,
+    allowed_peers: AllowedPeers,
 }
 
-impl Rule {
+impl ListenerRule {
     fn check(&self, metadata: &MetadataMap) -> Result<(), Status> {
         let refuse = |reason: &dyn std::fmt::Display| Status::unauthenticated(reason.to_string());
-        self.admission.check(&identity_in(metadata, CALLER)?).map_err(|reason| refuse(&reason))?;
-        let expected = Admission::Exactly(identity_in(metadata, CALLEE)?);
+        self.allowed_peers.check(&identity_in(metadata, CALLER)?).map_err(|reason| refuse(&reason))?;
+        let expected = AllowedPeers::Exactly(identity_in(metadata, CALLEE)?);
         expected.check(&self.own).map_err(|reason| refuse(&reason))
     }
 }
@@ -252,7 +256,7 @@ fn identity_in(metadata: &MetadataMap, key: &str) -> Result<PeerIdentity, Status
 #[derive(Default)]
 pub struct Routes {
     router: Option<Router>,
-    rule: Arc<OnceLock<Rule>>,
+    rule: Arc<OnceLock<ListenerRule>>,
 }
 
 impl Routes {
@@ -274,26 +278,26 @@ impl Routes {
             + Send
             + 'static,
     {
-        let guarded = Guarded { service, rule: Arc::clone(&self.rule) };
+        let checked = RuleCheckedService { service, rule: Arc::clone(&self.rule) };
         let router = match self.router {
-            Some(router) => router.add_service(guarded),
-            None => Server::builder().add_service(guarded),
+            Some(router) => router.add_service(checked),
+            None => Server::builder().add_service(checked),
         };
         Routes { router: Some(router), rule: self.rule }
     }
 }
 
 /// A service that checks its listener's rule before each call.
-struct Guarded<S> {
+struct RuleCheckedService<S> {
     service: S,
-    rule: Arc<OnceLock<Rule>>,
+    rule: Arc<OnceLock<ListenerRule>>,
 }
 
-impl<S: NamedService> NamedService for Guarded<S> {
+impl<S: NamedService> NamedService for RuleCheckedService<S> {
     const NAME: &'static str = S::NAME;
 }
 
-impl<S> Service<(PathAndQuery, Request<BoxMessageStream>)> for Guarded<S>
+impl<S> Service<(PathAndQuery, Request<BoxMessageStream>)> for RuleCheckedService<S>
 where
     S: Service<
             (PathAndQuery, Request<BoxMessageStream>),
@@ -318,9 +322,9 @@ where
             Ok(caller) => caller,
             Err(status) => return Box::pin(async move { Err(status) }),
         };
-        let route = Route { caller, callee: rule.own.clone(), path: path.clone() };
-        let sent = request.extensions().get::<Sent>().map(|Sent(sent)| *sent);
-        if sent.is_some() && route.fate(sent) == Fate::Lost {
+        let route = CallRoute { caller, callee: rule.own.clone(), path: path.clone() };
+        let sent = request.extensions().get::<SentAt>().map(|SentAt(sent)| *sent);
+        if sent.is_some() && route.delivery(sent) == DeliveryOutcome::Lost {
             return Box::pin(lost_call());
         }
         match rule.check(request.metadata()) {
@@ -362,7 +366,7 @@ pub async fn serve(
     }
 }
 
-/// Creates links that carry this process's identity.
+/// Creates links that name this process's identity.
 #[derive(Clone, Debug)]
 pub struct Dialer {
     credentials: Credentials,
@@ -395,12 +399,12 @@ impl Dialer {
     }
 
     /// Same as [`Dialer::channel`], because there are no keys or admissions to check here.
-    pub fn roster_line(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
+    pub fn roster_channel(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
         self.channel(address, peer)
     }
 
     /// Same as [`Dialer::channel`], because there are no keys here.
-    pub fn unverified_line(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
+    pub fn unverified_channel(&self, address: &str, peer: &PeerIdentity) -> Result<Link, TransportError> {
         self.channel(address, peer)
     }
 
@@ -452,7 +456,7 @@ impl Interceptor for CallerHeader {
             let value = text.parse().map_err(|_| Status::internal("an identity is plain ASCII"))?;
             request.metadata_mut().insert(key, value);
         }
-        request.extensions_mut().insert(Sent(Instant::now()));
+        request.extensions_mut().insert(SentAt(Instant::now()));
         Ok(request)
     }
 }

@@ -15,12 +15,12 @@ use std::time::{Duration, Instant};
 use madsim::task::NodeId;
 
 thread_local! {
-    static CLOCKS: RefCell<BTreeMap<NodeId, Clock>> = const { RefCell::new(BTreeMap::new()) };
+    static CLOCKS: RefCell<BTreeMap<NodeId, SkewedClock>> = const { RefCell::new(BTreeMap::new()) };
 }
 
 /// One wrong clock.
 #[derive(Clone, Copy)]
-struct Clock {
+struct SkewedClock {
     ahead_ms: i64,
     percent: u32,
     /// When this speed was set, by the true clock.
@@ -29,7 +29,7 @@ struct Clock {
     shown: Instant,
 }
 
-impl Clock {
+impl SkewedClock {
     fn monotonic(&self, now: Instant) -> Instant {
         let passed = now.saturating_duration_since(self.since);
         self.shown + passed * self.percent / 100
@@ -42,13 +42,13 @@ pub fn set_clock(process: NodeId, ahead_ms: i64, percent: u32) {
     let now = Instant::now();
     CLOCKS.with_borrow_mut(|clocks| {
         let shown = clocks.get(&process).map_or(now, |it| it.monotonic(now));
-        let clock = Clock { ahead_ms, percent: percent.max(1), since: now, shown };
+        let clock = SkewedClock { ahead_ms, percent: percent.max(1), since: now, shown };
         clocks.insert(process, clock);
     });
 }
 
 /// Returns the clock of the calling process, if it was set.
-fn own() -> Option<Clock> {
+fn own_clock() -> Option<SkewedClock> {
     CLOCKS.with_borrow(|clocks| {
         // `madsim::plugin::node` fails outside a task, so call it only if some process has a wrong clock.
         if clocks.is_empty() {
@@ -60,17 +60,17 @@ fn own() -> Option<Clock> {
 
 /// Returns the wall time that the calling process sees.
 pub(super) fn wall(true_ms: u64) -> u64 {
-    own().map_or(true_ms, |it| true_ms.saturating_add_signed(it.ahead_ms))
+    own_clock().map_or(true_ms, |clock| true_ms.saturating_add_signed(clock.ahead_ms))
 }
 
 /// Returns what the calling process's monotonic clock shows at the true time `now`.
 pub fn monotonic(now: Instant) -> Instant {
-    own().map_or(now, |it| it.monotonic(now))
+    own_clock().map_or(now, |it| it.monotonic(now))
 }
 
 /// Returns how much true time passes while the calling process's clock advances by `span`.
-pub fn wait(span: Duration) -> Duration {
-    own().map_or(span, |it| span.checked_mul(100).map_or(Duration::MAX, |long| long / it.percent))
+pub fn true_duration(span: Duration) -> Duration {
+    own_clock().map_or(span, |clock| span.checked_mul(100).map_or(Duration::MAX, |long| long / clock.percent))
 }
 
 #[cfg(test)]

@@ -60,7 +60,7 @@ async fn only_the_roster_line_accepts_a_known_key_whose_renewal_was_missed() {
     for (pinned, is_known) in [(&node_key, true), (&key(), false)] {
         let files = Files::with_key(&root, &peer(Role::Client, "sam"), &key());
         let dialer = Dialer::new(files.pinned("node/n1", pin(pinned)).load());
-        let links = [(dialer.channel(&address, &node), false), (dialer.roster_line(&address, &node), is_known)];
+        let links = [(dialer.channel(&address, &node), false), (dialer.roster_channel(&address, &node), is_known)];
         for (link, is_accepted) in links {
             let answer = is_identified_as(&link.expect("an address"), "client/sam").await;
             assert_eq!(answer.is_ok_and(|it| it), is_accepted);

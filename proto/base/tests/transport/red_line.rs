@@ -1,8 +1,10 @@
 //! Tests that an expired certificate is accepted only on the RED line, where the holder's pinned key suffices.
 
 use rcgen::KeyPair;
-use redlatch_base::transport::{Credentials, Dialer, Failed, Limits, Link, Listener, TransportError, failed};
-use redlatch_base::validity::Health;
+use redlatch_base::transport::{
+    Credentials, Dialer, Limits, Link, Listener, TransportError, TransportFailure, classify_failure,
+};
+use redlatch_base::validity::CertificateHealth;
 use redlatch_base::{Role, world};
 use redlatch_fakes::certificates::{Authority, Files, key, peer, pin};
 
@@ -50,7 +52,7 @@ fn links(own: &Credentials, running: &TestServer) -> [Link; 2] {
 
 async fn is_refused(link: &Link) -> bool {
     let refused = is_identified_as(link, "sentinel/s").await;
-    refused.is_err_and(|it| matches!(failed(&it), Failed::NotTrusted(_)))
+    refused.is_err_and(|it| matches!(classify_failure(&it), TransportFailure::NotTrusted(_)))
 }
 
 #[tokio::test]
@@ -127,7 +129,7 @@ fn red_line_roles_start_with_an_expired_certificate_and_report_it() {
         assert_eq!(loaded.is_ok(), starts, "{role}");
         let Ok(credentials) = loaded else { continue };
         let health = credentials.validity().health(world::now_unix_ms());
-        assert!(matches!(health, Health::Expired(_)), "{health:?}");
+        assert!(matches!(health, CertificateHealth::Expired(_)), "{health:?}");
         // A reload never replaces files that work by worse ones.
         assert!(credentials.reload().is_err());
         let refused = credentials.validity().refused_reload;

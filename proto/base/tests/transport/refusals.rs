@@ -12,7 +12,9 @@ use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, KeyPair};
 use redlatch_base::Role;
 use redlatch_base::certificate::NotAuthorised;
 use redlatch_base::exit::{ExitCode, ProcessError};
-use redlatch_base::transport::{Dialer, Failed, Limits, Link, NotTrusted, Rejection, failed};
+use redlatch_base::transport::{
+    CertificateRejection, Dialer, Limits, Link, NotTrusted, TransportFailure, classify_failure,
+};
 use redlatch_fakes::certificates::{Authority, Files, key, leaf, peer, pin, uri, write};
 use redlatch_types::{Digest, OrganismId};
 use rustls::AlertDescription;
@@ -173,7 +175,7 @@ async fn common_rejection(server: &Server, files: &Files, node: &str) -> NotTrus
     let mut reasons = Vec::new();
     for _ in 0..ATTEMPTS {
         let status = failed_call(&server.link(files, node)).await;
-        let Failed::NotTrusted(reason) = failed(&status) else {
+        let TransportFailure::NotTrusted(reason) = classify_failure(&status) else {
             panic!("{status:?}");
         };
         reasons.push(reason);
@@ -200,11 +202,14 @@ async fn a_link_says_which_certificate_is_not_accepted_and_why() {
         |reason| NotTrusted::OurCertificate { peer: format!("node/n1 at {}", server.running.address), reason };
     let both = [root, &other_authority];
     let unknown = caller_files(&server, &other_authority, Role::Client, &both);
-    assert_eq!(common_rejection(&server, &unknown, "n1").await, our_certificate(Rejection::UnknownAuthority));
+    assert_eq!(
+        common_rejection(&server, &unknown, "n1").await,
+        our_certificate(CertificateRejection::UnknownAuthority)
+    );
     for role in [Role::Gate, Role::Operator] {
         let not_admitted = caller_files(&server, root, role, &[root]);
         let rejection = common_rejection(&server, &not_admitted, "n1").await;
-        let expected = our_certificate(Rejection::NotAdmitted);
+        let expected = our_certificate(CertificateRejection::NotAdmitted);
         assert_eq!(rejection, expected, "{role}");
         assert_eq!(rejection.code(), ExitCode::Refused);
         assert!(rejection.hint().is_some());
@@ -243,7 +248,7 @@ async fn a_connection_closed_before_the_first_server_bytes_counts_as_never_conne
     let (stream, _) = listener.accept().await.expect("a connection");
     drop(stream);
     let status = call.await.expect("the task must not panic");
-    assert_eq!(failed(&status), Failed::NeverConnected, "{status:?}");
+    assert_eq!(classify_failure(&status), TransportFailure::NeverConnected, "{status:?}");
     let retry = listener.accept().now_or_never();
     assert!(retry.is_none(), "the link must not connect twice for a call");
 }

@@ -1,10 +1,8 @@
 //! Reads DSSE envelopes: a payload, its type, and signatures over both (DSSE 1.0).
 //!
 //! ```text
-//!   {"payload", "payloadType", "signatures": [{"sig"}, …]} ─▶ PAE(type, payload) ─▶ keys that signed it, each once
+//!   {"payload", "payloadType", "signatures": [{"sig"}, …]} ─▶ message_to_sign ─▶ keys that signed it, each once
 //! ```
-//!
-//! PAE, the *pre-authentication encoding*, joins type and payload into the message that is signed.
 //!
 //! The `keyid` beside a signature is an unsigned hint. It is ignored, and each known key is tried.
 
@@ -28,7 +26,7 @@ const BASE64: GeneralPurposeConfig =
 
 /// A decoded envelope. Its signatures are not checked yet.
 #[derive(Debug)]
-pub struct Envelope {
+pub struct DsseEnvelope {
     /// The type of the payload.
     pub payload_type: String,
     /// The signed bytes.
@@ -50,23 +48,23 @@ struct WrittenSignature {
     sig: String,
 }
 
-impl Envelope {
+impl DsseEnvelope {
     /// Reads an envelope.
     ///
     /// # Errors
     /// A message if the bytes are not an envelope, or have too many signatures.
-    pub fn parse(bytes: &[u8]) -> Result<Envelope, String> {
-        let written: Written = json::read(bytes)?;
-        if written.signatures.len() > SIGNATURES_MAX {
+    pub fn parse(bytes: &[u8]) -> Result<DsseEnvelope, String> {
+        let json_form: Written = json::read(bytes)?;
+        if json_form.signatures.len() > SIGNATURES_MAX {
             return Err(format!("more than {SIGNATURES_MAX} signatures"));
         }
-        let signatures = written.signatures.iter().map(|it| decode("sig", &it.sig));
+        let signatures = json_form.signatures.iter().map(|it| decode("sig", &it.sig));
         let signatures: Vec<Vec<u8>> = signatures.collect::<Result<_, _>>()?;
         // Keep only signatures with the length of Ed25519's. Those of other schemes are ignored.
         let ed25519 = signatures.into_iter().filter_map(|it| it.try_into().ok());
-        Ok(Envelope {
-            payload: decode("payload", &written.payload)?,
-            payload_type: written.payload_type,
+        Ok(DsseEnvelope {
+            payload: decode("payload", &json_form.payload)?,
+            payload_type: json_form.payload_type,
             signatures: ed25519.map(Signature).collect(),
         })
     }
@@ -78,10 +76,10 @@ impl Envelope {
 
     /// Returns the keys of `known` that have signed type and payload. A key that signed twice counts once.
     pub fn signers<'a>(&self, known: &'a BTreeSet<PublicKey>) -> BTreeSet<&'a PublicKey> {
-        let message = pre_authentication(&self.payload_type, &self.payload);
+        let message = message_to_sign(&self.payload_type, &self.payload);
         let signed = |key: &&PublicKey| {
             let mut signatures = self.signatures.iter();
-            signatures.any(|it| sign::verify(key, &message, it).is_ok())
+            signatures.any(|signature| sign::verify(key, &message, signature).is_ok())
         };
         known.iter().filter(signed).collect()
     }
@@ -93,8 +91,8 @@ fn decode(what: &str, text: &str) -> Result<Vec<u8>, String> {
     engine.decode(text).map_err(|fault| format!("`{what}` is not base64: {fault}"))
 }
 
-/// Returns the message to sign (PAE in DSSE). It contains the type, so a payload cannot be taken for another type.
-pub fn pre_authentication(payload_type: &str, payload: &[u8]) -> Vec<u8> {
+/// DSSE's pre-authentication encoding. It contains the type, so a payload cannot be taken for another type.
+pub fn message_to_sign(payload_type: &str, payload: &[u8]) -> Vec<u8> {
     let type_length = payload_type.len();
     let payload_length = payload.len();
     let mut message = format!("DSSEv1 {type_length} {payload_type} {payload_length} ").into_bytes();
@@ -121,7 +119,7 @@ mod tests {
     }
 
     fn sig(n: u8, kind: &str) -> Vec<u8> {
-        key(n).sign(&pre_authentication(kind, PAYLOAD)).0.to_vec()
+        key(n).sign(&message_to_sign(kind, PAYLOAD)).0.to_vec()
     }
 
     fn envelope(payload: &str, kind: &str, signatures: &[String]) -> String {
@@ -133,7 +131,7 @@ mod tests {
 
     #[test]
     fn encodes_the_example_of_the_specification() {
-        let encoded = pre_authentication("http://example.com/HelloWorld", b"hello world");
+        let encoded = message_to_sign("http://example.com/HelloWorld", b"hello world");
         assert_eq!(encoded, b"DSSEv1 29 http://example.com/HelloWorld 11 hello world");
     }
 
@@ -144,13 +142,13 @@ mod tests {
             [BASE64_STANDARD.encode(PAYLOAD), BASE64_STANDARD_NO_PAD.encode(PAYLOAD), BASE64_URL_SAFE.encode(PAYLOAD)]
         {
             let text = envelope(&payload, "t", std::slice::from_ref(&signature));
-            let read = Envelope::parse(text.as_bytes()).expect("an envelope");
+            let read = DsseEnvelope::parse(text.as_bytes()).expect("an envelope");
             assert_eq!(read.payload, PAYLOAD);
             assert_eq!(read.signers(&known(&[1, 2])).len(), 1);
         }
         for payload in ["+_==", "+/-_", "YQ =", "YR==", "YQ=\\n="] {
             let text = envelope(payload, "t", std::slice::from_ref(&signature));
-            let fault = Envelope::parse(text.as_bytes()).expect_err(payload);
+            let fault = DsseEnvelope::parse(text.as_bytes()).expect_err(payload);
             assert!(fault.contains("base64"), "{fault}");
         }
     }
@@ -161,7 +159,7 @@ mod tests {
         let signed = |of: &[(u8, &str)]| {
             let signatures = of.iter().map(|(n, kind)| BASE64_URL_SAFE.encode(sig(*n, kind)));
             let text = envelope(&payload, "t", &signatures.collect::<Vec<_>>());
-            let read = Envelope::parse(text.as_bytes()).expect("an envelope");
+            let read = DsseEnvelope::parse(text.as_bytes()).expect("an envelope");
             read.signers(&known(&[1, 2])).len()
         };
         assert_eq!(signed(&[(1, "t"), (2, "t")]), 2);
@@ -180,7 +178,7 @@ mod tests {
             format!(r#"{{"payload":"{payload}","payload":"","payloadType":"t","signatures":[]}}"#),
             r#"{"payloadType":"t","signatures":[]}"#.to_owned(),
         ] {
-            assert!(Envelope::parse(text.as_bytes()).is_err(), "{text}");
+            assert!(DsseEnvelope::parse(text.as_bytes()).is_err(), "{text}");
         }
     }
 }

@@ -15,7 +15,7 @@ use redlatch_base::world;
 use redlatch_types::Digest;
 use redlatch_types::records::Roster;
 
-use super::{Follower, SyncState, Wanted};
+use super::{EventInterest, Follower, SyncState};
 
 /// Timeout for a majority to say how far the journal is.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -31,7 +31,7 @@ pub async fn catch_up_and_check(
     rng: &mut impl RngCore,
 ) -> bool {
     loop {
-        match follower.read_on(|_| Wanted::No).await {
+        match follower.read_batch(|_| EventInterest::No).await {
             Ok(batch) if !batch.at_end => continue,
             Ok(_) => {
                 let mut nonce = Digest::ZERO;

@@ -1,23 +1,20 @@
 //! Compares what a follower has read with the statuses of a majority of nodes. Finds out whether a node has left out
-//! leaves (events of the journal), and where to read again.
-//!
-//! A *read point* sums up these statuses: it says how far the reader must get. The *voters* are the nodes that have a
-//! vote. A *turn* is the limited time that one node gets to send its leaves.
+//! leaves, and where to read again.
 //!
 //! ```text
 //!   fresh statuses of a majority ─▶ ReadPoint ─┬─ more leaves than were read          ─▶ behind: read on
-//!                                              ├─ fewer, after an expired turn        ─▶ invented: read again
+//!                                              ├─ fewer, after an expired time slice  ─▶ invented: read again
 //!                                              ├─ later governance than was read      ─▶ left out: read again
 //!                                              ├─ more latches than are proven        ─▶ left out: read again
 //!                                              └─ none of these                       ─▶ caught up
 //! ```
 //!
-//! Every majority holds every committed leaf. So a reader that has caught up with a majority has missed nothing that is
-//! compared here. A node that overstates its progress only makes the reader read again. It cannot make the reader
-//! accept anything.
+//! Every majority holds every committed leaf. So a follower that has caught up with a majority has missed nothing that
+//! is compared here. A node that overstates its progress only makes the follower read again. It cannot make the
+//! follower accept anything.
 //!
-//! A status from another history of the journal does not count as an answer. If that history is a later one, the reader
-//! searches for the root's act that began it.
+//! A status from another history of the journal does not count as an answer. If that history is a later one, the
+//! follower searches for the root's act that began it.
 
 use std::time::Duration;
 
@@ -28,19 +25,19 @@ use redlatch_types::in_force::GovernanceInForce;
 use redlatch_types::records::{NodeStatement, Roster};
 use redlatch_types::{AutonomyEpoch, ConstitutionEpoch, Digest, KeyEpoch, LatchNumber, RosterEpoch};
 
-use super::{Follower, TURN_MIN};
+use super::{Follower, PendingReadPoint, TIME_SLICE_MIN};
 use crate::nodes::{CallError, Nodes};
 
-/// How long the reader tries to reach a read point. There is a limit, because a faulty node may have overstated the
+/// How long the follower tries to reach a read point. There is a limit, because a faulty node may have overstated the
 /// journal's size.
 const READ_POINT_LIFETIME: Duration = Duration::from_secs(10);
 
-/// The highest values in fresh statuses of a majority of the voters. A reader must reach them.
+/// The highest values in fresh statuses of a majority of the voters. A follower must reach them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadPoint {
     /// The journal has at least this many leaves.
     pub size: u64,
-    /// The number of the last latch (a recorded stop); 0 if there is none.
+    /// The number of the last latch; 0 if there is none.
     pub latches: LatchNumber,
     /// A state time that at least one honest node has reached.
     pub state_time: u64,
@@ -71,7 +68,7 @@ impl ReadPoint {
     }
 }
 
-/// The latches that a reader has proven.
+/// The latches that a follower has proven.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProvenLatches {
     /// Every latch up to this one is proven.
@@ -80,28 +77,28 @@ pub struct ProvenLatches {
     pub at: u64,
 }
 
-/// How far a reader is, compared with a majority.
+/// How far a follower is, compared with a majority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SyncState {
     /// Some leaves are not read or not proven yet.
     Behind,
-    /// Something was left out. The reader reads again, from another node.
+    /// Something was left out. The follower reads again, from another node.
     Incomplete,
-    /// The reader has missed nothing that is compared.
+    /// The follower has missed nothing that is compared.
     CaughtUp,
 }
 
 impl Follower {
     /// Asks the voters of the roster in force how far the journal is.
     ///
-    /// Returns the previous read point again until the reader has reached it. Otherwise the reader would never catch up
-    /// with a journal that grows all the time.
+    /// Returns the previous read point again until the follower has reached it. Otherwise the follower would never
+    /// catch up with a journal that grows all the time.
     ///
     /// # Errors
     /// [`CallError::Unavailable`] if no majority answers before the deadline.
     pub async fn read_point(&mut self, nonce: Digest, deadline: Duration) -> Result<ReadPoint, CallError> {
-        if let Some((point, requested)) = self.pending_point {
-            if requested.elapsed() < READ_POINT_LIFETIME {
+        if let Some(PendingReadPoint { point, requested_at }) = self.pending_point {
+            if requested_at.elapsed() < READ_POINT_LIFETIME {
                 return Ok(point);
             }
             self.pending_point = None;
@@ -109,8 +106,8 @@ impl Follower {
         let history = self.trust().policy().origin().history;
         let roster = &self.trust().in_force().roster;
         let answers = ask_voters(self.nodes(), roster, history, nonce, deadline).await;
-        if answers.show_later_history {
-            self.seek_later_history();
+        if answers.may_have_later_history {
+            self.start_history_search();
         }
         answers.read_point
     }
@@ -119,30 +116,31 @@ impl Follower {
     /// point says nothing about later leaves, so the comparison must happen exactly there. Forgets a read point that is
     /// reached or too old. So if the caller does not compare during the pause, the next read simply continues.
     pub(super) fn pause_position(&mut self) -> Option<u64> {
-        let pending_point = self
-            .pending_point
-            .filter(|(point, requested)| point.size > self.position() && requested.elapsed() < READ_POINT_LIFETIME);
+        let pending_point = self.pending_point.filter(|pending| {
+            pending.point.size > self.position() && pending.requested_at.elapsed() < READ_POINT_LIFETIME
+        });
         self.pending_point = pending_point;
-        pending_point.map(|(point, _)| point.size)
+        pending_point.map(|pending| pending.point.size)
     }
 
-    /// Whether the reader has just reached a pending read point.
-    pub fn has_reached(&self) -> bool {
-        self.pending_point.is_some_and(|(point, _)| point.size == self.position())
+    /// Whether the follower has just reached a pending read point.
+    pub fn has_reached_read_point(&self) -> bool {
+        self.pending_point.is_some_and(|pending| pending.point.size == self.position())
     }
 
-    /// Compares the reader with a read point. Callers that follow latches pass the `latches` that they have proven. If
-    /// something was left out, reading begins again there.
+    /// Compares the follower with a read point. Callers that follow latches pass the `latches` that they have proven.
+    /// If something was left out, reading begins again there.
     pub fn compare(&mut self, point: &ReadPoint, latches: Option<ProvenLatches>) -> SyncState {
         if self.position() < point.size {
-            self.pending_point = self.pending_point.or_else(|| Some((*point, Monotonic::now())));
+            self.pending_point =
+                self.pending_point.or_else(|| Some(PendingReadPoint { point: *point, requested_at: Monotonic::now() }));
             return SyncState::Behind;
         }
         self.pending_point = None;
-        // A node that has used up its turn may have invented the leaves beyond the read point. So if the reader is past
-        // that point, it reads again from where the turn began.
+        // A node that has used up its time slice may have invented the leaves beyond the read point. So if the follower
+        // is past that point, it reads again from where the slice began.
         let is_past_end = self.position() > point.size;
-        if let Some(from) = self.doubted_from.take_if(|_| is_past_end) {
+        if let Some(from) = self.maybe_invented_from.take_if(|_| is_past_end) {
             self.rewind(from);
             return SyncState::Incomplete;
         }
@@ -157,12 +155,12 @@ impl Follower {
                 SyncState::Incomplete
             }
             None => {
-                // Go back to the read point. Leaves beyond it may be invented, and the reader must not skip the real
+                // Go back to the read point. Leaves beyond it may be invented, and the follower must not skip the real
                 // leaves at those positions.
                 self.rewind(point.size);
-                self.turn_began = None;
-                self.turn_limit = TURN_MIN;
-                self.doubted_from = None;
+                self.time_slice = None;
+                self.slice_length = TIME_SLICE_MIN;
+                self.maybe_invented_from = None;
                 SyncState::CaughtUp
             }
         }
@@ -170,19 +168,18 @@ impl Follower {
 }
 
 /// What the voters say about the end of the journal.
-struct Answers {
+struct VoterAnswers {
     read_point: Result<ReadPoint, CallError>,
-    /// Whether the journal may go on in a later history.
-    show_later_history: bool,
+    may_have_later_history: bool,
 }
 
 /// Asks every voter for a fresh signed status until a majority has answered. Only statuses of this history count.
-async fn ask_voters(nodes: &Nodes, roster: &Roster, history: u64, nonce: Digest, deadline: Duration) -> Answers {
+async fn ask_voters(nodes: &Nodes, roster: &Roster, history: u64, nonce: Digest, deadline: Duration) -> VoterAnswers {
     let mut requested: FuturesUnordered<_> =
         roster.voters().map(|voter| nodes.status(voter.name.as_str(), nonce, None, deadline)).collect();
     let mut statuses = Vec::new();
     let mut failure = CallError::Unavailable("no node of the roster has an address".to_owned());
-    let mut show_later_history = false;
+    let mut may_have_later_history = false;
     while let Some(answer) = requested.next().await {
         match answer {
             Ok(status) if status.record().history == history => {
@@ -190,22 +187,25 @@ async fn ask_voters(nodes: &Nodes, roster: &Roster, history: u64, nonce: Digest,
             }
             Ok(status) => {
                 let found = status.record().history;
-                show_later_history |= found > history;
+                may_have_later_history |= found > history;
                 let text = format!("a node is in history {found} of the journal, not in {history}");
                 failure = CallError::Unavailable(text);
             }
             Err(error) => {
                 // An invalid status also hints at a later history, because a recovery may have replaced the node's
                 // keys.
-                show_later_history |= matches!(error, CallError::Misbehaved { .. });
+                may_have_later_history |= matches!(error, CallError::Misbehaved { .. });
                 failure = error;
             }
         }
         if statuses.len() >= roster.majority() {
-            return Answers { read_point: Ok(majority_read_point(&statuses, roster)), show_later_history: false };
+            return VoterAnswers {
+                read_point: Ok(majority_read_point(&statuses, roster)),
+                may_have_later_history: false,
+            };
         }
     }
-    Answers { read_point: Err(failure), show_later_history }
+    VoterAnswers { read_point: Err(failure), may_have_later_history }
 }
 
 fn majority_read_point(statuses: &[NodeStatement], roster: &Roster) -> ReadPoint {

@@ -1,7 +1,7 @@
-//! The leaves that the journal's reader has *deferred*: it has read past them, but has not proven or applied them yet,
-//! usually because witnesses have not cosigned them. The reader retries these leaves before each read.
+//! The leaves that a follower has read past, but has not proven or applied yet, usually because witnesses have not
+//! cosigned them. The follower retries these leaves before each read.
 //!
-//! The number of deferred leaves is bounded, but the bound does not stop the reader. Leaves that do not fit are read
+//! The number of deferred leaves is bounded, but the bound does not stop the follower. Leaves that do not fit are read
 //! again once there is room. A leaf stays deferred until it is proven, or until reading begins again before it.
 
 use std::collections::BTreeMap;
@@ -19,15 +19,15 @@ pub(super) enum DeferredKind {
 }
 
 #[derive(Debug)]
-struct Entry {
+struct DeferredLeaf {
     leaf: Vec<u8>,
     kind: DeferredKind,
 }
 
 /// The deferred leaves, by position.
 #[derive(Debug, Default)]
-pub(super) struct Deferred {
-    kept: BTreeMap<u64, Entry>,
+pub(super) struct DeferredLeaves {
+    kept: BTreeMap<u64, DeferredLeaf>,
     /// Position of the first leaf that did not fit into `kept`.
     first_overflow: Option<u64>,
     /// Position of the first leaf that did not fit into `kept` and changes the governance in force.
@@ -36,7 +36,7 @@ pub(super) struct Deferred {
     last_failed: Option<u64>,
 }
 
-impl Deferred {
+impl DeferredLeaves {
     /// Position of the first deferred leaf.
     pub(super) fn first(&self) -> Option<u64> {
         let kept = self.kept.keys().next().copied();
@@ -45,14 +45,14 @@ impl Deferred {
 
     /// Whether a change before this position is deferred. Then no later change can be applied.
     pub(super) fn blocks(&self, position: u64) -> bool {
-        let is_change = |(_, it): (&u64, &Entry)| it.kind == DeferredKind::Change;
+        let is_change = |(_, leaf): (&u64, &DeferredLeaf)| leaf.kind == DeferredKind::Change;
         self.kept.range(..position).any(is_change) || self.first_change_overflow.is_some_and(|it| it < position)
     }
 
     /// Defers the leaf at this position.
     pub(super) fn add(&mut self, position: u64, leaf: Vec<u8>, kind: DeferredKind) {
         if self.kept.len() < DEFERRED_MAX || self.kept.contains_key(&position) {
-            self.kept.insert(position, Entry { leaf, kind });
+            self.kept.insert(position, DeferredLeaf { leaf, kind });
             return;
         }
         // There is no room, so remember only the position from which to read again.
@@ -81,8 +81,8 @@ impl Deferred {
     /// Returns the positions of the kept leaves in the order in which to try them: first those after the last failure,
     /// and then the rest.
     pub(super) fn retry_order(&self) -> Vec<u64> {
-        let after = |it: &&u64| self.last_failed.is_none_or(|last_failed| **it > last_failed);
-        let (later, earlier): (Vec<&u64>, Vec<&u64>) = self.kept.keys().partition(after);
+        let is_after_failure = |position: &&u64| self.last_failed.is_none_or(|last_failed| **position > last_failed);
+        let (later, earlier): (Vec<&u64>, Vec<&u64>) = self.kept.keys().partition(is_after_failure);
         later.into_iter().chain(earlier).copied().collect()
     }
 
@@ -103,8 +103,8 @@ impl Deferred {
 mod tests {
     use super::*;
 
-    fn full() -> Deferred {
-        let mut deferred = Deferred::default();
+    fn full() -> DeferredLeaves {
+        let mut deferred = DeferredLeaves::default();
         for position in 0..DEFERRED_MAX as u64 {
             deferred.add(position, vec![1], DeferredKind::Proof);
         }
@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn a_deferred_change_blocks_only_later_changes() {
-        let mut deferred = Deferred::default();
+        let mut deferred = DeferredLeaves::default();
         deferred.add(3, vec![1], DeferredKind::Proof);
         assert!(!deferred.blocks(9));
         deferred.add(5, vec![1], DeferredKind::Change);
@@ -150,7 +150,7 @@ mod tests {
 
     #[test]
     fn an_unprovable_leaf_does_not_delay_others() {
-        let mut deferred = Deferred::default();
+        let mut deferred = DeferredLeaves::default();
         for position in [2, 4, 6] {
             deferred.add(position, vec![1], DeferredKind::Proof);
         }

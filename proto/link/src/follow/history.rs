@@ -1,25 +1,25 @@
 //! Finds the act of the root that has begun a later history of the journal, and enters that history.
 //!
-//! When the root recovers a lost journal, its act keeps the leaves up to some position, and begins a new *history*
-//! there. The reader starts a *search* for that act when a node shows any sign of a later history. The search proceeds
-//! in short *rounds*, one before each ordinary read.
+//! When the root recovers a lost journal, its act keeps the leaves up to some position, and begins a new history
+//! there. The follower searches for that act when a node shows any sign of a later history. The search takes one short
+//! step before each ordinary read.
 //!
 //! ```text
-//!   head, status or leaf of a later history ─▶ read all leaves from the first one on
+//!   tree head, status or leaf of a later history ─▶ read all leaves from the first one on
 //!        ─▶ RootActed with a recovery: does it name the Merkle root of these leaves, and follow from the known root?
-//!        ─▶ have the nodes of the act signed for it? ─▶ Trust in the new history ─▶ the process restarts
+//!        ─▶ have the nodes of the act signed for it? ─▶ trust in the new history ─▶ the process restarts
 //! ```
 //!
 //! The known nodes may all be lost, and the earlier history cannot prove a leaf of the new one. So only the signature of
 //! the offline root counts, and every node with an address is asked.
 //!
 //! Any node can falsely claim a later history. So the search must never delay the ordinary reading for long, and each
-//! round reads only a part of the leaves. If no node shows the act, the search pauses.
+//! step reads only a part of the leaves. If no node shows the act, the search pauses.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use redlatch_base::transport::{Dialer, Service, TransportError};
+use redlatch_base::transport::{Dialer, ListenerKind, TransportError};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_types::PublicKey;
@@ -28,13 +28,13 @@ use redlatch_types::policy::RequiredSigners;
 use redlatch_types::proven::ProvenEvent;
 use redlatch_types::receipt::Receipt;
 
-use super::{CALL_DEADLINE, Follower, RECEIPT_DEADLINE, Trust, misbehaved};
-use crate::nodes::{CallError, Member, Nodes};
+use super::{CALL_DEADLINE, Follower, FollowerTrust, RECEIPT_DEADLINE, misbehaved};
+use crate::nodes::{CallError, ClusterMember, Nodes};
 
-/// Longest time that one round of the search takes.
-const ROUND_TIME_MAX: Duration = Duration::from_secs(1);
+/// Longest time that one step of the search takes.
+const STEP_TIME_MAX: Duration = Duration::from_secs(1);
 /// Fewest leaves that a node must send in that time. Otherwise the next node is asked.
-const LEAVES_PER_ROUND_MIN: u64 = 16;
+const LEAVES_PER_STEP_MIN: u64 = 16;
 /// Pause after a search in which no node has shown the act.
 const SEARCH_PAUSE: Duration = Duration::from_secs(10);
 
@@ -56,14 +56,14 @@ impl HistorySearch {
     /// # Errors
     /// [`TransportError::NotAnAddress`] for an address or name that cannot be dialled.
     pub(super) fn new(dialer: &Dialer, addresses: &BTreeMap<String, String>) -> Result<HistorySearch, TransportError> {
-        let member = |(name, address): (&String, &String)| Member {
+        let member = |(name, address): (&String, &String)| ClusterMember {
             name: name.clone(),
             address: address.clone(),
             // The search asks for no status, so it needs no key.
             record_key: PublicKey([0; 32]),
         };
-        let addresses = dialer.directory().addresses(Service::Node, addresses);
-        let members: Vec<Member> = addresses.iter().map(member).collect();
+        let addresses = dialer.directory().addresses(ListenerKind::Node, addresses);
+        let members: Vec<ClusterMember> = addresses.iter().map(member).collect();
         Ok(HistorySearch { nodes: Nodes::new(dialer, &members)?, leaves: None, failures: 0, last_failed: None })
     }
 
@@ -72,8 +72,8 @@ impl HistorySearch {
         self.leaves.is_some()
     }
 
-    /// Updates the list of nodes to ask, so that it includes the nodes that were admitted in the meantime.
-    pub(super) fn follow(&mut self, dialer: &Dialer, addresses: &BTreeMap<String, String>) {
+    /// Adds the nodes that were admitted in the meantime.
+    pub(super) fn update_nodes(&mut self, dialer: &Dialer, addresses: &BTreeMap<String, String>) {
         if let Ok(search) = HistorySearch::new(dialer, addresses)
             && dialer.directory().roster().is_some_and(|it| it.has_admissions())
         {
@@ -82,56 +82,58 @@ impl HistorySearch {
     }
 }
 
-/// How a round of the search ended.
-enum Round {
+/// How a step of the search ended.
+enum SearchStepOutcome {
     /// The node has more leaves.
     Unfinished,
     /// The node has no more leaves, and has shown no later history.
     NothingFound,
     /// This leaf begins a later history.
-    Begun(Box<NewHistory>, Vec<u8>),
+    Found { history: Box<NewHistory>, leaf: Vec<u8> },
 }
 
 impl Follower {
     /// Starts the search, unless it is in progress or has just failed.
-    pub(super) fn seek_later_history(&mut self) {
-        let last_failed = self.search.last_failed;
+    pub(super) fn start_history_search(&mut self) {
+        let last_failed = self.history_search.last_failed;
         let is_paused = last_failed.is_some_and(|at| at.elapsed() < SEARCH_PAUSE);
-        if self.search.leaves.is_none() && !is_paused {
+        if self.history_search.leaves.is_none() && !is_paused {
             tracing::info!("a node shows a later history of the journal; comparing its leaves");
-            self.search.leaves = Some(self.trust.kept_leaves());
-            self.search.failures = 0;
+            self.history_search.leaves = Some(self.trust.kept_leaves());
+            self.history_search.failures = 0;
         }
     }
 
-    /// Runs one round of the search, if a search is in progress. Returns the act that has begun a later history, if
-    /// this round has found and proven it. The reader is then in that history.
-    pub(super) async fn find_later_history(&mut self) -> Option<ProvenEvent> {
-        let mut leaves = self.search.leaves.take()?;
-        let nodes = self.search.nodes.clone();
+    /// Runs one step of the search, if a search is in progress. Returns the act that has begun a later history, if
+    /// this step has found and proven it. The follower is then in that history.
+    pub(super) async fn step_history_search(&mut self) -> Option<ProvenEvent> {
+        let mut leaves = self.history_search.leaves.take()?;
+        let nodes = self.history_search.nodes.clone();
         let history = self.trust.history();
         let size_before = leaves.size();
-        let round = read_leaves(&nodes, &mut leaves, history);
-        let round = world::timeout(ROUND_TIME_MAX, round).await;
-        let outcome = match round {
+        let step = read_leaves(&nodes, &mut leaves, history);
+        let step = world::timeout(STEP_TIME_MAX, step).await;
+        let outcome = match step {
             Ok(outcome) => outcome,
-            Err(world::DeadlinePassed) if leaves.size() < size_before + LEAVES_PER_ROUND_MIN => {
+            Err(world::DeadlinePassed) if leaves.size() < size_before + LEAVES_PER_STEP_MIN => {
                 Err(CallError::Unavailable("the node is too slow".to_owned()))
             }
-            Err(world::DeadlinePassed) => Ok(Round::Unfinished),
+            Err(world::DeadlinePassed) => Ok(SearchStepOutcome::Unfinished),
         };
         match outcome {
-            Ok(Round::Unfinished) => self.search.leaves = Some(leaves),
-            Ok(Round::NothingFound) => self.ask_next_node(),
-            Ok(Round::Begun(begun, leaf)) => match self.enter(&nodes, *begun, &leaf).await {
-                Ok(act) => return Some(act),
-                Err(error) => {
-                    tracing::info!(%error, "a later history is not proven yet");
-                    // Keep searching. The nodes may not have signed for the act yet, or a still later history may have
-                    // replaced this one.
-                    self.search.leaves = Some(leaves);
+            Ok(SearchStepOutcome::Unfinished) => self.history_search.leaves = Some(leaves),
+            Ok(SearchStepOutcome::NothingFound) => self.ask_next_node(),
+            Ok(SearchStepOutcome::Found { history: new_history, leaf }) => {
+                match self.enter_history(&nodes, *new_history, &leaf).await {
+                    Ok(act) => return Some(act),
+                    Err(error) => {
+                        tracing::info!(%error, "a later history is not proven yet");
+                        // Keep searching. The nodes may not have signed for the act yet, or a still later history may
+                        // have replaced this one.
+                        self.history_search.leaves = Some(leaves);
+                    }
                 }
-            },
+            }
             Err(error) => {
                 tracing::warn!(%error, "a node shows no valid later history of the journal");
                 self.ask_next_node();
@@ -142,21 +144,26 @@ impl Follower {
 
     /// Restarts the search at the first leaf, with another node. Ends the search once all nodes have been asked.
     fn ask_next_node(&mut self) {
-        self.search.nodes.prefer_next_node();
-        self.search.failures += 1;
-        if self.search.failures < self.search.nodes.members().count() {
-            self.search.leaves = Some(self.trust.kept_leaves());
+        self.history_search.nodes.prefer_next_node();
+        self.history_search.failures += 1;
+        if self.history_search.failures < self.history_search.nodes.members().count() {
+            self.history_search.leaves = Some(self.trust.kept_leaves());
         } else {
-            self.search.last_failed = Some(Monotonic::now());
+            self.history_search.last_failed = Some(Monotonic::now());
         }
     }
 
     /// Enters a history if the nodes of its first roster have signed for the act that begins it. This needs no witness,
     /// because witnesses sign in the new history only after they have entered it.
-    async fn enter(&mut self, nodes: &Nodes, begun: NewHistory, leaf: &[u8]) -> Result<ProvenEvent, CallError> {
-        let position = begun.start.position();
-        let roster_epoch = begun.in_force.roster.roster_epoch;
-        let trust = self.trust.in_history(begun);
+    async fn enter_history(
+        &mut self,
+        nodes: &Nodes,
+        new_history: NewHistory,
+        leaf: &[u8],
+    ) -> Result<ProvenEvent, CallError> {
+        let position = new_history.start.position();
+        let roster_epoch = new_history.in_force.roster.roster_epoch;
+        let trust = self.trust.in_history(new_history);
         let trust = trust.map_err(|fault| misbehaved(fault.to_string()))?;
         let at = v1::leaf_at::At::Position(position);
         let current_receipt = nodes.receipt_for(at, RequiredSigners::Nodes, RECEIPT_DEADLINE);
@@ -166,11 +173,11 @@ impl Follower {
         };
         let act = match proven {
             Ok(act) => act,
-            // The roster may have changed again, so that other nodes sign the present heads. Fetch the *link* instead:
-            // the stored receipt of the act, which the act's own roster has signed.
+            // The roster may have changed again, so that other nodes sign the present tree heads. Fetch the stored
+            // receipt of the act instead, which the act's own roster has signed.
             Err(_) => {
-                let link = nodes.roster_link(roster_epoch, CALL_DEADLINE).await?;
-                prove_act(&trust, leaf, &link)?
+                let stored_receipt = nodes.roster_receipt(roster_epoch, CALL_DEADLINE).await?;
+                prove_act(&trust, leaf, &stored_receipt)?
             }
         };
         tracing::warn!(history = trust.history(), position, "the journal goes on in a new history");
@@ -178,34 +185,34 @@ impl Follower {
         self.trust = trust;
         self.trust_changed = true;
         self.pending_point = None;
-        self.call_nodes_in_force();
+        self.switch_to_current_roster();
         Ok(act)
     }
 }
 
 /// Reads the next leaves from one node into `leaves`. Stops when a leaf begins a history later than `history`, or when
 /// the node has no more leaves.
-async fn read_leaves(nodes: &Nodes, leaves: &mut KeptLeaves, history: u64) -> Result<Round, CallError> {
+async fn read_leaves(nodes: &Nodes, leaves: &mut KeptLeaves, history: u64) -> Result<SearchStepOutcome, CallError> {
     let unavailable = |text: &str| CallError::Unavailable(text.to_owned());
-    let mut shown = nodes.journal(leaves.size(), false, CALL_DEADLINE).await?;
+    let mut stream = nodes.existing_leaves(leaves.size(), CALL_DEADLINE).await?;
     loop {
-        let leaf = shown.message().await;
+        let leaf = stream.message().await;
         let Some(leaf) = leaf.map_err(|status| unavailable(status.message()))? else {
-            return Ok(Round::NothingFound);
+            return Ok(SearchStepOutcome::NothingFound);
         };
         if leaf.position != leaves.size() {
             return Err(unavailable("the node skipped leaves"));
         }
-        let begun = leaves.take(&leaf.leaf);
-        let begun = begun.map_err(|fault| misbehaved(fault.to_string()))?;
-        if let Some(begun) = begun.filter(|it| it.start.recovery.history > history) {
-            return Ok(Round::Begun(begun, leaf.leaf));
+        let new_history = leaves.take(&leaf.leaf);
+        let new_history = new_history.map_err(|fault| misbehaved(fault.to_string()))?;
+        if let Some(new_history) = new_history.filter(|found| found.start.recovery.history > history) {
+            return Ok(SearchStepOutcome::Found { history: new_history, leaf: leaf.leaf });
         }
     }
 }
 
 /// Returns the act in this leaf, if the receipt proves the leaf.
-fn prove_act(trust: &Trust, leaf: &[u8], text: &str) -> Result<ProvenEvent, CallError> {
+fn prove_act(trust: &FollowerTrust, leaf: &[u8], text: &str) -> Result<ProvenEvent, CallError> {
     let receipt = Receipt::parse(text.as_bytes()).map_err(|fault| misbehaved(fault.to_string()))?;
     let proven = trust.prove(&receipt);
     let proven = proven.map_err(|fault| CallError::NotYet(fault.to_string()))?;

@@ -11,11 +11,11 @@
 //! nodes of the roster in the act.
 //!
 //! If the configured policy does not have the keys of the genesis, the operator already trusts a later roster. The
-//! policy is then *ahead*, and the follower keeps using it until the follower has reached that roster.
+//! follower then keeps using that policy until it has reached that roster.
 //!
-//! A recovery begins a new history of the journal. A follower enters the new history ([`Trust::in_history`]) only after
-//! it has compared all earlier leaves with the act of the recovery. Until then, the policy refuses the heads of the new
-//! history.
+//! A recovery begins a new history of the journal. A follower enters the new history ([`FollowerTrust::in_history`])
+//! only after it has compared all earlier leaves with the act of the recovery. Until then, the policy refuses the tree
+//! heads of the new history.
 
 use minicbor::{Decode, Encode};
 use redlatch_types::event::Event;
@@ -35,7 +35,7 @@ pub struct StoredTrust {
     pub in_force: GovernanceInForce,
     /// Whether the configured policy belongs to a later roster than `in_force`.
     #[n(1)]
-    pub is_ahead: bool,
+    pub is_policy_ahead: bool,
     /// How the present history of the journal began. `None` in the first history.
     #[n(2)]
     pub history_start: Option<HistoryStart>,
@@ -50,7 +50,7 @@ impl StoredTrust {
 
 /// The governance in force, and the policy that receipts must meet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Trust {
+pub struct FollowerTrust {
     stored: StoredTrust,
     policy: Policy,
     /// The governance of the genesis.
@@ -68,29 +68,34 @@ pub enum TrustError {
     NoPolicy(#[from] PolicyError),
 }
 
-impl Trust {
+impl FollowerTrust {
     /// Creates the trust of a process that starts, from the configured policy and the stored state.
     ///
     /// # Errors
     /// [`PolicyError`] if no policy can be made from the stored roster.
-    pub fn resume(configured: Policy, genesis: &Genesis, stored: Option<StoredTrust>) -> Result<Trust, PolicyError> {
+    pub fn resume(
+        configured: Policy,
+        genesis: &Genesis,
+        stored: Option<StoredTrust>,
+    ) -> Result<FollowerTrust, PolicyError> {
         let genesis_in_force = GovernanceInForce::of_genesis(genesis);
         let mut stored = stored.unwrap_or_else(|| StoredTrust {
             in_force: genesis_in_force.clone(),
-            is_ahead: !configured.has_keys_of(&genesis.roster),
+            is_policy_ahead: !configured.has_keys_of(&genesis.roster),
             history_start: None,
         });
         let origin = configured.origin().under(&stored.in_force.kernel, stored.history());
         // A policy of an earlier history cannot belong to a later roster.
         if configured.origin().history < origin.history {
-            stored.is_ahead = false;
+            stored.is_policy_ahead = false;
         }
         let roster = &stored.in_force.roster;
         // Keep the configured policy if possible, because it may demand more than a majority. It is outdated once
         // another roster or another history is in force.
         let is_current = configured.has_keys_of(roster) && *configured.origin() == origin;
-        let policy = if stored.is_ahead || is_current { configured } else { configured.for_roster(&origin, roster)? };
-        Ok(Trust { stored, policy, genesis: genesis_in_force })
+        let policy =
+            if stored.is_policy_ahead || is_current { configured } else { configured.for_roster(&origin, roster)? };
+        Ok(FollowerTrust { stored, policy, genesis: genesis_in_force })
     }
 
     /// The policy that receipts must meet.
@@ -129,20 +134,25 @@ impl Trust {
     ///
     /// # Errors
     /// [`PolicyError`] if no policy can be made from the roster of the act.
-    pub fn in_history(&self, begun: NewHistory) -> Result<Trust, PolicyError> {
-        let origin = self.policy.origin().under(&begun.in_force.kernel, begun.start.recovery.history);
-        let roster = &begun.in_force.roster;
-        let is_ahead = self.stored.is_ahead && *self.policy.origin() == origin && !self.policy.has_keys_of(roster);
-        let policy = if is_ahead { self.policy.clone() } else { self.policy.for_roster(&origin, roster)? };
-        Ok(Trust {
-            stored: StoredTrust { in_force: begun.in_force, is_ahead, history_start: Some(begun.start) },
+    pub fn in_history(&self, new_history: NewHistory) -> Result<FollowerTrust, PolicyError> {
+        let origin = self.policy.origin().under(&new_history.in_force.kernel, new_history.start.recovery.history);
+        let roster = &new_history.in_force.roster;
+        let is_policy_ahead =
+            self.stored.is_policy_ahead && *self.policy.origin() == origin && !self.policy.has_keys_of(roster);
+        let policy = if is_policy_ahead { self.policy.clone() } else { self.policy.for_roster(&origin, roster)? };
+        Ok(FollowerTrust {
+            stored: StoredTrust {
+                in_force: new_history.in_force,
+                is_policy_ahead,
+                history_start: Some(new_history.start),
+            },
             policy,
             genesis: self.genesis.clone(),
         })
     }
 
     /// The state to store.
-    pub fn kept(&self) -> &StoredTrust {
+    pub fn stored(&self) -> &StoredTrust {
         &self.stored
     }
 
@@ -163,14 +173,14 @@ impl Trust {
     }
 
     /// Applies a proven event. Events that do not change the governance have no effect.
-    pub fn take(&mut self, proven: &ProvenEvent) -> Result<Applied, TrustError> {
+    pub fn apply(&mut self, proven: &ProvenEvent) -> Result<Applied, TrustError> {
         let mut next = self.stored.clone();
         let applied = next.in_force.take(proven)?;
         if matches!(applied, Applied::Roster | Applied::Root) {
             let roster = &next.in_force.roster;
             if self.policy.has_keys_of(roster) {
-                next.is_ahead = false;
-            } else if !next.is_ahead {
+                next.is_policy_ahead = false;
+            } else if !next.is_policy_ahead {
                 self.policy = self.policy.with_roster(roster)?;
             }
         }
@@ -180,12 +190,16 @@ impl Trust {
 
     /// Replaces the governance with `next`, which the root's signature proves. A configured policy that is ahead stays
     /// in use, unless `has_passed_policy` says that the leaves up to `next` have already reached the policy's roster.
-    pub(super) fn take_vouched(&mut self, next: GovernanceInForce, has_passed_policy: bool) -> Result<(), PolicyError> {
-        let is_ahead = self.stored.is_ahead && !has_passed_policy;
-        if !is_ahead && !self.policy.has_keys_of(&next.roster) {
+    pub(super) fn apply_vouched(
+        &mut self,
+        next: GovernanceInForce,
+        has_passed_policy: bool,
+    ) -> Result<(), PolicyError> {
+        let is_policy_ahead = self.stored.is_policy_ahead && !has_passed_policy;
+        if !is_policy_ahead && !self.policy.has_keys_of(&next.roster) {
             self.policy = self.policy.with_roster(&next.roster)?;
         }
-        self.stored.is_ahead = is_ahead;
+        self.stored.is_policy_ahead = is_policy_ahead;
         self.stored.in_force = next;
         Ok(())
     }

@@ -1,7 +1,5 @@
 //! Schedules the attempts of one call: which node is asked next, and when.
 //!
-//! An *attempt* is one request to one node. It is *open* until the node answers or the request fails.
-//!
 //! ```text
 //!   preferred node ─┬─ an answer                                          ─▶ the call ends
 //!                   ├─ it is not the leader ── at once ─▶ the leader that it names
@@ -11,7 +9,7 @@
 //! ```
 //!
 //! So a node that hangs delays a call by no more than [`HEDGE_DELAY`]. A node is not asked a second time while its
-//! first attempt is open.
+//! first attempt is pending.
 //!
 //! During an election, the nodes still name the previous leader. So if an attempt on a node has just failed, that node
 //! is asked again only after a pause, even if another node names it as the leader.
@@ -24,8 +22,8 @@ use futures::stream::FuturesUnordered;
 use redlatch_base::transport::NotTrusted;
 use redlatch_base::world::{self, Monotonic};
 
-use super::call::AttemptOutcome;
-use super::trust::CertificateVerdicts;
+use super::call::{AttemptOutcome, EndedAttempt};
+use super::trust::CertificateRejections;
 
 /// How long a node may be silent before the next one is asked as well.
 const HEDGE_DELAY: Duration = Duration::from_millis(300);
@@ -49,7 +47,7 @@ impl RetryCause {
     fn of<T>(outcome: &AttemptOutcome<T>) -> RetryCause {
         match outcome {
             AttemptOutcome::NeverSent(_) | AttemptOutcome::UnknownCall(_) => RetryCause::Unreachable,
-            AttemptOutcome::NotLeader(..) => RetryCause::NotLeader,
+            AttemptOutcome::NotLeader { .. } => RetryCause::NotLeader,
             _ => RetryCause::Other,
         }
     }
@@ -57,28 +55,28 @@ impl RetryCause {
 
 /// Which node is asked next, and when.
 #[derive(Debug)]
-struct Schedule {
-    /// For each node, whether an attempt is open.
+struct AttemptSchedule {
+    /// For each node, whether an attempt is pending.
     asked: Vec<bool>,
     /// For each node, whether an attempt has failed since the last pause.
     failed: Vec<bool>,
-    /// The next node *in turn*, that is, in round-robin order.
+    /// The next node in round-robin order.
     next: usize,
-    /// The node that another node has named as the leader. It is asked before the next node in turn.
+    /// The node that another node has named as the leader. It is asked before `next`.
     leader: Option<usize>,
     /// When to ask the next node.
     due: Monotonic,
     /// Pause after the next failure.
     pause: Duration,
-    /// Whether only one attempt may be open at a time.
+    /// Whether only one attempt may be pending at a time.
     one_at_a_time: bool,
     /// Extra time for the first node's answer, on top of `HEDGE_DELAY`, before the next node is asked as well.
     first_wait: Duration,
 }
 
-impl Schedule {
-    fn new(nodes: usize, first: usize, now: Monotonic) -> Schedule {
-        Schedule {
+impl AttemptSchedule {
+    fn new(nodes: usize, first: usize, now: Monotonic) -> AttemptSchedule {
+        AttemptSchedule {
             asked: vec![false; nodes],
             failed: vec![false; nodes],
             next: first,
@@ -90,7 +88,7 @@ impl Schedule {
         }
     }
 
-    /// Returns how long to wait before the next attempt. `None` if an open attempt must end first.
+    /// Returns how long to wait before the next attempt. `None` if a pending attempt must end first.
     fn wait(&self, now: Monotonic) -> Option<Duration> {
         let is_asked = |asked: &bool| *asked;
         let is_full =
@@ -98,7 +96,7 @@ impl Schedule {
         (!is_full).then(|| self.due.since(now))
     }
 
-    /// Chooses the node to ask now, and marks its attempt as open. `None` if every node already has an open attempt.
+    /// Chooses the node to ask now, and marks its attempt as pending. `None` if every node has a pending attempt.
     fn start(&mut self, now: Monotonic) -> Option<usize> {
         let leader = self.leader.take().filter(|leader| !self.asked[*leader]);
         let node = match leader {
@@ -124,10 +122,10 @@ impl Schedule {
         let is_untried = |other: &usize| !self.asked[*other] && !self.failed[*other];
         // If this failure names no untried leader, keep a leader that was named earlier and is still untried.
         self.leader = leader.filter(is_untried).or(self.leader.filter(is_untried));
-        // Skip an unreachable node without a pause, but only if it was asked in turn. If it was asked because it was
-        // named as the leader, the next node in turn would only name the same leader again.
-        let was_in_turn = self.next == (node + 1) % self.asked.len();
-        let skips_node = failure == RetryCause::Unreachable && was_in_turn && is_untried(&self.next);
+        // Skip an unreachable node without a pause, but only if it was asked in round-robin order. If it was asked as
+        // the named leader, the next node would only name the same leader again.
+        let was_round_robin = self.next == (node + 1) % self.asked.len();
+        let skips_node = failure == RetryCause::Unreachable && was_round_robin && is_untried(&self.next);
         if self.leader.is_some() || skips_node {
             self.due = now;
             return;
@@ -143,77 +141,77 @@ impl Schedule {
 }
 
 /// The attempts of one call, and its deadline.
-pub(super) struct Attempts<F> {
-    schedule: Schedule,
-    trust: CertificateVerdicts,
-    open: FuturesUnordered<F>,
+pub(super) struct CallAttempts<F> {
+    schedule: AttemptSchedule,
+    certificates: CertificateRejections,
+    pending_attempts: FuturesUnordered<F>,
     /// Why the last attempt failed. It has no meaning if that attempt got an answer.
     failure: RetryCause,
     until: Monotonic,
 }
 
-impl<T, F: Future<Output = (usize, AttemptOutcome<T>)>> Attempts<F> {
+impl<T, F: Future<Output = EndedAttempt<T>>> CallAttempts<F> {
     /// Schedules attempts on this many nodes, beginning with `first`, until `deadline` has passed.
-    pub(super) fn new(nodes: usize, first: usize, deadline: Duration) -> Attempts<F> {
+    pub(super) fn new(nodes: usize, first: usize, deadline: Duration) -> CallAttempts<F> {
         let now = Monotonic::now();
-        Attempts {
-            schedule: Schedule::new(nodes, first, now),
-            trust: CertificateVerdicts::new(nodes),
-            open: FuturesUnordered::new(),
+        CallAttempts {
+            schedule: AttemptSchedule::new(nodes, first, now),
+            certificates: CertificateRejections::new(nodes),
+            pending_attempts: FuturesUnordered::new(),
             failure: RetryCause::Other,
             until: now.plus(deadline),
         }
     }
 
-    /// Allows only one open attempt, for a command that must not be sent twice.
-    pub(super) fn one_at_a_time(mut self) -> Attempts<F> {
+    /// Allows only one pending attempt, for a command that must not be sent twice.
+    pub(super) fn one_at_a_time(mut self) -> CallAttempts<F> {
         self.schedule.one_at_a_time = true;
         self
     }
 
     /// Lets the first node delay its answer, for a call that waits for work.
-    pub(super) fn with_first_wait(mut self, wait: Duration) -> Attempts<F> {
+    pub(super) fn with_first_wait(mut self, wait: Duration) -> CallAttempts<F> {
         self.schedule.first_wait = wait;
         self
     }
 
-    /// Waits until an attempt ends, and returns the node's index with the outcome. `None` at the deadline. Meanwhile,
-    /// calls `start` with the index of a node whenever another attempt is due.
-    pub(super) async fn next(&mut self, start: impl Fn(usize) -> F) -> Option<(usize, AttemptOutcome<T>)> {
+    /// Waits until an attempt ends. `None` at the deadline. Meanwhile, calls `start` with the index of a node whenever
+    /// another attempt is due.
+    pub(super) async fn next(&mut self, start: impl Fn(usize) -> F) -> Option<EndedAttempt<T>> {
         loop {
-            let time_left = self.left();
+            let time_left = self.time_left();
             let due_in = self.schedule.wait(Monotonic::now());
             let due_in = due_in.filter(|due_in| *due_in < time_left);
             let wait = due_in.unwrap_or(time_left);
-            let ended = if self.open.is_empty() {
+            let ended = if self.pending_attempts.is_empty() {
                 if !wait.is_zero() {
                     world::sleep(wait).await;
                 }
                 None
             } else {
-                world::timeout(wait, self.open.next()).await.ok().flatten()
+                world::timeout(wait, self.pending_attempts.next()).await.ok().flatten()
             };
-            if let Some((node, outcome)) = ended {
-                self.trust.record(&outcome);
-                self.failure = RetryCause::of(&outcome);
-                return Some((node, outcome));
+            if let Some(ended) = ended {
+                self.certificates.record(&ended.outcome);
+                self.failure = RetryCause::of(&ended.outcome);
+                return Some(ended);
             }
             // If no attempt was due, the wait has lasted until the deadline, so return `None`.
             let node = due_in.and_then(|_| self.schedule.start(Monotonic::now()))?;
-            self.open.push(start(node));
+            self.pending_attempts.push(start(node));
         }
     }
 
-    /// Records that the attempt that [`Attempts::next`] has returned last has failed, and schedules the next attempt.
-    /// `leader` is the node that the failed node has named as the leader, if any.
+    /// Records that the attempt that [`CallAttempts::next`] has returned last has failed, and schedules the next
+    /// attempt. `leader` is the node that the failed node has named as the leader, if any.
     pub(super) fn failed(&mut self, node: usize, leader: Option<usize>) {
         let now = Monotonic::now();
         self.schedule.failed(node, self.failure, leader, now);
     }
 
-    /// Whether an attempt is still open.
+    /// Whether an attempt is still pending.
     pub(super) fn has_pending(&self) -> bool {
-        !self.open.is_empty()
+        !self.pending_attempts.is_empty()
     }
 
     /// Shortens the deadline. Slower nodes have only [`HEDGE_DELAY`] left to give a better answer.
@@ -223,15 +221,15 @@ impl<T, F: Future<Output = (usize, AttemptOutcome<T>)>> Attempts<F> {
     }
 
     /// The time until the deadline.
-    pub(super) fn left(&self) -> Duration {
+    pub(super) fn time_left(&self) -> Duration {
         self.until.since(Monotonic::now())
     }
 
-    /// Returns a reason if certificates make further attempts pointless. Returns `None` while an attempt is open,
+    /// Returns a reason if certificates make further attempts pointless. Returns `None` while an attempt is pending,
     /// because that attempt's node has accepted this process, or may still do so.
     pub(super) fn not_trusted(&self) -> Option<NotTrusted> {
-        let verdict = self.trust.verdict(self.left().is_zero());
-        verdict.filter(|_| !self.has_pending())
+        let reason = self.certificates.reason_to_give_up(self.time_left().is_zero());
+        reason.filter(|_| !self.has_pending())
     }
 }
 
@@ -253,33 +251,35 @@ mod tests {
         Names(usize),
     }
 
-    type Ended = (usize, AttemptOutcome<usize>);
+    type Ended = EndedAttempt<usize>;
 
-    fn attempt(at: usize, node: Node) -> LocalBoxFuture<'static, Ended> {
-        let named = |leader: usize| AttemptOutcome::NotLeader(Some(leader.to_string()), String::new());
+    fn attempt(node_index: usize, node: Node) -> LocalBoxFuture<'static, Ended> {
+        let named = |leader: usize| AttemptOutcome::NotLeader { leader: Some(leader.to_string()), text: String::new() };
         match node {
             Node::Hangs => pending().boxed_local(),
-            Node::Answers => ready((at, AttemptOutcome::Answer(at))).boxed_local(),
-            Node::Names(leader) => ready((at, named(leader))).boxed_local(),
+            Node::Answers => {
+                ready(EndedAttempt { node_index, outcome: AttemptOutcome::Answer(node_index) }).boxed_local()
+            }
+            Node::Names(leader) => ready(EndedAttempt { node_index, outcome: named(leader) }).boxed_local(),
         }
     }
 
     /// Calls the nodes, beginning with the first. Returns which node answers, and which were asked.
     async fn ask(nodes: &[Node], deadline: Duration) -> (Option<usize>, Vec<usize>) {
         let asked: RefCell<Vec<usize>> = RefCell::default();
-        let start = |at: usize| {
-            asked.borrow_mut().push(at);
-            attempt(at, nodes[at])
+        let start = |node_index: usize| {
+            asked.borrow_mut().push(node_index);
+            attempt(node_index, nodes[node_index])
         };
-        let mut attempts = Attempts::new(nodes.len(), 0, deadline);
+        let mut attempts = CallAttempts::new(nodes.len(), 0, deadline);
         let mut answered = None;
-        while let Some((at, outcome)) = attempts.next(start).await {
+        while let Some(EndedAttempt { node_index, outcome }) = attempts.next(start).await {
             if let AttemptOutcome::Answer(node) = outcome {
                 answered = Some(node);
                 break;
             }
             let leader = outcome.leader().and_then(|it| it.parse().ok());
-            attempts.failed(at, leader);
+            attempts.failed(node_index, leader);
         }
         (answered, asked.into_inner())
     }
@@ -318,22 +318,22 @@ mod tests {
     async fn a_rejected_certificate_does_not_end_a_call_with_pending_attempts() {
         let stranger =
             || NotTrusted::TheirCertificate { peer: "node/n2 at h:1".to_owned(), reason: "it has expired".to_owned() };
-        let start = |at: usize| match at {
+        let start = |node_index: usize| match node_index {
             0 => pending::<Ended>().boxed_local(),
-            _ => ready((at, AttemptOutcome::NotTrusted(stranger()))).boxed_local(),
+            _ => ready(EndedAttempt { node_index, outcome: AttemptOutcome::NotTrusted(stranger()) }).boxed_local(),
         };
-        let mut attempts = Attempts::new(3, 0, HOUR);
+        let mut attempts = CallAttempts::new(3, 0, HOUR);
         for _ in 0..4 {
-            let (at, _) = attempts.next(start).await.expect("in time");
+            let EndedAttempt { node_index, .. } = attempts.next(start).await.expect("in time");
             assert_eq!(attempts.not_trusted(), None);
-            attempts.failed(at, None);
+            attempts.failed(node_index, None);
         }
     }
 
     #[test]
     fn asks_one_node_at_a_time_if_a_retry_is_unsafe() {
         let now = Monotonic::now();
-        let mut schedule = Schedule::new(3, 1, now);
+        let mut schedule = AttemptSchedule::new(3, 1, now);
         assert_eq!(schedule.start(now), Some(1));
         assert_eq!(schedule.wait(now), Some(HEDGE_DELAY));
         schedule.one_at_a_time = true;
@@ -346,7 +346,7 @@ mod tests {
     #[test]
     fn only_the_first_node_may_delay_its_answer() {
         let now = Monotonic::now();
-        let mut schedule = Schedule { first_wait: HOUR, ..Schedule::new(3, 0, now) };
+        let mut schedule = AttemptSchedule { first_wait: HOUR, ..AttemptSchedule::new(3, 0, now) };
         assert_eq!(schedule.start(now), Some(0));
         assert_eq!(schedule.wait(now), Some(HOUR + HEDGE_DELAY));
         assert_eq!(schedule.start(now), Some(1));
@@ -357,7 +357,7 @@ mod tests {
     fn finds_a_new_leader_after_one_pause() {
         use RetryCause::{NotLeader, Unreachable};
         let now = Monotonic::now();
-        let mut schedule = Schedule::new(3, 0, now);
+        let mut schedule = AttemptSchedule::new(3, 0, now);
         // The leader is gone, and the others still name it.
         for _ in 0..20 {
             let node = schedule.start(now).expect("a node");
@@ -383,7 +383,7 @@ mod tests {
     #[test]
     fn asks_a_named_leader_although_another_attempt_fails_meanwhile() {
         let now = Monotonic::now();
-        let mut schedule = Schedule::new(5, 0, now);
+        let mut schedule = AttemptSchedule::new(5, 0, now);
         assert_eq!(schedule.start(now), Some(0));
         assert_eq!(schedule.start(now), Some(1));
         schedule.failed(1, RetryCause::NotLeader, Some(4), now);
@@ -395,7 +395,7 @@ mod tests {
     #[test]
     fn pauses_after_each_node_was_unreachable() {
         let now = Monotonic::now();
-        let mut schedule = Schedule::new(3, 0, now);
+        let mut schedule = AttemptSchedule::new(3, 0, now);
         for node in 0..3 {
             assert_eq!(schedule.wait(now), Some(Duration::ZERO));
             assert_eq!(schedule.start(now), Some(node));

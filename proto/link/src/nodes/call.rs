@@ -2,22 +2,27 @@
 
 use std::time::Duration;
 
-use redlatch_base::transport::{self, Failed, NotTrusted};
+use redlatch_base::transport::{self, NotTrusted, TransportFailure};
 use redlatch_base::world;
 use redlatch_proto::answer::NoAnswer;
 use tonic::{Code, Request, Response, Status};
 
 use super::CallError;
 
+pub(super) struct EndedAttempt<T> {
+    pub(super) node_index: usize,
+    pub(super) outcome: AttemptOutcome<T>,
+}
+
 /// How an attempt ended.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum AttemptOutcome<T> {
     /// The node answered.
     Answer(T),
-    /// The node is not the leader. Holds the leader's name, if the node knows it, and the message. Nothing happened.
-    NotLeader(Option<String>, String),
-    /// The node's service answered with this status and text.
-    ServiceStatus(NoAnswer, String),
+    /// The node is not the leader. Nothing happened.
+    NotLeader { leader: Option<String>, text: String },
+    /// The node's service answered with an error.
+    ServiceStatus { kind: NoAnswer, text: String },
     /// One end rejected the certificate of the other. Nothing was sent.
     NotTrusted(NotTrusted),
     /// No byte of the request reached a node's service.
@@ -32,23 +37,23 @@ impl<T> AttemptOutcome<T> {
     /// The name of the leader, if this node is not the leader and names it.
     pub(super) fn leader(&self) -> Option<&str> {
         match self {
-            AttemptOutcome::NotLeader(leader, _) => leader.as_deref(),
+            AttemptOutcome::NotLeader { leader, .. } => leader.as_deref(),
             _ => None,
         }
     }
 
     /// Returns the answer to a request that changes nothing. For such a request, an unknown outcome does not matter.
-    /// So a broken connection or an indeterminate status becomes the error *unavailable*.
-    pub(super) fn read(self) -> Result<T, CallError> {
+    /// So a broken connection or an indeterminate status becomes [`CallError::Unavailable`].
+    pub(super) fn into_answer(self) -> Result<T, CallError> {
         match self {
             AttemptOutcome::Answer(answer) => Ok(answer),
-            AttemptOutcome::NotLeader(_, text)
+            AttemptOutcome::NotLeader { text, .. }
             | AttemptOutcome::NeverSent(text)
             | AttemptOutcome::UnknownCall(text)
             | AttemptOutcome::CutOff(text) => Err(CallError::Unavailable(text)),
             AttemptOutcome::NotTrusted(reason) => Err(CallError::NotTrusted(reason)),
-            AttemptOutcome::ServiceStatus(NoAnswer::Indeterminate, text) => Err(CallError::Unavailable(text)),
-            AttemptOutcome::ServiceStatus(kind, text) => Err(error(kind, text)),
+            AttemptOutcome::ServiceStatus { kind: NoAnswer::Indeterminate, text } => Err(CallError::Unavailable(text)),
+            AttemptOutcome::ServiceStatus { kind, text } => Err(error(kind, text)),
         }
     }
 }
@@ -83,8 +88,8 @@ pub(super) async fn call<Q, T>(
 fn classify_status<T>(status: &Status) -> AttemptOutcome<T> {
     let text = || status.message().to_owned();
     match NoAnswer::of(status) {
-        Some(NoAnswer::NotLeader) => AttemptOutcome::NotLeader(NoAnswer::leader(status), text()),
-        Some(kind) => AttemptOutcome::ServiceStatus(kind, text()),
+        Some(NoAnswer::NotLeader) => AttemptOutcome::NotLeader { leader: NoAnswer::leader(status), text: text() },
+        Some(kind) => AttemptOutcome::ServiceStatus { kind, text: text() },
         None => classify_transport_status(status),
     }
 }
@@ -93,12 +98,14 @@ fn classify_status<T>(status: &Status) -> AttemptOutcome<T> {
 fn classify_transport_status<T>(status: &Status) -> AttemptOutcome<T> {
     let text = transport::status_text(status);
     match status.code() {
-        Code::Unauthenticated | Code::PermissionDenied => AttemptOutcome::ServiceStatus(NoAnswer::Denied, text),
+        Code::Unauthenticated | Code::PermissionDenied => {
+            AttemptOutcome::ServiceStatus { kind: NoAnswer::Denied, text }
+        }
         Code::Unimplemented => AttemptOutcome::UnknownCall(text),
-        _ => match transport::failed(status) {
-            Failed::NotTrusted(reason) => AttemptOutcome::NotTrusted(reason),
-            Failed::NeverConnected => AttemptOutcome::NeverSent(text),
-            Failed::CutOff => AttemptOutcome::CutOff(text),
+        _ => match transport::classify_failure(status) {
+            TransportFailure::NotTrusted(reason) => AttemptOutcome::NotTrusted(reason),
+            TransportFailure::NeverConnected => AttemptOutcome::NeverSent(text),
+            TransportFailure::CutOff => AttemptOutcome::CutOff(text),
         },
     }
 }
@@ -118,10 +125,10 @@ mod tests {
     #[test]
     fn statuses_of_a_service_keep_their_kind() {
         let leader = classify_status::<()>(&NoAnswer::not_leader(Some("n3")));
-        assert!(matches!(leader, AttemptOutcome::NotLeader(Some(name), _) if name == "n3"));
+        assert!(matches!(leader, AttemptOutcome::NotLeader { leader: Some(name), .. } if name == "n3"));
         for kind in NoAnswer::ALL {
             if kind != NoAnswer::NotLeader {
-                let expected = AttemptOutcome::<()>::ServiceStatus(kind, "text".into());
+                let expected = AttemptOutcome::<()>::ServiceStatus { kind, text: "text".into() };
                 assert_eq!(classify_status(&kind.status("text")), expected);
             }
         }

@@ -24,8 +24,8 @@ impl Nodes {
         request: v1::ChecksRequest,
         time_left: Duration,
     ) -> Result<v1::ChecksResponse, CallError> {
-        let ask = async |client: &mut Client, it| client.checks(it).await;
-        Ok(self.ask(request, time_left, ask).await?.1)
+        let ask = async |client: &mut Client, request| client.checks(request).await;
+        Ok(self.ask(request, time_left, ask).await?.answer)
     }
 
     /// Returns the evidence for an action, or the release candidates, unproven.
@@ -34,8 +34,8 @@ impl Nodes {
         request: v1::EvidenceRequest,
         time_left: Duration,
     ) -> Result<v1::EvidenceResponse, CallError> {
-        let ask = async |client: &mut Client, it| client.evidence(it).await;
-        Ok(self.ask(request, time_left, ask).await?.1)
+        let ask = async |client: &mut Client, request| client.evidence(request).await;
+        Ok(self.ask(request, time_left, ask).await?.answer)
     }
 
     /// Tells the leader what a runner is doing, and returns the runner's next job, unproven. If the runner is idle, the
@@ -43,13 +43,13 @@ impl Nodes {
     pub async fn work(&self, request: v1::WorkRequest, time_left: Duration) -> Result<v1::WorkResponse, CallError> {
         let is_idle = request.running.is_empty() && request.skipped.is_empty() && request.announcement.is_none();
         let wait = idle_wait(is_idle, time_left);
-        let ask = async |client: &mut Client, it| client.work(with_wait(it)).await;
-        Ok(self.ask_with_timeout((request, wait), time_left, ATTEMPT_TIMEOUT, wait, ask).await?.1)
+        let ask = async |client: &mut Client, request| client.work(with_wait(request)).await;
+        Ok(self.ask_with_timeout((request, wait), time_left, ATTEMPT_TIMEOUT, wait, ask).await?.answer)
     }
 
     /// Returns the workers and reviewers that ask the leader for work, unproven.
     pub async fn crew(&self, time_left: Duration) -> Result<v1::CrewResponse, CallError> {
-        let ask = async |client: &mut Client, it| client.crew(it).await;
-        Ok(self.ask(v1::CrewRequest {}, time_left, ask).await?.1)
+        let ask = async |client: &mut Client, request| client.crew(request).await;
+        Ok(self.ask(v1::CrewRequest {}, time_left, ask).await?.answer)
     }
 }

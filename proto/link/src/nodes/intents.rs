@@ -41,14 +41,14 @@ impl Nodes {
     ) -> Result<Option<IntentDigest>, CallError> {
         let resource = ResourceRef::External(call.swap.resource.clone()).id();
         let request = v1::ResourceRequest { resource_id: resource.0.0.to_vec(), call: call.to_canonical() };
-        let ask = async |client: &mut Client, it| client.resource(it).await;
-        let earlier = self.ask(request, time_left, ask).await?.1.earlier_call;
+        let ask = async |client: &mut Client, request| client.resource(request).await;
+        let earlier = self.ask(request, time_left, ask).await?.answer.earlier_call;
         Ok(earlier.and_then(|it| it.try_into().ok()).map(|it| IntentDigest(Digest(it))))
     }
 
     async fn intents_after(&self, after: Vec<u8>, time_left: Duration) -> Result<v1::IntentsResponse, CallError> {
-        let ask = async |client: &mut Client, it| client.intents(it).await;
+        let ask = async |client: &mut Client, request| client.intents(request).await;
         let request = v1::IntentsRequest { after };
-        Ok(self.ask(request, time_left, ask).await?.1)
+        Ok(self.ask(request, time_left, ask).await?.answer)
     }
 }

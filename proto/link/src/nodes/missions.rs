@@ -14,8 +14,8 @@ impl Nodes {
         number: Option<MissionNumber>,
         time_left: Duration,
     ) -> Result<v1::MissionsResponse, CallError> {
-        let ask = async |client: &mut Client, it| client.missions(it).await;
+        let ask = async |client: &mut Client, request| client.missions(request).await;
         let request = v1::MissionsRequest { mission: number.map(|it| it.0) };
-        Ok(self.ask(request, time_left, ask).await?.1)
+        Ok(self.ask(request, time_left, ask).await?.answer)
     }
 }

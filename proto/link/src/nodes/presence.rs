@@ -1,5 +1,5 @@
 //! Tells the nodes that an agent is connected, or sends them a service's report on its own state. Also asks the nodes
-//! who is connected (*present*).
+//! who is connected.
 
 use std::time::Duration;
 
@@ -15,13 +15,13 @@ impl Nodes {
         let request = &v1::PresenceRequest { report: Some(report), ..v1::PresenceRequest::default() };
         let calls = self.members().map(|member| async move {
             let mut client = self.peer(&member.name).ok()?.client.clone();
-            call(deadline, request.clone(), async |it| client.presence(it).await).await.read().ok()
+            call(deadline, request.clone(), async |request| client.presence(request).await).await.into_answer().ok()
         });
         join_all(calls).await;
     }
 
-    /// Asks every node who is present, and announces the caller's `own` connection, if given. Returns one response for
-    /// each node that has sent all pages of its list in time, with the pages joined, unproven.
+    /// Asks every node who is connected, and announces the caller's `own` connection, if given. Returns one response
+    /// for each node that has sent all pages of its list in time, with the pages joined, unproven.
     pub async fn presence(&self, own: Option<v1::Connection>, deadline: Duration) -> Vec<v1::PresenceResponse> {
         let own = &own;
         let started = Monotonic::now();
@@ -33,8 +33,8 @@ impl Nodes {
                 let own = own.clone();
                 let left = deadline.checked_sub(started.elapsed())?;
                 let request = v1::PresenceRequest { own, after, report: None };
-                let outcome = call(left, request, async |it| client.presence(it).await).await;
-                let mut page = outcome.read().ok()?;
+                let outcome = call(left, request, async |request| client.presence(request).await).await;
+                let mut page = outcome.into_answer().ok()?;
                 present.append(&mut page.present);
                 if page.next.is_empty() {
                     return Some(v1::PresenceResponse { present, ..page });

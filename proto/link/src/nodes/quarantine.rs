@@ -15,9 +15,9 @@ pub(super) fn client(link: &Link) -> QuarantineClient {
 }
 
 impl Nodes {
-    /// Like [`Nodes::shown`], but also returns whether the node says that it is in quarantine. In that case, the result
-    /// is an error that contains the reason for the quarantine.
-    pub async fn shown_or_quarantined(
+    /// Like [`Nodes::cluster_with`], but also returns whether the node says that it is in quarantine. In that case, the
+    /// result is an error that contains the reason for the quarantine.
+    pub async fn cluster_or_quarantined(
         &self,
         node: &str,
         request: v1::ClusterRequest,
@@ -28,18 +28,21 @@ impl Nodes {
             Err(unknown) => return (Err(unknown), false),
         };
         let mut is_quarantined = false;
-        let outcome = call(deadline, request, async |it| {
-            let answer = client.cluster(it).await;
+        let outcome = call(deadline, request, async |request| {
+            let answer = client.cluster(request).await;
             is_quarantined = answer.as_ref().is_err_and(NoAnswer::is_quarantined);
             answer
         })
         .await;
-        (outcome.read(), is_quarantined)
+        (outcome.into_answer(), is_quarantined)
     }
 
     /// Lets a node in quarantine rejoin as a learner. Only operators may call this.
     pub async fn end_quarantine(&self, node: &str, deadline: Duration) -> Result<(), CallError> {
         let mut client = self.peer(node)?.quarantine.clone();
-        call(deadline, v1::EndQuarantineRequest {}, async |it| client.end(it).await).await.read().map(drop)
+        call(deadline, v1::EndQuarantineRequest {}, async |request| client.end(request).await)
+            .await
+            .into_answer()
+            .map(drop)
     }
 }

@@ -18,15 +18,15 @@ impl Nodes {
     /// [`CallError`]; [`CallError::Misbehaved`] for bytes that are not a subject.
     pub async fn subjects(&self, node: &str, deadline: Duration) -> Result<Vec<ClientIdentity>, CallError> {
         let peer = self.peer(node)?;
-        let shown = self.governance_of(node, deadline).await?.subjects;
-        let subjects = shown.iter().map(|it| ClientIdentity::from_canonical(it)).collect::<Result<_, NotCanonical>>();
+        let encoded = self.governance_of(node, deadline).await?.subjects;
+        let subjects = encoded.iter().map(|it| ClientIdentity::from_canonical(it)).collect::<Result<_, NotCanonical>>();
         subjects.map_err(|fault| misbehaved(peer, &fault))
     }
 
     /// Asks one node for the rules and parties in force.
     pub async fn governance_of(&self, node: &str, deadline: Duration) -> Result<v1::GovernanceResponse, CallError> {
         let mut client = self.peer(node)?.client.clone();
-        call(deadline, v1::GovernanceRequest {}, async |it| client.governance(it).await).await.read()
+        call(deadline, v1::GovernanceRequest {}, async |request| client.governance(request).await).await.into_answer()
     }
 
     /// Asks any node what the gate of a repository has to do, unproven.
@@ -35,8 +35,8 @@ impl Nodes {
         request: v1::GateWorkRequest,
         time_left: Duration,
     ) -> Result<v1::GateWorkResponse, CallError> {
-        let ask = async |client: &mut super::Client, it| client.gate_work(it).await;
-        Ok(self.ask(request, time_left, ask).await?.1)
+        let ask = async |client: &mut super::Client, request| client.gate_work(request).await;
+        Ok(self.ask(request, time_left, ask).await?.answer)
     }
 
     /// Returns the open landing requests, as the leader has them, unproven.
@@ -45,7 +45,7 @@ impl Nodes {
         // then does a git gate allow the leader a longer wait, because the gate has no step that it must retry.
         let is_idle = request.is_carrying && request.known_version == Digest::of(&[]).0;
         let wait = idle_wait(is_idle, time_left);
-        let ask = async |client: &mut super::Client, it| client.queue(with_wait(it)).await;
-        Ok(self.ask_with_timeout((request, wait), time_left, ATTEMPT_TIMEOUT, wait, ask).await?.1)
+        let ask = async |client: &mut super::Client, request| client.queue(with_wait(request)).await;
+        Ok(self.ask_with_timeout((request, wait), time_left, ATTEMPT_TIMEOUT, wait, ask).await?.answer)
     }
 }

@@ -8,11 +8,11 @@ use redlatch_proto::v1;
 use redlatch_types::Canonical;
 use redlatch_types::event::Reply;
 
-use super::attempts::Attempts;
-use super::call::{self, AttemptOutcome};
+use super::attempts::CallAttempts;
+use super::call::{self, AttemptOutcome, EndedAttempt};
 use super::{
-    ATTEMPT_TIMEOUT, CallError, Client, NO_ANSWER_IN_TIME, Nodes, Peer, RECEIPT_GRACE, Retry, Submitted, millis,
-    misbehaved, timeout_error,
+    ATTEMPT_TIMEOUT, CallError, Client, CommandEntry, MemberClient, NO_ANSWER_IN_TIME, Nodes, RECEIPT_GRACE, Retry,
+    SubmitOutcome, millis, misbehaved, timeout_error,
 };
 
 impl Nodes {
@@ -27,11 +27,11 @@ impl Nodes {
         retry: &Retry,
         deadline: Duration,
         receipt_wait: Duration,
-    ) -> Result<Submitted, CallError> {
+    ) -> Result<SubmitOutcome, CallError> {
         let request = v1::SubmitRequest { command: command.to_vec(), receipt_wait_ms: millis(receipt_wait) };
         let attempt_timeout = ATTEMPT_TIMEOUT + receipt_wait.saturating_add(RECEIPT_GRACE);
-        let submit = async |client: &mut Client, it| client.submit(it).await;
-        let start = |at| self.attempt(at, request.clone(), attempt_timeout, &submit);
+        let submit = async |client: &mut Client, request| client.submit(request).await;
+        let start = |node_index| self.attempt(node_index, request.clone(), attempt_timeout, &submit);
         let mut attempts = self.attempts(deadline);
         if *retry == Retry::Never {
             attempts = attempts.one_at_a_time();
@@ -39,43 +39,44 @@ impl Nodes {
         // Set once an attempt has ended with an unknown outcome, so the command may have succeeded. Holds the reason.
         let mut uncertain: Option<String> = None;
         let mut last_failure = NO_ANSWER_IN_TIME.to_owned();
-        while let Some((at, outcome)) = attempts.next(start).await {
+        while let Some(EndedAttempt { node_index, outcome }) = attempts.next(start).await {
             let mut leader = None;
             last_failure = match outcome {
                 AttemptOutcome::Answer(answer) => {
-                    self.prefer(at);
-                    return submitted(&self.0.peers[at], answer);
+                    self.prefer(node_index);
+                    return decode_outcome(&self.0.peers[node_index], answer);
                 }
-                AttemptOutcome::ServiceStatus(NoAnswer::Indeterminate, text) | AttemptOutcome::CutOff(text) => {
+                AttemptOutcome::ServiceStatus { kind: NoAnswer::Indeterminate, text }
+                | AttemptOutcome::CutOff(text) => {
                     uncertain = Some(text.clone());
                     if *retry == Retry::Never {
                         return Err(CallError::Indeterminate(text));
                     }
-                    // Look up the outcome only if no attempt is open. An open attempt has sent the same bytes, so its
-                    // answer will tell the outcome too.
+                    // Look up the outcome only if no attempt is pending. A pending attempt has sent the same bytes, so
+                    // its answer will tell the outcome too.
                     if !attempts.has_pending()
-                        && let Some(first) = self.first_outcome(retry, attempts.left()).await
+                        && let Some(first) = self.first_outcome(retry, attempts.time_left()).await
                     {
                         return first;
                     }
                     text
                 }
-                AttemptOutcome::NotLeader(named, text) => {
+                AttemptOutcome::NotLeader { leader: named, text } => {
                     leader = named.and_then(|name| self.index(&name));
                     text
                 }
-                AttemptOutcome::ServiceStatus(NoAnswer::Unavailable | NoAnswer::Limit, text)
+                AttemptOutcome::ServiceStatus { kind: NoAnswer::Unavailable | NoAnswer::Limit, text }
                 | AttemptOutcome::NeverSent(text)
                 | AttemptOutcome::UnknownCall(text) => text,
                 AttemptOutcome::NotTrusted(reason) => reason.to_string(),
-                AttemptOutcome::ServiceStatus(kind, text) => {
+                AttemptOutcome::ServiceStatus { kind, text } => {
                     return Err(error(kind, text, uncertain.or(unanswered(&attempts))));
                 }
             };
             if let Some(reason) = attempts.not_trusted() {
                 return Err(reason.into());
             }
-            attempts.failed(at, leader);
+            attempts.failed(node_index, leader);
         }
         match uncertain.or(unanswered(&attempts)) {
             Some(reason) => Err(CallError::Indeterminate(reason)),
@@ -85,20 +86,20 @@ impl Nodes {
 
     /// Asks for the outcome that the journal remembers for the command. `None` unless `retry` has the command's key,
     /// and a node returns an outcome in time.
-    async fn first_outcome(&self, retry: &Retry, time_left: Duration) -> Option<Result<Submitted, CallError>> {
-        let Retry::ByKey(subject, event) = retry else {
+    async fn first_outcome(&self, retry: &Retry, time_left: Duration) -> Option<Result<SubmitOutcome, CallError>> {
+        let Retry::ByKey { subject, event } = retry else {
             return None;
         };
         let found = self.outcome(subject, event, time_left.min(ATTEMPT_TIMEOUT)).await;
-        found.ok().flatten().map(|reply| Ok(Submitted { reply, entry: None, leaves: 0..0, receipt: None }))
+        found.ok().flatten().map(|reply| Ok(SubmitOutcome { reply, entry: None, leaves: 0..0, receipt: None }))
     }
 }
 
-fn submitted(peer: &Peer, answer: v1::SubmitResponse) -> Result<Submitted, CallError> {
+fn decode_outcome(peer: &MemberClient, answer: v1::SubmitResponse) -> Result<SubmitOutcome, CallError> {
     let reply = Reply::from_canonical(&answer.reply).map_err(|fault| misbehaved(peer, &fault))?;
-    Ok(Submitted {
+    Ok(SubmitOutcome {
         reply,
-        entry: answer.term.zip(answer.index),
+        entry: answer.term.zip(answer.index).map(|(term, index)| CommandEntry { term, index }),
         leaves: answer.first_leaf..answer.first_leaf.saturating_add(answer.leaves),
         receipt: answer.receipt,
     })
@@ -112,8 +113,8 @@ fn error(kind: NoAnswer, text: String, uncertain: Option<String>) -> CallError {
     }
 }
 
-/// Returns a reason why the outcome is unknown, if an attempt is still open.
-fn unanswered<T, F: Future<Output = (usize, AttemptOutcome<T>)>>(attempts: &Attempts<F>) -> Option<String> {
+/// Returns a reason why the outcome is unknown, if an attempt is still pending.
+fn unanswered<T, F: Future<Output = EndedAttempt<T>>>(attempts: &CallAttempts<F>) -> Option<String> {
     attempts.has_pending().then(|| "a node has not answered yet".to_owned())
 }
 

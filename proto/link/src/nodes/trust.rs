@@ -6,7 +6,7 @@ use super::call::AttemptOutcome;
 
 /// Records whether any node and this process accept each other's certificates. A single node may be wrong about a
 /// certificate, because of its clock or its pins. If all reachable nodes agree, a retry cannot help.
-pub(super) struct CertificateVerdicts {
+pub(super) struct CertificateRejections {
     /// Nodes that were not asked yet.
     unasked: usize,
     /// Whether this process has reached a node's service.
@@ -15,9 +15,9 @@ pub(super) struct CertificateVerdicts {
     rejection: Option<NotTrusted>,
 }
 
-impl CertificateVerdicts {
-    pub(super) fn new(nodes: usize) -> CertificateVerdicts {
-        CertificateVerdicts { unasked: nodes, accepted: false, rejection: None }
+impl CertificateRejections {
+    pub(super) fn new(nodes: usize) -> CertificateRejections {
+        CertificateRejections { unasked: nodes, accepted: false, rejection: None }
     }
 
     pub(super) fn record<T>(&mut self, outcome: &AttemptOutcome<T>) {
@@ -33,7 +33,7 @@ impl CertificateVerdicts {
 
     /// Returns the reason to end the call, if a certificate was rejected and no attempt has reached a node's service.
     /// Returns `None` until every node was asked, or until the call's time `is_over`.
-    pub(super) fn verdict(&self, is_over: bool) -> Option<NotTrusted> {
+    pub(super) fn reason_to_give_up(&self, is_over: bool) -> Option<NotTrusted> {
         let complete = self.unasked == 0 || is_over;
         self.rejection.clone().filter(|_| complete && !self.accepted)
     }
@@ -49,19 +49,19 @@ mod tests {
             || NotTrusted::TheirCertificate { peer: "node/n1 at h:1".to_owned(), reason: "it has expired".to_owned() };
         let no = || AttemptOutcome::<()>::NotTrusted(stranger());
         let down = || AttemptOutcome::<()>::NeverSent("refused".to_owned());
-        let not_led = || AttemptOutcome::<()>::NotLeader(None, String::new());
+        let not_led = || AttemptOutcome::<()>::NotLeader { leader: None, text: String::new() };
         let after = |outcome: &[AttemptOutcome<()>]| {
-            let mut trust = CertificateVerdicts::new(3);
+            let mut trust = CertificateRejections::new(3);
             outcome.iter().for_each(|it| trust.record(it));
-            trust.verdict(false)
+            trust.reason_to_give_up(false)
         };
         assert_eq!(after(&[no(), no()]), None, "one was not asked");
         assert_eq!(after(&[no(), no(), no()]), Some(stranger()));
         assert_eq!(after(&[down(), no(), down()]), Some(stranger()));
         assert_eq!(after(&[no(), not_led(), no()]), None, "one accepts us");
         assert_eq!(after(&[down(), down(), down()]), None);
-        let mut trust = CertificateVerdicts::new(3);
+        let mut trust = CertificateRejections::new(3);
         trust.record(&no());
-        assert_eq!(trust.verdict(true), Some(stranger()), "no time to ask more");
+        assert_eq!(trust.reason_to_give_up(true), Some(stranger()), "no time to ask more");
     }
 }

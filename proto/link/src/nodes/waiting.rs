@@ -1,8 +1,8 @@
 //! Lets an idle service wait at the nodes, so that it need not repeat its calls.
 //!
 //! There are two ways to wait. An idle caller can allow the leader to delay its answer until there is work (long
-//! polling). A reader at the end of the journal starts an [`EndWatch`], which keeps a stream open to every node until a
-//! new leaf arrives.
+//! polling). A follower at the end of the journal starts an [`EndWatch`], which keeps a stream open to every node until
+//! a new leaf arrives.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -50,11 +50,11 @@ pub fn allowed_wait<Q>(request: &Request<Q>) -> Duration {
 
 /// Like [`allowed_wait`], but at most four seconds.
 pub fn allowed_rollback_wait<Q>(request: &Request<Q>) -> Duration {
-    let milliseconds = request.metadata().get(WAIT_KEY).and_then(|it| it.to_str().ok()?.parse::<u64>().ok());
+    let milliseconds = request.metadata().get(WAIT_KEY).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
     Duration::from_millis(milliseconds.unwrap_or_default()).min(ROLLBACK_WAIT_MAX)
 }
 
-/// Tells a reader whether it can skip polling, because no node has a new leaf. It watches every node, so that one
+/// Tells a follower whether it can skip polling, because no node has a new leaf. It watches every node, so that one
 /// silent node cannot hide a leaf. The watch ends at the first new leaf, or when a stream fails.
 pub(crate) struct EndWatch {
     position: u64,
@@ -78,7 +78,7 @@ impl EndWatch {
         self.position == position && self.is_quiet.load(Ordering::Relaxed)
     }
 
-    /// Whether a reader at this position should start another watch.
+    /// Whether a follower at this position should start another watch.
     pub(crate) fn needs_restart(&self, position: u64) -> bool {
         !self.is_quiet_at(position) && self.started.elapsed() >= WATCH_INTERVAL_MIN
     }

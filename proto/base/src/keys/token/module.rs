@@ -23,8 +23,8 @@ const ED25519: [u8; 5] = [0x06, 0x03, 0x2b, 0x65, 0x70];
 /// By these attributes a token says that it has generated a key itself, and has never been able to give it out.
 const GUARANTEES: [Attribute; 3] =
     [Attribute::Local(true), Attribute::AlwaysSensitive(true), Attribute::NeverExtractable(true)];
-/// The message that is signed to test a key. No record and no head begins with these bytes, so the signature cannot be
-/// misused.
+/// The message that is signed to test a key. No record or tree head begins with these bytes, so the signature cannot
+/// be misused.
 pub(super) const PROBE: &[u8] = b"redlatch/v1/token-probe\0";
 /// The systemd credential that replaces the URI's `pin-source`.
 const PIN_CREDENTIAL: &str = "token.pin";
@@ -52,8 +52,8 @@ pub(super) enum TokenFault {
     NotForUser,
     #[error("it generates no Ed25519 key: see docs/operate/tokens.md")]
     NoEd25519,
-    #[error("{0}. The unused key with the id {1} is still in the token: delete it with the maker's tool")]
-    KeyLeft(Box<TokenFault>, Digest),
+    #[error("{cause}. The unused key with the id {id} is still in the token: delete it with the maker's tool")]
+    KeyLeft { cause: Box<TokenFault>, id: Digest },
     #[error("its answer is not valid for the Ed25519 key")]
     Invalid,
     #[error("it does not answer")]
@@ -75,12 +75,17 @@ fn describe(error: &Error) -> String {
     }
 }
 
+struct OpenKey {
+    session: Session,
+    object: ObjectHandle,
+}
+
 /// A module, with a session for each key in use.
 pub(super) struct Module {
     path: PathBuf,
     /// The library, loaded on first use. It is never unloaded, because it may have started threads.
     library: Option<Pkcs11>,
-    keys: BTreeMap<Digest, (Session, ObjectHandle)>,
+    keys: BTreeMap<Digest, OpenKey>,
     /// A digest of token and PIN for each failed login. A token locks itself after a few wrong PINs, so this process
     /// never tries a refused PIN again.
     refused_pins: BTreeSet<Digest>,
@@ -103,24 +108,24 @@ impl Module {
         let generated =
             session.generate_key_pair(&Mechanism::EccEdwardsKeyPairGen, &public_template, &private_template);
         let (public, private) = generated.map_err(generation_fault)?;
-        let public_key = kept_or_deleted(try_new_key(&session, public, private), id, || {
+        let public_key = delete_if_unusable(test_new_key(&session, public, private), id, || {
             session.destroy_object(private)?;
             session.destroy_object(public).ignore("some tokens delete the public key together with the private key");
             Ok(())
         })?;
-        self.keys.insert(id, (session, private));
+        self.keys.insert(id, OpenKey { session, object: private });
         Ok(public_key)
     }
 
     /// Signs, and verifies the signature.
     pub(super) fn sign(&mut self, key: &KeyReference, message: &[u8]) -> Result<Signature, TokenFault> {
         // The session returns to `keys` only if the token signs. After an error, the next call opens a new one.
-        let (session, object) = match self.keys.remove(&key.id) {
+        let OpenKey { session, object } = match self.keys.remove(&key.id) {
             Some(open) => open,
             None => self.open(key)?,
         };
         let signature = sign_verified(&session, object, &key.public_key, message)?;
-        self.keys.insert(key.id, (session, object));
+        self.keys.insert(key.id, OpenKey { session, object });
         Ok(signature)
     }
 
@@ -132,11 +137,11 @@ impl Module {
         }
     }
 
-    fn open(&mut self, key: &KeyReference) -> Result<(Session, ObjectHandle), TokenFault> {
+    fn open(&mut self, key: &KeyReference) -> Result<OpenKey, TokenFault> {
         let session = self.log_in(&key.token, Pkcs11::open_ro_session)?;
         let template = [Attribute::Class(ObjectClass::PRIVATE_KEY), Attribute::Id(key.id.0.to_vec())];
         let object = session.find_objects(&template)?.pop().ok_or(TokenFault::NoKey)?;
-        Ok((session, object))
+        Ok(OpenKey { session, object })
     }
 
     fn initialized(&mut self) -> Result<Pkcs11, Error> {
@@ -157,7 +162,7 @@ impl Module {
         open: fn(&Pkcs11, Slot) -> Result<Session, Error>,
     ) -> Result<Session, TokenFault> {
         let library = self.initialized()?;
-        let (slot, info) = find_token(&library, &token.selector)?;
+        let FoundToken { slot, info } = find_token(&library, &token.selector)?;
         let pin = match &token.pin_file {
             Some(path) => Some(read_pin(path)?),
             // The token reads the PIN itself, for example from its own keypad.
@@ -166,21 +171,21 @@ impl Module {
         };
         let pin = pin.as_ref().map(|it| std::str::from_utf8(it)).transpose().map_err(Error::Utf8)?;
         let pin = pin.map(|it| it.trim_end_matches(['\r', '\n']));
-        let attempt = Digest::of_parts(&[info.serial_number().as_bytes(), pin.unwrap_or_default().as_bytes()]);
+        let token_and_pin = Digest::of_parts(&[info.serial_number().as_bytes(), pin.unwrap_or_default().as_bytes()]);
         let session = open(&library, slot)?;
         let log_in = || session.login(UserType::User, pin.map(AuthPin::from).as_ref());
-        self.try_pin(attempt, info.user_pin_final_try(), log_in)?;
+        self.try_pin(token_and_pin, info.user_pin_final_try(), log_in)?;
         Ok(session)
     }
 
-    /// Calls `log_in`, unless that could lock the token. `attempt` identifies the token and the PIN.
+    /// Calls `log_in`, unless that could lock the token.
     fn try_pin(
         &mut self,
-        attempt: Digest,
+        token_and_pin: Digest,
         is_final_try: bool,
         log_in: impl FnOnce() -> Result<(), Error>,
     ) -> Result<(), TokenFault> {
-        if self.refused_pins.contains(&attempt) {
+        if self.refused_pins.contains(&token_and_pin) {
             return Err(TokenFault::WrongPin);
         }
         if is_final_try {
@@ -189,7 +194,7 @@ impl Module {
         match log_in() {
             Ok(()) | Err(Error::Pkcs11(RvError::UserAlreadyLoggedIn, _)) => Ok(()),
             Err(Error::Pkcs11(RvError::PinIncorrect | RvError::PinInvalid | RvError::PinLenRange, _)) => {
-                self.refused_pins.insert(attempt);
+                self.refused_pins.insert(token_and_pin);
                 Err(TokenFault::WrongPin)
             }
             Err(error) => Err(error.into()),
@@ -222,11 +227,11 @@ fn generation_fault(error: Error) -> TokenFault {
 /// Checks that the attributes that a token reports for a new private key include all `GUARANTEES`.
 fn check_guarantees(reported: &[Attribute]) -> Result<(), TokenFault> {
     let missing = GUARANTEES.into_iter().find(|it| !reported.contains(it));
-    missing.map_or(Ok(()), |it| Err(TokenFault::Exportable(it.attribute_type())))
+    missing.map_or(Ok(()), |guarantee| Err(TokenFault::Exportable(guarantee.attribute_type())))
 }
 
 /// Tests a new key pair: the token must protect the private key, and sign with it. Returns the public key.
-fn try_new_key(session: &Session, public: ObjectHandle, private: ObjectHandle) -> Result<PublicKey, TokenFault> {
+fn test_new_key(session: &Session, public: ObjectHandle, private: ObjectHandle) -> Result<PublicKey, TokenFault> {
     check_guarantees(&session.get_attributes(private, &GUARANTEES.map(|it| it.attribute_type()))?)?;
     let public_key = match session.get_attributes(public, &[AttributeType::EcPoint])?.as_slice() {
         // Some tokens put a DER header before the point.
@@ -237,25 +242,31 @@ fn try_new_key(session: &Session, public: ObjectHandle, private: ObjectHandle) -
     Ok(public_key)
 }
 
-/// Returns `tried`, the result of testing a new key, and calls `delete` if the test has failed. If the deletion fails
-/// too, the error says that the key is still in the token.
-fn kept_or_deleted(
-    tried: Result<PublicKey, TokenFault>,
+/// Calls `delete` if a new key has failed its test. If that fails too, the error says that the key is still there.
+fn delete_if_unusable(
+    test_result: Result<PublicKey, TokenFault>,
     id: Digest,
     delete: impl FnOnce() -> Result<(), Error>,
 ) -> Result<PublicKey, TokenFault> {
-    tried.map_err(|fault| if delete().is_ok() { fault } else { TokenFault::KeyLeft(Box::new(fault), id) })
+    test_result
+        .map_err(|fault| if delete().is_ok() { fault } else { TokenFault::KeyLeft { cause: Box::new(fault), id } })
 }
 
-fn find_token(library: &Pkcs11, selector: &Selector) -> Result<(Slot, TokenInfo), TokenFault> {
+struct FoundToken {
+    slot: Slot,
+    info: TokenInfo,
+}
+
+fn find_token(library: &Pkcs11, selector: &Selector) -> Result<FoundToken, TokenFault> {
     let fits = |wanted: &Option<String>, found: &str| wanted.as_deref().is_none_or(|it| it == found);
     let slots = library.get_slots_with_token()?.into_iter();
-    let mut tokens = slots.filter_map(|slot| Some((slot, library.get_token_info(slot).ok()?))).filter(|(_, it)| {
-        it.token_initialized()
-            && fits(&selector.label, it.label())
-            && fits(&selector.serial, it.serial_number())
-            && fits(&selector.manufacturer, it.manufacturer_id())
-            && fits(&selector.model, it.model())
+    let all_tokens = slots.filter_map(|slot| Some(FoundToken { slot, info: library.get_token_info(slot).ok()? }));
+    let mut tokens = all_tokens.filter(|FoundToken { info, .. }| {
+        info.token_initialized()
+            && fits(&selector.label, info.label())
+            && fits(&selector.serial, info.serial_number())
+            && fits(&selector.manufacturer, info.manufacturer_id())
+            && fits(&selector.model, info.model())
     });
     let first = tokens.next().ok_or(TokenFault::Absent)?;
     if tokens.next().is_some() {
@@ -265,7 +276,7 @@ fn find_token(library: &Pkcs11, selector: &Selector) -> Result<(Slot, TokenInfo)
 }
 
 fn read_pin(path: &Path) -> Result<zeroize::Zeroizing<Vec<u8>>, FileError> {
-    let credential = file::credentials().map(|it| it.join(PIN_CREDENTIAL)).filter(|it| it.exists());
+    let credential = file::credentials_folder().map(|it| it.join(PIN_CREDENTIAL)).filter(|it| it.exists());
     file::read_private(credential.as_deref().unwrap_or(path))
 }
 
@@ -301,13 +312,13 @@ mod tests {
     #[test]
     fn deletes_a_new_key_that_lacks_a_guarantee_and_says_if_it_stays() {
         let key = PublicKey([1; 32]);
-        let tried = |reported: &[Attribute]| check_guarantees(reported).map(|()| key);
-        assert_eq!(kept_or_deleted(tried(&GUARANTEES), Digest::ZERO, || panic!("a good key")).unwrap(), key);
-        assert!(tried(&GUARANTEES[..2]).is_err());
+        let test_result = |reported: &[Attribute]| check_guarantees(reported).map(|()| key);
+        assert_eq!(delete_if_unusable(test_result(&GUARANTEES), Digest::ZERO, || panic!("a good key")).unwrap(), key);
+        assert!(test_result(&GUARANTEES[..2]).is_err());
         let foreign = [Attribute::Local(false), Attribute::AlwaysSensitive(true), Attribute::NeverExtractable(true)];
-        let deleted = kept_or_deleted(tried(&foreign), Digest::ZERO, || Ok(()));
+        let deleted = delete_if_unusable(test_result(&foreign), Digest::ZERO, || Ok(()));
         assert!(matches!(deleted, Err(TokenFault::Exportable(AttributeType::Local))));
-        let left = kept_or_deleted(tried(&foreign), Digest::ZERO, || fails_with(RvError::ActionProhibited));
+        let left = delete_if_unusable(test_result(&foreign), Digest::ZERO, || fails_with(RvError::ActionProhibited));
         let text = left.unwrap_err().to_string();
         assert!(text.contains("CKA_LOCAL") && text.contains(&Digest::ZERO.to_string()), "{text}");
     }
