@@ -4,7 +4,7 @@
 use redlatch_base::Ignore;
 use redlatch_base::Role;
 use redlatch_base::exit::chain;
-use redlatch_base::transport::{self, Failed, Tls};
+use redlatch_base::transport::{self, TransportFailure, Tls};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_tests::caller::Caller;
@@ -41,7 +41,7 @@ fn access<T>(call: &str, answer: Result<Response<T>, Status>) -> Access {
         Code::PermissionDenied | Code::Unauthenticated | Code::Unimplemented => Access::Closed,
         Code::InvalidArgument | Code::FailedPrecondition => Access::Open,
         // The handshake has failed.
-        _ if matches!(transport::failed(&status), Failed::NotTrusted(_)) => Access::Closed,
+        _ if matches!(transport::classify_failure(&status), TransportFailure::NotTrusted(_)) => Access::Closed,
         _ => panic!("{call}: {}", chain(&status)),
     }
 }

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_base::routine::Plan;
+use redlatch_base::routine::RoutinePlan;
 use redlatch_base::world;
 use redlatch_journal::decide::roster_after_step;
 use redlatch_journal::{Authority, majority};
@@ -74,7 +74,7 @@ pub(crate) async fn complete_joinings<E: Engine>(context: Arc<NodeContext<E>>) {
     let mut pending = Vec::new();
     let mut pending_since_size = 0;
     let mut waiting = WaitingChange::default();
-    let routine = context.routines.add(Plan::new("joining", "complete the joining of a node"), "");
+    let routine = context.routines.add(RoutinePlan::new("joining", "complete the joining of a node"), "");
     loop {
         world::sleep(world::poll_pause(POLL_INTERVAL)).await;
         let (steps, size) = context.raft.read(|state| (pending_steps(&state.authority), state.head().size));

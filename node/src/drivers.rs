@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use redlatch_base::Ignore;
-use redlatch_base::routine::Plan;
+use redlatch_base::routine::RoutinePlan;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::{Authority, Command, State, admit, decide};
 use redlatch_model::deadlines::{is_tick_due, ticks_on_demand};
@@ -108,7 +108,7 @@ async fn withhold_cosignatures<E: Engine>(context: Arc<NodeContext<E>>) {
 /// Latches the pending REDs while this node leads. Otherwise forwards them to the peers. So it is
 /// enough if the sentinel reaches any one node.
 async fn latch_or_forward_reds<E: Engine>(context: Arc<NodeContext<E>>) {
-    let routine = context.routines.add(Plan::new("latching", "record a RED"), "");
+    let routine = context.routines.add(RoutinePlan::new("latching", "record a RED"), "");
     loop {
         let Some(command) = context.pending_reds.command() else {
             routine.succeeded();
@@ -199,7 +199,7 @@ async fn request_ticks<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted: Arc
     let mut last_tick = None;
     let mut changed_at = Monotonic::now();
     let mut is_wanted = false;
-    let routine = context.routines.add(Plan::new("ticks", "advance the journal's time"), "");
+    let routine = context.routines.add(RoutinePlan::new("ticks", "advance the journal's time"), "");
     loop {
         let is_asked = world::timeout(POLL_INTERVAL, tick_wanted.notified()).await.is_ok();
         // Watch the tick's number rather than state time, which can stand still despite ticks, for example after the
@@ -251,7 +251,7 @@ fn ends_with_work<E: Engine>(context: &NodeContext<E>) -> bool {
 
 /// Aborts prepared transactions that can no longer commit. That frees their resources.
 async fn abort_void_transactions<E: Engine>(context: Arc<NodeContext<E>>) {
-    let routine = context.routines.add(Plan::new("aborts", "abort a void transaction"), "");
+    let routine = context.routines.add(RoutinePlan::new("aborts", "abort a void transaction"), "");
     loop {
         world::sleep(world::poll_pause(POLL_INTERVAL)).await;
         routine.note(propose_aborts(&context).await);

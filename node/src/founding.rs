@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use redlatch_base::Ignore;
 use redlatch_base::transport::{self, Dialer};
 use redlatch_base::{Role, server_type};
-use redlatch_link::founding::{self, Speaker};
+use redlatch_link::founding::{self, ConsentingParty};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
 use redlatch_proto::v1::founding_server::{Founding, FoundingServer};
@@ -47,7 +47,7 @@ pub(crate) struct Beginning<E: Engine> {
 
 struct Agreement {
     /// Signs this node's own word.
-    speaker: Speaker,
+    speaker: ConsentingParty,
     /// The words that this node has received.
     words: Mutex<FoundingWords>,
 }
@@ -61,7 +61,7 @@ impl<E: Engine> Beginning<E> {
         clock: WallClock,
     ) -> Beginning<E> {
         let agreement = bundle_digest.map(|bundle_digest| Agreement {
-            speaker: Speaker {
+            speaker: ConsentingParty {
                 scope: genesis.scope(),
                 party: format!("{}/{name}", Role::Node),
                 key: record_key.clone(),
@@ -89,7 +89,7 @@ impl<E: Engine> Beginning<E> {
         let speaker = self.agreement.as_ref().map(|it| it.speaker.clone());
         if let Some(speaker) = speaker {
             let is_empty = move || !self.has_begun();
-            founding::say_until_begun(dialer, peers, speaker, is_empty).await;
+            founding::send_consent_until_begun(dialer, peers, speaker, is_empty).await;
         }
     }
 
@@ -119,7 +119,7 @@ impl<E: Engine> Beginning<E> {
     /// Returns the parties that have not agreed. First adds this node's own word, which agrees while its log is empty.
     fn missing(&self, agreement: &Agreement) -> Vec<MissingWord> {
         let now_ms = self.clock.now_ms();
-        let own_word = agreement.speaker.word(!self.has_begun());
+        let own_word = agreement.speaker.sign_consent(!self.has_begun());
         // The words stay consistent after a panic elsewhere, so a poisoned lock is ignored.
         let words = agreement.words.lock();
         let mut words = words.unwrap_or_else(PoisonError::into_inner);

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use redlatch_base::routine::{Plan, Routine};
+use redlatch_base::routine::{RoutinePlan, Routine};
 use redlatch_journal::majority;
 use redlatch_store::Engine;
 use redlatch_types::NodeId;
 
 use crate::context::NodeContext;
 
-const PLAN: Plan = Plan { patience: Duration::from_secs(5), ..Plan::new("seats", "change the nodes") };
+const PLAN: RoutinePlan = RoutinePlan { patience: Duration::from_secs(5), ..RoutinePlan::new("seats", "change the nodes") };
 
 /// One change that waits. `redlatch status` shows it until this value is dropped.
 #[derive(Default)]

@@ -50,7 +50,7 @@ impl Reports {
     /// brains and operators can report faults. Reports of nodes, verifiers, sentinel and actuator are ignored, because
     /// they are not subjects.
     pub(crate) fn note(&self, caller: &PeerIdentity, report: v1::PartyReport, now: Monotonic) {
-        if caller.role.is_fixed() {
+        if caller.role.is_in_roster() {
             return;
         }
         let mut subjects = self.lock();

@@ -64,7 +64,7 @@ impl<E: Engine> AuthorityService<E> {
     fn caller<T>(&self, request: &Request<T>, access: Access) -> Result<PeerIdentity, Status> {
         let caller = transport::caller(request)?;
         // The fixed roles (node, verifier, sentinel, actuator) are not subjects, so they are never revoked.
-        if !caller.role.is_fixed() {
+        if !caller.role.is_in_roster() {
             self.0.raft.read(|state| access::check(&state.authority, &caller, access))?;
             self.0.reports.note_certificate(&caller, transport::caller_expiry_ms(request));
         }

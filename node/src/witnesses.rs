@@ -25,7 +25,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use redlatch_base::Ignore;
-use redlatch_base::keys::seal_when_able;
+use redlatch_base::keys::sign_until_success;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_link::accuse::accuse;
 use redlatch_proto::v1;
@@ -267,7 +267,7 @@ pub(crate) async fn report_fork<E: Engine>(context: Arc<NodeContext<E>>, parties
     let scope = context.raft.read(|state| state.authority.scope());
     if let Some(scope) = scope {
         let accusation = ForkReport::of(&other_head, &own_head);
-        accuse(&link, &seal_when_able(scope, &context.record_key, accusation).await).await;
+        accuse(&link, &sign_until_success(scope, &context.record_key, accusation).await).await;
     }
 }
 

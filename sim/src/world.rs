@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use madsim::net::NetSim;
 use madsim::runtime::{Handle, NodeHandle};
 use madsim::task::NodeId;
-use redlatch_base::transport::{self, Arrival, Fate};
+use redlatch_base::transport::{self, Arrival, DeliveryOutcome};
 use redlatch_base::world::{Monotonic, now_unix_ms, set_clock, sleep};
 use redlatch_store::SimDisk;
 
@@ -487,16 +487,16 @@ fn watch_calls(stage: Stage) {
     transport::watch(move |arrival| {
         let Arrival { caller, callee, method, sent } = arrival;
         if stage.half_open.loses(&caller.name, &callee.name) {
-            return Fate::Lost;
+            return DeliveryOutcome::Lost;
         }
         // `sent` is `None` for a message within a stream. The trace has one line for the stream, and none for these.
         let Some(sent) = sent else {
-            return Fate::Arrives;
+            return DeliveryOutcome::Arrives;
         };
         let after_us = u64::try_from(sent.elapsed().as_micros()).unwrap_or(u64::MAX);
         let hears = What::Hears { call: Word(method.to_owned()), from: Word(caller.name.clone()), after_us };
         stage.trace.add(stage.now_us(), &callee.name, hears);
-        Fate::Arrives
+        DeliveryOutcome::Arrives
     });
 }
 

@@ -205,7 +205,7 @@ impl Caller {
     pub fn leaves(&self, node: &str) -> Vec<Vec<u8>> {
         let nodes = self.only_node(node);
         self.run(async {
-            let mut stream = nodes.journal(0, false, STREAM_TIMEOUT).await.expect("a stream");
+            let mut stream = nodes.existing_leaves(0, STREAM_TIMEOUT).await.expect("a stream");
             let mut leaves = Vec::new();
             while let Some(leaf) = stream.message().await.expect("a leaf") {
                 assert_eq!(leaf.position, leaves.len() as u64, "leaves come in order");
@@ -225,7 +225,7 @@ impl Caller {
     pub fn state_digest(&self, node: &str) -> Option<(u64, Digest)> {
         let nodes = self.only_node(node);
         let request = v1::ClusterRequest { state_digest: true, ..v1::ClusterRequest::default() };
-        let shown = self.run(nodes.shown(node, request, Duration::from_secs(5)));
+        let shown = self.run(nodes.cluster_with(node, request, Duration::from_secs(5)));
         let state = shown.ok()?.state_digest.expect("it was asked for");
         let digest = state.digest.try_into().expect("32 bytes");
         Some((state.tree_size, Digest(digest)))

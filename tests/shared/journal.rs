@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use redlatch_journal::State;
-use redlatch_link::nodes::{CallError, Nodes, Retry, Submitted};
+use redlatch_link::nodes::{CallError, Nodes, Retry, SubmitOutcome};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Accepted, Event, Reply};
 use redlatch_types::policy::{Policy, RequiredSigners};
@@ -219,7 +219,7 @@ pub async fn submit(
     event: EventId,
     command: &[u8],
     within: Duration,
-) -> Result<Submitted, CallError> {
-    let again = Retry::ByKey(signer.subject().clone(), event);
+) -> Result<SubmitOutcome, CallError> {
+    let again = Retry::ByKey { subject: signer.subject().clone(), event };
     nodes.submit(command, &again, within, Duration::ZERO).await
 }

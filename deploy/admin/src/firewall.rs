@@ -26,7 +26,7 @@ use clap::Args;
 use futures::future::join_all;
 use redlatch_base::config::{self, Sources};
 use redlatch_base::file::{self, Access};
-use redlatch_base::transport::{Credentials, Dialer, Directory, Service, Tls};
+use redlatch_base::transport::{Credentials, Dialer, Directory, ListenerKind, Tls};
 use redlatch_base::{setup, world};
 use redlatch_client::answer::{Severity, Trouble};
 use redlatch_client::{ExitCode, Failure, rosters};
@@ -296,11 +296,11 @@ fn allowed_ports(
         let members = directory.addresses(service, configured).into_iter().filter(|(name, _)| !has_left(name));
         Vec::from_iter(members.filter_map(|(_, address)| host_and_port(&address)))
     };
-    let mut nodes = endpoints_of(Service::Node, &config.nodes);
+    let mut nodes = endpoints_of(ListenerKind::Node, &config.nodes);
     if roster.replacement().is_some() {
-        nodes.extend(endpoints_of(Service::Node, &BTreeMap::new()));
+        nodes.extend(endpoints_of(ListenerKind::Node, &BTreeMap::new()));
     }
-    let verifiers = endpoints_of(Service::Verifier, &BTreeMap::new());
+    let verifiers = endpoints_of(ListenerKind::Verifier, &BTreeMap::new());
     let new_sentinel = roster.sentinel_admission().and_then(|it| host_and_port(it.address.as_str()));
     // Only a sentinel calls the actuator, and only its configuration has the key `actuator`.
     let new_actuator = config.actuator.as_ref().and(roster.actuator_admission()).map(|it| it.peer_address.to_string());

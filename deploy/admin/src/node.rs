@@ -205,7 +205,7 @@ pub async fn await_rejoin(client: &Client, name: &str, wait: Duration) -> Result
         let in_force = client.in_force().await?;
         let node = find_node(&in_force, name)?;
         let (cluster_answer, is_quarantined) =
-            client.nodes.shown_or_quarantined(name, ClusterRequest::default(), NODE_TIMEOUT).await;
+            client.nodes.cluster_or_quarantined(name, ClusterRequest::default(), NODE_TIMEOUT).await;
         if is_quarantined && !has_ended_quarantine {
             if in_force.roster.voters().filter(|it| it.node_id != node.node_id).count() < 2 {
                 let text = format!("{name} can rejoin only beside two other voters");

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use redlatch_ballot::messages::GroupKeyPackage;
 use redlatch_base::Ignore;
-use redlatch_base::transport::{Dialer, Link, Service, TransportError};
+use redlatch_base::transport::{Dialer, Link, ListenerKind, TransportError};
 use redlatch_base::world::Monotonic;
 use redlatch_base::{PeerIdentity, Role, client_type, party, world};
 use redlatch_model::settings::PartyAddresses;
@@ -207,7 +207,7 @@ impl PartyClients {
         {
             *links = renamed;
         }
-        let mut addresses = self.dialer.directory().addresses(Service::Verifier, &self.configured);
+        let mut addresses = self.dialer.directory().addresses(ListenerKind::Verifier, &self.configured);
         addresses.retain(|name, _| roster.has_seat(name));
         let mut verifiers = self.verifiers();
         verifiers.retain(|id, links| addresses.get(id.as_str()) == Some(&links.address));

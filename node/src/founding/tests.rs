@@ -23,13 +23,13 @@ fn words(beginning: &Beginning<SimEngine>) -> Vec<Envelope> {
     let others = parties.filter(|it| it.name != "node/n1");
     let word = |party: redlatch_types::founding::FoundingParty| {
         let number = (0..=255).find(|n| key(*n).public_key() == party.key);
-        let speaker = Speaker {
+        let speaker = ConsentingParty {
             scope,
             party: party.name,
             key: key(number.expect("a key of the test world")),
             bundle_digest: BUNDLE,
         };
-        speaker.word(party.is_seat)
+        speaker.sign_consent(party.is_seat)
     };
     others.map(word).collect()
 }

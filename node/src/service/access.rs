@@ -28,7 +28,7 @@ pub(super) enum Access {
 pub(super) fn revoked<'a>(authority: &'a Authority, caller: &PeerIdentity) -> Option<&'a ClientIdentity> {
     let subjects = &authority.governance.as_ref()?.subjects;
     let subject = subjects.get(&caller.name.parse().ok()?)?;
-    (!caller.role.is_fixed() && subject.revoked_at.is_some()).then_some(subject)
+    (!caller.role.is_in_roster() && subject.revoked_at.is_some()).then_some(subject)
 }
 
 /// Refuses a revoked caller, unless `access` includes it.

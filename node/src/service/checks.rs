@@ -81,7 +81,7 @@ pub(super) fn checks<E: Engine>(
 /// A log can show code, so only persons, operators and subjects with the scope of its repository may read it.
 fn may_read_logs(authority: &Authority, caller: &PeerIdentity, repository: &Name) -> bool {
     let subject = authority.governance.as_ref().and_then(|it| it.enrolled(&caller.name.parse().ok()?));
-    !caller.role.is_fixed()
+    !caller.role.is_in_roster()
         && subject.is_some_and(|it| {
             matches!(it.actor_kind, ActorKind::Human | ActorKind::Operator) || it.scopes.contains(repository)
         })

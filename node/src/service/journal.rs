@@ -82,7 +82,7 @@ impl<E: Engine> LeafStream<E> {
             .leaves(self.next, self.next.saturating_add(LEAVES_PER_READ))
             .map_err(|fault| answer::storage_status(&fault))?;
         // Check the access after the read, so that the caller gets no leaf that follows its own revocation.
-        if !self.caller.role.is_fixed() {
+        if !self.caller.role.is_in_roster() {
             self.context.raft.read(|state| access::check(&state.authority, &self.caller, Access::Enrolled))?;
         }
         for leaf in leaves {

@@ -114,7 +114,7 @@ async fn expect_quarantine(world: &mut World, load: &Workload, node: u64, reason
     let (nodes, name) = (load.nodes(Role::Client, OFFICER, None), node_name(node));
     let answers = run_outside(world, async move {
         let is_denied = matches!(nodes.end_quarantine(&name, PAUSE).await, Err(CallError::Denied(_)));
-        let (shown, is_quarantined) = nodes.shown_or_quarantined(&name, v1::ClusterRequest::default(), PAUSE).await;
+        let (shown, is_quarantined) = nodes.cluster_or_quarantined(&name, v1::ClusterRequest::default(), PAUSE).await;
         is_denied && is_quarantined && format!("{shown:?}").contains(reason)
     });
     let is_as_expected = world.until("the node answers", STEP_TIMEOUT, |_| answers()).await?;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use redlatch_base::Role;
 use redlatch_base::world::{sleep, spawn};
-use redlatch_link::nodes::{CallError, Nodes, Retry, Submitted};
+use redlatch_link::nodes::{CallError, Nodes, Retry, SubmitOutcome};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Accepted, Reply};
 use redlatch_types::policy::RequiredSigners;
@@ -227,14 +227,14 @@ impl Workload {
         &self,
         agent: u64,
         key: EventId,
-        answer: Result<Submitted, CallError>,
+        answer: Result<SubmitOutcome, CallError>,
         promised: impl FnOnce(Accepted) -> Option<Promised>,
     ) -> Option<Promised> {
         let at_us = self.stage.now_us();
         let who = Who::Client(agent);
         let mut history = self.stage.history();
         match answer {
-            Ok(Submitted { reply: Reply::Accepted(accepted), leaves, receipt, .. }) => {
+            Ok(SubmitOutcome { reply: Reply::Accepted(accepted), leaves, receipt, .. }) => {
                 let position = (!leaves.is_empty()).then_some(leaves.start);
                 self.count(counter_name(&accepted));
                 self.stage.note(who, format_args!("{} at {position:?}", counter_name(&accepted)));
@@ -248,7 +248,7 @@ impl Workload {
                 }
                 promise
             }
-            Ok(Submitted { reply: Reply::Refused(refusal), .. }) => {
+            Ok(SubmitOutcome { reply: Reply::Refused(refusal), .. }) => {
                 self.stage.note(who, format_args!("refused: {refusal}"));
                 self.count("refused");
                 history.promises.nothing_happened(key);
@@ -285,7 +285,7 @@ fn draw_retry(agent: u64, key: EventId, rng: &mut Rng) -> Retry {
     match (rng.below(4), subject) {
         (0, _) => Retry::Never,
         (1, _) => Retry::SameAnswer,
-        (_, Some(subject)) => Retry::ByKey(subject, key),
+        (_, Some(subject)) => Retry::ByKey { subject, event: key },
         (_, None) => Retry::Never,
     }
 }

@@ -12,7 +12,7 @@ use redlatch_base::world::{now_unix_ms, sleep};
 use redlatch_base::{PeerIdentity, Role};
 use redlatch_journal::development::{Parties, genesis_at};
 use redlatch_kit::{ROOT, key, node_key, production};
-use redlatch_link::founding::{FoundingNode, Speaker};
+use redlatch_link::founding::{FoundingNode, ConsentingParty};
 use redlatch_model::settings::{DiskLimits, NodeSigningKeys, Timing};
 use redlatch_node::{NodeParts, NodeProcess};
 use redlatch_proto::answer::NoAnswer;
@@ -85,14 +85,14 @@ fn nodes(genesis: &Genesis, role: Role, name: &str) -> Vec<FoundingNode> {
 /// Says the party's word to all nodes.
 async fn say(nodes: &[FoundingNode], genesis: &Genesis, party: &FoundingParty, is_empty: bool) {
     let number = (0..=255).find(|n| key(*n).public_key() == party.key);
-    let speaker = Speaker {
+    let speaker = ConsentingParty {
         scope: genesis.scope(),
         party: party.name.clone(),
         key: key(number.expect("a key of the test world")),
         bundle_digest: BUNDLE,
     };
     for node in nodes {
-        node.say(&speaker.word(is_empty)).await.expect("received");
+        node.send_consent(&speaker.sign_consent(is_empty)).await.expect("received");
         sleep(Duration::from_millis(10)).await;
     }
 }
@@ -100,7 +100,7 @@ async fn say(nodes: &[FoundingNode], genesis: &Genesis, party: &FoundingParty, i
 /// The parties that a node still waits for, once the nodes have agreed among themselves.
 async fn missing_parties(node: &FoundingNode) -> Vec<String> {
     for _ in 0..ROUNDS_MAX {
-        if let Ok(answer) = node.words().await {
+        if let Ok(answer) = node.missing_consents().await {
             let missing: Vec<String> = answer.missing.into_iter().map(|it| it.party).collect();
             if !missing.iter().any(|party| party.starts_with("node/")) {
                 return missing;
@@ -140,7 +140,7 @@ async fn found(genesis: Arc<Genesis>) {
     }
     for node in &operator {
         let mut rounds = 0;
-        while !node.words().await.is_ok_and(|it| it.begun) {
+        while !node.missing_consents().await.is_ok_and(|it| it.begun) {
             rounds += 1;
             assert!(rounds < ROUNDS_MAX, "{} has no journal", node.name);
             sleep(Duration::from_millis(500)).await;

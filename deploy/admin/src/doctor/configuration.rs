@@ -12,7 +12,7 @@ use futures::future::join_all;
 use redlatch_base::Ignore;
 use redlatch_base::config::{self, ENV_PREFIX, Sources};
 use redlatch_base::exit::ExitCode;
-use redlatch_base::transport::{Credentials, Dialer, Service, Tls};
+use redlatch_base::transport::{Credentials, Dialer, ListenerKind, Tls};
 use redlatch_base::{PeerIdentity, Role, setup, world};
 use redlatch_client::{Client, ClientConfig, Failure};
 use redlatch_link::nodes::rosters;
@@ -303,9 +303,9 @@ impl Configuration {
         peers.retain(|it| !rosters.has_removed(&it.name));
         for (key, role) in self.kind.calls {
             let service = match (role, *key) {
-                (Role::Node, "peers") => Service::Peer,
-                (Role::Node, _) => Service::Node,
-                (Role::Verifier, "verifiers" | "peers") => Service::Verifier,
+                (Role::Node, "peers") => ListenerKind::Peer,
+                (Role::Node, _) => ListenerKind::Node,
+                (Role::Verifier, "verifiers" | "peers") => ListenerKind::Verifier,
                 _ => continue,
             };
             for (name, address) in credentials.directory().addresses(service, &BTreeMap::new()) {
@@ -329,7 +329,7 @@ impl Configuration {
             rosters::follow(&dialer, &addresses("nodes"), &mut chain, ROSTER_TIMEOUT).await.ok()?;
             return Some(chain);
         }
-        let mut peers = credentials.directory().addresses(Service::Peer, &addresses("peers"));
+        let mut peers = credentials.directory().addresses(ListenerKind::Peer, &addresses("peers"));
         // Also ask the node on this host. If all its peers have moved, only this node knows their new addresses.
         if let Some(own_address) = self.content["listen"]["peers"].as_str() {
             peers.insert(credentials.identity().name.as_str().to_owned(), own_address.to_owned());
@@ -355,7 +355,7 @@ impl Configuration {
 /// have replaced that node's key. So the caller must verify each proof.
 async fn links_of_peer(dialer: &Dialer, name: &str, address: &str) -> Option<Vec<Vec<u8>>> {
     let peer = PeerIdentity::new(dialer.identity().organism, Role::Node, name).ok()?;
-    let link = dialer.unverified_line(address, &peer).ok()?;
+    let link = dialer.unverified_channel(address, &peer).ok()?;
     let mut client = PeerClient::with_interceptor(link.channel(), link.interceptor());
     let answer = world::timeout(ROSTER_TIMEOUT, client.chain(ChainRequest::default())).await;
     Some(answer.ok()?.ok()?.into_inner().links)

@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use redlatch_base::validity::{Health, Validity};
+use redlatch_base::validity::{CertificateHealth, Validity};
 use redlatch_client::Failure;
 use redlatch_client::answer::{Severity, Trouble};
 use redlatch_types::limits::CLOCK_SKEW_MS_MAX;
@@ -169,9 +169,9 @@ fn certificate(facts: &HostFacts, now_ms: u64) -> Option<Trouble> {
     const NEXT: &str = "have the holder of the authority run `redlatch certificate issue`, then run `redlatch \
                         certificate install` here";
     let (severity, text) = match facts.certificate.as_ref()?.health(now_ms) {
-        Health::Good => return None,
-        Health::Warning(text) => (Severity::Soon, text),
-        Health::Expired(text) => (Severity::Broken, text),
+        CertificateHealth::Good => return None,
+        CertificateHealth::Warning(text) => (Severity::Soon, text),
+        CertificateHealth::Expired(text) => (Severity::Broken, text),
     };
     Some(trouble(facts, severity, format!("certificate: {text}"), NEXT))
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use redlatch_base::exit::ProcessError;
 use redlatch_base::party::meet;
-use redlatch_base::transport::{Credentials, Dialer, Failed, Link, failed, status_text};
+use redlatch_base::transport::{Credentials, Dialer, TransportFailure, Link, classify_failure, status_text};
 use redlatch_base::{PeerIdentity, Role, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::authority_client::AuthorityClient;
@@ -121,13 +121,13 @@ fn skew_ms(asked_ms: u64, now_ms: u64, peer_clock_ms: u64) -> i64 {
 }
 
 fn contact_from_status(status: &Status) -> PeerContact {
-    match failed(status) {
-        Failed::NotTrusted(reason) => PeerContact::NotTrusted { text: reason.to_string(), next: reason.hint() },
-        Failed::NeverConnected => PeerContact::Silent(status_text(status)),
+    match classify_failure(status) {
+        TransportFailure::NotTrusted(reason) => PeerContact::NotTrusted { text: reason.to_string(), next: reason.hint() },
+        TransportFailure::NeverConnected => PeerContact::Silent(status_text(status)),
         // A status with a source comes from the transport. One without a source is the peer's refusal, which is an
         // answer.
-        Failed::CutOff if status.source().is_some() => PeerContact::Silent(status_text(status)),
-        Failed::CutOff => PeerContact::Answered { build_id: None, clock_skew_ms: None },
+        TransportFailure::CutOff if status.source().is_some() => PeerContact::Silent(status_text(status)),
+        TransportFailure::CutOff => PeerContact::Answered { build_id: None, clock_skew_ms: None },
     }
 }
 

@@ -14,7 +14,7 @@ use rcgen::{
     KeyPair, KeyUsagePurpose, PublicKeyData, SanType, date_time_ymd,
 };
 use redlatch_base::PeerIdentity;
-use redlatch_base::certificate::Leaf;
+use redlatch_base::certificate::ProcessCertificate;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
 use redlatch_client::Failure;
@@ -73,7 +73,7 @@ impl CertificateAuthority {
         let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(|error| failed(&error))?;
         let certificate = params.signed_by(&key, &self.0);
         let certificate = certificate.map_err(|error| failed(&error))?;
-        let leaf = Leaf::parse(certificate.der()).map_err(|error| failed(&error))?;
+        let leaf = ProcessCertificate::parse(certificate.der()).map_err(|error| failed(&error))?;
         file::create_private_folder(folder)?;
         let pem = certificate.pem();
         file::create_file(&folder.join("tls.pem"), pem.as_bytes(), Access::Public)?;

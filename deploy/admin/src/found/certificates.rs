@@ -6,7 +6,7 @@ use std::fmt::Display;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use rcgen::SubjectPublicKeyInfo;
-use redlatch_base::certificate::{End, Leaf};
+use redlatch_base::certificate::{ConnectionEnd, ProcessCertificate};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::{PeerIdentity, Role, world};
 use redlatch_client::Failure;
@@ -111,9 +111,9 @@ pub(super) fn check(
     organism: OrganismId,
     party: &Enrolment,
     certificate: &[u8],
-) -> Result<Leaf, Failure> {
+) -> Result<ProcessCertificate, Failure> {
     let expected = identity(organism, party)?;
-    let issued = Leaf::issued_by(authority, certificate).map_err(|error| wrong(party, &error))?;
+    let issued = ProcessCertificate::issued_by(authority, certificate).map_err(|error| wrong(party, &error))?;
     let leaf = issued.ok_or_else(|| wrong(party, &"another authority has issued it"))?;
     if leaf.identity != expected {
         let found = &leaf.identity;
@@ -122,7 +122,7 @@ pub(super) fn check(
     if leaf.spki != Digest::of(&public_key(party)?) {
         return Err(wrong(party, &"it is for another key"));
     }
-    if !leaf.usable_by(End::Client) || !leaf.usable_by(End::Server) {
+    if !leaf.usable_by(ConnectionEnd::Client) || !leaf.usable_by(ConnectionEnd::Server) {
         let text = "it lacks the extended key usage clientAuth or serverAuth";
         return Err(wrong(party, &text));
     }

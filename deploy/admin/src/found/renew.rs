@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use redlatch_base::certificate::Leaf;
+use redlatch_base::certificate::ProcessCertificate;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
 use redlatch_base::transport::{Credentials, Tls, read_certificate};
@@ -173,7 +173,7 @@ fn reload_command(configuration: &Configuration) -> Option<String> {
 }
 
 /// Refuses a certificate that the running process would refuse at its reload, or that is no newer than the old one.
-fn check(path: &Path, new: &Leaf, old: &Leaf, tls: &Tls, now_ms: u64) -> Result<(), Failure> {
+fn check(path: &Path, new: &ProcessCertificate, old: &ProcessCertificate, tls: &Tls, now_ms: u64) -> Result<(), Failure> {
     let refuse = |why: &str, hint: &str| {
         let text = format!("{} {why}", path.display());
         Err(Failure::new(ExitCode::Refused, text).hint(hint))

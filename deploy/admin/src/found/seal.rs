@@ -94,7 +94,7 @@ pub fn seal(request: &Seal) -> Result<Vec<PathBuf>, Failure> {
         return Err(Failure::new(ExitCode::Usage, "a key in a token cannot be sealed")
             .hint("seal its PIN with systemd-creds, and pass it with LoadCredentialEncrypted=token.pin"));
     }
-    let contents = files.iter().map(|(name, plain)| sealed::seal(plain, name, &request.pcrs));
+    let contents = files.iter().map(|(name, plain)| sealed::encrypt(plain, name, &request.pcrs));
     let contents: Vec<Vec<u8>> = contents.collect::<Result<_, _>>()?;
     let mut text = "# From `redlatch key seal`. Each line replaces a credential of the unit.\n[Service]\n".to_owned();
     for ((name, plain), content) in files.iter().zip(contents) {
@@ -119,7 +119,7 @@ pub fn seal(request: &Seal) -> Result<Vec<PathBuf>, Failure> {
 /// then stay.
 pub fn unseal(place: &Place) -> Result<Vec<PathBuf>, Failure> {
     let Secrets { files, drop_in } = place.secrets()?;
-    files.iter().filter(|(_, plain)| sealed::opens(plain)).try_for_each(|(_, plain)| sealed::compare(plain))?;
+    files.iter().filter(|(_, plain)| sealed::can_decrypt(plain)).try_for_each(|(_, plain)| sealed::compare(plain))?;
     for (_, plain) in &files {
         // This unseals the key: `read_private` opens the sealed file if that has replaced the plain one.
         file::replace_file(plain, &file::read_private(plain)?, Access::Private)?;

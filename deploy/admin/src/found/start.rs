@@ -24,7 +24,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::{FoundingAnswer, State};
 use redlatch_client::client::time_limit;
 use redlatch_client::{Client, Failure, Reporter, status};
-use redlatch_link::founding::{FoundingNode, Speaker};
+use redlatch_link::founding::{FoundingNode, ConsentingParty};
 use redlatch_proto::v1::WordsResponse;
 use redlatch_types::founding::{Objection, parties};
 use redlatch_types::records::FoundingConsent;
@@ -99,12 +99,12 @@ pub async fn agree(client: &Client, request: &Agree) -> Result<FoundingAnswer, F
         bundle.fingerprint()
     ));
     let speaker =
-        Speaker { scope: bundle.genesis.scope(), party: person.name.clone(), key, bundle_digest: bundle.digest() };
+        ConsentingParty { scope: bundle.genesis.scope(), party: person.name.clone(), key, bundle_digest: bundle.digest() };
     // Only a seat can declare that its store is empty.
     let is_empty = false;
-    let word = speaker.word(is_empty);
+    let word = speaker.sign_consent(is_empty);
     let nodes = client.founding_nodes()?;
-    let replies = join_all(nodes.iter().map(|node| node.say(&word))).await;
+    let replies = join_all(nodes.iter().map(|node| node.send_consent(&word))).await;
     let mut first_error = None;
     for (node, result) in nodes.iter().zip(&replies) {
         if let Err(status) = result {
@@ -174,7 +174,7 @@ async fn begin(bundle: &Bundle, nodes: &[FoundingNode], until: Monotonic, report
 
 /// Asks every node who has not agreed.
 async fn ask(nodes: &[FoundingNode]) -> Answers {
-    let answers = join_all(nodes.iter().map(FoundingNode::words)).await;
+    let answers = join_all(nodes.iter().map(FoundingNode::missing_consents)).await;
     let names = nodes.iter().map(|it| it.name.clone());
     names.zip(answers).collect()
 }
@@ -194,7 +194,7 @@ async fn forward_words(nodes: &[FoundingNode], answers: &Answers) {
         };
         let envelopes = words.iter().map(|word| Envelope::from_canonical(word));
         for word in envelopes.flatten().filter(is_missing) {
-            node.say(&word).await.ignore("the next round shows that the node still lacks the word");
+            node.send_consent(&word).await.ignore("the next round shows that the node still lacks the word");
         }
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::Duration;
 
-use redlatch_base::routine::Plan;
+use redlatch_base::routine::RoutinePlan;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_brain_memory::{Brain, Caller, Error};
 use redlatch_brain_model::garden::{Garden, Survey};
@@ -26,8 +26,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const REPEAT_TIME: Duration = Duration::from_secs(10 * 60);
 
 /// Counting in large repositories takes long.
-const PLAN: Plan =
-    Plan { silence_max: Some(Duration::from_hours(2)), ..Plan::new("gardening", "count what has gone stale") };
+const PLAN: RoutinePlan =
+    RoutinePlan { silence_max: Some(Duration::from_hours(2)), ..RoutinePlan::new("gardening", "count what has gone stale") };
 
 /// What the counts depend on.
 #[derive(Clone, Default, PartialEq)]

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use redlatch_base::routine::Plan;
+use redlatch_base::routine::RoutinePlan;
 use redlatch_base::world::Monotonic;
 use redlatch_service::diagnostics::{
     Condition, CounterName, Diagnostics, Gauge, GaugeName, Histogram, HistogramName, Registry,
@@ -28,7 +28,7 @@ const OLDEST_WAIT: GaugeName = GaugeName::new("redlatch_brain_oldest_wait_millis
 const WAIT_BUCKETS: &[f64] = &[0.01, 0.1, 1.0, 5.0, 15.0, 60.0, 300.0, 900.0];
 
 /// An idle service ends no rounds.
-const PLAN: Plan = Plan { silence_max: Some(Duration::MAX), ..Plan::new("brains", "keep its snapshots current") };
+const PLAN: RoutinePlan = RoutinePlan { silence_max: Some(Duration::MAX), ..RoutinePlan::new("brains", "keep its snapshots current") };
 
 /// The name of a troubled state, and the test whether a brain is in that state.
 type Trouble = (&'static str, fn(&Status) -> bool);

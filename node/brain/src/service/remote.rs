@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use redlatch_base::transport::{self, Failed, Link};
+use redlatch_base::transport::{self, TransportFailure, Link};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_brain_graph::IndexedRepository;
 use redlatch_brain_memory::{is_write, receive, sign};
@@ -88,8 +88,8 @@ async fn send(link: &Link, repository: &str, request: &Request, min_revision: u6
 /// The failure for a call that got no answer. A write's outcome is then unknown, unless it certainly had no effect.
 fn unreached(status: &Status, is_write: bool) -> Failure {
     let text = format!("the brain does not answer: {}", transport::status_text(status));
-    match (NoAnswer::of(status), transport::failed(status)) {
-        (None, Failed::NotTrusted(reason)) => reason.into(),
+    match (NoAnswer::of(status), transport::classify_failure(status)) {
+        (None, TransportFailure::NotTrusted(reason)) => reason.into(),
         (Some(NoAnswer::Denied), _) => Failure::new(ExitCode::Refused, text),
         (None, _) if is_write => {
             Failure::new(ExitCode::Indeterminate, text).hint("the write may have happened: look before you repeat it")

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::flaw::{Addresses, Flaw};
-use redlatch_base::routine::Plan;
+use redlatch_base::routine::RoutinePlan;
 use redlatch_base::transport::{self, Credentials};
 use redlatch_base::{Role, setup, world};
 use redlatch_brain_memory::BACKUP_BYTES_MAX;
@@ -30,7 +30,7 @@ use super::watch::Watch;
 
 /// How often changed records are copied to the backup.
 const BACKUP_INTERVAL: Duration = Duration::from_secs(10);
-const BACKUP_PLAN: Plan = Plan::new("backup", "back up its records");
+const BACKUP_PLAN: RoutinePlan = RoutinePlan::new("backup", "back up its records");
 /// The most calls that one subject may have open at the same time.
 const CALLS_PER_CALLER_MAX: usize = 32;
 

@@ -19,7 +19,7 @@ pub(crate) mod watch;
 use std::path::Path;
 
 use redlatch_base::world;
-use redlatch_link::nodes::Submitted;
+use redlatch_link::nodes::SubmitOutcome;
 use redlatch_link::spelling::ref_name_flaw;
 use redlatch_types::event::Accepted;
 use redlatch_types::limits::{INTENT_TTL_MS_MAX, PROOF_TEST_EVERY_MS};
@@ -128,7 +128,7 @@ pub(crate) async fn submit(
     mut proposal: ActionProposal,
     request: &Request,
     ttl_s: u64,
-) -> Result<Submitted, Failure> {
+) -> Result<SubmitOutcome, Failure> {
     let resource = proposal.payload.resource().id();
     let resource_state = client.ask(async |left| client.nodes.resource(resource, left).await);
     let resource_state = resource_state.await?;
@@ -176,7 +176,7 @@ async fn withdraw(
 }
 
 /// The result of a command, or its refusal.
-fn result(submitted: Submitted, event: EventId) -> Result<answer::Submitted, Failure> {
+fn result(submitted: SubmitOutcome, event: EventId) -> Result<answer::Submitted, Failure> {
     let entry = submitted.entry;
     let leaves = submitted.leaves.clone();
     let accepted = submitted.accepted().map_err(refused)?;
@@ -192,8 +192,8 @@ fn result(submitted: Submitted, event: EventId) -> Result<answer::Submitted, Fai
         intent,
         event_id: event,
         position: position.map(Decimal),
-        term: entry.map(|(term, _)| term.into()),
-        index: entry.map(|(_, index)| index.into()),
+        term: entry.map(|it| it.term.into()),
+        index: entry.map(|it| it.index.into()),
     })
 }
 

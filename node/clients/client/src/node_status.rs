@@ -116,7 +116,7 @@ pub(crate) async fn ask_nodes(
     let nodes = &client.nodes;
     let within = client.left().min(NODE_TIMEOUT);
     let request = v1::ClusterRequest { state_digest, ..v1::ClusterRequest::default() };
-    let questions = nodes.members().map(|it| nodes.shown_or_quarantined(&it.name, request.clone(), within));
+    let questions = nodes.members().map(|it| nodes.cluster_or_quarantined(&it.name, request.clone(), within));
     join_all(questions).await.into_iter().unzip()
 }
 

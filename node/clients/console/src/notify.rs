@@ -203,7 +203,7 @@ impl Webhook {
         let signature = sign(&self.key, &message.id, &timestamp, &message.body);
         let headers =
             [("webhook-id", message.id.clone()), ("webhook-timestamp", timestamp), ("webhook-signature", signature)];
-        let sending = self.service.tell(&headers, message.body.clone());
+        let sending = self.service.post_for_status(&headers, message.body.clone());
         let status = world::timeout(ATTEMPT_TIMEOUT, sending).await;
         let status = status
             .map_err(|_| "the webhook did not answer in time".to_owned())?

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use redlatch_base::routine::{Plan, Routines};
+use redlatch_base::routine::{RoutinePlan, Routines};
 use redlatch_base::validity::Validity;
 use redlatch_base::world;
 use redlatch_proto::v1;
@@ -14,8 +14,8 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(20);
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A routine that has rounds only when something happens.
-pub(crate) const fn on_demand(name: &'static str, task: &'static str) -> Plan {
-    Plan { silence_max: Some(Duration::MAX), ..Plan::new(name, task) }
+pub(crate) const fn on_demand(name: &'static str, task: &'static str) -> RoutinePlan {
+    RoutinePlan { silence_max: Some(Duration::MAX), ..RoutinePlan::new(name, task) }
 }
 
 /// Runs work whose end must not end the console.
@@ -26,7 +26,7 @@ pub(crate) async fn then_rest(work: impl Future) -> ! {
 
 /// Watches the certificate that browsers get, and reports the overdue routines. Only an operator's report counts.
 pub(crate) async fn report(common: Common, routines: Routines, served: Option<Validity>) -> ! {
-    let certificate = routines.add(Plan { patience: Duration::ZERO, ..Plan::new("site", "") }, "");
+    let certificate = routines.add(RoutinePlan { patience: Duration::ZERO, ..RoutinePlan::new("site", "") }, "");
     loop {
         certificate.note(served.as_ref().map_or(Ok(()), |it| check_certificate(it, world::now_unix_ms())));
         let faults = routines.faults();

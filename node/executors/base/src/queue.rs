@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use redlatch_base::routine::{Plan, Routine, Routines};
+use redlatch_base::routine::{RoutinePlan, Routine, Routines};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::carrier::{Carrier, GatedRepository};
 use redlatch_client::{Failure, Progress, Reporter};
@@ -24,8 +24,8 @@ use crate::{config, receipts};
 /// How often the gate's files and the login of a forge are read again.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
 
-const PLAN: Plan =
-    Plan { patience: Duration::from_secs(20), is_blocking: true, ..Plan::new("queue", "carry landing requests") };
+const PLAN: RoutinePlan =
+    RoutinePlan { patience: Duration::from_secs(20), is_blocking: true, ..RoutinePlan::new("queue", "carry landing requests") };
 
 /// Where a repository is.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub async fn carry(
     open: impl FnMut() -> Result<GatedRepository, GateError> + Clone + Send + 'static,
     stopped: impl Future<Output = ()> + Send + 'static,
 ) {
-    let add = |plan| routines.add(Plan { quotes_servers: home == Home::Forge, ..plan }, repository.as_str());
+    let add = |plan| routines.add(RoutinePlan { quotes_servers: home == Home::Forge, ..plan }, repository.as_str());
     let publishing = add(receipts::PLAN);
     let carrying = add(PLAN);
     let reports = Box::pin(report(config.clone(), repository.clone(), routines));

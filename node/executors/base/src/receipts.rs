@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use redlatch_base::exit;
-use redlatch_base::routine::{Plan, Routine};
+use redlatch_base::routine::{RoutinePlan, Routine};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::audit::Publisher;
@@ -21,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How often the receipts' ref is checked for damage, and the gate's files and the login of a forge are read again.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(60);
 
-pub(crate) const PLAN: Plan = Plan::new("publishing", "publish receipts");
+pub(crate) const PLAN: RoutinePlan = RoutinePlan::new("publishing", "publish receipts");
 
 /// Publishes receipts, and never returns.
 ///

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use redlatch_base::Ignore;
 use redlatch_base::exit::{ExitCode, Failure};
-use redlatch_base::routine::{Plan, Routine};
+use redlatch_base::routine::{RoutinePlan, Routine};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_gate::GateError;
 use redlatch_service::build_alarm::BuildAlarm;
@@ -32,7 +32,7 @@ pub const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// How often the roster and the gate's files are read again.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
 /// A disconnected relay reloads nothing, so this routine may be silent.
-const RELOADING: Plan = Plan { silence_max: Some(Duration::MAX), ..Plan::new("reloading", "") };
+const RELOADING: RoutinePlan = RoutinePlan { silence_max: Some(Duration::MAX), ..RoutinePlan::new("reloading", "") };
 
 /// The signals and the diagnostics of one process.
 pub struct Shell {
@@ -56,7 +56,7 @@ impl Shell {
     }
 
     /// Creates a loop for a loaded gate. `/readyz` shows the result of its last round.
-    pub fn rounds(&self, plan: Plan, config: &Path, loaded: &LoadedGate) -> Rounds {
+    pub fn rounds(&self, plan: RoutinePlan, config: &Path, loaded: &LoadedGate) -> Rounds {
         self.handle().rounds(plan, config, loaded)
     }
 
@@ -114,7 +114,7 @@ impl ShellHandle {
     }
 
     /// Like [`Shell::rounds`].
-    pub fn rounds(&self, plan: Plan, config: &Path, loaded: &LoadedGate) -> Rounds {
+    pub fn rounds(&self, plan: RoutinePlan, config: &Path, loaded: &LoadedGate) -> Rounds {
         diagnostics::disk::watch(&self.diagnostics, &loaded.state);
         let realm = loaded.gate.identity().repository.to_string();
         let readiness = &self.diagnostics.readiness;

@@ -13,7 +13,7 @@ use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use redlatch_base::Ignore;
 use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::{ExitCode, Failure};
-use redlatch_base::routine::Plan;
+use redlatch_base::routine::RoutinePlan;
 use redlatch_base::transport::{self, Credentials, Limits};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_base::{Role, private_memory, setup};
@@ -213,7 +213,7 @@ pub async fn serve(gate_config: &Path) -> Result<(), Failure> {
         open: shell.diagnostics.metrics.gauge(OPEN, "Committed calls without an outcome.", &[]),
         subjects_asked: None,
     };
-    let rounds = shell.rounds(Plan::new("calls", "run calls"), gate_config, &loaded);
+    let rounds = shell.rounds(RoutinePlan::new("calls", "run calls"), gate_config, &loaded);
     let realm = loaded.gate.identity().repository.clone();
     let reports = report(gate_config.to_owned(), realm, shell.diagnostics.readiness.routines().clone());
     let addresses = loaded.diagnostics.clone();

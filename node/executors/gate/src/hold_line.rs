@@ -21,7 +21,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use redlatch_base::transport::{self, Dialer, Failed, Link};
+use redlatch_base::transport::{self, Dialer, TransportFailure, Link};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_base::{PeerIdentity, Role};
 use redlatch_journal::IndexKey;
@@ -218,9 +218,9 @@ impl Gate {
 
 /// A rejected certificate is a permanent error. Anything else may work later.
 fn call_error(status: &tonic::Status) -> GateError {
-    match transport::failed(status) {
-        Failed::NotTrusted(reason) => GateError::Failed(reason.into()),
-        Failed::NeverConnected | Failed::CutOff => missing_answer(&transport::status_text(status)),
+    match transport::classify_failure(status) {
+        TransportFailure::NotTrusted(reason) => GateError::Failed(reason.into()),
+        TransportFailure::NeverConnected | TransportFailure::CutOff => missing_answer(&transport::status_text(status)),
     }
 }
 

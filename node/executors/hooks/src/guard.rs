@@ -16,7 +16,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use redlatch_base::exit::Failure;
-use redlatch_base::routine::{Plan, Routine};
+use redlatch_base::routine::{RoutinePlan, Routine};
 use redlatch_base::world;
 use redlatch_executor::config::LoadedGate;
 use redlatch_executor::sentinel::{Sentinel, drift_text};
@@ -65,9 +65,9 @@ impl Guard {
         let unknown = "git has not been probed yet";
         Guard {
             probes: Probes::new(routines),
-            surveying: routines.add(Plan::new("survey", "compare the branches with the journal"), &name),
-            pruning: routines.add(Plan::new("pruning", "delete unused refs and archive logs"), &name),
-            signalling: routines.add(Plan::new("signal", ""), &name),
+            surveying: routines.add(RoutinePlan::new("survey", "compare the branches with the journal"), &name),
+            pruning: routines.add(RoutinePlan::new("pruning", "delete unused refs and archive logs"), &name),
+            signalling: routines.add(RoutinePlan::new("signal", ""), &name),
             name,
             ready: diagnostics.readiness.condition("git", unknown),
             is_asked: diagnostics.metrics.gauge(IS_ASKED, help, &[]),

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use redlatch_base::Ignore;
 use redlatch_base::exit::Failure;
-use redlatch_base::routine::{Plan, Routine};
+use redlatch_base::routine::{RoutinePlan, Routine};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::carrier::{GatedRepository, RefMover};
 use redlatch_executor::config::LoadedGate;
@@ -103,8 +103,8 @@ pub(crate) async fn run(config: &Path, repository: &Path) -> Result<(), Failure>
     let diagnostics = &shell.diagnostics;
     let routines = diagnostics.readiness.routines();
     let queue = carry(config.to_owned(), name.clone(), Home::Here, routines.clone(), open_repository, stopped);
-    let settling = routines.add(Plan::new("settling", "settle claims and rollbacks"), name.as_str());
-    let following = routines.add(Plan::new("following", "follow the roster"), name.as_str());
+    let settling = routines.add(RoutinePlan::new("settling", "settle claims and rollbacks"), name.as_str());
+    let following = routines.add(RoutinePlan::new("following", "follow the roster"), name.as_str());
     let nodes = diagnostics.readiness.condition("nodes", "no majority of the nodes has listed the open rollbacks yet");
     let mut guard = Guard::new(diagnostics, name.to_string());
     let validity = configured.credentials.validity();

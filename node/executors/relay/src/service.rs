@@ -26,7 +26,7 @@ use futures::future::{FutureExt, LocalBoxFuture, select};
 use futures::stream::{FuturesUnordered, StreamExt};
 use redlatch_base::Ignore;
 use redlatch_base::exit::{ExitCode, Failure};
-use redlatch_base::routine::{Plan, Routine};
+use redlatch_base::routine::{RoutinePlan, Routine};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::health::RELAY_UNREACHED;
 use redlatch_executor::config::{self, LoadedGate};
@@ -57,16 +57,16 @@ const RULES_RESERVE_PERCENT: u64 = 5;
 /// The refs that the relay looks at.
 const SURVEYED: [&str; 3] = ["refs/heads/", "refs/tags/", "refs/redlatch/"];
 
-const fn on_forge(name: &'static str, task: &'static str) -> Plan {
-    Plan { quotes_servers: true, ..Plan::new(name, task) }
+const fn on_forge(name: &'static str, task: &'static str) -> RoutinePlan {
+    RoutinePlan { quotes_servers: true, ..RoutinePlan::new(name, task) }
 }
 
-const LANDINGS: Plan = Plan { is_blocking: true, ..on_forge("landings", "move branches") };
+const LANDINGS: RoutinePlan = RoutinePlan { is_blocking: true, ..on_forge("landings", "move branches") };
 /// With many repositories, or under the forge's rate limit, these routines pause for a long time.
-const SURVEY: Plan = Plan { silence_max: Some(Duration::from_secs(2 * 3_600)), ..on_forge("forge", "") };
-const PULL_REQUESTS: Plan = Plan { name: "requests", task: "follow a pull request", ..SURVEY };
-const TOKEN: Plan = Plan { patience: Duration::ZERO, silence_max: Some(Duration::MAX), ..on_forge("token", "") };
-const PRUNING: Plan = Plan { name: "pruning", task: "delete unused refs and archive logs", ..SURVEY };
+const SURVEY: RoutinePlan = RoutinePlan { silence_max: Some(Duration::from_secs(2 * 3_600)), ..on_forge("forge", "") };
+const PULL_REQUESTS: RoutinePlan = RoutinePlan { name: "requests", task: "follow a pull request", ..SURVEY };
+const TOKEN: RoutinePlan = RoutinePlan { patience: Duration::ZERO, silence_max: Some(Duration::MAX), ..on_forge("token", "") };
+const PRUNING: RoutinePlan = RoutinePlan { name: "pruning", task: "delete unused refs and archive logs", ..SURVEY };
 
 /// Claims without an outcome, and rollbacks that are not done. Labels: `repository`.
 const UNSETTLED: GaugeName = GaugeName::new("redlatch_relay_unsettled_count");
@@ -282,7 +282,7 @@ impl RepositoryContext {
         self.diagnostics.metrics.gauge(name, help, &[("repository", &self.name)])
     }
 
-    fn routine(&self, plan: Plan) -> Routine {
+    fn routine(&self, plan: RoutinePlan) -> Routine {
         self.diagnostics.readiness.routines().add(plan, &self.name)
     }
 

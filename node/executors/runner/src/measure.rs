@@ -11,7 +11,7 @@ use std::sync::Once;
 use std::time::Duration;
 
 use redlatch_base::Ignore;
-use redlatch_base::routine::Plan;
+use redlatch_base::routine::RoutinePlan;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::in_force::InForce;
 use redlatch_client::runner::Measurer;
@@ -30,7 +30,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const PROBE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A runner that the evidence rule does not list ends no rounds.
-const PLAN: Plan = Plan { silence_max: Some(Duration::MAX), ..Plan::new("measuring", "measure agents") };
+const PLAN: RoutinePlan = RoutinePlan { silence_max: Some(Duration::MAX), ..RoutinePlan::new("measuring", "measure agents") };
 
 /// 1 while the runner cannot measure, or cannot report to the sentinel. See docs/operate/runner.md#measurements.
 const FAILING: GaugeName = GaugeName::new("redlatch_runner_is_measuring_failed");

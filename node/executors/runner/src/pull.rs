@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use redlatch_base::routine::{Plan, Routine};
+use redlatch_base::routine::{RoutinePlan, Routine};
 use redlatch_base::world::{self, JoinHandle, Monotonic};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1;
@@ -28,7 +28,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// Replaces `SKIP_TIME` after the first failure of a check, which may be an accident.
 const FIRST_SKIP_TIME: Duration = Duration::from_secs(2);
 /// Overdue while a check has failed twice without a result. The failures say nothing about its commit.
-const CHECKS: Plan = Plan { patience: Duration::ZERO, quotes_servers: true, ..Plan::new("checks", "run a check") };
+const CHECKS: RoutinePlan = RoutinePlan { patience: Duration::ZERO, quotes_servers: true, ..RoutinePlan::new("checks", "run a check") };
 /// How long a worker or reviewer continues its duty while no leader answers. Without a leader it cannot learn of a RED.
 const DISCONNECTED_MAX: Duration = Duration::from_secs(60);
 /// Most skipped jobs that one call to the leader lists.

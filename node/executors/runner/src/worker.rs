@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use redlatch_base::Ignore;
-use redlatch_base::routine::{Plan, Routine, Routines};
+use redlatch_base::routine::{RoutinePlan, Routine, Routines};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::in_force::InForce;
 use redlatch_client::runner::{EvidenceJob, ProvenJob, RecentResults, fetch_history};
@@ -206,7 +206,7 @@ impl ClientWorker {
         // The other loops get tasks of their own, because git blocks this task while it fills a cache.
         let mut tasks = tokio::task::JoinSet::new();
         let (sender, rules) = watch::channel(None);
-        let reading = routines.add(Plan::new("rules", "read the rules"), "");
+        let reading = routines.add(RoutinePlan::new("rules", "read the rules"), "");
         tasks.spawn(read_rules(self.client.clone(), sender.clone(), reading));
         let worker = Arc::clone(&self);
         tasks.spawn(async move { worker.measuring.follow(rules).await });

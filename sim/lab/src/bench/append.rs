@@ -23,7 +23,7 @@ use redlatch_client::in_force::InForce;
 use redlatch_client::request::Request;
 use redlatch_client::{Client, Failure, intent, refused, unexpected_answer};
 use redlatch_journal::registry::classify;
-use redlatch_link::nodes::{Nodes, Retry, Submitted};
+use redlatch_link::nodes::{Nodes, Retry, SubmitOutcome};
 use redlatch_terminal::output::note;
 use redlatch_terminal::{Common, Done};
 use redlatch_types::event::Accepted;
@@ -246,7 +246,7 @@ impl Operation for AppendClient {
         let deadline = self.context.deadline;
         let receipt_wait = Duration::ZERO;
         let submitted = self.nodes.submit(&command, &retry, deadline, receipt_wait).await;
-        match submitted.map(Submitted::accepted) {
+        match submitted.map(SubmitOutcome::accepted) {
             Ok(Ok(Accepted::Frozen(digest))) => self.frozen = Some(digest),
             Ok(Ok(_)) => {}
             Ok(Err(refusal)) => return Err(refusal.code().to_owned()),

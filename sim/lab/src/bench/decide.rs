@@ -27,7 +27,7 @@ use redlatch_client::answer::DecisionTimes;
 use redlatch_client::client::{Signer, Stamp};
 use redlatch_client::request::Request;
 use redlatch_client::{Failure, intent};
-use redlatch_link::nodes::{Nodes, Retry, Submitted};
+use redlatch_link::nodes::{Nodes, Retry, SubmitOutcome};
 use redlatch_terminal::output::{self, note};
 use redlatch_terminal::{Common, Done};
 use redlatch_types::IntentDigest;
@@ -221,9 +221,9 @@ impl DecideClient {
     async fn submit(&self, command: &[u8], request: &Request) -> Result<Accepted, String> {
         let context = &self.context;
         let subject = context.signer.subject.subject_id.clone();
-        let retry = Retry::ByKey(subject, request.event);
+        let retry = Retry::ByKey { subject, event: request.event };
         let submitted = self.nodes.submit(command, &retry, context.deadline, Duration::ZERO).await;
-        match submitted.map(Submitted::accepted) {
+        match submitted.map(SubmitOutcome::accepted) {
             Ok(accepted) => accepted.map_err(|refusal| refusal.code().to_owned()),
             Err(error) => Err(super::kind(&error)),
         }

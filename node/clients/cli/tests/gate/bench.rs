@@ -164,7 +164,7 @@ impl Bench {
         let who = PeerIdentity::new(organism, role, name).expect("an identity");
         let key = certificates::key();
         let certificate = authority.sign(&leaf(vec![uri(&who)]), &key).pem();
-        if role.is_fixed() {
+        if role.is_in_roster() {
             self.pins.insert(who.short(), vec![pin(&key)]);
         }
         self.write(&format!("{name}.tls.pem"), certificate.as_bytes());

@@ -25,7 +25,7 @@ use std::time::Duration;
 use futures::future::{Either, OptionFuture, join, select};
 use redlatch_base::client_type;
 use redlatch_base::exit::ExitCode;
-use redlatch_base::transport::{self, Failed};
+use redlatch_base::transport::{self, TransportFailure};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::answer::NoAnswer;
 use redlatch_proto::v1;
@@ -319,7 +319,7 @@ async fn send_order(client: Client, order: Vec<u8>) -> Result<v1::RaiseResponse,
                 return Err(Failure::new(ExitCode::Indeterminate, transport::status_text(&status)));
             }
             Ok(Err(status)) => {
-                uncertain |= NoAnswer::of(&status).is_none() && transport::failed(&status) == Failed::CutOff;
+                uncertain |= NoAnswer::of(&status).is_none() && transport::classify_failure(&status) == TransportFailure::CutOff;
                 let failure = failure_of_status(&status);
                 if failure.code == ExitCode::Refused {
                     return Err(failure);
@@ -347,7 +347,7 @@ fn sentinel(client: &Client) -> Result<Sentinel, Failure> {
 
 /// The failure for a gRPC status from the sentinel or the actuator.
 fn failure_of_status(status: &Status) -> Failure {
-    if let Failed::NotTrusted(reason) = transport::failed(status) {
+    if let TransportFailure::NotTrusted(reason) = transport::classify_failure(status) {
         return reason.into();
     }
     let text = transport::status_text(status);

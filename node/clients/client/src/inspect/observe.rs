@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::future::{OptionFuture, join_all};
 use redlatch_base::exit::ExitCode;
-use redlatch_base::transport::{self, Failed, Link, NotTrusted};
+use redlatch_base::transport::{self, TransportFailure, Link, NotTrusted};
 use redlatch_base::{Role, world};
 use redlatch_proto::v1;
 use redlatch_proto::v1::party_client::PartyClient;
@@ -130,7 +130,7 @@ async fn is_person(client: &Client, within: Duration) -> bool {
 fn response(status: &tonic::Status) -> Response {
     // A verifier does not implement the call `meet`, but its rejection still shows that it runs.
     let rejects_call = matches!(status.code(), Code::Unimplemented | Code::PermissionDenied);
-    let rejects_caller = matches!(transport::failed(status), Failed::NotTrusted(NotTrusted::OurCertificate { .. }));
+    let rejects_caller = matches!(transport::classify_failure(status), TransportFailure::NotTrusted(NotTrusted::OurCertificate { .. }));
     let mut causes = std::iter::successors(status.source(), |&it| it.source());
     let is_refused = |error: &io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
     if rejects_call || rejects_caller {

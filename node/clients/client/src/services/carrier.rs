@@ -27,7 +27,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_gate::GateError;
 use redlatch_gate::push::{CANDIDATES, EVIDENCE};
 use redlatch_journal::queue::{Entry, Step};
-use redlatch_link::fetch_checks::{checked_fetch, is_verdict_of_fetch};
+use redlatch_link::fetch_checks::{checked_fetch, reports_missing_or_bad_objects};
 use redlatch_link::rebuild::{BuildError, Rebuild, has_conflict};
 use redlatch_proto::v1;
 use redlatch_proto::v1::support_request::Support;
@@ -110,7 +110,7 @@ impl GatedRepository {
             let spec = format!("+{name}:{}", if name.starts_with("refs/") { name } else { "refs/kept/queue" });
             let options = ["-q", "--no-tags", "--no-write-fetch-head", "--end-of-options", url, &spec];
             match remote.run(&checked_fetch(&options)) {
-                Err(GitError::Failed { stderr, .. }) if is_verdict_of_fetch(&stderr) => {
+                Err(GitError::Failed { stderr, .. }) if reports_missing_or_bad_objects(&stderr) => {
                     return Err(GitError::NotFetched { name: name.to_owned(), reason: stderr });
                 }
                 fetched => fetched?,

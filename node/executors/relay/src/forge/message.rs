@@ -78,14 +78,14 @@ impl Sources<'_> {
             return paragraphs(&[&subject, &body]);
         };
         let subject = match commits {
-            [only] if setting("squash_merge_commit_title") != "PR_TITLE" => split_subject(&only.message).0,
+            [only] if setting("squash_merge_commit_title") != "PR_TITLE" => split_subject(&only.message).subject,
             _ => title,
         };
         let body = match (setting("squash_merge_commit_message"), commits) {
             ("PR_BODY", _) => self.description(trailers),
             ("BLANK", _) => String::new(),
-            (_, [only]) if split_subject(&only.message).0 == subject => {
-                split_subject(&trailers.take_from_message(&only.message)).1
+            (_, [only]) if split_subject(&only.message).subject == subject => {
+                split_subject(&trailers.take_from_message(&only.message)).body
             }
             _ => self.commit_list(trailers),
         };

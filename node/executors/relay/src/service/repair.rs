@@ -7,15 +7,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use redlatch_base::file::FileError;
-use redlatch_base::routine::{Plan, Routines};
+use redlatch_base::routine::{RoutinePlan, Routines};
 use redlatch_base::world;
 use redlatch_client::Failure;
 use redlatch_client::git::{Git, GitError};
 use redlatch_link::leftovers;
 use redlatch_terminal::output::note;
 
-const PLAN: Plan =
-    Plan { silence_max: Some(Duration::MAX), ..Plan::new("repair", "repair its copy of the repository") };
+const PLAN: RoutinePlan =
+    RoutinePlan { silence_max: Some(Duration::MAX), ..RoutinePlan::new("repair", "repair its copy of the repository") };
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The pause after a check. The trouble may be the forge's, and then lasts.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -26,7 +26,7 @@ pub(super) async fn run(routines: Routines, repository: String, folder: PathBuf)
     let routine = routines.add(PLAN, &repository);
     loop {
         world::sleep(world::poll_pause(POLL_INTERVAL)).await;
-        if routines.standings().iter().any(|it| it.repository == repository && it.trouble.is_some()) {
+        if routines.statuses().iter().any(|it| it.repository == repository && it.overdue_reason.is_some()) {
             let folder = folder.clone();
             routine.note(world::blocking(move || repair(&folder)).await.map_err(|it| it.text));
             world::sleep(CHECK_INTERVAL).await;

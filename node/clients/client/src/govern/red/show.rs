@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
-use redlatch_base::transport::{self, Failed, NotTrusted};
+use redlatch_base::transport::{self, TransportFailure, NotTrusted};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_proto::v1;
 use redlatch_proto::v1::hold_line_client::HoldLineClient;
@@ -117,8 +117,8 @@ fn cause(cause: v1::Cause) -> Cause {
 /// has not refused the caller.
 fn failure_of_answer(status: &Status) -> Failure {
     let failure = failure_of_status(status);
-    match transport::failed(status) {
-        Failed::NotTrusted(NotTrusted::TheirCertificate { .. }) => Failure { code: ExitCode::Error, ..failure },
+    match transport::classify_failure(status) {
+        TransportFailure::NotTrusted(NotTrusted::TheirCertificate { .. }) => Failure { code: ExitCode::Error, ..failure },
         _ => failure,
     }
 }

@@ -119,7 +119,7 @@ async fn known_among(client: &Client, scopes: Vec<RedScope>) -> Result<Vec<RedSc
 /// majority has answered.
 async fn ask_nodes(client: &Client, scope: &RedScope) -> Result<v1::ClusterResponse, Doubt> {
     let request = v1::ClusterRequest { scope: scope.to_string(), ..v1::ClusterRequest::default() };
-    let questions = client.nodes.members().map(|it| client.nodes.shown(&it.name, request.clone(), client.left()));
+    let questions = client.nodes.members().map(|it| client.nodes.cluster_with(&it.name, request.clone(), client.left()));
     let questions = FuturesUnordered::from_iter(questions);
     let majority = questions.len() / 2 + 1;
     let answers: Vec<_> = questions.filter_map(|it| ready(it.ok())).take(majority).collect().await;

@@ -16,7 +16,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
 use redlatch_base::world::Monotonic;
 use redlatch_journal::IndexKey;
-use redlatch_link::fetch_checks::{checked_fetch, is_verdict_of_fetch};
+use redlatch_link::fetch_checks::{checked_fetch, reports_missing_or_bad_objects};
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
 use redlatch_types::policy::Policy;
@@ -387,7 +387,7 @@ fn fetch_commit(gated: &GatedRepository, head: &str) -> Result<bool, GitError> {
         let spec = format!("+{RECEIPTS}:refs/kept/receipts");
         let fetch = checked_fetch(&["-q", "--no-tags", "--no-write-fetch-head", "--end-of-options", url, &spec]);
         match remote.clone().within(FETCH_TIMEOUT).run(&fetch) {
-            Err(GitError::Failed { stderr, .. }) if is_verdict_of_fetch(&stderr) => return Ok(false),
+            Err(GitError::Failed { stderr, .. }) if reports_missing_or_bad_objects(&stderr) => return Ok(false),
             fetched => fetched?,
         };
     }

@@ -3,7 +3,7 @@
 //! It covers the caller's own certificate, those of the parties that have answered, and those that the leader has seen.
 
 use redlatch_base::Role;
-use redlatch_base::validity::{Health, Validity};
+use redlatch_base::validity::{CertificateHealth, Validity};
 use redlatch_proto::v1::ClusterResponse;
 
 use crate::answer::Certificate;
@@ -31,8 +31,8 @@ pub(super) fn judge(certificates: impl Iterator<Item = (String, Validity)>, now_
         holder,
         expires_at_ms: validity.expires_at_ms.into(),
         note: match validity.health(now_ms) {
-            Health::Good => String::new(),
-            Health::Warning(text) | Health::Expired(text) => text,
+            CertificateHealth::Good => String::new(),
+            CertificateHealth::Warning(text) | CertificateHealth::Expired(text) => text,
         },
     });
     judged.collect()

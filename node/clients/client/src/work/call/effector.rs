@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
-use redlatch_base::transport::{self, Failed, Link};
+use redlatch_base::transport::{self, TransportFailure, Link};
 use redlatch_base::world::{self, Monotonic};
 use redlatch_base::{Role, client_type};
 use redlatch_proto::answer::NoAnswer;
@@ -92,12 +92,12 @@ impl Effector {
 
     fn failure(&self, status: &Status) -> Failure {
         let of = |code, what: &str| Failure::new(code, format!("the effector of {}: {what}", self.realm));
-        match (NoAnswer::of(status), transport::failed(status)) {
+        match (NoAnswer::of(status), transport::classify_failure(status)) {
             (Some(NoAnswer::Invalid), _) => {
                 of(ExitCode::Usage, status.message()).hint("redlatch effect actions lists what each action accepts")
             }
             (Some(NoAnswer::Denied | NoAnswer::Absent | NoAnswer::Limit), _) => of(ExitCode::Refused, status.message()),
-            (None, Failed::NotTrusted(reason)) => reason.into(),
+            (None, TransportFailure::NotTrusted(reason)) => reason.into(),
             _ => of(ExitCode::Unavailable, &transport::status_text(status))
                 .hint("check that redlatch effect serve runs, and read its log"),
         }

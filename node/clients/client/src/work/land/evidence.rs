@@ -122,7 +122,7 @@ fn check_attestation(bytes: &[u8], commit: &str) -> Result<(), Fault> {
         what,
         hint: "create an attestation for exactly this commit; docs/operate/evaluators.md describes the format under `evidence`",
     };
-    let envelope = attestation::Envelope::parse(bytes).map_err(|fault| Fault {
+    let envelope = attestation::DsseEnvelope::parse(bytes).map_err(|fault| Fault {
         what: format!("the file is JSON, but not a DSSE envelope: {fault}"),
         hint: EVIDENCE_HINT,
     })?;
@@ -164,7 +164,7 @@ mod tests {
 
     fn sealed(payload_type: &str, payload: &Value) -> Value {
         let payload = payload.to_string();
-        let message = attestation::pre_authentication(payload_type, payload.as_bytes());
+        let message = attestation::message_to_sign(payload_type, payload.as_bytes());
         let signature = SigningKey::from_seed([1; 32]).sign(&message);
         json!({
             "payload": BASE64_STANDARD.encode(payload),

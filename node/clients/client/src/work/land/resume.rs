@@ -5,7 +5,7 @@
 
 use redlatch_base::exit::ExitCode;
 use redlatch_journal::IndexKey;
-use redlatch_link::nodes::{CallError, Submitted};
+use redlatch_link::nodes::{CallError, SubmitOutcome};
 use redlatch_model::view::VOID_STAGE;
 use redlatch_proto::v1;
 use redlatch_types::event::{Accepted, Event};
@@ -103,7 +103,7 @@ fn has_terms_of(intent: &Intent, plan: &Plan<'_>) -> bool {
 /// value of `--intent`, and is used only if there is no such reply.
 pub(super) async fn earlier(
     client: &Client,
-    first_outcome: Option<Submitted>,
+    first_outcome: Option<SubmitOutcome>,
     named_intent: Option<IntentDigest>,
     branch: &GitRef,
     commit: &ObjectId,

@@ -48,7 +48,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::file;
 use redlatch_journal::IndexKey;
 use redlatch_journal::mission::Mission;
-use redlatch_link::nodes::Submitted;
+use redlatch_link::nodes::SubmitOutcome;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event, Reply};
 use redlatch_types::records::{
@@ -99,7 +99,7 @@ struct Attempt<'a> {
     signer: Signer,
     request: Request,
     /// The journal's reply to an earlier attempt with the same event id, if there was one.
-    first: Option<Submitted>,
+    first: Option<SubmitOutcome>,
 }
 
 impl<'a> Attempt<'a> {
@@ -117,7 +117,7 @@ impl<'a> Attempt<'a> {
         mission: MissionNumber,
         head: u64,
         build: impl Fn(u64) -> MissionAct,
-    ) -> Result<Submitted, Failure> {
+    ) -> Result<SubmitOutcome, Failure> {
         let client = self.client;
         let signer = &self.signer;
         // The state time is not known yet, so check the limits with the largest value.
@@ -134,10 +134,10 @@ impl<'a> Attempt<'a> {
     /// Turns the journal's refusal of an act into a failure that names its cause.
     async fn unless_refused(
         &self,
-        submitted: Submitted,
+        submitted: SubmitOutcome,
         mission: MissionNumber,
         act: &MissionAct,
-    ) -> Result<Submitted, Failure> {
+    ) -> Result<SubmitOutcome, Failure> {
         let Reply::Refused(refusal) = submitted.reply else {
             return Ok(submitted);
         };
@@ -392,7 +392,7 @@ pub(crate) fn candidate(contract: &Contract, commit: &str) -> Result<Digest, Fai
 }
 
 /// Takes the mission and the number of the new event from the journal's reply. A refusal becomes a failure.
-fn accepted(submitted: Submitted) -> Result<(MissionNumber, u64), Failure> {
+fn accepted(submitted: SubmitOutcome) -> Result<(MissionNumber, u64), Failure> {
     match submitted.accepted().map_err(refused)? {
         Accepted::Mission(mission, head) => Ok((mission, head)),
         other => Err(unexpected_answer(&other)),

@@ -11,7 +11,7 @@
 
 use std::path::PathBuf;
 
-use redlatch_link::nodes::Submitted;
+use redlatch_link::nodes::SubmitOutcome;
 use redlatch_types::event::Reply;
 use redlatch_types::records::{
     ActionClass, ActorKind, CandidateManifest, ClientIdentity, Contract, MissionAct, MissionBrief, MissionCommand,
@@ -209,7 +209,7 @@ fn after_readiness(client: &Client, brief: &MissionBrief, mission: MissionNumber
 }
 
 /// Sends the brief with the next free mission number. A new mission has no events, so the head in the command is 0.
-async fn draft(attempt: &Attempt<'_>, brief: &MissionBrief) -> Result<Submitted, Failure> {
+async fn draft(attempt: &Attempt<'_>, brief: &MissionBrief) -> Result<SubmitOutcome, Failure> {
     let client = attempt.client;
     let act = MissionAct::New(Box::new(brief.clone()));
     let mut next = MissionNumber(fetch_live(client, None).await?.last).next();
@@ -234,7 +234,7 @@ async fn renew(
     mission: MissionNumber,
     brief: &MissionBrief,
     readiness: &MissionReadiness,
-) -> Result<Submitted, Failure> {
+) -> Result<SubmitOutcome, Failure> {
     let (_, state) = fetch_live_state(attempt.client, mission).await?;
     if brief.digest() != state.scope.scope_digest {
         let proposed = fetch_brief(attempt.client, mission).await?;

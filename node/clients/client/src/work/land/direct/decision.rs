@@ -5,7 +5,7 @@ use std::time::Duration;
 use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_link::nodes::Submitted;
+use redlatch_link::nodes::SubmitOutcome;
 use redlatch_proto::v1;
 use redlatch_proto::v1::support_request::Support;
 use redlatch_types::event::Accepted;
@@ -311,7 +311,7 @@ fn lifetime_ms(variant: Option<AuthorityVariant>, wait: Option<Duration>, effect
 
 /// The intent that a FreezeIntent command has frozen.
 pub(super) fn accepted_intent(
-    submitted: Submitted,
+    submitted: SubmitOutcome,
     explain: impl FnOnce(Refusal) -> Failure,
 ) -> Result<IntentDigest, Failure> {
     match submitted.accepted().map_err(explain)? {
