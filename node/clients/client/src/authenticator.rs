@@ -1,9 +1,9 @@
-//! A software authenticator: a file that takes the place of a person's passkey, so that the person can approve and
+//! A software authenticator: a file that replaces a person's passkey, so that the person can approve and
 //! decline in a terminal. Only development organisms accept it (`attestation_class` software).
 //!
-//! An *answer* is the authenticator's signature of a challenge from the journal. As with a hardware authenticator, each
-//! answer carries a rising counter. The counter is written to disk before the answer leaves the process. So a copy of
-//! the file can be detected, because it repeats a counter that the original has already used.
+//! As with a hardware authenticator, each signature contains a rising counter. The counter is written to disk before
+//! the signature leaves the process. So a copy of the file can be detected, because it repeats a counter that the
+//! original has already used.
 
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt;
@@ -38,7 +38,7 @@ struct AuthenticatorFile {
     credential_id: String,
     /// The private scalar of an ES256 key, hexadecimal.
     secret: String,
-    /// Counter of the last answer.
+    /// Counter of the last signature.
     counter: u32,
 }
 
@@ -84,12 +84,18 @@ pub fn create(file: &Path, person: SubjectId, rng: &mut impl RngCore) -> Result<
     authenticator.enrolled(person, created_at).map_err(|error| invalid_file(file, &error))
 }
 
-/// The owner of the authenticator, and its credential id.
-pub(crate) fn identity(file: &Path) -> Result<(SubjectId, Vec<u8>), Failure> {
+/// Whose authenticator a file is.
+#[derive(Debug, PartialEq)]
+pub(crate) struct AuthenticatorIdentity {
+    pub(crate) owner: SubjectId,
+    pub(crate) credential_id: Vec<u8>,
+}
+
+pub(crate) fn identity(file: &Path) -> Result<AuthenticatorIdentity, Failure> {
     let stored = read(file)?;
-    let id = hex::decode(&stored.credential_id).map_err(|error| invalid_file(file, &error))?;
-    let person = stored.person.parse().map_err(|error| invalid_file(file, &error))?;
-    Ok((person, id))
+    let credential_id = hex::decode(&stored.credential_id).map_err(|error| invalid_file(file, &error))?;
+    let owner = stored.person.parse().map_err(|error| invalid_file(file, &error))?;
+    Ok(AuthenticatorIdentity { owner, credential_id })
 }
 
 /// Signs a challenge as a browser would for a page at `origin`, with the relying party `rp_id`. Writes the new counter
@@ -97,7 +103,7 @@ pub(crate) fn identity(file: &Path) -> Result<(SubjectId, Vec<u8>), Failure> {
 ///
 /// # Errors
 /// [`Failure`] if the file cannot be read or written. Then there is no signature.
-pub(crate) fn answer(file: &Path, rp_id: &str, origin: &str, challenge: &Digest) -> Result<SoftAssertion, Failure> {
+pub(crate) fn sign(file: &Path, rp_id: &str, origin: &str, challenge: &Digest) -> Result<SoftAssertion, Failure> {
     let _lock = AuthenticatorLock::acquire(file)?;
     let mut stored = read(file)?;
     let invalid = |error: &dyn std::fmt::Display| invalid_file(file, error);
@@ -106,14 +112,14 @@ pub(crate) fn answer(file: &Path, rp_id: &str, origin: &str, challenge: &Digest)
     hex::decode_to_slice(&stored.secret, &mut *secret).map_err(|error| invalid(&error))?;
     let loaded = SoftAuthenticator::es256(&secret, id, stored.counter);
     let mut authenticator = loaded.map_err(|error| invalid(&error))?;
-    let answer = authenticator.assert(rp_id, origin, challenge);
+    let assertion = authenticator.assert(rp_id, origin, challenge);
     stored.counter = authenticator.counter();
     file::replace_file(file, to_toml(&stored)?.as_bytes(), Access::Private)?;
-    Ok(answer)
+    Ok(assertion)
 }
 
-/// An exclusive lock on the authenticator, held until this value is dropped. Without it, two simultaneous answers would
-/// have the same counter, and the second answer would seem to come from a copy of the file.
+/// An exclusive lock on the authenticator, held until this value is dropped. Without it, two simultaneous signatures
+/// would have the same counter, and the second would seem to come from a copy of the file.
 struct AuthenticatorLock {
     _lock: File,
 }
@@ -200,17 +206,20 @@ mod tests {
         let person: SubjectId = "approver".parse().expect("a name");
         let key = create(&file, person.clone(), &mut world::rng()).expect("made");
         assert_eq!(key.attestation_class, AttestationClass::Software);
-        assert_eq!(identity(&file).expect("read"), (person, key.credential_id.0.clone()));
+        assert_eq!(
+            identity(&file).expect("read"),
+            AuthenticatorIdentity { owner: person, credential_id: key.credential_id.0.clone() }
+        );
         let challenge = Digest::of(b"challenge");
         for counter in 1..=3 {
-            let answer = answer(&file, "localhost", "https://localhost", &challenge).expect("answered");
+            let answer = sign(&file, "localhost", "https://localhost", &challenge).expect("answered");
             assert_eq!(answer.credential_id, key.credential_id.0);
             assert_eq!(answer.authenticator_data[33..37], u32::to_be_bytes(counter));
             assert_eq!(read(&file).expect("read").counter, counter);
         }
         // Answers at the same time must have different counters, too.
         let answers = std::thread::scope(|scope| {
-            let ask = || answer(&file, "localhost", "https://localhost", &challenge);
+            let ask = || sign(&file, "localhost", "https://localhost", &challenge);
             let calls: Vec<_> = (0..8).map(|_| scope.spawn(ask)).collect();
             let counter = |it: SoftAssertion| it.authenticator_data[33..37].to_vec();
             let answered = calls.into_iter().map(|it| it.join().expect("no panic"));
@@ -218,6 +227,6 @@ mod tests {
         });
         assert_eq!(answers, (4..12).map(|n: u32| n.to_be_bytes().to_vec()).collect());
         std::fs::write(&file, "person = 1").expect("written");
-        assert!(answer(&file, "localhost", "https://localhost", &challenge).is_err());
+        assert!(sign(&file, "localhost", "https://localhost", &challenge).is_err());
     }
 }

@@ -1,7 +1,7 @@
 //! Checks out one commit into a new clone, so that every file has exactly the bytes in the commit. Runners, workers and
 //! reviewers do this before they run a command. `source` is always the path or URL of the repository to fetch from.
 //!
-//! Attributes in a commit can make git *convert* files on checkout: line endings, encodings, keywords, filters. The
+//! Attributes in a commit can make git convert files on checkout: line endings, encodings, keywords, filters. The
 //! conversions are turned off here. Afterwards every file is compared with the commit, because file systems can also
 //! change names and links.
 //!
@@ -29,7 +29,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
 use redlatch_link::fetch_checks::{checked_fetch, is_verdict_of_fetch};
 
-use self::history::History;
+use self::history::HistoryCache;
 use self::lfs::LfsFiles;
 use crate::escape;
 use crate::failure::{Failure, failed};
@@ -43,34 +43,32 @@ const AGENT_LFS_BYTES_MAX: u64 = 16 << 30;
 /// The options of every fetch. The next argument must be the source.
 const FETCH_OPTIONS: [&str; 5] =
     ["-q", "--no-tags", "--no-recurse-submodules", "--no-write-fetch-head", "--end-of-options"];
-/// How many differing files are named in an error.
-const NAMED_MAX: usize = 5;
+const FILES_IN_ERROR_MAX: usize = 5;
 /// Mode of a symbolic link in a git tree.
 const LINK_MODE: &[u8] = b"120000";
 /// Mode of a submodule in a git tree.
 const SUBMODULE_MODE: &[u8] = b"160000";
 
-/// Content of a file, or target of a symbolic link.
+/// Identifies the content of a file, or the target of a symbolic link.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Content {
+struct ContentHash {
     is_link: bool,
     /// Blob id of the content. `None` if the content is crafted to cause a SHA-1 collision.
     id: Option<Vec<u8>>,
 }
 
-/// Files by path.
-type Files = BTreeMap<Vec<u8>, Content>;
+type FilesByPath = BTreeMap<Vec<u8>, ContentHash>;
 
 /// Fetches a commit from `source` into a new clone in `work/tree`, and returns the clone. Checks out no files.
 ///
-/// Git checks the received objects, and this function hashes the commit again. `history` is a local copy of the default
-/// branch. If it is given, only the objects that the copy lacks are fetched.
-pub(crate) fn fetched(
+/// Git checks the received objects, and this function hashes the commit again. With `history`, only the objects that
+/// this cache lacks are fetched.
+pub(crate) fn clone_commit(
     work: &Path,
     source: &str,
     id: &ObjectId,
     format: ObjectFormat,
-    history: Option<&History>,
+    history: Option<&HistoryCache>,
     reporter: &Reporter,
 ) -> Result<Git, Failure> {
     let tree = work.join("tree");
@@ -80,7 +78,7 @@ pub(crate) fn fetched(
     let git = Git::init(&tree, format)?;
     let fetch = || fetch(&tree, source, id, reporter);
     match history {
-        Some(history) => history.seed_and_fetch(&git, fetch)?,
+        Some(history) => history.prefill_and_fetch(&git, fetch)?,
         None => fetch()?,
     }
     // Reading the commit also checks its hash.
@@ -90,7 +88,7 @@ pub(crate) fn fetched(
 
 /// Fetches a further commit into a clone that has the commit `present`. Their common history does not travel again.
 pub(crate) fn fetch_beside(clone: &Git, present: &ObjectId, source: &str, id: &impl Display) -> Result<(), Failure> {
-    history::having(clone, &present.to_string(), || fetch(clone.folder(), source, id, &Reporter::default()))
+    history::with_known_commit(clone, &present.to_string(), || fetch(clone.folder(), source, id, &Reporter::default()))
 }
 
 /// Checks out a fetched commit. A submodule is an empty folder.
@@ -102,8 +100,9 @@ pub(crate) fn check_out(git: &Git, id: &ObjectId, format: ObjectFormat) -> Resul
     without_conversion(git, || git.run(&["-c", "checkout.workers=0", "checkout", "-q", "--detach", &name]))?;
     let listed = git.run(&["ls-tree", "-r", "-z", "--full-tree", &name])?;
     let every_path = |_: &[u8]| true;
-    let checked_out = found(git.folder(), format, every_path).map_err(|error| failed("read the checkout", &error))?;
-    match difference(&committed(&listed)?, &checked_out) {
+    let checked_out =
+        hash_files(git.folder(), format, every_path).map_err(|error| failed("read the checkout", &error))?;
+    match difference(&parse_tree(&listed)?, &checked_out) {
         None => Ok(()),
         Some(difference) => {
             let text = format!("the checkout differs from commit {id}: {difference}");
@@ -120,7 +119,7 @@ pub(crate) fn check_out(git: &Git, id: &ObjectId, format: ObjectFormat) -> Resul
 /// [`Failure`] with git's reason, or if `source` does not provide the Git LFS content.
 pub(crate) fn make_editable(git: &Git, source: &str, revision: &str) -> Result<(), Failure> {
     let content = LfsFiles::of(git, revision)?.within(0, AGENT_LFS_BYTES_MAX)?.download(source)?;
-    content.keep()?;
+    content.store_in_clone()?;
     convert(git, revision)?;
     content.write_files()?;
     // Rebuild the index. `write_files` has told git to ignore changes to the Git LFS files, and the old index still has
@@ -134,7 +133,7 @@ pub(crate) fn make_editable(git: &Git, source: &str, revision: &str) -> Result<(
 /// [`lfs::LfsError`] if `source` does not provide the content.
 pub(crate) fn keep_added_lfs(git: &Git, source: &str, base: &str, commit: &str) -> Result<(), lfs::LfsError> {
     let added = LfsFiles::of(git, commit)?.not_in(base)?;
-    added.within(0, AGENT_LFS_BYTES_MAX)?.download(source)?.keep()
+    added.within(0, AGENT_LFS_BYTES_MAX)?.download(source)?.store_in_clone()
 }
 
 /// Changes a checkout to a commit or tree, and applies its attributes to all files.
@@ -152,23 +151,28 @@ fn has_attributes(listed: &[u8]) -> bool {
     listed.split(|byte| *byte == 0).any(|it| it.ends_with(b".gitattributes"))
 }
 
-/// Returns a `Git` with which the git directory `directory` can call `source`, and the address to use for `source`. If
-/// `source` is a local path, that address is the absolute path.
+struct SourceAccess {
+    git: Git,
+    /// The URL of the source, or its absolute path.
+    address: String,
+}
+
+/// Prepares calls from the git directory `directory` to `source`.
 ///
 /// The calls run in the caller's folder, because relative paths in the caller's git settings start there.
-fn connected(directory: &Path, source: &str) -> (Git, String) {
+fn source_access(directory: &Path, source: &str) -> SourceAccess {
     let git = Git::in_folder(Path::new(".")).with("GIT_DIR", directory).for_remote();
     if let Ok(folder) = Path::new(source).canonicalize() {
-        return (git, folder.to_string_lossy().into_owned());
+        return SourceAccess { git, address: folder.to_string_lossy().into_owned() };
     }
     let settings = git::settings_around_caller().into_iter();
-    (settings.fold(git, |git, (name, value)| git.with(name, value)), source.to_owned())
+    SourceAccess { git: settings.fold(git, |git, (name, value)| git.with(name, value)), address: source.to_owned() }
 }
 
 /// Fetches from `source` into the clone in the folder `tree`. `id` is a commit id or a refspec.
 pub(crate) fn fetch(tree: &Path, source: &str, id: &impl Display, reporter: &Reporter) -> Result<(), Failure> {
     let source_folder = Path::new(source).canonicalize().ok();
-    let (git, source) = connected(&tree.join(".git"), source);
+    let SourceAccess { git, address: source } = source_access(&tree.join(".git"), source);
     let id_text = id.to_string();
     let mut options: Vec<&str> = Vec::from_iter(source::upload_pack(&source));
     options.extend(FETCH_OPTIONS);
@@ -218,27 +222,27 @@ fn without_conversion(git: &Git, write: impl FnOnce() -> Result<Vec<u8>, GitErro
 }
 
 /// The files in the output of `ls-tree -r -z`.
-fn committed(listed: &[u8]) -> Result<Files, GitError> {
-    let entries = listed.split(|byte| *byte == 0).filter(|it| !it.is_empty() && !it.starts_with(SUBMODULE_MODE));
-    let files: Option<Files> = entries.map(entry).collect();
+fn parse_tree(listed: &[u8]) -> Result<FilesByPath, GitError> {
+    let entries = listed.split(|byte| *byte == 0).filter(|line| !line.is_empty() && !line.starts_with(SUBMODULE_MODE));
+    let files: Option<FilesByPath> = entries.map(parse_entry).collect();
     files.ok_or(GitError::Unreadable("ls-tree"))
 }
 
 /// Parses an entry of `ls-tree` into path and content. An entry has mode, kind and id, then a tab and the path.
-fn entry(entry: &[u8]) -> Option<(Vec<u8>, Content)> {
+fn parse_entry(entry: &[u8]) -> Option<(Vec<u8>, ContentHash)> {
     let tab = entry.iter().position(|byte| *byte == b'\t')?;
-    let head = entry.get(..tab)?;
+    let header = entry.get(..tab)?;
     let path = entry.get(tab + 1..)?;
-    let mut fields = head.split(|byte| *byte == b' ');
+    let mut fields = header.split(|byte| *byte == b' ');
     let mode = fields.next()?;
     let id = fields.nth(1)?;
-    let content = Content { is_link: mode == LINK_MODE, id: Some(hex::decode(id).ok()?) };
+    let content = ContentHash { is_link: mode == LINK_MODE, id: Some(hex::decode(id).ok()?) };
     Some((path.to_vec(), content))
 }
 
 /// Hashes the files in a folder, without `.git`. Skips each file or folder whose path is not wanted.
-fn found(tree: &Path, format: ObjectFormat, is_wanted: impl Fn(&[u8]) -> bool) -> io::Result<Files> {
-    let mut files = Files::new();
+fn hash_files(tree: &Path, format: ObjectFormat, is_wanted: impl Fn(&[u8]) -> bool) -> io::Result<FilesByPath> {
+    let mut files = FilesByPath::new();
     let mut folders = vec![tree.to_owned()];
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(&folder)? {
@@ -260,19 +264,19 @@ fn found(tree: &Path, format: ObjectFormat, is_wanted: impl Fn(&[u8]) -> bool) -
 }
 
 /// Hashes a file, or the target of a link.
-fn content_of(path: &Path, is_link: bool, format: ObjectFormat) -> io::Result<Content> {
+fn content_of(path: &Path, is_link: bool, format: ObjectFormat) -> io::Result<ContentHash> {
     let bytes = if is_link { fs::read_link(path)?.as_os_str().as_bytes().to_vec() } else { fs::read(path)? };
-    Ok(Content { is_link, id: format.id_of("blob", &bytes) })
+    Ok(ContentHash { is_link, id: format.id_of("blob", &bytes) })
 }
 
 /// Describes how the checked-out files differ from the commit. `None` if they are equal.
-fn difference(committed: &Files, checked_out: &Files) -> Option<String> {
+fn difference(committed: &FilesByPath, checked_out: &FilesByPath) -> Option<String> {
     let missing_or_changed = committed.iter().filter_map(|(path, content)| {
         let how = match checked_out.get(path) {
             None => "is missing",
-            Some(it) if it.is_link && !content.is_link => "is a symbolic link",
-            Some(it) if !it.is_link && content.is_link => "is not a symbolic link",
-            Some(it) if it.id.is_none() || it.id != content.id => "has different content",
+            Some(actual) if actual.is_link && !content.is_link => "is a symbolic link",
+            Some(actual) if !actual.is_link && content.is_link => "is not a symbolic link",
+            Some(actual) if actual.id.is_none() || actual.id != content.id => "has different content",
             Some(_) => return None,
         };
         Some((path, how))
@@ -285,7 +289,7 @@ fn difference(committed: &Files, checked_out: &Files) -> Option<String> {
             format!("{} {how}", escape::value(&path))
         })
         .collect();
-    let more = differences.len().saturating_sub(NAMED_MAX);
+    let more = differences.len().saturating_sub(FILES_IN_ERROR_MAX);
     let named = differences.get(..differences.len() - more)?.join(", ");
     match (differences.len(), more) {
         (0, _) => None,
@@ -298,8 +302,8 @@ fn difference(committed: &Files, checked_out: &Files) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn files(all: &[(&str, bool, u8)]) -> Files {
-        let content = |is_link, id| Content { is_link, id: Some(vec![id]) };
+    fn files(all: &[(&str, bool, u8)]) -> FilesByPath {
+        let content = |is_link, id| ContentHash { is_link, id: Some(vec![id]) };
         let all = all.iter();
         all.map(|(path, is_link, id)| (path.as_bytes().to_vec(), content(*is_link, *id))).collect()
     }
@@ -315,7 +319,7 @@ mod tests {
             Some("README has different content, link is not a symbolic link, readme is missing")
         );
         let added = files(&[("a\u{1b}", false, 1)]);
-        assert_eq!(difference(&Files::new(), &added).as_deref(), Some("a\\u{1b} is not in the commit"));
+        assert_eq!(difference(&FilesByPath::new(), &added).as_deref(), Some("a\\u{1b} is not in the commit"));
     }
 
     #[test]
@@ -323,7 +327,7 @@ mod tests {
         let names: Vec<String> = (0..30).map(|n| format!("{n:02}")).collect();
         let all: Vec<_> = names.iter().map(|name| (name.as_str(), false, 1)).collect();
         assert_eq!(
-            difference(&files(&all), &Files::new()).as_deref(),
+            difference(&files(&all), &FilesByPath::new()).as_deref(),
             Some(
                 "00 is missing, 01 is missing, 02 is missing, 03 is missing, 04 is missing, \
                  and 25 more files"

@@ -1,8 +1,8 @@
 //! Lists the named checks of a commit, and reads their logs, for `check show`, `check log` and `land`.
 //!
-//! A *try* is one run of a check. The leader lists the tries with the runners' receipts. A receipt has only the digest
-//! of its log. The log itself is in the gated repository: first under a ref of its own, and later in an *archive*, a
-//! commit that holds many logs. While a check runs, the leader has the end of its output.
+//! The leader lists each run of a check with the runner's receipt, which has only the digest of the log. The log itself
+//! is in the gated repository: first under a ref of its own, and later in an archive commit that holds many logs. While
+//! a check runs, the leader has the end of its output.
 
 pub(crate) mod cause;
 
@@ -19,7 +19,7 @@ use redlatch_types::{Bytes, Canonical, Digest, Envelope, Name};
 use crate::answer::{CheckLog, CheckTry, CommitChecks, Decimal};
 use crate::checkout::{self, source};
 use crate::client::Client;
-use crate::clone::{self, Remote};
+use crate::clone::{self, GatedRemote};
 use crate::escape;
 use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectId, listed_refs};
@@ -55,22 +55,22 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the commit or its repository is unknown, or if no leader answers.
-    pub async fn checks(&self, of: &CheckedCommit) -> Result<CommitChecks, Failure> {
+    pub async fn checks(&self, target: &CheckedCommit) -> Result<CommitChecks, Failure> {
         let client = &self.for_call().await?;
         let (signer, in_force) = client.signer().await?;
-        let git = Git::in_folder(&of.source);
+        let git = Git::in_folder(&target.source);
 
-        let name = Remote::name(&signer, &in_force, &git, of.repository.as_ref(), &of.repo)?;
-        let (commit, _) = source::commit(&of.commit, &of.source.to_string_lossy(), &Reporter::default())
+        let name = GatedRemote::name(&signer, &in_force, &git, target.repository.as_ref(), &target.repo)?;
+        let (commit, _) = source::commit(&target.commit, &target.source.to_string_lossy(), &Reporter::default())
             // `source::commit` refuses a short id, and a branch such as `a1` that looks like a short id. Accept both
             // here, because this call signs nothing.
-            .or_else(|failure| git.named_commit(&of.commit).ok().ok_or(failure))?;
+            .or_else(|failure| git.named_commit(&target.commit).ok().ok_or(failure))?;
         let candidate = candidate_digest(&name, &Bytes(commit.bytes().to_vec()));
         let listed = client.ask(async |left| client.nodes.checks(candidate, left).await).await?;
 
         let mut tries: Vec<CheckTry> = Vec::new();
         let mut add_try =
-            |check: String, state: String, runner: String, receipt: Option<GateReceipt>, ms: Option<u64>| {
+            |check: String, state: String, runner: String, receipt: Option<GateReceipt>, running_ms: Option<u64>| {
                 let plain = receipt.iter().flat_map(GateReceipt::plain_findings).map(str::to_owned);
                 let reasons = receipt.iter().flat_map(reasons_for_persons).map(|it| it.to_string());
                 tries.push(CheckTry {
@@ -79,17 +79,17 @@ impl Client {
                     state,
                     runner: Some(runner).filter(|it| !it.is_empty()),
                     findings: plain.chain(reasons).collect(),
-                    log_digest: receipt.as_ref().map(|it| it.verdict_and_findings.log_digest.to_string()),
-                    running_ms: ms.map(Decimal),
+                    log_digest: receipt.as_ref().map(|receipt| receipt.verdict_and_findings.log_digest.to_string()),
+                    running_ms: running_ms.map(Decimal),
                 });
             };
         for result in listed.results {
-            if let Some(it) = receipt_in(&result.receipt) {
-                let state = it.verdict_and_findings.verdict.to_string();
-                add_try(it.gate_id.to_string(), state, result.runner, Some(it), None);
+            if let Some(receipt) = receipt_in(&result.receipt) {
+                let state = receipt.verdict_and_findings.verdict.to_string();
+                add_try(receipt.gate_id.to_string(), state, result.runner, Some(receipt), None);
             }
         }
-        for job in listed.jobs.into_iter().filter(|it| matches!(it.state.as_str(), "waiting" | "running")) {
+        for job in listed.jobs.into_iter().filter(|job| matches!(job.state.as_str(), "waiting" | "running")) {
             add_try(job.name, job.state, job.runner, None, job.running_ms);
         }
         Ok(CommitChecks { repository: name.to_string(), commit: commit.to_string(), tries, is_cut: listed.is_cut })
@@ -100,8 +100,8 @@ impl Client {
     ///
     /// # Errors
     /// As [`Client::checks`].
-    pub async fn latest_checks(&self, of: &CheckedCommit) -> Result<CommitChecks, Failure> {
-        let named = self.checks(of).await?;
+    pub async fn latest_checks(&self, target: &CheckedCommit) -> Result<CommitChecks, Failure> {
+        let named = self.checks(target).await?;
         let client = self.for_call().await?;
         let size = client.signed_status().await?.record().tree_size;
         // Find the latest check job that was requested for the named commit, or runs on it. Take the commit that it
@@ -116,24 +116,27 @@ impl Client {
         });
         let Some(commit) = checked.await.filter(|it| *it != named.commit) else { return Ok(named) };
         self.reporter().notice(format!("the queue has checked this change as commit {commit}"));
-        self.checks(&CheckedCommit { commit, ..of.clone() }).await
+        self.checks(&CheckedCommit { commit, ..target.clone() }).await
     }
 
     /// The output so far of the check that has run for the longest time on a commit. `None` if no check runs, or if the
     /// last try of another check has failed.
     async fn live_log(&self, checks: &CommitChecks) -> Result<Option<CheckLog>, Failure> {
-        let last_tries = BTreeMap::from_iter(checks.tries.iter().map(|it| (&it.check, it)));
-        let has_failed = last_tries.values().any(|it| it.log_digest.is_some() && it.state != "passed");
+        let last_tries = BTreeMap::from_iter(checks.tries.iter().map(|check_try| (&check_try.check, check_try)));
+        let has_failed = last_tries.values().any(|last| last.log_digest.is_some() && last.state != "passed");
         let is_live = !has_failed && checks.tries.iter().any(|it| it.running_ms.is_some());
         let Some(candidate) = candidate_of(&checks.repository, &checks.commit).filter(|_| is_live) else {
             return Ok(None);
         };
         let client = &self.for_call().await?;
         let listed = client.ask(async |left| client.nodes.live_checks(candidate, left).await).await?;
-        let running = listed.jobs.into_iter().filter_map(|it| Some((it.running_ms?, it)));
-        Ok(running.max_by_key(|(ms, _)| *ms).map(|(ms, job)| {
-            let text =
-                format!("check {} has run for {}; this is the end of its log so far", job.name, running_time(ms));
+        let running = listed.jobs.into_iter().filter_map(|job| Some((job.running_ms?, job)));
+        Ok(running.max_by_key(|(running_ms, _)| *running_ms).map(|(running_ms, job)| {
+            let text = format!(
+                "check {} has run for {}; this is the end of its log so far",
+                job.name,
+                running_time(running_ms)
+            );
             self.reporter().notice(text);
             CheckLog { log_digest: String::new(), log: String::from_utf8_lossy(&job.log_end).into_owned() }
         }))
@@ -144,18 +147,19 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if there is no such log, or if the log's bytes do not match the digest.
-    pub async fn check_log(&self, of: &CheckedCommit, digest: Option<Digest>) -> Result<CheckLog, Failure> {
+    pub async fn check_log(&self, target: &CheckedCommit, digest: Option<Digest>) -> Result<CheckLog, Failure> {
         let digest = match digest {
             Some(digest) => digest,
             None => {
-                let checks = self.latest_checks(of).await?;
+                let checks = self.latest_checks(target).await?;
                 if let Some(log) = self.live_log(&checks).await? {
                     return Ok(log);
                 }
                 let tries = checks.tries;
                 // For each try that has ended: whether it has failed, and the digest of its log.
-                let ended =
-                    tries.iter().filter_map(|it| Some((it.state != "passed", it.log_digest.as_ref()?.parse().ok()?)));
+                let ended = tries.iter().filter_map(|check_try| {
+                    Some((check_try.state != "passed", check_try.log_digest.as_ref()?.parse().ok()?))
+                });
                 // Among equal keys, `max_by_key` returns the last.
                 let (_, digest) = ended.max_by_key(|(has_failed, _)| *has_failed).ok_or_else(|| {
                     Failure::usage("no check of this commit has ended").hint("redlatch land requests the checks")
@@ -165,15 +169,15 @@ impl Client {
         };
         let client = &self.for_call().await?;
         let (signer, in_force) = client.signer().await?;
-        let git = Git::in_folder(&of.source);
-        let remote = Remote::find(client, (&signer, &in_force), &git, of.repository.as_ref(), &of.repo)?;
+        let git = Git::in_folder(&target.source);
+        let remote = GatedRemote::find(client, &signer, &in_force, &git, target.repository.as_ref(), &target.repo)?;
         let bytes = read_log(&git, &remote.address, &digest).await?;
         Ok(CheckLog { log_digest: digest.to_string(), log: String::from_utf8_lossy(&bytes).into_owned() })
     }
 }
 
 /// The end of the hint for a failed check, if the failure has used up a try. Only then does its receipt name a tree.
-pub(crate) fn later_pass(receipt: &GateReceipt) -> &'static str {
+pub(crate) fn later_pass_hint(receipt: &GateReceipt) -> &'static str {
     if receipt.evidence_refs.is_empty() { "" } else { "; persons decide a later pass of the same files" }
 }
 
@@ -183,8 +187,8 @@ pub(crate) fn candidate_of(repository: &str, commit: &str) -> Option<Digest> {
 }
 
 /// For how long a check has run, such as `2 min 5 s`.
-pub fn running_time(ms: u64) -> String {
-    match ms / 1_000 {
+pub fn running_time(running_ms: u64) -> String {
+    match running_ms / 1_000 {
         seconds @ 0..60 => format!("{seconds} s"),
         seconds => format!("{} min {} s", seconds / 60, seconds % 60),
     }

@@ -1,8 +1,7 @@
 //! The client of one subject: its keys, its connections to the nodes, and its signed commands.
 //!
-//! A *call* is one operation of this library, such as a landing. A call begins with `for_call`, which returns a clone
-//! of the client with the whole *deadline*: the total time that the call may wait for nodes. To *follow* the roster is
-//! to fetch its changes from the nodes, and to verify them one by one from the genesis.
+//! Each operation, such as a landing, begins with `for_call`. That returns a clone of the client with a fresh deadline,
+//! after fetching the roster's changes from the nodes and verifying them one by one from the genesis.
 
 mod leaves;
 pub mod request;
@@ -36,14 +35,14 @@ use crate::config::{ClientConfig, MissionSources, is_unset};
 use crate::failure::Failure;
 use crate::in_force::InForce;
 use crate::progress::{Progress, Reporter};
-use request::Request;
+use request::RequestIdentity;
 
-pub use signer::Signer;
+pub use signer::SubjectSigner;
 
-/// Timeout for following roster changes. After this time, the command continues with the known roster.
+/// Timeout for fetching roster changes. After this time, the command continues with the known roster.
 const ROSTER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a client trusts that the roster has not changed. A later call follows the changes first.
+/// How long a client trusts that the roster has not changed. A later call fetches the changes first.
 const ROSTER_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// How long the nodes may take before a call reports that it waits.
@@ -59,7 +58,7 @@ const DEV_START_WAIT: Duration = Duration::from_millis(300);
 const DEV_ENDED_DEADLINE: Duration = Duration::from_millis(200);
 
 /// How often a command is signed and sent at most, if the journal refuses it as expired.
-const STAMPS_MAX: usize = 3;
+const SUBMIT_ATTEMPTS_MAX: usize = 3;
 
 /// The longest time limit of a command. No intent lives longer, and a huge limit would overflow a clock.
 pub(crate) const TIME_LIMIT_MAX: Duration = Duration::from_millis(INTENT_TTL_MS_MAX);
@@ -82,7 +81,7 @@ pub struct Client {
     /// The rosters from the genesis to the newest proven one.
     rosters: Arc<RosterChain>,
     /// The newest roster that any clone has proven.
-    followed: Arc<Mutex<Option<Followed>>>,
+    roster_cache: Arc<Mutex<Option<RosterCache>>>,
     reporter: Reporter,
     /// The interface, such as the command line, that proposals record as their source.
     ingress: Ingress,
@@ -90,8 +89,8 @@ pub struct Client {
     deadline: Duration,
     /// Set by [`Client::without_waiting_for_ended_dev`], until any clone sees that the organism runs.
     dev_has_ended: Arc<AtomicBool>,
-    /// The part of the deadline that is used up, in microseconds.
-    spent: AtomicU64,
+    /// The part of the deadline that is used up.
+    spent_micros: AtomicU64,
     /// This call's request. `None` until the journal may have received it.
     sent: Mutex<Option<SentRequest>>,
 }
@@ -106,8 +105,8 @@ struct SentRequest {
 
 /// The rosters that a client has proven, the connections to their nodes, and when the client last asked for changes.
 #[derive(Clone)]
-struct Followed {
-    at: Monotonic,
+struct RosterCache {
+    fetched_at: Monotonic,
     rosters: Arc<RosterChain>,
     nodes: Nodes,
 }
@@ -120,12 +119,12 @@ impl Clone for Client {
             config: Arc::clone(&self.config),
             dialer: self.dialer.clone(),
             rosters: Arc::clone(&self.rosters),
-            followed: Arc::clone(&self.followed),
+            roster_cache: Arc::clone(&self.roster_cache),
             reporter: self.reporter.clone(),
             ingress: self.ingress,
             deadline: self.deadline,
             dev_has_ended: Arc::clone(&self.dev_has_ended),
-            spent: AtomicU64::new(0),
+            spent_micros: AtomicU64::new(0),
             sent: Mutex::default(),
         }
     }
@@ -176,12 +175,12 @@ impl Client {
             config: Arc::new(config),
             dialer,
             rosters: Arc::new(rosters),
-            followed: Arc::default(),
+            roster_cache: Arc::default(),
             reporter: Reporter::default(),
             ingress: Ingress::Cli,
             deadline: DEADLINE,
             dev_has_ended: Arc::default(),
-            spent: AtomicU64::new(0),
+            spent_micros: AtomicU64::new(0),
             sent: Mutex::default(),
         })
     }
@@ -219,7 +218,7 @@ impl Client {
         Client { reporter, ..self.clone() }
     }
 
-    /// The client for one call: it has the whole deadline, and has followed the roster changes. If no node answers, it
+    /// The client for one call: it has the whole deadline, and the newest proven roster. If no node answers, it
     /// has the known roster.
     ///
     /// # Errors
@@ -228,7 +227,7 @@ impl Client {
         self.with_rosters_within(ROSTER_AGE_MAX).await
     }
 
-    /// Follows the changes of the roster now, for all later calls.
+    /// Fetches the changes of the roster now, for all later calls.
     pub async fn refresh_rosters(&self) -> Result<(), Failure> {
         self.with_rosters_within(Duration::ZERO).await.map(drop)
     }
@@ -236,18 +235,18 @@ impl Client {
     /// A clone with the newest rosters. Asks the nodes for changes, unless a clone has asked within `age_max`.
     async fn with_rosters_within(&self, age_max: Duration) -> Result<Client, Failure> {
         let mut client = self.clone();
-        let followed = locked(&self.followed).clone();
-        if followed.is_none() && self.has_dev_ended() {
+        let roster_cache = locked(&self.roster_cache).clone();
+        if roster_cache.is_none() && self.has_dev_ended() {
             world::sleep(DEV_START_WAIT).await;
         }
-        if let Some(Followed { at, rosters, nodes }) = followed {
+        if let Some(RosterCache { fetched_at, rosters, nodes }) = roster_cache {
             client.rosters = rosters;
             client.nodes = nodes;
-            if at.elapsed() < age_max {
+            if fetched_at.elapsed() < age_max {
                 return Ok(client);
             }
         }
-        match client.follow().await {
+        match client.update_rosters().await {
             Err(failure) if failure.code == ExitCode::Error => return Err(failure),
             // Ignore unreachable nodes here, because the call itself will report them.
             Ok(()) | Err(_) => client.share_rosters(),
@@ -257,11 +256,14 @@ impl Client {
 
     /// Lets later calls begin with this call's rosters, unless another call has proven newer rosters.
     fn share_rosters(&self) {
-        let mut followed = locked(&self.followed);
+        let mut roster_cache = locked(&self.roster_cache);
         let links = |rosters: &RosterChain| rosters.links().len();
-        if followed.as_ref().is_none_or(|it| links(&it.rosters) <= links(&self.rosters)) {
-            *followed =
-                Some(Followed { at: Monotonic::now(), rosters: Arc::clone(&self.rosters), nodes: self.nodes.clone() });
+        if roster_cache.as_ref().is_none_or(|cached| links(&cached.rosters) <= links(&self.rosters)) {
+            *roster_cache = Some(RosterCache {
+                fetched_at: Monotonic::now(),
+                rosters: Arc::clone(&self.rosters),
+                nodes: self.nodes.clone(),
+            });
         }
     }
 
@@ -289,14 +291,14 @@ impl Client {
 
     /// The part of the deadline that is not used up yet.
     pub fn left(&self) -> Duration {
-        let spent = Duration::from_micros(self.spent.load(Ordering::Relaxed));
+        let spent = Duration::from_micros(self.spent_micros.load(Ordering::Relaxed));
         self.deadline().saturating_sub(spent)
     }
 
     /// Makes the whole deadline available again. Long-running commands call this. So do steps that must not fail just
     /// because earlier answers were slow.
     pub fn restart_deadline(&self) {
-        self.spent.store(0, Ordering::Relaxed);
+        self.spent_micros.store(0, Ordering::Relaxed);
     }
 
     /// Asks the nodes, with the rest of the deadline as the timeout. Only time spent waiting for nodes counts, not time
@@ -312,29 +314,29 @@ impl Client {
             }
         };
         let spent = u64::try_from(begun.elapsed().as_micros()).unwrap_or(u64::MAX);
-        self.spent.fetch_add(spent, Ordering::Relaxed);
+        self.spent_micros.fetch_add(spent, Ordering::Relaxed);
         answer
     }
 
-    /// Follows roster changes as far as any node can prove them, and stores them.
+    /// Fetches roster changes as far as any node can prove them, and stores them.
     ///
     /// # Errors
     /// [`Failure`] if no node answers, or if the nodes show a conflicting history.
-    pub async fn follow(&mut self) -> Result<(), Failure> {
+    pub async fn update_rosters(&mut self) -> Result<(), Failure> {
         let deadline = self.left().min(ROSTER_TIMEOUT);
         let roster_chain = Arc::make_mut(&mut self.rosters);
-        let followed = self.nodes.follow_rosters(&self.dialer, &self.config.nodes, roster_chain, deadline).await?;
-        for (node, why) in &followed.refused {
+        let changes = self.nodes.follow_rosters(&self.dialer, &self.config.nodes, roster_chain, deadline).await?;
+        for (node, why) in &changes.refused {
             let text = format!("ignored an unproven roster change from {node}: {why}");
             self.reporter.notice(text);
         }
-        if followed.taken > 0 {
+        if changes.taken > 0 {
             if !self.config.state.as_os_str().is_empty() {
                 crate::rosters::keep(&self.config.state, &self.genesis, &self.rosters)?;
             }
             self.nodes = Nodes::of_roster(&self.dialer, self.rosters.roster(), &self.config.nodes)?;
         }
-        if let Some(first) = &followed.first {
+        if let Some(first) = &changes.first {
             self.nodes.prefer_node(first);
         }
         Ok(())
@@ -494,7 +496,7 @@ impl Client {
     /// # Errors
     /// [`Failure`] if an address cannot be used.
     pub fn founding_nodes(&self) -> Result<Vec<FoundingNode>, Failure> {
-        let node = |it: &Member| FoundingNode::new(&self.dialer, &it.name, &it.address);
+        let node = |member: &Member| FoundingNode::new(&self.dialer, &member.name, &member.address);
         let nodes: Result<Vec<FoundingNode>, _> = self.nodes.members().map(node).collect();
         Ok(nodes?)
     }
@@ -515,7 +517,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the key or the subject does not exist, or if no node answers about a later enrolment.
-    pub(crate) async fn signer_by_genesis(&self) -> Result<Signer, Failure> {
+    pub(crate) async fn signer_by_genesis(&self) -> Result<SubjectSigner, Failure> {
         let mut signer = match self.signer_among(&self.genesis.subjects) {
             // The genesis does not enrol this key, so look for a later enrolment.
             Err(failure) if failure.code == ExitCode::Refused => return Ok(self.signer().await?.0),
@@ -531,24 +533,25 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the key or the subject does not exist, or if no node answers.
-    pub async fn signer(&self) -> Result<(Signer, InForce), Failure> {
+    pub async fn signer(&self) -> Result<(SubjectSigner, InForce), Failure> {
         let in_force = self.in_force().await?;
         Ok((self.signer_among(&in_force.subjects)?, in_force))
     }
 
-    fn signer_among(&self, subjects: &[ClientIdentity]) -> Result<Signer, Failure> {
+    fn signer_among(&self, subjects: &[ClientIdentity]) -> Result<SubjectSigner, Failure> {
         let key = self.key()?;
         let public = key.public_key();
-        let enrolled = subjects.iter().find(|it| it.public_key == public && it.revoked_at.is_none());
+        let enrolled = subjects.iter().find(|subject| subject.public_key == public && subject.revoked_at.is_none());
         let subject = enrolled.cloned().ok_or_else(|| {
             let path = self.config.signing_key.display();
             let revoked = subjects.iter().find(|it| it.public_key == public);
-            let cause = revoked.map(|it| format!(", because {} is revoked", it.subject_id)).unwrap_or_default();
+            let cause =
+                revoked.map(|subject| format!(", because {} is revoked", subject.subject_id)).unwrap_or_default();
             Failure::new(ExitCode::Refused, format!("no subject is enrolled with the key in {path}{cause}"))
                 .hint("set `signing_key` to the key of an enrolled subject")
         })?;
         let ingress = self.ingress;
-        Ok(Signer { subject, key, ingress })
+        Ok(SubjectSigner { subject, key, ingress })
     }
 
     /// Fetches the current rules and parties from any node. They are not proven.
@@ -600,7 +603,7 @@ impl Client {
         self.ask(submit).await
     }
 
-    /// Submits the command that `command` builds for a stamp. An idle cluster's state time stands still, so a new
+    /// Submits the command that `command` builds for a stamp. An idle cluster's state time does not advance, so a new
     /// command can already be expired. The refused attempt advances state time, so the command is then built again with
     /// a new stamp.
     ///
@@ -608,8 +611,8 @@ impl Client {
     /// [`Failure`]. A refusal by the journal is not an error here.
     pub async fn submit_stamped(
         &self,
-        signer: &Signer,
-        request: &Request,
+        signer: &SubjectSigner,
+        request: &RequestIdentity,
         ttl_ms: u64,
         mut command: impl FnMut(&Stamp) -> Vec<u8>,
     ) -> Result<Submitted, Failure> {
@@ -629,7 +632,7 @@ impl Client {
             }
             let submitted = submitted.map_err(|error| with_repeat_hint(&error, &repeat))?;
             let expired = submitted.reply == Reply::Refused(Refusal::Expired);
-            if !expired || attempt == STAMPS_MAX {
+            if !expired || attempt == SUBMIT_ATTEMPTS_MAX {
                 return Ok(submitted);
             }
             attempt += 1;

@@ -1,24 +1,22 @@
-//! Finds the gated repository and its branch from the clone in which a command runs, so that the user need not name
-//! them. A repository is *gated* if a git gate protects it.
-//!
-//! A local branch *follows* its upstream: the remote branch from which `git pull` takes commits.
+//! Finds the repository behind a git gate, and its branch, from the clone in which a command runs, so that the user
+//! need not name them.
 
 use redlatch_types::Name;
 
-use crate::client::{Client, Signer};
+use crate::client::{Client, SubjectSigner};
 use crate::failure::Failure;
 use crate::git::{Git, listed_refs};
 use crate::in_force::{InForce, repository_at};
 
 /// A gated repository.
-pub(crate) struct Remote {
+pub(crate) struct GatedRemote {
     /// Its name in grants.
     pub(crate) name: Name,
     /// Its path or URL, or the name of a remote of the clone.
     pub(crate) address: String,
 }
 
-impl Remote {
+impl GatedRemote {
     /// Determines the repository's name and address, as far as the caller has not given them.
     ///
     /// If `address` is empty, these are tried in order: the configured address, the remote of the current branch,
@@ -28,12 +26,13 @@ impl Remote {
     /// [`Failure`] if there is no such repository, or more than one.
     pub(crate) fn find(
         client: &Client,
-        (signer, in_force): (&Signer, &InForce),
+        signer: &SubjectSigner,
+        in_force: &InForce,
         git: &Git,
         name: Option<&Name>,
         address: &str,
-    ) -> Result<Remote, Failure> {
-        let name = Remote::name(signer, in_force, git, name, address)?;
+    ) -> Result<GatedRemote, Failure> {
+        let name = GatedRemote::name(signer, in_force, git, name, address)?;
         let given = Some(address.to_owned()).filter(|it| !it.is_empty());
         let configured = || Some(client.config().address_of(name.as_str())?.to_owned());
         let added = || Some(in_force.repositories.iter().find(|it| it.name == name)?.url.to_string());
@@ -41,13 +40,13 @@ impl Remote {
             Failure::usage(format!("cannot tell where the repository {name} is"))
                 .hint("run this command in a clone of it, or name it with --repo")
         })?;
-        Ok(Remote { name, address })
+        Ok(GatedRemote { name, address })
     }
 
-    /// Like [`Remote::find`], for the name alone. Without a given name, takes the subject's only repository. If the
-    /// subject may use several, takes the repository that matches the address or the clone's remote.
+    /// Like [`GatedRemote::find`], for the name alone. Without a given name, takes the subject's only repository. If
+    /// the subject may use several, takes the repository that matches the address or the clone's remote.
     pub(crate) fn name(
-        signer: &Signer,
+        signer: &SubjectSigner,
         in_force: &InForce,
         git: &Git,
         name: Option<&Name>,
@@ -59,7 +58,8 @@ impl Remote {
             (None, []) => Err(signer.no_repository()),
             (None, scopes) => {
                 let address = Some(address.to_owned()).filter(|it| !it.is_empty()).or_else(|| remote_of(git));
-                let found = address.and_then(|it| repository_at(&url(git, &it), &in_force.repositories, scopes));
+                let found =
+                    address.and_then(|address| repository_at(&url(git, &address), &in_force.repositories, scopes));
                 found.cloned().ok_or_else(|| {
                     Failure::usage("this subject may use several repositories: choose one with --repository")
                 })
@@ -71,9 +71,9 @@ impl Remote {
 /// The remote of the current branch, or else `origin`. `None` if the clone has neither.
 pub(crate) fn remote_of(git: &Git) -> Option<String> {
     // Git shows an upstream only if its remote is configured. The remote "." is the clone itself.
-    let followed = upstream(git, "remotename").filter(|it| it != ".");
+    let of_upstream = upstream(git, "remotename").filter(|it| it != ".");
     // Git returns the name of an unknown remote unchanged.
-    followed.or_else(|| (url(git, "origin") != "origin").then(|| "origin".to_owned()))
+    of_upstream.or_else(|| (url(git, "origin") != "origin").then(|| "origin".to_owned()))
 }
 
 /// Where to look something up in a repository: the configured address, the one that persons have approved, or else the
@@ -108,57 +108,57 @@ pub(crate) fn without_login(address: &str) -> String {
     format!("{scheme}://{}", &rest[host_at..])
 }
 
+/// A branch of the gated repository.
+pub(crate) struct RemoteBranch {
+    pub(crate) name: String,
+    /// `None` if the branch has no commit yet.
+    pub(crate) tip: Option<Vec<u8>>,
+}
+
 /// Finds the protected branch for the current branch's work, or else the default branch of the repository.
-/// `is_target` says which branches are protected. Returns the branch's name, and its head commit if it has a commit.
+/// `is_target` says which branches are protected.
 ///
 /// # Errors
 /// [`Failure`] if the repository cannot be read, or has no default branch.
-pub(crate) fn branch(
-    git: &Git,
-    address: &str,
-    is_target: impl Fn(&str) -> bool,
-) -> Result<(String, Option<Vec<u8>>), Failure> {
+pub(crate) fn branch(git: &Git, address: &str, is_target: impl Fn(&str) -> bool) -> Result<RemoteBranch, Failure> {
     branch_or_default(git, address, Vec::from_iter(own_refs(git).into_iter().filter(|it| is_target(it))))
 }
 
 /// The refs for which the current branch's work may be meant, the likeliest first: the ref with the branch's own name,
-/// and the remote's ref that the branch follows.
+/// and the branch's upstream.
 pub(crate) fn own_refs(git: &Git) -> Vec<String> {
     let refs = of_current_branch(git, "%(refname) %(upstream:remoteref)").unwrap_or_default();
     refs.split_whitespace().map(str::to_owned).collect()
 }
 
 /// Like [`branch`], if the caller knows which of [`own_refs`] are protected.
-pub(crate) fn branch_or_default(
-    git: &Git,
-    address: &str,
-    own: Vec<String>,
-) -> Result<(String, Option<Vec<u8>>), Failure> {
+pub(crate) fn branch_or_default(git: &Git, address: &str, own: Vec<String>) -> Result<RemoteBranch, Failure> {
     let mut arguments = vec!["ls-remote", "--symref", "--end-of-options", address, "HEAD"];
     arguments.extend(own.iter().map(String::as_str));
     let listed = git.for_remote().line(&arguments)?;
-    let mut heads = listed_refs(listed.as_bytes());
+    let mut tips = listed_refs(listed.as_bytes());
     let default = default_in(&listed);
-    // Use such a ref only if this repository has it. The clone may follow a branch of another remote.
-    let own = own.into_iter().find_map(|it| heads.remove_entry(&it)).map(|(name, head)| (name, Some(head)));
-    let found = own.or(default.map(|it| (it.to_owned(), heads.remove("HEAD"))));
+    // Use such a ref only if this repository has it. The upstream may belong to another remote.
+    let own =
+        own.into_iter().find_map(|it| tips.remove_entry(&it)).map(|(name, tip)| RemoteBranch { name, tip: Some(tip) });
+    let found = own.or(default.map(|name| RemoteBranch { name: name.to_owned(), tip: tips.remove("HEAD") }));
     found.ok_or_else(|| {
         Failure::usage("the repository has no default branch yet")
             .hint("name the branch with --ref, such as --ref main")
     })
 }
 
-/// The name and the head of the repository's default branch. `None` before its first commit.
+/// The name and the tip of the repository's default branch. `None` before its first commit.
 pub(crate) fn default_branch(git: &Git, address: &str) -> Result<Option<(String, Vec<u8>)>, Failure> {
     let listed = git.for_remote().line(&["ls-remote", "--symref", "--end-of-options", address, "HEAD"])?;
     let Some(name) = default_in(&listed) else { return Ok(None) };
-    let head = listed_refs(listed.as_bytes()).remove("HEAD");
-    Ok(head.map(|head| (name.to_owned(), head)))
+    let tip = listed_refs(listed.as_bytes()).remove("HEAD");
+    Ok(tip.map(|tip| (name.to_owned(), tip)))
 }
 
 /// The ref that HEAD names, in the output of `ls-remote --symref`.
 fn default_in(listed: &str) -> Option<&str> {
-    listed.lines().find_map(|it| it.strip_prefix("ref: ")?.strip_suffix("\tHEAD"))
+    listed.lines().find_map(|line| line.strip_prefix("ref: ")?.strip_suffix("\tHEAD"))
 }
 
 /// A field of the upstream of the current branch.

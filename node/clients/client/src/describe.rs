@@ -54,7 +54,7 @@ pub fn event_view(event: &Event) -> EventView {
                 review: intent.approved_review().map(|it| it.intent_digest.to_string()),
             }
         }
-        Event::Authorized(body) => decision(body),
+        Event::Authorized(body) => authorized_view(body),
         Event::Prepared(id, transaction) => {
             EventView::Prepared { transaction: id.to_string(), intent: transaction.binding.intent_digest.to_string() }
         }
@@ -80,12 +80,12 @@ pub fn event_view(event: &Event) -> EventView {
         }
         Event::Voided(intent, id) => EventView::Voided { intent: intent.to_string(), transaction: id.to_string() },
         // If the request has ended, `change` is the cause of its end.
-        Event::Queue(it, _) => EventView::Queue {
-            request: it.request_id.to_string(),
-            change: it.end().map_or((&it.change).into(), |end| end.cause.word()).to_owned(),
+        Event::Queue(event, _) => EventView::Queue {
+            request: event.request_id.to_string(),
+            change: event.end().map_or((&event.change).into(), |end| end.cause.word()).to_owned(),
         },
-        Event::RepositoryAdded(it) => {
-            EventView::RepositoryAdded { repository: it.name.to_string(), url: it.url.to_string() }
+        Event::RepositoryAdded(added) => {
+            EventView::RepositoryAdded { repository: added.name.to_string(), url: added.url.to_string() }
         }
         Event::CheckRequested(job, _) => EventView::CheckRequested {
             job: job.request.job_id().to_string(),
@@ -98,16 +98,16 @@ pub fn event_view(event: &Event) -> EventView {
             runner: runner.to_string(),
             verdict: receipt.verdict_and_findings.verdict.to_string(),
         },
-        Event::GateReported(it, _) => EventView::GateReported {
-            repository: it.repository.to_string(),
-            is_relay: it.is_relay,
-            moved: it.moved.iter().map(|it| it.resource.reference.to_string()).collect(),
-            weakness: it.weakness.to_string(),
-            unknown: it.unknown.to_string(),
+        Event::GateReported(report, _) => EventView::GateReported {
+            repository: report.repository.to_string(),
+            is_relay: report.is_relay,
+            moved: report.moved.iter().map(|moved| moved.resource.reference.to_string()).collect(),
+            weakness: report.weakness.to_string(),
+            unknown: report.unknown.to_string(),
         },
-        Event::HeadAdopted(it) => EventView::HeadAdopted {
-            resource: format!("{} {}", it.resource.repository, it.resource.reference),
-            head: hex::encode(&it.new.0),
+        Event::HeadAdopted(adoption) => EventView::HeadAdopted {
+            resource: format!("{} {}", adoption.resource.repository, adoption.resource.reference),
+            head: hex::encode(&adoption.new.0),
         },
         Event::EffectClaimed(id, marker, key, _) => EventView::EffectClaimed {
             transaction: id.to_string(),
@@ -153,10 +153,7 @@ pub fn event_view(event: &Event) -> EventView {
         Event::MissionsRecorded(count, origin) => {
             EventView::MissionsRecorded { records: (*count).into(), by: origin.subject_id.to_string() }
         }
-        Event::Evidence(act, origin) => {
-            let (about, detail) = evidence_words(act);
-            EventView::Evidence { act: act.word().to_owned(), by: origin.subject_id.to_string(), about, detail }
-        }
+        Event::Evidence(act, origin) => evidence_view(act, origin.subject_id.to_string()),
         Event::Activated(id, marker, receipt) => EventView::Activated {
             transaction: id.to_string(),
             marker: marker.0.into(),
@@ -184,12 +181,12 @@ pub fn event_view(event: &Event) -> EventView {
             EventView::BootCounted { verifier: claim.verifier_id.to_string(), boot: claim.generation.into() }
         }
         Event::QuorumKeyVoided(epoch) => EventView::QuorumKeyVoided { key_epoch: epoch.0.into() },
-        Event::GroundsReset(grounds) => {
-            EventView::GroundsReset { grounds: grounds.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ") }
+        Event::GroundsReset(numbers) => {
+            EventView::GroundsReset { grounds: numbers.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ") }
         }
-        Event::RootActed(act, ground, _) => EventView::RootActed {
+        Event::RootActed(act, stop, _) => EventView::RootActed {
             act: act.number.into(),
-            ground: ground.as_ref().map_or_else(|| "none".to_owned(), ground_words),
+            ground: stop.as_ref().map_or_else(|| "none".to_owned(), stop_text),
         },
         Event::FeatureLevelRaised(level, _) => EventView::FeatureLevelRaised { feature_level: (*level).into() },
         Event::EffectResolved(id, outcome, head) => EventView::EffectResolved {
@@ -197,12 +194,12 @@ pub fn event_view(event: &Event) -> EventView {
             outcome: outcome.to_string(),
             head: hex::encode(&head.0),
         },
-        Event::RedLatched(receipt, place, ground, _) => EventView::RedLatched {
+        Event::RedLatched(receipt, position, stop, _) => EventView::RedLatched {
             latch: receipt.latch_epoch.0.into(),
             outbox_epoch: receipt.sentinel_outbox_epoch.0.into(),
-            chain: chain_place_word(*place).to_owned(),
+            chain: chain_position_word(*position).to_owned(),
             latched_at: rfc3339(receipt.latched_at),
-            ground: ground_words(ground),
+            ground: stop_text(stop),
         },
         Event::RedChained(epoch, root) => {
             EventView::RedChained { outbox_epoch: epoch.0.into(), root: root.to_string() }
@@ -250,14 +247,14 @@ pub fn event_view(event: &Event) -> EventView {
     }
 }
 
-fn decision(body: &Authorized) -> EventView {
+fn authorized_view(body: &Authorized) -> EventView {
     EventView::Authorized {
         intent: body.decision.binding.intent_digest.to_string(),
         capability: body.capability_id.to_string(),
         label: body.decision.label.to_string(),
         votes: count(body.votes().len()),
         approvers: match &body.basis {
-            Basis::Human(it, _) => Some(Vec::from_iter(it.approvers.iter().map(|it| it.as_str())).join(", ")),
+            Basis::Human(human, _) => Some(Vec::from_iter(human.approvers.iter().map(|it| it.as_str())).join(", ")),
             Basis::Quorum(_) | Basis::Policy(..) => None,
         },
         confirmations: Some(count(body.confirmations.len())).filter(|it| *it > 0),
@@ -266,30 +263,32 @@ fn decision(body: &Authorized) -> EventView {
 
 /// A guarded call as `ACTION@DIGEST`, followed by `NAME="VALUE"` for each argument and `NAME@DIGEST` for each input.
 fn call_text(call: &GuardedCall) -> String {
-    let arguments = call.arguments.iter().map(|it| format!(" {}={:?}", it.name, it.value.as_str()));
-    let inputs = call.inputs.iter().map(|it| format!(" {}@{}", it.name, it.digest));
+    let arguments = call.arguments.iter().map(|argument| format!(" {}={:?}", argument.name, argument.value.as_str()));
+    let inputs = call.inputs.iter().map(|input| format!(" {}@{}", input.name, input.digest));
     format!("{}@{}{}", call.action, call.definition_digest, String::from_iter(arguments.chain(inputs)))
 }
 
-/// Returns the fields `about` and `detail` of an evidence event: what the act concerns, and what it says.
-fn evidence_words(act: &EvidenceAct) -> (String, String) {
-    match act {
+fn evidence_view(act: &EvidenceAct, by: String) -> EventView {
+    // What the act concerns, and what it says.
+    let (about, detail) = match act {
         EvidenceAct::Request(it) => (it.subject_id.to_string(), it.role.to_string()),
-        EvidenceAct::Measure(it) => {
-            let parts = it.counts.iter().map(|it| format!("cases {}, errors {}", it.cases, it.errors));
-            (it.cohort.subject_id.to_string(), Vec::from_iter(parts).join("; "))
+        EvidenceAct::Measure(measurement) => {
+            let parts =
+                measurement.counts.iter().map(|counted| format!("cases {}, errors {}", counted.cases, counted.errors));
+            (measurement.cohort.subject_id.to_string(), Vec::from_iter(parts).join("; "))
         }
         EvidenceAct::MarkWrong(intent, _, reason) => (intent.to_string(), reason.to_string()),
         EvidenceAct::Seal(intent, seal) => (intent.to_string(), seal.to_string()),
         EvidenceAct::Reveal(intent, it, _) => (intent.to_string(), it.verdict.to_string()),
-        EvidenceAct::Gate(mission, it) => {
-            (mission.id().to_string(), format!("{} {}", it.gate_id, it.verdict_and_findings.verdict))
+        EvidenceAct::Gate(mission, receipt) => {
+            (mission.id().to_string(), format!("{} {}", receipt.gate_id, receipt.verdict_and_findings.verdict))
         }
         EvidenceAct::Review(mission, _, it) => (mission.id().to_string(), it.verdict.to_string()),
         EvidenceAct::OrderBuild(it) => (it.digest().to_string(), format!("{} {}", it.terms.name, it.version)),
         EvidenceAct::Build(it) => (it.order().digest().to_string(), format!("manifest {}", it.digest())),
         EvidenceAct::FailBuild(order, reason, _) => (order.to_string(), reason.to_string()),
-    }
+    };
+    EventView::Evidence { act: act.word().to_owned(), by, about, detail }
 }
 
 /// Names and values of an event's fields. Leaves out the fields that are `null` in JSON.
@@ -350,9 +349,9 @@ pub fn quote_item(finding: &str) -> String {
 }
 
 /// Describes a stop: its number, its cause and its scopes.
-fn ground_words(ground: &Ground) -> String {
-    let scopes: Vec<String> = ground.scopes.iter().map(scope_text).collect();
-    format!("{} by {}: {}", ground.number, ground.cause, scopes.join(", "))
+fn stop_text(stop: &Ground) -> String {
+    let scopes: Vec<String> = stop.scopes.iter().map(scope_text).collect();
+    format!("{} by {}: {}", stop.number, stop.cause, scopes.join(", "))
 }
 
 /// A scope as the JSON of events has it. Programs read this text, so it differs from `Display` and never changes.
@@ -382,8 +381,8 @@ fn abort_reason_word(reason: &AbortReason) -> &'static str {
     }
 }
 
-fn chain_place_word(place: ChainPlace) -> &'static str {
-    match place {
+fn chain_position_word(position: ChainPlace) -> &'static str {
+    match position {
         ChainPlace::Next => "Next",
         ChainPlace::Early => "Early",
         ChainPlace::Broken => "Broken",
@@ -428,7 +427,7 @@ mod tests {
         let words = Vec::from_iter(reasons.map(|reason| abort_reason_word(&reason)));
         assert_eq!(words, ["Withdrawn", "Expired", "RedLatched", "Frozen", "EpochFenced", "StaleHead", "GrantEnded"]);
         let places = [1, 2, 3, 4].map(|number| ChainPlace::from_canonical(&[number]).expect("a place"));
-        assert_eq!(places.map(chain_place_word), ["Next", "Early", "Broken", "Unreadable"]);
+        assert_eq!(places.map(chain_position_word), ["Next", "Early", "Broken", "Unreadable"]);
     }
 
     #[test]

@@ -51,6 +51,6 @@ pub fn together<A, B: Send>(first: impl FnOnce() -> A, second: impl FnOnce() -> 
 pub(crate) fn program(name: &str) -> PathBuf {
     let folders = variable("PATH").unwrap_or_default();
     let mut paths = std::env::split_paths(&folders).map(|it| it.join(name));
-    let found = paths.find(|it| it.is_file() && rustix::fs::access(it, rustix::fs::Access::EXEC_OK).is_ok());
+    let found = paths.find(|path| path.is_file() && rustix::fs::access(path, rustix::fs::Access::EXEC_OK).is_ok());
     found.filter(|it| it.is_absolute()).unwrap_or_else(|| name.into())
 }

@@ -1,7 +1,7 @@
 //! Escapes characters that could mislead a reader, for example by making one branch name look like another. Every text
 //! for people passes through this module. JSON keeps the exact text.
 //!
-//! Names, refs and commands are escaped strictly. *Prose*, such as a reason or a commit message, keeps what normal
+//! Names, refs and commands are escaped strictly. Prose, such as a reason or a commit message, keeps what normal
 //! spelling needs:
 //!
 //! | in the text | in names, refs and commands | in prose |
@@ -14,9 +14,6 @@
 //!
 //! A word of prose that has the form of a ref, a path or an address counts as a name. Which characters look alike is
 //! defined by [UTS 39](https://www.unicode.org/reports/tr39/).
-//!
-//! In the code, a *token* is the text up to the next blank, and a *word* is a run of letters and digits within a token.
-//! A *script* is a writing system, such as Latin or Cyrillic.
 
 use unicode_security::{MixedScript, skeleton};
 
@@ -84,7 +81,7 @@ pub fn value(text: &str) -> String {
 
 /// Quotes a word for a POSIX shell.
 pub fn shell_word(word: &str) -> String {
-    if word.chars().all(|it| it.is_ascii_alphanumeric() || "/._-+".contains(it)) {
+    if word.chars().all(|character| character.is_ascii_alphanumeric() || "/._-+".contains(character)) {
         word.to_owned()
     } else {
         format!("'{}'", word.replace('\'', r"'\''"))
@@ -112,13 +109,13 @@ pub fn holds_prose(name: &str) -> bool {
 fn without_padding(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     let mut blanks = 0;
-    for it in text.chars() {
-        blanks = if it.is_whitespace() { blanks + 1 } else { 0 };
-        push(&mut shown, it, blanks > BLANKS_MAX);
+    for character in text.chars() {
+        blanks = if character.is_whitespace() { blanks + 1 } else { 0 };
+        push(&mut shown, character, blanks > BLANKS_MAX);
     }
     if shown.ends_with(' ') {
         shown.pop();
-        push(&mut shown, ' ', true);
+        shown.extend(' '.escape_unicode());
     }
     shown
 }
@@ -128,7 +125,7 @@ fn is_plain(text: &str) -> bool {
     text.bytes().all(|it| matches!(it, b' '..=b'~'))
 }
 
-/// The words of a token, each with the character that ends it.
+/// The runs of letters and digits in a token, each with the character that ends it.
 fn words(token: &str) -> impl Iterator<Item = &str> {
     token.split_inclusive(|it: char| !it.is_alphanumeric())
 }
@@ -148,7 +145,8 @@ fn prose_line(text: &str) -> String {
 
 /// Whether a token has the form of a ref, a path, a file name, an address or an option.
 fn is_like_a_name(token: &str) -> bool {
-    let with_ascii_separator = |it: char| if looks_like_separator(it) { shape(it) } else { it.to_string() };
+    let with_ascii_separator =
+        |character: char| if looks_like_separator(character) { look_alike(character) } else { character.to_string() };
     let token: String = token.chars().map(with_ascii_separator).collect();
     let mut after_dots = token.split('.').skip(1);
     has_ascii_letter(&token)
@@ -194,8 +192,8 @@ fn is_spelling(before: char, hidden: char) -> bool {
 }
 
 /// Whether the character is an accent on its own, which is drawn over the letter before it.
-fn is_accent(it: char) -> bool {
-    matches!(it, '\u{300}'..='\u{34e}' | '\u{350}'..='\u{36f}')
+fn is_accent(character: char) -> bool {
+    matches!(character, '\u{300}'..='\u{34e}' | '\u{350}'..='\u{36f}')
 }
 
 /// Appends a word of a name to `shown`, by the strict rules. `is_near_ascii` says that the word's surroundings could
@@ -218,12 +216,12 @@ fn push_word(shown: &mut String, word: &str, is_near_ascii: bool) {
     }
 }
 
-fn is_symbol(it: char) -> bool {
-    !it.is_ascii() && !it.is_alphanumeric() && !is_hidden(it)
+fn is_symbol(character: char) -> bool {
+    !character.is_ascii() && !character.is_alphanumeric() && !is_hidden(character)
 }
 
-fn push(shown: &mut String, it: char, is_escaped: bool) {
-    if is_escaped { shown.extend(it.escape_unicode()) } else { shown.push(it) }
+fn push(shown: &mut String, character: char, is_escaped: bool) {
+    if is_escaped { shown.extend(character.escape_unicode()) } else { shown.push(character) }
 }
 
 fn has_ascii_letter(text: &str) -> bool {
@@ -232,26 +230,26 @@ fn has_ascii_letter(text: &str) -> bool {
 
 /// Whether a text has letters outside ASCII, and all of them look like ASCII letters.
 fn imitates_ascii(text: &str) -> bool {
-    let is_other_letter = |it: &char| !it.is_ascii() && it.is_alphanumeric();
+    let is_other_letter = |character: &char| !character.is_ascii() && character.is_alphanumeric();
     let mut letters = text.chars().filter(is_other_letter).peekable();
     letters.peek().is_some() && letters.all(looks_like_ascii)
 }
 
 /// Whether a letter or digit outside ASCII looks like ASCII text. European letters such as `æ` do not count.
-fn looks_like_ascii(it: char) -> bool {
+fn looks_like_ascii(character: char) -> bool {
     // The exception is the Turkish dotless `ı`, which passes for `i`.
-    let is_european = matches!(it, '\u{c0}'..='\u{17e}') && it != '\u{131}';
-    !is_european && shape(it).is_ascii()
+    let is_european = matches!(character, '\u{c0}'..='\u{17e}') && character != '\u{131}';
+    !is_european && look_alike(character).is_ascii()
 }
 
 /// Whether a character outside ASCII looks like a separator between the parts of a name.
-fn looks_like_separator(it: char) -> bool {
-    !it.is_ascii() && matches!(&*shape(it), "/" | "-" | "." | "_" | ":")
+fn looks_like_separator(character: char) -> bool {
+    !character.is_ascii() && matches!(&*look_alike(character), "/" | "-" | "." | "_" | ":")
 }
 
 /// The simplest text that looks like the character.
-fn shape(it: char) -> String {
-    skeleton(it.encode_utf8(&mut [0; 4])).collect()
+fn look_alike(character: char) -> String {
+    skeleton(character.encode_utf8(&mut [0; 4])).collect()
 }
 
 /// Whether a word has letters of scripts that are not written together. Latin letters beside an East Asian script do
@@ -265,10 +263,10 @@ fn mixes_scripts(word: &str) -> bool {
 
 /// Whether a terminal obeys the character, does not show it, or draws it over another character. The marks that a
 /// script needs for its own letters do not count as hidden.
-fn is_hidden(it: char) -> bool {
-    it.is_control()
-        || (it.is_whitespace() && it != ' ')
-        || matches!(it,
+fn is_hidden(character: char) -> bool {
+    character.is_control()
+        || (character.is_whitespace() && character != ' ')
+        || matches!(character,
             // Soft hyphen, fillers, joiners, direction marks and other characters without a width.
             '\u{ad}' | '\u{34f}' | '\u{61c}' | '\u{115f}' | '\u{1160}' | '\u{17b4}' | '\u{17b5}'
             | '\u{180b}'..='\u{180f}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}'

@@ -1,9 +1,7 @@
 //! Records evidence in the journal, and asks the runners for the measurements that an action needs.
 //!
 //! Under an evidence rule, some actions need proof of a track record, for example the promotion of an agent.
-//! A *measurement* counts the cases and errors of a *cohort*: one subject with certain actions and resources. Two
-//! runners must agree on the result. A `Measuring` is the latest request for one cohort, with the runners' answers.
-//! The request is *open* while it needs another runner.
+//! Runners count a subject's cases and errors for certain actions and resources. Two runners must agree on the result.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,7 +14,7 @@ use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{ActionPayload, Cohort, EvidenceAct, EvidenceRequirements, GrantPayload, Text};
 use redlatch_types::{Canonical, Refusal};
 
-use crate::client::request::Request;
+use crate::client::request::RequestIdentity;
 use crate::failure::refused;
 use crate::in_force::{InForce, decode_all, unreadable};
 use crate::{Client, Failure};
@@ -33,7 +31,7 @@ impl Client {
     /// [`Failure`] with the journal's refusal, or if no node answers.
     pub async fn record_evidence(&self, act: &EvidenceAct) -> Result<(), Failure> {
         let (signer, _) = self.signer().await?;
-        let request = Request::unrepeatable();
+        let request = RequestIdentity::unrepeatable();
         let command = |stamp: &_| signer.evidence(stamp, &request, act);
         let submitted = self.submit_stamped(&signer, &request, COMMAND_TTL_MS, command);
         submitted.await?.accepted().map(drop).map_err(refused)
@@ -49,25 +47,25 @@ impl Client {
     /// [`Failure`] that says what is missing, or that the runners disagree or do not answer.
     pub async fn measure_for(&self, payload: &ActionPayload, by_persons: bool) -> Result<(), Failure> {
         let request = v1::EvidenceRequest { payload: Some(payload.to_canonical()), by_persons, ..Default::default() };
-        let found = self.nodes.evidence(request.clone(), self.left()).await?;
-        let is_about_cases = found.refusal.is_empty() || found.refusal == Refusal::NotMeasured.code();
+        let response = self.nodes.evidence(request.clone(), self.left()).await?;
+        let is_about_cases = response.refusal.is_empty() || response.refusal == Refusal::NotMeasured.code();
         // Measuring cannot help if the action uses no measurement, or if it is refused for another reason.
-        if found.cohorts.is_empty() || !is_about_cases {
-            return verdict(&found, &[], payload);
+        if response.cohorts.is_empty() || !is_about_cases {
+            return check_complete(&response, &[], payload);
         }
         let now = self.signed_status().await?.record().state_time;
         let needed_until = now.max(payload.activates_at()).saturating_add(DAY_MS);
         let stay_valid = |measurings: &[Measuring]| {
             measurings.iter().flat_map(|it| &it.agreed).all(|it| it.expires_at > needed_until)
         };
-        if found.missing.is_empty() && stay_valid(&decode_all(&found.measurings).map_err(unreadable)?) {
+        if response.missing.is_empty() && stay_valid(&decode_all(&response.measurings).map_err(unreadable)?) {
             return Ok(());
         }
         let rules = self.in_force().await?;
         if let Some(lack) = rules.evidence_rule().and_then(|it| lack_of_runners(&rules, it)) {
             return Err(refused(Refusal::NotMeasured).hint(lack));
         }
-        for cohort in decode_all::<Cohort>(&found.cohorts).map_err(unreadable)? {
+        for cohort in decode_all::<Cohort>(&response.cohorts).map_err(unreadable)? {
             self.reporter().notice(format!("two runners measure {}", cohort.subject_id));
             self.record_evidence(&EvidenceAct::Request(cohort)).await?;
             self.restart_deadline();
@@ -75,12 +73,12 @@ impl Client {
         let until = Monotonic::now().plus(self.deadline() * MEASURE_DEADLINES);
         loop {
             world::sleep(POLL_INTERVAL).await;
-            let found = self.nodes.evidence(request.clone(), self.deadline()).await?;
-            let measurings: Vec<Measuring> = decode_all(&found.measurings).map_err(unreadable)?;
+            let response = self.nodes.evidence(request.clone(), self.deadline()).await?;
+            let measurings: Vec<Measuring> = decode_all(&response.measurings).map_err(unreadable)?;
             match measurings.iter().find(|it| it.is_open()) {
-                None => return verdict(&found, &measurings, payload),
+                None => return check_complete(&response, &measurings, payload),
                 // A request is still open, but the agreed measurements are already enough.
-                Some(_) if found.missing.is_empty() && stay_valid(&measurings) => return Ok(()),
+                Some(_) if response.missing.is_empty() && stay_valid(&measurings) => return Ok(()),
                 Some(open) if Monotonic::now() >= until => return Err(unanswered(open, &rules)),
                 Some(_) => {}
             }
@@ -90,18 +88,23 @@ impl Client {
 
 /// Returns a hint if no measurement can succeed, because the rule's runners belong to fewer than two persons.
 pub(crate) fn lack_of_runners(rules: &InForce, rule: &EvidenceRequirements) -> Option<String> {
-    let listed = rules.subjects.iter().filter(|it| rule.runners.contains(&it.subject_id) && it.revoked_at.is_none());
+    let listed =
+        rules.subjects.iter().filter(|runner| rule.runners.contains(&runner.subject_id) && runner.revoked_at.is_none());
     let persons = BTreeSet::from_iter(listed.map(|it| it.person())).len();
     (persons < 2).then(|| format!("a measurement needs two runners of different persons, and the rule has {persons}: admit one, then run redlatch propose evidence again"))
 }
 
 /// Succeeds if the action lacks no evidence, and otherwise returns the refusal with a fitting hint. `closed` has the
-/// measurements that the caller has waited for, none of which is still open.
-fn verdict(found: &v1::EvidenceResponse, closed: &[Measuring], payload: &ActionPayload) -> Result<(), Failure> {
-    if found.missing.is_empty() {
+/// finished measurements that the caller has waited for.
+fn check_complete(
+    response: &v1::EvidenceResponse,
+    closed: &[Measuring],
+    payload: &ActionPayload,
+) -> Result<(), Failure> {
+    if response.missing.is_empty() {
         return Ok(());
     }
-    let refusal = found.refusal.parse().unwrap_or(Refusal::NotMeasured);
+    let refusal = response.refusal.parse().unwrap_or(Refusal::NotMeasured);
     let is_restoration = matches!(payload, ActionPayload::GrantChange(it) if matches!(**it, GrantPayload::Restore(_)));
     let hint = if closed.iter().any(|it| it.agreed.is_none()) {
         "the runners disagree: redlatch autonomy names the one whose numbers are false"
@@ -114,7 +117,7 @@ fn verdict(found: &v1::EvidenceResponse, closed: &[Measuring], payload: &ActionP
     } else {
         "redlatch autonomy shows the numbers; a case is a landing that persons decide, as with redlatch land --ask"
     };
-    Err(Failure::of_refusal(refusal, format!("refused: {}: {}", refusal.code(), Text::lossy(&found.missing)))
+    Err(Failure::of_refusal(refusal, format!("refused: {}: {}", refusal.code(), Text::lossy(&response.missing)))
         .hint(hint))
 }
 

@@ -107,33 +107,33 @@ impl<E: Into<exit::Failure>> From<E> for Failure {
 /// The failure of a call that can have an answer although it fails, such as a check that does not pass.
 #[derive(Debug, thiserror::Error)]
 #[error("{failure}")]
-pub struct Unsuccessful<T> {
+pub struct FailureWithAnswer<T> {
     /// Why the call is no success.
     pub failure: Failure,
     /// The answer. `None` if the call failed before it had an answer.
     pub answer: Option<Box<T>>,
 }
 
-impl<T> Unsuccessful<T> {
+impl<T> FailureWithAnswer<T> {
     /// Returns `Ok(answer)` unless there is a failure. Otherwise returns an error with both the failure and the answer.
-    pub fn unless(failure: Option<Failure>, answer: T) -> Result<T, Unsuccessful<T>> {
+    pub fn unless(failure: Option<Failure>, answer: T) -> Result<T, FailureWithAnswer<T>> {
         let Some(failure) = failure else {
             return Ok(answer);
         };
         let answer = Some(Box::new(answer));
-        Err(Unsuccessful { failure, answer })
+        Err(FailureWithAnswer { failure, answer })
     }
 }
 
-impl<T> From<Failure> for Unsuccessful<T> {
-    fn from(failure: Failure) -> Unsuccessful<T> {
+impl<T> From<Failure> for FailureWithAnswer<T> {
+    fn from(failure: Failure) -> FailureWithAnswer<T> {
         let answer = None;
-        Unsuccessful { failure, answer }
+        FailureWithAnswer { failure, answer }
     }
 }
 
-impl<T> From<Unsuccessful<T>> for Failure {
-    fn from(error: Unsuccessful<T>) -> Failure {
+impl<T> From<FailureWithAnswer<T>> for Failure {
+    fn from(error: FailureWithAnswer<T>) -> Failure {
         error.failure
     }
 }

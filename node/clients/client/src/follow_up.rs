@@ -11,7 +11,7 @@ use crate::authenticator::command_for_person;
 
 /// An answer, and the step that must follow it.
 #[derive(Debug, PartialEq)]
-pub struct Answered<T> {
+pub struct WithFollowUp<T> {
     /// The answer.
     pub answer: T,
     /// The next step. `None` if the organism goes on by itself.
@@ -33,11 +33,21 @@ pub enum FollowUp {
         kind: OrganismKind,
     },
     /// This agent must say that it is ready for the mission.
-    StoreReadiness(MissionNumber, SubjectId),
+    StoreReadiness {
+        /// The mission.
+        mission: MissionNumber,
+        /// The agent.
+        agent: SubjectId,
+    },
     /// The agent must prove the steps of the mission's phase `readiness`.
     ProveReadiness(MissionNumber),
     /// A person must confirm the scope of the mission.
-    Confirm(MissionNumber, OrganismKind),
+    Confirm {
+        /// The mission.
+        mission: MissionNumber,
+        /// The kind of organism.
+        kind: OrganismKind,
+    },
 }
 
 impl fmt::Display for FollowUp {
@@ -50,13 +60,13 @@ impl fmt::Display for FollowUp {
                     _ => write!(f, "{command}\n{others} more wait for persons"),
                 }
             }
-            FollowUp::StoreReadiness(mission, agent) => {
+            FollowUp::StoreReadiness { mission, agent } => {
                 write!(f, "{agent} runs redlatch mission new FILE --renew {}", mission.id())
             }
             FollowUp::ProveReadiness(mission) => {
                 write!(f, "prove the readiness; redlatch mission next {} says how", mission.id())
             }
-            FollowUp::Confirm(mission, kind) => {
+            FollowUp::Confirm { mission, kind } => {
                 let confirm = format!("redlatch mission confirm {}", mission.id());
                 write!(f, "a person runs {}", command_for_person(*kind, confirm))
             }

@@ -44,7 +44,7 @@ use open_calls::OPEN_CALLS;
 pub(crate) use open_calls::as_caller;
 pub use open_calls::report_slow_calls;
 pub use reason::{lines, reason};
-pub use transport::{Obstacle, obstacle, settings_around_caller};
+pub use transport::{ConnectionObstacle, obstacle, settings_around_caller};
 
 /// A git call failed.
 #[derive(Debug, thiserror::Error)]
@@ -78,7 +78,7 @@ pub enum GitError {
     #[error("{obstacle}: {reason}")]
     Unreached {
         /// What prevents the connection.
-        obstacle: Obstacle,
+        obstacle: ConnectionObstacle,
         /// The reason in git's own words.
         reason: String,
     },
@@ -98,13 +98,13 @@ pub enum GitError {
     },
     /// The content of an object does not match its id.
     #[error("the content of object {0} does not match its id")]
-    NotItself(String),
+    HashMismatch(String),
 }
 
 impl ProcessError for GitError {
     fn code(&self) -> ExitCode {
         match self {
-            GitError::NoCommit(_) | GitError::NotItself(_) | GitError::NotFetched { .. } => ExitCode::Refused,
+            GitError::NoCommit(_) | GitError::HashMismatch(_) | GitError::NotFetched { .. } => ExitCode::Refused,
             GitError::Unreached { obstacle, .. } => obstacle.code(),
             _ => ExitCode::Error,
         }
@@ -115,7 +115,7 @@ impl ProcessError for GitError {
             GitError::Missing => "install git",
             GitError::NoCommit(_) => "name a commit that the repository has; fetch it first if necessary",
             GitError::Unreached { obstacle, .. } => obstacle.hint(),
-            GitError::NotItself(_) => "do not trust this repository; run git fsck in a copy of it",
+            GitError::HashMismatch(_) => "do not trust this repository; run git fsck in a copy of it",
             _ => return None,
         };
         Some(hint.to_owned())
@@ -154,16 +154,16 @@ impl ObjectFormat {
 
     /// Computes the id of an object. Returns `None` for a crafted SHA-1 collision.
     pub fn id_of(self, kind: &str, content: &[u8]) -> Option<Vec<u8>> {
-        let head = format!("{kind} {}\0", content.len());
+        let header = format!("{kind} {}\0", content.len());
         match self {
             ObjectFormat::Sha1 => {
                 let mut hash = Sha1::new();
-                hash.update(head.as_bytes());
+                hash.update(header.as_bytes());
                 hash.update(content);
                 let result = hash.try_finalize();
                 (!result.has_collision()).then(|| result.hash().to_vec())
             }
-            ObjectFormat::Sha256 => Some(Digest::of_parts(&[head.as_bytes(), content]).0.to_vec()),
+            ObjectFormat::Sha256 => Some(Digest::of_parts(&[header.as_bytes(), content]).0.to_vec()),
         }
     }
 }
@@ -218,7 +218,7 @@ pub struct Git {
     is_lazy: bool,
     time_limit: Option<Duration>,
     /// A running git process that reads objects, to save starting a process for each read.
-    reader: Option<Arc<reader::Reader>>,
+    reader: Option<Arc<reader::ObjectReader>>,
 }
 
 /// Usual names of a default branch.
@@ -493,7 +493,11 @@ impl Git {
             });
         }
         let hashed = format.id_of("commit", &output.stdout);
-        if hashed.as_deref() == Some(id.bytes()) { Ok(output.stdout) } else { Err(GitError::NotItself(id.to_string())) }
+        if hashed.as_deref() == Some(id.bytes()) {
+            Ok(output.stdout)
+        } else {
+            Err(GitError::HashMismatch(id.to_string()))
+        }
     }
 
     /// Like [`Git::format`], [`Git::resolve`] and [`Git::commit`] together, in one call of git.
@@ -510,13 +514,13 @@ impl Git {
         // failure, let `resolve` report a missing commit. If `resolve` finds the commit, return the original error.
         let found = read.or_else(|error| self.resolve(name, self.format()?).and(Err(error)))?;
         let mut parts = found.splitn(2, |byte| *byte == b'\n');
-        let id = parts.next().and_then(|it| ObjectId::of_bytes(&hex::decode(it).ok()?));
+        let id = parts.next().and_then(|hex_id| ObjectId::of_bytes(&hex::decode(hex_id).ok()?));
         let (id, format) = id.ok_or_else(missing)?;
         let content = parts.next().and_then(|it| it.strip_suffix(b"\n"));
         if content.and_then(|it| format.id_of("commit", it)).as_deref() == Some(id.bytes()) {
             Ok((id, format))
         } else {
-            Err(GitError::NotItself(id.to_string()))
+            Err(GitError::HashMismatch(id.to_string()))
         }
     }
 
@@ -585,7 +589,7 @@ fn wait_for<S: AsRef<OsStr>, T>(arguments: &[S], call: impl FnOnce() -> T) -> T 
 /// The subcommand in git's arguments. Settings (-c name=value) come before it.
 fn subcommand<S: AsRef<OsStr>>(arguments: &[S]) -> String {
     let mut words = arguments.iter().map(|it| it.as_ref().to_string_lossy());
-    let command = words.find(|it| it != "-c" && !it.contains('='));
+    let command = words.find(|word| word != "-c" && !word.contains('='));
     command.unwrap_or_default().into_owned()
 }
 

@@ -1,7 +1,6 @@
 //! JSON answers of `audit`, `gate receipts` and `receipt fetch`.
 //!
-//! An audit checks that journal receipts explain how each commit has reached a branch. A *move* is one change of the
-//! branch's head, such as a landing or a rollback.
+//! An audit checks that journal receipts explain how each commit has reached a branch.
 
 use serde::{Deserialize, Serialize};
 
@@ -41,7 +40,7 @@ pub struct AuditedBranch {
     pub replaced: Vec<String>,
 }
 
-/// A move of the branch that receipts prove.
+/// A move of the branch that receipts prove, such as a landing or a rollback.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct AuditedMove {
     /// `landing`, `adoption`, `rollback` or `rollback_ordered`.

@@ -1,8 +1,7 @@
 //! JSON answers about earned autonomy: `autonomy` and `autonomy wrong`.
 //!
-//! An agent earns the right to act alone through its track record. Runners *measure* that record: they count the
-//! agent's cases and errors in the journal. The evidence rule says which numbers are enough. A *standing* is one
-//! subject's record, compared with the rule.
+//! An agent earns the right to act alone through its track record. Runners count the agent's cases and errors in the
+//! journal, and the evidence rule says which numbers are enough.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,22 +9,22 @@ use super::Decimal;
 
 /// `autonomy`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Autonomy {
+pub struct AutonomyReport {
     /// The mode in force.
     pub mode: String,
     /// How many leaves of the journal were counted. Without an evidence rule, the command reads no leaves.
     pub leaves: Decimal,
     /// The evidence rule. `None` if there is no rule, so that nothing is measured.
-    pub rule: Option<EvidenceRule>,
+    pub rule: Option<EvidenceRuleView>,
     /// The track record of each subject.
-    pub standings: Vec<Standing>,
+    pub standings: Vec<AutonomyRow>,
     /// Hints that concern all subjects, such as a stop or a missing runner.
     pub hints: Vec<String>,
 }
 
 /// The evidence rule in force.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct EvidenceRule {
+pub struct EvidenceRuleView {
     /// The runners that measure the track records.
     pub runners: Vec<String>,
     /// The reviewers whose verdicts are measured.
@@ -69,7 +68,7 @@ pub struct MetricSpec {
 
 /// The numbers of one subject for one action on one set of resources.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Standing {
+pub struct AutonomyRow {
     /// Name of the subject.
     pub subject: String,
     /// `agent` or `reviewer`.
@@ -122,7 +121,7 @@ pub struct Standing {
 
 /// `autonomy wrong`: one line for each landing of the commit.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Marked {
+pub struct WrongLanding {
     /// Digest of the intent.
     pub intent: String,
     /// The agent for which the landing counts as an error.

@@ -1,7 +1,7 @@
-//! JSON answers of `snapshot`, and of `journal export`, `journal verify` and `journal replay`.
+//! JSON answers about backups of the journal: `snapshot`, `journal export`, `journal verify` and `journal replay`.
 //!
-//! A *saved journal* is a backup: a folder with the journal's leaves and a signed head. A *measurement* is a runner's
-//! count of a subject's track record, which a verification computes again from the leaves.
+//! A backup is a folder with the journal's leaves and a signed tree head. Verifying it also recomputes the track
+//! records that runners have measured.
 
 use serde::{Deserialize, Serialize};
 

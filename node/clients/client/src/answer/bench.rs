@@ -1,7 +1,6 @@
 //! JSON answers of `bench`, the command that runs the benchmarks.
 //!
-//! `deploy/bench.sh --record` stores the [`Comparison`], and docs/reference/performance.md shows it. A *measure* is one
-//! measured quantity, and fills one row of a comparison.
+//! `deploy/bench.sh --record` stores the [`BenchComparison`], and docs/reference/performance.md shows it.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +10,7 @@ use super::Decimal;
 
 /// `bench append`, `read`, `verify`, `land` and `red`: one run of the load generator.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Bench {
+pub struct BenchRun {
     /// What was measured, for example `append`.
     pub operation: String,
     /// Number of concurrent clients.
@@ -145,7 +144,7 @@ pub struct ComparedRows {
 
 /// `bench --beside`: redlatch compared with another system, and with its own targets.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Comparison {
+pub struct BenchComparison {
     /// The day of the measurement, in UTC.
     pub date: String,
     /// Version and SHA-256 of this executable.
@@ -155,7 +154,7 @@ pub struct Comparison {
     /// Name and version of the other system.
     pub beside: String,
     /// The machine on which the benchmark ran.
-    pub machine: Machine,
+    pub machine: BenchMachine,
     /// One row for each measure.
     pub rows: Vec<ComparedRow>,
     /// The single runs from which the first rows are computed, in their order.
@@ -164,7 +163,7 @@ pub struct Comparison {
 
 /// The machine on which everything ran.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Machine {
+pub struct BenchMachine {
     /// Its processor.
     pub processor: String,
     /// Its memory.

@@ -1,6 +1,4 @@
-//! The JSON answer of `block list`.
-//!
-//! A block is a named part of a repository, with checks of its own. A *ratified* block is part of the rules.
+//! The JSON answer of `block list`: the named parts of a repository that have checks of their own.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +6,7 @@ use super::Decimal;
 
 /// `block list`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Blocks {
+pub struct ListedBlocks {
     /// The ratified blocks.
     pub blocks: Vec<ListedBlock>,
 }

@@ -1,7 +1,5 @@
-//! JSON answers of `effect` about guarded calls.
-//!
-//! An effector defines *actions*: named commands that it runs with its own credentials. A *guarded call* is one
-//! approved run of such an action.
+//! JSON answers of `effect`: the commands that an effector offers to run with its own credentials, and the outcome of
+//! one approved run.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +34,8 @@ pub struct DefinedAction {
 
 /// `effect call` and `effect wait`.
 #[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Called {
+#[schemars(rename = "Called")]
+pub struct CallOutcomeView {
     /// Digest of the intent.
     pub intent: String,
     /// The state of the intent, in one word.

@@ -1,8 +1,5 @@
-//! JSON answers of `chaos`, which injects faults into a running organism and then checks the journal's promises.
-//!
-//! A *promise* is a property that must hold under every fault. A run also lets REDs race against actions. Each such RED
-//! is aimed at a *gap*: the time between two steps of an action, such as PREPARE and COMMIT. A gap is named after the
-//! step that ends it.
+//! JSON answers of `chaos`, which injects faults into a running organism, lets REDs race against actions, and then
+//! checks that the journal has kept its promises.
 //!
 //! Members whose names end in `at_ms` count from the beginning of the run.
 

@@ -1,4 +1,4 @@
-//! JSON answers about named checks: `check show` and `check log`. A *try* is one run of a check on a commit.
+//! JSON answers about named checks: `check show` and `check log`.
 
 use serde::{Deserialize, Serialize};
 

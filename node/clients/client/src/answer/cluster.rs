@@ -1,8 +1,5 @@
 //! JSON answers about an organism and its processes: `init`, `dev`, `status`, `node new`, `node rejoin`, `found agree`,
 //! `found start` and `console`.
-//!
-//! A *party* is a process or person with an identity in the organism. A *build* is an executable, identified by its
-//! SHA-256. The *stop path* is the way that a RED takes from the sentinel to the actuator and the journal.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,27 +23,27 @@ pub struct CreatedOrganism {
 
 /// `dev`: all processes are ready.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Running {
+pub struct RunningOrganism {
     /// Whether all processes are ready.
     pub ready: bool,
     /// The folder of the organism.
     pub folder: String,
     /// The nodes.
-    pub nodes: Vec<Process>,
+    pub nodes: Vec<StartedProcess>,
     /// Verifiers, actuator and sentinel.
-    pub parties: Vec<Process>,
+    pub parties: Vec<StartedProcess>,
 }
 
 /// `console`, `console watch` and `serve`: the server is listening.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Serving {
+pub struct ListeningServer {
     /// The address to open in a browser. For a person's own console, the address contains the access key.
     pub url: String,
 }
 
 /// A process started by `dev`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Process {
+pub struct StartedProcess {
     /// Its name.
     pub name: String,
     /// Its role.
@@ -63,7 +60,7 @@ pub struct Process {
 /// State of the whole organism.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum State {
+pub enum OrganismState {
     /// Nothing is stopped, every repository can land, and a RED would take effect.
     Green,
     /// Work can land, but persons or the root must repair or decide something that weakens a protection.
@@ -75,14 +72,14 @@ pub enum State {
     Unavailable,
 }
 
-impl State {
+impl OrganismState {
     /// The word in the text output.
     pub fn word(self) -> &'static str {
         match self {
-            State::Green => "green",
-            State::Attention => "attention",
-            State::Stopped => "stopped",
-            State::Unavailable => "unavailable",
+            OrganismState::Green => "green",
+            OrganismState::Attention => "attention",
+            OrganismState::Stopped => "stopped",
+            OrganismState::Unavailable => "unavailable",
         }
     }
 }
@@ -91,21 +88,22 @@ impl State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[expect(missing_docs, reason = "with descriptions, the JSON schema would no longer be a plain list of words")]
-pub enum Effect {
+#[schemars(rename = "Effect")]
+pub enum ProblemEffect {
     Stopped,
     Unavailable,
     Attention,
     Degraded,
 }
 
-impl Effect {
+impl ProblemEffect {
     /// The word in the text output.
     pub fn word(self) -> &'static str {
         match self {
-            Effect::Stopped => "stopped",
-            Effect::Unavailable => "unavailable",
-            Effect::Attention => "attention",
-            Effect::Degraded => "degraded",
+            ProblemEffect::Stopped => "stopped",
+            ProblemEffect::Unavailable => "unavailable",
+            ProblemEffect::Attention => "attention",
+            ProblemEffect::Degraded => "degraded",
         }
     }
 }
@@ -114,7 +112,7 @@ impl Effect {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Problem {
     /// How bad it is.
-    pub effect: Effect,
+    pub effect: ProblemEffect,
     /// `role/name`. Empty unless one party is the cause.
     pub party: String,
     /// Empty if it concerns all repositories.
@@ -127,7 +125,7 @@ pub struct Problem {
 
 /// `status`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Status {
+pub struct OrganismStatus {
     /// Id of the organism.
     pub organism: String,
     /// Name of the organism.
@@ -138,7 +136,7 @@ pub struct Status {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub one_server: bool,
     /// The state of the whole organism.
-    pub state: State,
+    pub state: OrganismState,
     /// The reasons for `state`, and what else needs attention. The worst comes first.
     #[serde(default)]
     pub problems: Vec<Problem>,
@@ -179,13 +177,13 @@ pub struct Status {
     /// The rollbacks that stops have ordered.
     pub rollbacks: Vec<PendingRollback>,
     /// What each node reports.
-    pub nodes: Vec<Node>,
+    pub nodes: Vec<NodeStatusView>,
     /// The sentinel and the actuator.
-    pub parties: Vec<Pinned>,
+    pub parties: Vec<PinnedPartyReport>,
     /// Whether each verifier answers. Empty if the configuration has no address of a verifier.
     pub verifiers: Vec<AskedVerifier>,
     /// TLS certificates of the caller, of every process that answered, and of the subjects that have called the leader.
-    pub certificates: Vec<Certificate>,
+    pub certificates: Vec<CertificateExpiry>,
     /// What operators should do next after an outage, or after a recovery.
     pub hints: Vec<String>,
     /// Repositories without a named check. A receipt for any command counts there.
@@ -199,13 +197,13 @@ pub struct Status {
     pub shared_servers: BTreeMap<String, Vec<String>>,
     /// Where a repository differs from the journal, or may come to differ.
     #[serde(default)]
-    pub drifts: Vec<Drift>,
+    pub drifts: Vec<RepositoryDrift>,
     /// The pushes that a git gate has claimed, and whose outcome it has not reported.
     #[serde(default)]
     pub unsettled: Vec<String>,
     /// The actions whose outcome is unknown. Each blocks its resource until persons resolve it.
     #[serde(default)]
-    pub unresolved: Vec<Unresolved>,
+    pub unresolved: Vec<UnresolvedAction>,
     /// The nodes, verifiers and services whose builds are not in the roster's lists.
     #[serde(default)]
     pub unlisted_builds: Vec<UnlistedBuild>,
@@ -236,7 +234,7 @@ pub struct AskedVerifier {
 
 /// Expiry of a process's TLS certificate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Certificate {
+pub struct CertificateExpiry {
     /// `role/name`.
     pub holder: String,
     /// When the certificate expires, in milliseconds since 1970.
@@ -247,7 +245,7 @@ pub struct Certificate {
 
 /// What the roster pins for a party.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Pins {
+pub struct RosterPins {
     /// The party's signing key.
     pub key: String,
     /// Digest of the list of builds that the party may run.
@@ -258,11 +256,11 @@ pub struct Pins {
 
 /// What a pinned party says it runs, and whether that matches the roster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Pinned {
+pub struct PinnedPartyReport {
     /// Name of the party.
     pub name: String,
     /// What the roster pins.
-    pub pins: Pins,
+    pub pins: RosterPins,
     /// SHA-256 of its program.
     pub build_id: Option<String>,
     /// Digest of the policy that the party uses.
@@ -288,7 +286,7 @@ pub struct PendingRollback {
 
 /// The status of a node, or why it did not answer.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Node {
+pub struct NodeStatusView {
     /// Name of the node.
     pub name: String,
     /// The address at which the tool has asked it.
@@ -385,7 +383,7 @@ pub struct RejoinedNode {
 
 /// What a git gate has reported about its repository.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Drift {
+pub struct RepositoryDrift {
     /// Name of the repository.
     pub repository: String,
     /// `moved`, `weakened` or `unknown`.
@@ -410,7 +408,7 @@ pub struct MovedRef {
 
 /// An action whose executor does not know whether it has happened.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Unresolved {
+pub struct UnresolvedAction {
     /// The id that `propose resolve` takes.
     pub transaction: String,
     /// Its intent.

@@ -1,9 +1,8 @@
 //! A leaf of the journal in JSON: printed by `journal tail`, and part of `intent show` and `receipt verify`.
 //!
 //! Each variant of `EventView` shows one kind of event. A typical action writes these events in order: `Frozen` (the
-//! intent is stored), `Authorized`, `Prepared`, `Committed`, `EffectClaimed` and `EffectReported`. A *transaction*
-//! carries a decided intent from PREPARE on. The events whose names begin with `Safety` are the steps by which the
-//! actuator completes a stop. A *ground* is a numbered reason why a scope stays stopped until persons reset it.
+//! intent is stored), `Authorized`, `Prepared`, `Committed`, `EffectClaimed` and `EffectReported`. From `Prepared` on,
+//! they name the action by a transaction id. The `Safety…` events are the steps by which the actuator completes a stop.
 //!
 //! Digests and ids are hexadecimal. `old`, `new` and `head` are heads of a resource, for example commits of a branch.
 
@@ -13,7 +12,7 @@ use super::Decimal;
 
 /// `journal tail`: one line for each leaf.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Leaf {
+pub struct LeafView {
     /// Position of the leaf in the journal.
     pub position: Decimal,
     /// The event.

@@ -7,7 +7,7 @@ use crate::failure::{Failure, FailureCause};
 
 /// What every command prints with `-o json` if it fails.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Failed {
+pub struct FailureAnswer {
     /// The failure.
     pub error: FailureView,
 }
@@ -34,8 +34,8 @@ pub struct FailureView {
     pub check_failed: bool,
 }
 
-impl From<&Failure> for Failed {
-    fn from(failure: &Failure) -> Failed {
+impl From<&Failure> for FailureAnswer {
+    fn from(failure: &Failure) -> FailureAnswer {
         let exit_word = match failure.code {
             ExitCode::Ok | ExitCode::Error => "error",
             ExitCode::Usage => "usage",
@@ -52,7 +52,7 @@ impl From<&Failure> for Failed {
             retry_is_safe: failure.is_retry_safe(),
             check_failed: failure.cause == Some(FailureCause::CheckFailed),
         };
-        Failed { error }
+        FailureAnswer { error }
     }
 }
 
@@ -67,6 +67,6 @@ mod tests {
     fn tells_a_failed_check_from_a_missing_one() {
         let missing = refused(Refusal::CheckMissing);
         let failed = missing.clone().caused_by(FailureCause::CheckFailed);
-        assert_eq!([missing, failed].map(|it| Failed::from(&it).error.check_failed), [false, true]);
+        assert_eq!([missing, failed].map(|it| FailureAnswer::from(&it).error.check_failed), [false, true]);
     }
 }

@@ -1,13 +1,13 @@
 //! JSON answers about the founding of a production organism: `enrol`, `found plan`, `found sign`.
 //!
-//! Each party (a process or a person) first *enrols*: it generates its keys, and writes the public keys to a file.
-//! `found plan` combines these files into a plan, and the root signs the plan with `found sign`.
+//! With `enrol`, each process and person generates its keys, and writes the public keys to a file. `found plan`
+//! combines these files into a plan, and the root signs the plan with `found sign`.
 
 use serde::{Deserialize, Serialize};
 
 /// `enrol`: the keys and the public file of one party.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Enrolled {
+pub struct NewEnrolment {
     /// Role and name, for example `node/n1`.
     pub party: String,
     /// The public file.
@@ -28,11 +28,11 @@ pub struct FoundingPlan {
     /// Weaknesses that do not prevent signing the plan.
     pub warnings: Vec<String>,
     /// Which of the parties with their own hosts may be missing.
-    pub hosts: Missing,
+    pub hosts: AbsenceTolerance,
     /// Which failure domains may be missing.
-    pub domains: Missing,
+    pub domains: AbsenceTolerance,
     /// Which persons may be missing.
-    pub persons: Missing,
+    pub persons: AbsenceTolerance,
 }
 
 /// A party in a founding plan.
@@ -46,14 +46,14 @@ pub struct EnrolledParty {
 
 /// Divides the hosts, failure domains or persons by whether the organism can still decide if one of them is missing.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Missing {
+pub struct AbsenceTolerance {
     /// The organism can still decide if any single one of these is missing.
     pub may_be_missing: Vec<String>,
     /// The organism decides nothing if any one of these is missing.
     pub needed: Vec<String>,
 }
 
-impl Missing {
+impl AbsenceTolerance {
     /// Returns both lists as one sentence for people. `kind` is the noun for one entry, such as "person".
     pub fn sentence(&self, kind: &str) -> String {
         let spare = self.may_be_missing.join(", ");

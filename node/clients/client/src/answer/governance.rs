@@ -1,8 +1,5 @@
 //! JSON answers about the current rules (`governance`, `key status`), about changes of members and builds (`admit`,
 //! `key reset`, `upgrade check`), and about acts of the offline root (`root draft`, `root sign`, `root bring`).
-//!
-//! Each type whose name begins with `Governed` is a part of the answer of `governance`. A *build* is an executable,
-//! identified by its SHA-256.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +9,7 @@ use super::{Decimal, EnrolledParty, NewKey};
 
 /// `governance`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Governed {
+pub struct GovernanceReport {
     /// The autonomy mode in force: who may decide which actions.
     pub mode: String,
     /// The autonomy epoch.
@@ -32,7 +29,7 @@ pub struct Governed {
     /// The keys of persons.
     pub human_keys: Vec<GovernedKey>,
     /// The reasons why scopes are stopped.
-    pub grounds: Vec<GovernedGround>,
+    pub grounds: Vec<GovernedStop>,
     /// The persons who can decide changes to the organism.
     pub deciders: Vec<GovernedDecider>,
     /// The repositories that persons have added.
@@ -68,7 +65,7 @@ pub struct GovernedRepository {
 
 /// `admit`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Admitted {
+pub struct AdmittedParty {
     /// Role and name, for example `agent/sam`.
     pub party: String,
     /// When the admission ends.
@@ -81,7 +78,7 @@ pub struct Admitted {
 
 /// `upgrade check`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Upgrade {
+pub struct UpgradeReport {
     /// The feature level in force.
     pub feature_level: Decimal,
     /// The highest feature level that this tool supports.
@@ -272,7 +269,7 @@ pub struct GovernedDecider {
 
 /// A numbered stop, which lasts until persons reset it.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct GovernedGround {
+pub struct GovernedStop {
     /// Its number.
     pub ground: Decimal,
     /// What has caused it.

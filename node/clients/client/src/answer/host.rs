@@ -12,7 +12,7 @@ pub struct Diagnosis {
     /// Whether nothing is wrong.
     pub healthy: bool,
     /// What is wrong, the worst first.
-    pub troubles: Vec<Trouble>,
+    pub troubles: Vec<DoctorFinding>,
     /// What works, but is unsafe. It does not change `healthy`.
     #[serde(default)]
     pub warnings: Vec<String>,
@@ -45,7 +45,7 @@ impl Severity {
 
 /// One finding, with one next step.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Trouble {
+pub struct DoctorFinding {
     /// How urgent it is.
     pub severity: Severity,
     /// The configuration or the peer that the finding is about.

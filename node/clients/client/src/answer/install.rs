@@ -24,7 +24,7 @@ pub struct InstalledParty {
 
 /// `invite`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Invited {
+pub struct InvitedParty {
     /// Role and name, for example `agent/sam`.
     pub party: String,
     /// The invitation link. It works once.
@@ -35,7 +35,7 @@ pub struct Invited {
 
 /// `attach`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Attached {
+pub struct AttachedProject {
     /// The program in which the agent runs.
     pub host: String,
     /// The files that were written or removed, below the project's root.

@@ -10,7 +10,7 @@ use super::Decimal;
 
 /// `intent freeze` and `intent withdraw`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Submitted {
+pub struct SubmittedIntent {
     /// What has happened to the intent: `frozen` or `withdrawn`.
     pub result: String,
     /// Digest of the intent.
@@ -70,7 +70,7 @@ pub struct LiveIntent {
 
 /// `propose`, `node join`, `node promote`, `node remove`, `key dkg`, `key replace`, `block ratify` and `block archive`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Proposed {
+pub struct ProposedIntent {
     /// Digest of the intent.
     #[serde(with = "super::as_text")]
     pub intent: IntentDigest,
@@ -83,7 +83,7 @@ pub struct Proposed {
 
 /// `approve`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Approved {
+pub struct ApprovedIntent {
     /// Digest of the intent.
     pub intent: String,
     /// The person who approves.
@@ -99,7 +99,7 @@ pub struct Approved {
 
 /// `decline`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Declined {
+pub struct DeclinedIntent {
     /// Digest of the intent.
     pub intent: String,
     /// The person who declined last.
@@ -143,7 +143,7 @@ pub struct NewKey {
 
 /// `effect claim`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Claimed {
+pub struct EffectClaimView {
     /// Digest of the intent.
     pub intent: String,
     /// Number of the journal's history. This number, followed by `marker`, is the fencing token.
@@ -163,7 +163,7 @@ pub struct Claimed {
 
 /// `effect report`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Reported {
+pub struct EffectReportView {
     /// Id of the transaction.
     pub transaction: String,
     /// How the effect has ended.
@@ -172,14 +172,14 @@ pub struct Reported {
 
 /// `raise-level`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Level {
+pub struct RaisedLevel {
     /// The feature level in force.
     pub feature_level: Decimal,
 }
 
 /// `land`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Landed {
+pub struct LandedCommit {
     /// Digest of the intent.
     #[serde(with = "super::as_text")]
     pub intent: IntentDigest,
@@ -225,7 +225,7 @@ pub struct Location {
 
 /// `gate attest`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Attested {
+pub struct AttestedCommand {
     /// The verdict of the gate receipt.
     pub verdict: String,
     /// What the runner has found.
@@ -279,7 +279,7 @@ pub struct GateClaim {
 
 /// `gate install`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Installed {
+pub struct InstalledGate {
     /// Path of the repository that is now protected.
     pub installed: String,
 }

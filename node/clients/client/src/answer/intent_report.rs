@@ -1,10 +1,10 @@
 //! The JSON answer of `intent show`: what happened to an intent, and why.
 //!
-//! A part of the answer is *proven* if a journal receipt backs it. The other parts are only what one node reports.
+//! Journal receipts back the parts whose `proven` is true. The other parts are only what one node reports.
 
 use serde::{Deserialize, Serialize};
 
-use super::Leaf;
+use super::LeafView;
 
 /// `intent show`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -26,9 +26,9 @@ pub struct IntentReport {
     /// The subject that carries out the effect.
     pub executor: Option<String>,
     /// The decision, or its progress so far.
-    pub decision: Decision,
+    pub decision: DecisionView,
     /// The verifiers' advice to the persons who decide. No receipt proves it.
-    pub advice: Vec<Advice>,
+    pub advice: Vec<VerifierAdvice>,
     /// Only while persons decide: how earlier intents for the same commit have ended. No receipt proves this.
     pub earlier: Vec<String>,
     /// Only while persons decide: the last result and the tries of each named check, as a node reports them.
@@ -48,20 +48,20 @@ pub struct IntentLeaf {
     pub proven: bool,
     /// The leaf.
     #[serde(flatten)]
-    pub leaf: Leaf,
+    pub leaf: LeafView,
 }
 
 /// The decision, or its current state.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Decision {
+pub struct DecisionView {
     /// Who decides: `HUMAN`, `POLICY` or `AGENT_QUORUM`.
     pub decided_by: String,
     /// Whether a receipt proves the decision. If not, the decision is only one node's report.
     pub proven: bool,
     /// The sentinel's verdict.
-    pub sentinel: Sentinel,
+    pub sentinel: SentinelVerdictView,
     /// The verifiers' votes.
-    pub votes: Vec<Vote>,
+    pub votes: Vec<VoteView>,
     /// The verifiers whose shares form the group signature.
     pub signers: Vec<String>,
     /// The persons who approved.
@@ -76,7 +76,7 @@ pub struct Decision {
 
 /// The sentinel's verdict.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Sentinel {
+pub struct SentinelVerdictView {
     /// `GREEN` or `WITHHELD`. `None` until the sentinel answers.
     pub verdict: Option<String>,
     /// The sentinel's reason.
@@ -85,7 +85,7 @@ pub struct Sentinel {
 
 /// The vote of one verifier.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Vote {
+pub struct VoteView {
     /// Name of the verifier.
     pub verifier: String,
     /// The verifier's failure domain.
@@ -97,12 +97,12 @@ pub struct Vote {
     /// Refusal code, if the verifier refused to vote.
     pub refusal: Option<String>,
     /// What its evaluators have found.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<FindingsView>,
 }
 
 /// How one verifier would vote. It is only advice, because persons decide this intent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Advice {
+pub struct VerifierAdvice {
     /// Name of the verifier.
     pub verifier: String,
     /// The verifier's failure domain.
@@ -110,12 +110,12 @@ pub struct Advice {
     /// `APPROVE` or `REJECT`.
     pub verdict: String,
     /// What its evaluators have found.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<FindingsView>,
 }
 
 /// The findings of one evaluator.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Finding {
+pub struct FindingsView {
     /// Name of the evaluator.
     pub evaluator: String,
     /// Its verdict.

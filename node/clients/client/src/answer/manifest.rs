@@ -19,7 +19,7 @@ pub struct Manifest {
     /// The facts.
     pub facts: Vec<Fact>,
     /// The agents that have an MCP or REST server running.
-    pub present: Vec<Present>,
+    pub present: Vec<ConnectedAgent>,
     /// Why the organism is not green, and what else needs attention.
     #[serde(default)]
     pub problems: Vec<Problem>,
@@ -50,7 +50,8 @@ pub struct Fact {
 
 /// One connection of an agent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Present {
+#[schemars(rename = "Present")]
+pub struct ConnectedAgent {
     /// Name of the subject.
     pub subject: String,
     /// Tells the connections of one subject apart.

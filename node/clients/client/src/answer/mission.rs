@@ -1,8 +1,4 @@
 //! JSON answers of `mission`. A mission is named by its number, such as `m7`.
-//!
-//! A *contract* is a step or branch of a mission, together with the way to prove it. A *place* is a repository or host
-//! that the mission may use. After a mission has ended, `mission export` writes its *record for people* into a folder.
-//! A *carry-forward* is a set of notes that one mission leaves for a later mission.
 
 use redlatch_types::MissionNumber;
 use serde::{Deserialize, Serialize};
@@ -57,7 +53,7 @@ pub struct LiveMission {
 
 /// `mission next`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct NextStep {
+pub struct MissionNextStep {
     /// The mission, such as `m7`.
     pub mission: String,
     /// What the mission is for.

@@ -6,7 +6,7 @@
 //! and process ids have at most 32 bits and are numbers, as are fractions. So the JSON type of a field never depends on
 //! its value. docs/reference/output.md describes the format.
 //!
-//! Only an [`Answer`] can be printed. The list at the end of this file names every answer, and the tests check each
+//! Only an [`JsonAnswer`] can be printed. The list at the end of this file names every answer, and the tests check each
 //! one. `make docs` copies the doc comments to the reference manual. That is why the doc comment of each answer begins
 //! with the commands that print the answer.
 
@@ -44,50 +44,58 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 pub use audit::{AuditedBranch, AuditedCheck, AuditedCommit, AuditedMove, PublishedReceipts};
-pub use autonomy::{Autonomy, EvidenceRule, Marked, MetricSpec, Standing};
+pub use autonomy::{AutonomyReport, AutonomyRow, EvidenceRuleView, MetricSpec, WrongLanding};
 pub use backup::{FalseMeasurement, ListedJournal, ListedJournals, ReplayedJournal, SavedJournal, VerifiedJournal};
 pub use bench::{
-    Bench, ComparedRow, ComparedRows, ComparedRun, Comparison, DecisionTimes, GrowthPoint, GrowthReport, Machine,
-    RecoveryTimes,
+    BenchComparison, BenchMachine, BenchRun, ComparedRow, ComparedRows, ComparedRun, DecisionTimes, GrowthPoint,
+    GrowthReport, RecoveryTimes,
 };
-pub use block::{BlockCheck, Blocks, ListedBlock};
-pub use call::{Actions, Called, CheckedActions, DefinedAction};
+pub use block::{BlockCheck, ListedBlock, ListedBlocks};
+pub use call::{Actions, CallOutcomeView, CheckedActions, DefinedAction};
 pub use chaos::{
     ChaosFault, ChaosGap, ChaosLanding, ChaosLeader, ChaosPromise, ChaosRed, ChaosReport, ChaosSweep, ChaosWeek,
 };
 pub use check::{CheckLog, CheckTry, CommitChecks};
 pub use cluster::{
-    AskedVerifier, Certificate, CreatedOrganism, Drift, Effect, FoundingAnswer, MovedRef, NewNode, Node,
-    PendingRollback, Pinned, Pins, Problem, Process, RejoinedNode, Running, Serving, State, Status, UnlistedBuild,
-    Unresolved,
+    AskedVerifier, CertificateExpiry, CreatedOrganism, FoundingAnswer, ListeningServer, MovedRef, NewNode,
+    NodeStatusView, OrganismState, OrganismStatus, PendingRollback, PinnedPartyReport, Problem, ProblemEffect,
+    RejoinedNode, RepositoryDrift, RosterPins, RunningOrganism, StartedProcess, UnlistedBuild, UnresolvedAction,
 };
-pub use event::{EventView, Leaf};
-pub use failure::{Failed, FailureView};
-pub use founding::{Enrolled, EnrolledParty, FoundingPlan, Missing, SignedFounding};
+pub use event::{EventView, LeafView};
+pub use failure::{FailureAnswer, FailureView};
+pub use founding::{AbsenceTolerance, EnrolledParty, FoundingPlan, NewEnrolment, SignedFounding};
 pub use governance::{
-    Admitted, AppliedAct, DraftedAct, Governed, GovernedDecider, GovernedGrant, GovernedGround, GovernedKey,
-    GovernedNode, GovernedOwners, GovernedRepository, GovernedSubject, KeyStatus, PartyBuild, ReleasedBuilds,
-    ResetKeys, SeatedVerifier, SignedAct, Upgrade,
+    AdmittedParty, AppliedAct, DraftedAct, GovernanceReport, GovernedDecider, GovernedGrant, GovernedKey, GovernedNode,
+    GovernedOwners, GovernedRepository, GovernedStop, GovernedSubject, KeyStatus, PartyBuild, ReleasedBuilds,
+    ResetKeys, SeatedVerifier, SignedAct, UpgradeReport,
 };
-pub use host::{AskedPeer, Diagnosis, InstalledCertificate, IssuedCertificate, IssuedCertificates, Severity, Trouble};
-pub use install::{Attached, InstalledParty, Invited};
+pub use host::{
+    AskedPeer, Diagnosis, DoctorFinding, InstalledCertificate, IssuedCertificate, IssuedCertificates, Severity,
+};
+pub use install::{AttachedProject, InstalledParty, InvitedParty};
 pub use intent::{
-    Approved, Attested, Claimed, CreatedAuthenticator, Declined, EnrolledPasskeys, GateClaim, GateClaims, GateIdentity,
-    Installed, Landed, Level, LiveIntent, LiveIntents, Location, NewKey, OpenClaims, Proposed, Reported, Submitted,
+    ApprovedIntent, AttestedCommand, CreatedAuthenticator, DeclinedIntent, EffectClaimView, EffectReportView,
+    EnrolledPasskeys, GateClaim, GateClaims, GateIdentity, InstalledGate, LandedCommit, LiveIntent, LiveIntents,
+    Location, NewKey, OpenClaims, ProposedIntent, RaisedLevel, SubmittedIntent,
 };
-pub use intent_report::{Advice, Decision, Finding, IntentLeaf, IntentReport, Sentinel, Vote};
-pub use manifest::{Fact, Manifest, Present};
+pub use intent_report::{
+    DecisionView, FindingsView, IntentLeaf, IntentReport, SentinelVerdictView, VerifierAdvice, VoteView,
+};
+pub use manifest::{ConnectedAgent, Fact, Manifest};
 pub use mission::{
-    ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionContract, MissionEvent, MissionReport,
-    MissionRun, MissionTerm, MissionUpdate, MissionUsage, MissionWait, NextStep, RunLog,
+    ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionContract, MissionEvent, MissionNextStep,
+    MissionReport, MissionRun, MissionTerm, MissionUpdate, MissionUsage, MissionWait, RunLog,
 };
-pub use prediction::{Fate, Prediction, Predictions, Reason, ReasonCause, ReasonCount};
+pub use prediction::{PredictedOutcome, Prediction, PredictionReason, Predictions, ReasonCause, ReasonCount};
 pub use queue::{Queue, QueueEntry};
-pub use receipt::{Invalid, PolicyUpdated, Proof, Valid};
-pub use recovery::{Collected, RestoredStores};
-pub use rehearsal::{Rehearsed, TriedAssumption};
+pub use receipt::{FetchedReceipt, InvalidProof, PolicyUpdated, ValidReceipt};
+pub use recovery::{RecoveryInventory, RestoredStores};
+pub use rehearsal::{ForgeRehearsal, TriedAssumption};
 pub use release::{ReleaseFile, ReleaseManifest, ReleaseReport, ReleaseResult, VerifiedRelease};
-pub use stop::{Cause, Drilled, Hold, Latch, Outbox, OutboxEntry, Raised, Readings, Rollback, Stop, View};
+pub use stop::{
+    DrillReport, HoldView, LatchView, OutboxEntry, OutboxReport, RedCauseView, RedConfirmation, RollbackView,
+    SignalReds, SourceReply, StopReport,
+};
 
 /// A 64-bit integer that is a decimal string in JSON. Parsing accepts only the shortest form, so it rejects a leading
 /// zero or plus sign.
@@ -127,12 +135,12 @@ pub fn count(length: usize) -> u32 {
 }
 
 /// An answer that the tool can print as JSON.
-pub trait Answer: Serialize {}
+pub trait JsonAnswer: Serialize {}
 
-/// Implements [`Answer`] for each type, and lets the tests visit all of them.
+/// Implements [`JsonAnswer`] for each type, and lets the tests visit all of them.
 macro_rules! answers {
     ($($answer:ident),* $(,)?) => {
-        $(impl Answer for $answer {})*
+        $(impl JsonAnswer for $answer {})*
 
         #[cfg(test)]
         fn visit_all(visitor: &mut impl tests::Visitor) {
@@ -143,100 +151,100 @@ macro_rules! answers {
 
 answers![
     Actions,
-    Admitted,
+    AdmittedParty,
     AppliedAct,
-    Approved,
-    Attached,
-    Attested,
+    ApprovedIntent,
+    AttachedProject,
+    AttestedCommand,
     AuditedBranch,
-    Autonomy,
-    ComparedRows,
-    Comparison,
-    Bench,
-    Called,
+    AutonomyReport,
+    BenchComparison,
+    BenchRun,
+    CallOutcomeView,
     ChaosReport,
     ChaosSweep,
     ChaosWeek,
-    CheckedActions,
     CheckLog,
-    Blocks,
+    CheckedActions,
     CommitChecks,
-    Claimed,
-    Collected,
+    ComparedRows,
+    CreatedAuthenticator,
+    CreatedOrganism,
     DecisionTimes,
-    Declined,
+    DeclinedIntent,
     Diagnosis,
     DraftedAct,
-    Drilled,
-    CreatedAuthenticator,
-    Enrolled,
+    DrillReport,
+    EffectClaimView,
+    EffectReportView,
     EnrolledPasskeys,
     ExportedMissions,
-    Failed,
+    FailureAnswer,
+    FetchedReceipt,
+    ForgeRehearsal,
+    FoundingAnswer,
     FoundingPlan,
-    Governed,
+    GateClaims,
+    GateIdentity,
+    GovernanceReport,
     GrowthReport,
-    Installed,
-    InstalledParty,
-    Invited,
     InstalledCertificate,
-    Invalid,
+    InstalledGate,
+    InstalledParty,
+    IntentReport,
+    InvalidProof,
+    InvitedParty,
     IssuedCertificates,
     KeyStatus,
-    Landed,
-    PublishedReceipts,
-    Queue,
-    QueueEntry,
-    Leaf,
-    Level,
+    LandedCommit,
+    LeafView,
+    ListedBlocks,
     ListedJournals,
+    ListeningServer,
     LiveIntents,
     LiveMissions,
     Manifest,
-    Marked,
     MissionChanged,
+    MissionNextStep,
     MissionReport,
     MissionUpdate,
-    NextStep,
-    CreatedOrganism,
-    FoundingAnswer,
+    NewEnrolment,
     NewKey,
     NewNode,
     OpenClaims,
+    OrganismStatus,
     PolicyUpdated,
-    GateClaims,
-    GateIdentity,
     Prediction,
     Predictions,
-    Proof,
-    Proposed,
-    Raised,
-    Readings,
+    ProposedIntent,
+    PublishedReceipts,
+    Queue,
+    QueueEntry,
+    RaisedLevel,
+    RecoveryInventory,
     RecoveryTimes,
-    Rehearsed,
+    RedConfirmation,
+    RejoinedNode,
     ReleaseReport,
     ReplayedJournal,
-    Reported,
-    RejoinedNode,
     ResetKeys,
     RestoredStores,
-    Running,
-    IntentReport,
+    RunningOrganism,
     SavedJournal,
-    Serving,
+    SignalReds,
     SignedAct,
     SignedFounding,
-    Status,
-    Stop,
-    Submitted,
-    Upgrade,
-    Valid,
+    StopReport,
+    SubmittedIntent,
+    UpgradeReport,
+    ValidReceipt,
     VerifiedJournal,
     VerifiedRelease,
+    WrongLanding,
 ];
 
 /// An answer as one line of JSON.
-pub fn json<T: Answer>(answer: &T) -> String {
+pub fn json<T: JsonAnswer>(answer: &T) -> String {
     // Serializing cannot fail, because all maps in the answers have string keys.
     serde_json::to_string(answer).unwrap_or_else(|error| format!("{{\"error\":\"{error}\"}}"))
 }

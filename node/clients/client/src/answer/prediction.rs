@@ -14,7 +14,7 @@ pub struct Prediction {
     /// The first line of that commit's message.
     pub subject: String,
     /// What would happen.
-    pub verdict: Fate,
+    pub verdict: PredictedOutcome,
     /// The command that has installed the dependencies. Empty if there is none.
     pub setup: String,
     /// The command of the check.
@@ -22,7 +22,7 @@ pub struct Prediction {
     /// What the run has shown, such as the number of passed tests.
     pub findings: Vec<String>,
     /// Why the change would not land alone.
-    pub reasons: Vec<Reason>,
+    pub reasons: Vec<PredictionReason>,
     /// The output of the check. Empty unless the check has failed.
     pub log: String,
 }
@@ -30,7 +30,7 @@ pub struct Prediction {
 /// What would become of a change. A later value is worse.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Fate {
+pub enum PredictedOutcome {
     /// It would land without a person.
     Alone,
     /// A person would decide.
@@ -41,7 +41,7 @@ pub enum Fate {
 
 /// One reason why a change would not land alone.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Reason {
+pub struct PredictionReason {
     /// The kind of reason.
     pub cause: ReasonCause,
     /// A sentence for people.
@@ -102,20 +102,20 @@ pub struct ReasonCount {
     pub commits: Decimal,
 }
 
-impl Fate {
+impl PredictedOutcome {
     /// What these reasons make of a change. If persons decide anyway, the verifiers only advise them.
-    pub fn of(reasons: &[Reason]) -> Fate {
-        let is_for_persons = reasons.iter().any(|it| it.cause.fate() == Fate::Ask);
-        let binding = reasons.iter().filter(|it| !is_for_persons || it.cause != ReasonCause::Rejected);
-        binding.map(|it| it.cause.fate()).max().unwrap_or(Fate::Alone)
+    pub fn of(reasons: &[PredictionReason]) -> PredictedOutcome {
+        let is_for_persons = reasons.iter().any(|reason| reason.cause.fate() == PredictedOutcome::Ask);
+        let binding = reasons.iter().filter(|reason| !is_for_persons || reason.cause != ReasonCause::Rejected);
+        binding.map(|it| it.cause.fate()).max().unwrap_or(PredictedOutcome::Alone)
     }
 }
 
 impl ReasonCause {
     /// What such a reason makes of a change.
-    pub fn fate(self) -> Fate {
+    pub fn fate(self) -> PredictedOutcome {
         match self {
-            ReasonCause::Conflict | ReasonCause::CheckFailed | ReasonCause::Rejected => Fate::Fails,
+            ReasonCause::Conflict | ReasonCause::CheckFailed | ReasonCause::Rejected => PredictedOutcome::Fails,
             ReasonCause::TooLarge
             | ReasonCause::CheckChanged
             | ReasonCause::TestChanged
@@ -123,7 +123,7 @@ impl ReasonCause {
             | ReasonCause::OldTestsFail
             | ReasonCause::TestRetried
             | ReasonCause::Guarded
-            | ReasonCause::Untested => Fate::Ask,
+            | ReasonCause::Untested => PredictedOutcome::Ask,
         }
     }
 }

@@ -1,7 +1,6 @@
 //! JSON answers of `queue` and `land --detach`, which show the landing requests that agents have made.
 //!
-//! A *carrier* is the service of a git gate that advances these requests: it builds each commit, asks for checks, and
-//! freezes the intent.
+//! The service of a git gate advances these requests: it builds each commit, asks for checks, and freezes the intent.
 
 use serde::{Deserialize, Serialize};
 

@@ -6,14 +6,14 @@ use super::{Decimal, EventView};
 
 /// `receipt get`: the text of the receipt file.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Proof {
+pub struct FetchedReceipt {
     /// The journal receipt.
     pub receipt: String,
 }
 
 /// `receipt verify`: a valid receipt.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Valid {
+pub struct ValidReceipt {
     /// Always `true`.
     pub valid: bool,
     /// Always `history only`: a receipt does not show whether anything is stopped now.
@@ -41,7 +41,7 @@ pub struct Valid {
 /// `receipt verify` and `release verify`, if the proof fails: it is invalid, or does not meet the policy. The exit code
 /// tells the two cases apart.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Invalid {
+pub struct InvalidProof {
     /// Always `false`.
     pub valid: bool,
     /// Why it fails.

@@ -9,7 +9,7 @@ use super::Decimal;
 
 /// `recover collect`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Collected {
+pub struct RecoveryInventory {
     /// Number of leaves in the backup.
     pub backup: Decimal,
     /// Number of leaves that a new history can keep, including later leaves from surviving parties.

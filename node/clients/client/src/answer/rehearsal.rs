@@ -1,13 +1,10 @@
-//! The JSON answer of `gate rehearse`.
-//!
-//! The relay makes assumptions about how a forge behaves. A *rehearsal* tests each assumption on a scratch repository
-//! of that forge.
+//! The JSON answer of `gate rehearse`, which tests the relay's assumptions about a forge on a scratch repository.
 
 use serde::{Deserialize, Serialize};
 
 /// `gate rehearse`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Rehearsed {
+pub struct ForgeRehearsal {
     /// The URL of the scratch repository.
     pub url: String,
     /// `github`, `gitlab` or `gitea`.

@@ -1,8 +1,7 @@
 //! JSON answers of `release new`, `release show` and `release verify`.
 //!
-//! A release is a mission. Its *candidate* is the set of built files, and the *manifest* lists them with their hashes.
-//! Release gates test the candidate, and a reviewer judges it. The candidate is then published to the channels *canary*
-//! and *stable*. The *final gate* is no further test: it names the claim that every release gate has passed.
+//! A release is a mission. Its built files must pass the release tests (`gates` in JSON) and a review. They are then
+//! published to the channels `canary` and `stable`.
 
 use serde::{Deserialize, Serialize};
 
@@ -29,7 +28,7 @@ pub struct ReleaseReport {
     pub review: ReleaseResult,
     /// The channels to which the candidate is published.
     pub channels: Vec<String>,
-    /// Name of the claim that every release gate has passed.
+    /// Name of the claim that every release gate has passed. It is no further test.
     pub final_gate: String,
     /// Whether every release gate has passed, required or not, and the candidate is published to both channels.
     pub is_final_gate_claimed: bool,

@@ -1,8 +1,8 @@
 //! JSON answers about stops: `red raise`, `red drill`, `red report`, `red show`.
 //!
 //! Three sources know about a stop. The sentinel stores the RED in its outbox, the actuator blocks the scope with a
-//! HOLD, and the journal records a latch. `red show` asks all three. A RED is *open* until the sentinel has seen the
-//! stop complete, and has closed its entry in the outbox.
+//! HOLD, and the journal records a latch. `red show` asks all three. The sentinel closes a RED once it has seen the
+//! stop complete.
 
 use redlatch_types::IntentDigest;
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,7 @@ use super::Decimal;
 
 /// `red raise`: the RED, which is now stored in the sentinel's outbox.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Raised {
+pub struct RedConfirmation {
     /// Number of the RED in the sentinel's outbox.
     pub outbox_epoch: Decimal,
     /// The id with which the order can be repeated.
@@ -32,7 +32,7 @@ pub struct Raised {
 
 /// `red drill`: the landing that a RED has undone, and the reset that waits for persons.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Drilled {
+pub struct DrillReport {
     /// Name of the repository.
     pub repository: String,
     /// Full name of the scratch branch.
@@ -49,20 +49,20 @@ pub struct Drilled {
 
 /// `red report`: the REDs that were raised for readings out of bounds.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Readings {
+pub struct SignalReds {
     /// The numbers of these REDs in the sentinel's outbox.
     pub reds: Vec<Decimal>,
 }
 
 /// `red show`: the stop as seen by the sentinel, the journal and the actuator.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Stop {
+pub struct StopReport {
     /// What the sentinel reports.
-    pub outbox: View<Outbox>,
+    pub outbox: SourceReply<OutboxReport>,
     /// What the journal reports.
-    pub latches: View<Vec<Latch>>,
+    pub latches: SourceReply<Vec<LatchView>>,
     /// What the actuator reports.
-    pub hold: View<Hold>,
+    pub hold: SourceReply<HoldView>,
     /// The pushes that a git gate has claimed, and whose outcome it has not reported. Empty if no node answers.
     #[serde(default)]
     pub unsettled: Vec<String>,
@@ -75,7 +75,7 @@ pub struct Stop {
 /// The answer of one source, or why it did not answer.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(untagged)]
-pub enum View<T> {
+pub enum SourceReply<T> {
     /// The source has not answered.
     Silent {
         /// Why it has not answered.
@@ -85,27 +85,27 @@ pub enum View<T> {
     Seen(T),
 }
 
-impl<T> View<T> {
+impl<T> SourceReply<T> {
     /// The answer, if there is one.
     pub fn seen(&self) -> Option<&T> {
         match self {
-            View::Seen(answer) => Some(answer),
-            View::Silent { .. } => None,
+            SourceReply::Seen(answer) => Some(answer),
+            SourceReply::Silent { .. } => None,
         }
     }
 
     /// Why there is no answer.
     pub fn error(&self) -> Option<&str> {
         match self {
-            View::Seen(_) => None,
-            View::Silent { error } => Some(error),
+            SourceReply::Seen(_) => None,
+            SourceReply::Silent { error } => Some(error),
         }
     }
 }
 
 /// The sentinel's outbox.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Outbox {
+pub struct OutboxReport {
     /// Number of the latest RED. 0 if there was none.
     pub head: Decimal,
     /// A text for people that says whether the state of the outbox lets the sentinel sign GREEN.
@@ -113,12 +113,12 @@ pub struct Outbox {
     /// The REDs that are not closed.
     pub open: Vec<OutboxEntry>,
     /// The signals and alarms that have caused a RED independently of any intent, each with its RED.
-    pub raised_for: Vec<Cause>,
+    pub raised_for: Vec<RedCauseView>,
 }
 
 /// A signal or kind of alarm, and the RED that it caused.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Cause {
+pub struct RedCauseView {
     /// Name of the signal or alarm.
     pub name: String,
     /// Number of the RED in the sentinel's outbox.
@@ -147,7 +147,7 @@ pub struct OutboxEntry {
 
 /// A latch in the journal.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Latch {
+pub struct LatchView {
     /// Number of the latch.
     pub latch: Decimal,
     /// Number of the RED in the sentinel's outbox.
@@ -168,12 +168,12 @@ pub struct Latch {
     /// Position of the sentinel's acknowledgement.
     pub acknowledged_at: Option<Decimal>,
     /// The rollbacks that it has ordered.
-    pub rollbacks: Vec<Rollback>,
+    pub rollbacks: Vec<RollbackView>,
 }
 
 /// A rollback that a latch ordered.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub struct Rollback {
+pub struct RollbackView {
     /// Id of the transaction.
     pub transaction: String,
     /// Digest of the intent.
@@ -194,7 +194,7 @@ pub struct Rollback {
 
 /// What the actuator blocks now.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Hold {
+pub struct HoldView {
     /// The blocked scopes.
     pub held: Vec<String>,
     /// State of the actuator's connection to the sentinel.

@@ -45,7 +45,7 @@ const TEXTS: [&str; 8] = [
 
 /// Called once with each type of answer.
 pub(super) trait Visitor {
-    fn visit<T: Answer + Sample + DeserializeOwned + PartialEq + Debug>(&mut self, name: &str);
+    fn visit<T: JsonAnswer + Sample + DeserializeOwned + PartialEq + Debug>(&mut self, name: &str);
 }
 
 /// The source of sample values.
@@ -131,15 +131,16 @@ impl Sample for String {
     }
 }
 
-impl Sample for Effect {
+impl Sample for ProblemEffect {
     fn sample(samples: &mut Samples) -> Self {
-        [Effect::Stopped, Effect::Unavailable, Effect::Attention, Effect::Degraded][samples.random_below(4)]
+        [ProblemEffect::Stopped, ProblemEffect::Unavailable, ProblemEffect::Attention, ProblemEffect::Degraded]
+            [samples.random_below(4)]
     }
 }
 
-impl Sample for Fate {
+impl Sample for PredictedOutcome {
     fn sample(samples: &mut Samples) -> Self {
-        [Fate::Alone, Fate::Ask, Fate::Fails][samples.random_below(3)]
+        [PredictedOutcome::Alone, PredictedOutcome::Ask, PredictedOutcome::Fails][samples.random_below(3)]
     }
 }
 
@@ -193,11 +194,11 @@ impl<T: Sample> Sample for BTreeMap<String, T> {
     }
 }
 
-impl<T: Sample> Sample for View<T> {
+impl<T: Sample> Sample for SourceReply<T> {
     fn sample(samples: &mut Samples) -> Self {
         match samples.random_below(3) {
-            0 => View::Silent { error: Sample::sample(samples) },
-            _ => View::Seen(T::sample(samples)),
+            0 => SourceReply::Silent { error: Sample::sample(samples) },
+            _ => SourceReply::Seen(T::sample(samples)),
         }
     }
 }
@@ -235,15 +236,15 @@ macro_rules! variants {
 }
 
 structures! {
-    Admitted { party, until, file, fingerprint }
+    AdmittedParty { party, until, file, fingerprint }
     GovernedRepository { repository, url }
     PartyBuild { party, build_id, supported_level, note }
-    Upgrade { feature_level, supported_level, parties, obstacles, raise_obstacles, next, node_builds, verifier_builds, service_builds, release, suggestions }
+    UpgradeReport { feature_level, supported_level, parties, obstacles, raise_obstacles, next, node_builds, verifier_builds, service_builds, release, suggestions }
     ReleasedBuilds { origin, version, manifest, built_by, gates_not_run, builds, packages, differing_packages }
-    Advice { verifier, failure_domain, verdict, findings }
-    Cause { name, outbox_epoch }
-    Attested { verdict, findings, exit_code, digest, receipt, log, log_digest }
-    Bench {
+    VerifierAdvice { verifier, failure_domain, verdict, findings }
+    RedCauseView { name, outbox_epoch }
+    AttestedCommand { verdict, findings, exit_code, digest, receipt, log, log_digest }
+    BenchRun {
         operation, clients, rate, seconds, warmup_seconds, operations, operations_per_second, appends,
         appends_per_second, p50_ms, p90_ms, p99_ms, p999_ms, max_ms, errors
     }
@@ -262,20 +263,20 @@ structures! {
     ChaosLeader { at_ms, node, term }
     ChaosLanding { at_ms, took_ms, branch, failure }
     ComparedRows { rows }
-    Comparison { date, build, profile, beside, machine, rows, runs }
+    BenchComparison { date, build, profile, beside, machine, rows, runs }
     ComparedRow { measure, unit, measured, reference, reference_name, ratio, ratios, target, met, command }
     ComparedRun {
         system, all_awake, clients, seconds, operations, operations_per_second, operations_per_cpu_second, p50_ms,
         p99_ms, errors
     }
-    Machine { processor, memory, system, disk, load_before }
-    Decision { decided_by, proven, sentinel, votes, signers, approvers, clauses, refusal, notes }
-    Finding { evaluator, verdict, sentences }
-    Hold { held, sentinel, seen_outbox_epoch }
-    Installed { installed }
-    Invited { party, link, expires_at }
+    BenchMachine { processor, memory, system, disk, load_before }
+    DecisionView { decided_by, proven, sentinel, votes, signers, approvers, clauses, refusal, notes }
+    FindingsView { evaluator, verdict, sentences }
+    HoldView { held, sentinel, seen_outbox_epoch }
+    InstalledGate { installed }
+    InvitedParty { party, link, expires_at }
     InstalledParty { party, organism, fingerprint, folder, written, kept, checked }
-    Invalid { valid, reason }
+    InvalidProof { valid, reason }
     AuditedBranch {
         proven, origin, repository, reference, since, head, seen_at, moves, unproven, problems, limits, replaced,
         one_server
@@ -291,33 +292,33 @@ structures! {
     QueueEntry {
         request, agent, repository, r#ref, method, head, commit, intent, expires_at, state, waits_for, summary, next
     }
-    Landed {
+    LandedCommit {
         intent, transaction, marker, position, repository, r#ref, old, new, outcome, outcome_position,
         creates_protected_ref, location
     }
     Location { address, is_origin, push_command, pull_command }
-    Latch {
+    LatchView {
         latch, outbox_epoch, scopes, reason, ordered_by, ordered_at, latched_at, terminal_at, acknowledged_at, rollbacks
     }
-    Leaf { position, event_view }
+    LeafView { position, event_view }
     ListedJournals { journals }
     ListedJournal { name, leaves, history, signed_at, problem }
     ReplayedJournal { leaves, digest }
     SavedJournal { folder, origin, leaves, new_leaves, signed_at, signers }
     VerifiedJournal { origin, leaves, digest, signed_at, signers, measurements, false_measurements }
     FalseMeasurement { position, runner }
-    Autonomy { mode, leaves, rule, standings, hints }
-    EvidenceRule {
+    AutonomyReport { mode, leaves, rule, standings, hints }
+    EvidenceRuleView {
         runners, reviewers, hides_verdicts, agent, reviewer, canary_actions, canary_seconds, mode_delay_seconds,
         mode_release, releases
     }
     MetricSpec { cases, approvals, high_risk, error_bound_ppm, reversal_seconds, valid_seconds, summary }
-    Standing {
+    AutonomyRow {
         subject, role, grant, tier, mode, action, resources, cases, approvals, errors, high_risk, pending, recent,
         recent_errors, upper_bound_ppm, upper_bound, proven, acts_alone, summary, missing, next_tier, next_tier_lacks,
         next
     }
-    Marked { intent, subject, change, is_repeat }
+    WrongLanding { intent, subject, change, is_repeat }
     ReleaseReport {
         mission, state, manifest, built_by, is_built_by_runners, gates, review, channels, final_gate,
         is_final_gate_claimed, next
@@ -327,7 +328,7 @@ structures! {
     ReleaseResult { name, state, is_required, about, by, findings, log_digest, value, provider, model }
     VerifiedRelease { valid, origin, has_rule, release }
     CreatedOrganism { folder, organism, origin, development }
-    Node {
+    NodeStatusView {
         name, address, unreachable, earlier_history, role, standing, membership, leader, term, last_log, applied,
         tree_size, cosigned_size, witnessed_size, witnesses_missing, state_time_ms, clock_skew_ms, clock_fit, held_reds,
         degraded, disk, build_id, version, state_digest, state_digest_size
@@ -335,46 +336,46 @@ structures! {
     FoundingAnswer { organism, bundle, party, begun, missing }
     NewNode { node, number, config }
     OpenClaims { open, not_undone }
-    Outbox { head, health, open, raised_for }
+    OutboxReport { head, health, open, raised_for }
     OutboxEntry { outbox_epoch, scope, reason, ordered_by, ordered_at, progress, latch }
     PolicyUpdated { policy, history, roster_epoch, changed, nodes, witnesses, added, removed }
-    Pinned { name, pins, build_id, policy, as_pinned, note }
-    Pins { key, builds, policy }
+    PinnedPartyReport { name, pins, build_id, policy, as_pinned, note }
+    RosterPins { key, builds, policy }
     GateClaim { lost, r#ref, old, new, head, intent, marker }
     GateClaims { claims }
     GateIdentity { subject, repository }
-    Rehearsed { url, forge, assumptions, cleaned_up }
+    ForgeRehearsal { url, forge, assumptions, cleaned_up }
     TriedAssumption { name, text, result, reason }
     GrowthPoint {
         actions, p99_ms, memory_bytes, restart_ms, snapshot_bytes, snapshot_ms, proof_ms, disk_bytes_per_action,
         verified_leaves, verified_per_second, verify_memory_bytes
     }
     GrowthReport { clients, points }
-    Process { name, role, pid, log, listen }
+    StartedProcess { name, role, pid, log, listen }
     Manifest { schema, organism_id, generated_at, facts, present, problems, manifest_sha256 }
     Fact { name, freshness, value, source, revision, digest, age_ms }
-    Present { subject, instance, ingress, activity, age_ms, time_to_live_ms }
-    Attached { host, changed }
-    Proof { receipt }
-    Raised { outbox_epoch, order_id, organism, scope, stopped, note, open }
-    Drilled { repository, r#ref, intent, outbox_epoch, reset }
-    Readings { reds }
+    ConnectedAgent { subject, instance, ingress, activity, age_ms, time_to_live_ms }
+    AttachedProject { host, changed }
+    FetchedReceipt { receipt }
+    RedConfirmation { outbox_epoch, order_id, organism, scope, stopped, note, open }
+    DrillReport { repository, r#ref, intent, outbox_epoch, reset }
+    SignalReds { reds }
     DecisionTimes {
         clients, rate, seconds, warmup_seconds, decisions, decisions_per_second, p50_ms, p90_ms, p99_ms, max_ms, errors,
         cryptography_ms, verifier_sync_ms, journal_entry_ms, round_trip_ms, parts_ms, ratio
     }
     RecoveryTimes { times_ms, p50_ms, max_ms, lease_ms, election_max_ms, ratio }
     RejoinedNode { node, number, seat, roster_epoch }
-    Rollback { transaction, intent, resource, state, detail, ordered_at, answered_at, revert_command }
-    Running { ready, folder, nodes, parties }
-    Sentinel { verdict, reason }
-    Serving { url }
+    RollbackView { transaction, intent, resource, state, detail, ordered_at, answered_at, revert_command }
+    RunningOrganism { ready, folder, nodes, parties }
+    SentinelVerdictView { verdict, reason }
+    ListeningServer { url }
     IntentReport {
         intent, state, summary, action, resource, change, proposer, executor, decision, advice, missing, next,
         leaves, earlier, checks
     }
     IntentLeaf { proven, leaf }
-    Status {
+    OrganismStatus {
         organism, organism_name, development, one_server, state, mode, autonomy_epoch, quorum_key_epoch, roster_epoch,
         constitution_epoch, feature_level, live_intents, live_transactions, stop_path_age_ms, stop_path_proven, stops,
         rollbacks, nodes, parties, verifiers, certificates, history, begun_by, backup_age_ms, reported_backups, hints, unchecked_repositories,
@@ -382,7 +383,7 @@ structures! {
     }
     Problem { effect, party, repository, text, next }
     UnlistedBuild { role, name, build_id, is_certain }
-    Blocks { blocks }
+    ListedBlocks { blocks }
     ListedBlock { repository, name, branch, paths, boundary_version, contract_version, resolution_hash, checks, summary, risk }
     BlockCheck { name, command, receipt }
     CommitChecks { repository, commit, tries, is_cut }
@@ -390,29 +391,29 @@ structures! {
     CheckLog { log_digest, log }
     Prediction { base, commit, subject, verdict, setup, check, findings, reasons, log }
     Predictions { commits, alone, ask, fails, causes }
-    Reason { cause, text, path }
+    PredictionReason { cause, text, path }
     ReasonCount { cause, commits }
-    Certificate { holder, expires_at_ms, note }
-    Unresolved { transaction, intent, action, moves_ref }
-    Stop { outbox, latches, hold, unsettled, open }
-    Drift { repository, kind, text, moved }
+    CertificateExpiry { holder, expires_at_ms, note }
+    UnresolvedAction { transaction, intent, action, moves_ref }
+    StopReport { outbox, latches, hold, unsettled, open }
+    RepositoryDrift { repository, kind, text, moved }
     MovedRef { r#ref, from, to }
     PendingRollback { latch, intent, resource, state }
-    Submitted { result, intent, event_id, position, term, index }
-    Proposed { intent, decided_by, event_id }
-    Failed { error }
+    SubmittedIntent { result, intent, event_id, position, term, index }
+    ProposedIntent { intent, decided_by, event_id }
+    FailureAnswer { error }
     FailureView { code, exit_code, cause, hint, event_id, retry_is_safe, check_failed }
-    Approved { intent, approver, challenge, stage, position }
-    Declined { intent, person, reason, ended }
+    ApprovedIntent { intent, approver, challenge, stage, position }
+    DeclinedIntent { intent, person, reason, ended }
     CreatedAuthenticator { person, key, authenticator, record }
     EnrolledPasskeys { person, records }
-    Enrolled { party, file, fingerprint }
+    NewEnrolment { party, file, fingerprint }
     EnrolledParty { party, fingerprint }
     FoundingPlan { file, parties, problems, warnings, hosts, domains, persons }
-    Missing { may_be_missing, needed }
-    Claimed { intent, history, marker, effect_key, resource, old, new }
-    Reported { transaction, outcome }
-    Level { feature_level }
+    AbsenceTolerance { may_be_missing, needed }
+    EffectClaimView { intent, history, marker, effect_key, resource, old, new }
+    EffectReportView { transaction, outcome }
+    RaisedLevel { feature_level }
     LiveIntents { intents, is_cut }
     LiveIntent {
         intent, stage, decided_by, action, change, resource, proposer, risk, approvers, required, decliners, expires_at,
@@ -432,7 +433,7 @@ structures! {
         branches, events, run, received, waiting, usage
     }
     ExportedMissions { folder, missions, records, confirmed }
-    NextStep {
+    MissionNextStep {
         mission, goal, next, who, stopped_by, contract, claimed, declined, command, failed, waiting_since, run,
         received, findings, waiting
     }
@@ -445,7 +446,7 @@ structures! {
     NewKey { public_key, file }
     KeyStatus { quorum_key_epoch, confirmed, roster_epoch, verifiers }
     SeatedVerifier { verifier, seat, domain, vote_key, may_be_down }
-    Governed {
+    GovernanceReport {
         mode, autonomy_epoch, constitution_epoch, roster_epoch, persons_required, nodes, subjects, grants, human_keys,
         grounds, deciders, repositories, owners
     }
@@ -454,23 +455,23 @@ structures! {
     GovernedSubject { subject, kind, scopes, person, revoked, admitted_until }
     GovernedGrant { grant, subject, tier, mode, actions, budget, committed, expires_at, resources, daily_budget, restorable_tier }
     GovernedKey { key, person, device, class, location, revoked }
-    GovernedGround { ground, cause }
+    GovernedStop { ground, cause }
     GovernedDecider { person, can_approve, may_be_absent, keys, needs_second_key }
     AppliedAct { act, kernel }
     DraftedAct { act, file, replaced, must_replace }
     ResetKeys { keys, data }
     SignedAct { act, by, file, fingerprint }
-    Collected { backup, kept, lost, last_red, open_reds, answered, silent }
+    RecoveryInventory { backup, kept, lost, last_red, open_reds, answered, silent }
     RestoredStores { history, leaves, digest, old_stores }
     SignedFounding { organism, root, file, fingerprint }
-    Valid { valid, proves, origin, one_server, position, tree_size, root, seen_at, group, event_view }
-    Vote { verifier, failure_domain, state, verdict, refusal, findings }
+    ValidReceipt { valid, proves, origin, one_server, position, tree_size, root, seen_at, group, event_view }
+    VoteView { verifier, failure_domain, state, verdict, refusal, findings }
     Diagnosis { folder, healthy, troubles, warnings, peers }
-    Trouble { severity, place, what, next }
+    DoctorFinding { severity, place, what, next }
     AskedPeer { name, address, answered, build_id, clock_skew_ms }
     Actions { actions, unanswered }
     DefinedAction { action, realm, about, resource, arguments, inputs }
-    Called { intent, state, decided_by, detail, exit_code, output_digest, output, repeats }
+    CallOutcomeView { intent, state, decided_by, detail, exit_code, output_digest, output, repeats }
     CheckedActions { checked }
     AskedVerifier { name, note }
     IssuedCertificates { certificates }
@@ -478,7 +479,7 @@ structures! {
     InstalledCertificate { holder, files, expires_at_ms, reload }
 }
 
-variants! { State: Green {} Attention {} Stopped {} Unavailable {} }
+variants! { OrganismState: Green {} Attention {} Stopped {} Unavailable {} }
 
 variants! { Severity: Broken {} Unknown {} Soon {} }
 
@@ -549,7 +550,7 @@ variants! {
 struct EveryAnswer<F>(F);
 
 impl<F: FnMut(&str, &Value, &Samples)> Visitor for EveryAnswer<F> {
-    fn visit<T: Answer + Sample + DeserializeOwned + PartialEq + Debug>(&mut self, name: &str) {
+    fn visit<T: JsonAnswer + Sample + DeserializeOwned + PartialEq + Debug>(&mut self, name: &str) {
         let random = (0..SEEDS).map(|seed| (seed, None));
         let edges = EDGES.iter().flat_map(|edge| (0..30).map(|seed| (seed, Some(*edge))));
         for (seed, number) in random.chain(edges) {

@@ -53,7 +53,7 @@ impl Bench {
     /// A clone of `main`, without files.
     fn fetched(&self) -> (Git, ObjectId) {
         let (work, id) = (tempfile::tempdir_in(&self.0).expect("a folder").keep(), self.id("main"));
-        let git = fetched(&work, &self.source(), &id, ObjectFormat::Sha1, None, &Reporter::default());
+        let git = clone_commit(&work, &self.source(), &id, ObjectFormat::Sha1, None, &Reporter::default());
         (git.expect("a clone"), id)
     }
 

@@ -16,22 +16,39 @@ use std::sync::{Mutex, PoisonError};
 
 use redlatch_types::Digest;
 
-use super::Content;
+use super::ContentHash;
 use crate::git::ObjectFormat;
 
-/// Most entries of a [`Table`]. A full table is emptied.
+/// Most entries of a [`BoundedMap`]. A full map is emptied.
 const ENTRIES_MAX: usize = 200_000;
 
 /// The blob ids that this process has computed, by the SHA-256 of the content. The lookup saves time, because git's
 /// SHA-1 with its search for collisions takes several times as long as SHA-256.
-static BLOB_IDS: Table<Digest, Content> = Table(Mutex::new(BTreeMap::new()));
-/// The files that this process has hashed, by device and inode.
-static HASHED_FILES: Table<(u64, u64), (Version, Content)> = Table(Mutex::new(BTreeMap::new()));
+static BLOB_IDS: BoundedMap<Digest, ContentHash> = BoundedMap(Mutex::new(BTreeMap::new()));
+static HASHED_FILES: BoundedMap<FileId, HashedFile> = BoundedMap(Mutex::new(BTreeMap::new()));
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct FileId {
+    device: u64,
+    inode: u64,
+}
+
+impl FileId {
+    fn of(file: &Metadata) -> FileId {
+        FileId { device: file.dev(), inode: file.ino() }
+    }
+}
+
+#[derive(Clone)]
+struct HashedFile {
+    version: FileVersion,
+    content: ContentHash,
+}
 
 /// A map of limited size that threads share.
-struct Table<K, V>(Mutex<BTreeMap<K, V>>);
+struct BoundedMap<K, V>(Mutex<BTreeMap<K, V>>);
 
-impl<K: Ord, V: Clone> Table<K, V> {
+impl<K: Ord, V: Clone> BoundedMap<K, V> {
     fn get(&self, key: &K) -> Option<V> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).get(key).cloned()
     }
@@ -45,37 +62,42 @@ impl<K: Ord, V: Clone> Table<K, V> {
     }
 }
 
-/// Seconds and nanoseconds on the clock of a file system.
-type FileTime = (i64, i64);
+/// A time on the clock of a file system.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct FileTime {
+    seconds: i64,
+    nanoseconds: i64,
+}
 
 /// The metadata by which a change of a file is detected. Every change gives the file another version.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Version {
+struct FileVersion {
     changed_at: FileTime,
     bytes: u64,
     mode: u32,
 }
 
-impl Version {
-    fn of(file: &Metadata) -> Version {
-        Version { changed_at: (file.ctime(), file.ctime_nsec()), bytes: file.len(), mode: file.mode() }
+impl FileVersion {
+    fn of(file: &Metadata) -> FileVersion {
+        let changed_at = FileTime { seconds: file.ctime(), nanoseconds: file.ctime_nsec() };
+        FileVersion { changed_at, bytes: file.len(), mode: file.mode() }
     }
 }
 
 /// Returns the remembered hash of a file. `None` if [`remember_all`] has not hashed the file, or if the file has
 /// changed since then.
-pub(super) fn remembered(file: &Metadata) -> Option<Content> {
-    let (version, content) = HASHED_FILES.get(&(file.dev(), file.ino()))?;
-    (version == Version::of(file)).then_some(content)
+pub(super) fn remembered(file: &Metadata) -> Option<ContentHash> {
+    let HashedFile { version, content } = HASHED_FILES.get(&FileId::of(file))?;
+    (version == FileVersion::of(file)).then_some(content)
 }
 
 /// Hashes the bytes of a regular file.
-pub(super) fn content_of(bytes: &[u8], format: ObjectFormat) -> Content {
+pub(super) fn content_of(bytes: &[u8], format: ObjectFormat) -> ContentHash {
     let digest = Digest::of(bytes);
     // A remembered id may come from a repository with another hash function. The length of the id tells.
-    let has_format = |it: &Content| it.id.as_ref().is_some_and(|id| 2 * id.len() == format.digits());
+    let has_format = |content: &ContentHash| content.id.as_ref().is_some_and(|id| 2 * id.len() == format.digits());
     BLOB_IDS.get(&digest).filter(has_format).unwrap_or_else(|| {
-        let content = Content { is_link: false, id: format.id_of("blob", bytes) };
+        let content = ContentHash { is_link: false, id: format.id_of("blob", bytes) };
         BLOB_IDS.insert(digest, content.clone());
         content
     })
@@ -108,18 +130,18 @@ fn remember(path: &Path, bytes: u64, format: ObjectFormat, begun: FileTime) -> i
     let mut file = File::open(path)?;
     // The path may lead to another file by now, so take the metadata from the open file.
     let metadata = file.metadata()?;
-    let version = Version::of(&metadata);
+    let version = FileVersion::of(&metadata);
     if version.changed_at < begun && version.bytes == bytes {
         let mut read = Vec::new();
         file.read_to_end(&mut read)?;
-        HASHED_FILES.insert((metadata.dev(), metadata.ino()), (version, content_of(&read, format)));
+        HASHED_FILES.insert(FileId::of(&metadata), HashedFile { version, content: content_of(&read, format) });
     }
     Ok(())
 }
 
 /// The change time that a file in this folder would get now.
 fn file_time(folder: &Path) -> io::Result<FileTime> {
-    Ok(Version::of(&tempfile::tempfile_in(folder)?.metadata()?).changed_at)
+    Ok(FileVersion::of(&tempfile::tempfile_in(folder)?.metadata()?).changed_at)
 }
 
 #[cfg(test)]
@@ -129,7 +151,8 @@ pub(super) mod tests {
     /// Remembers that a file has these bytes, whatever it has.
     pub(in crate::checkout) fn pretend(path: &Path, bytes: &[u8]) {
         let file = path.metadata().expect("a file");
-        HASHED_FILES.insert((file.dev(), file.ino()), (Version::of(&file), content_of(bytes, ObjectFormat::Sha1)));
+        let content = content_of(bytes, ObjectFormat::Sha1);
+        HASHED_FILES.insert(FileId::of(&file), HashedFile { version: FileVersion::of(&file), content });
     }
 
     #[test]
@@ -140,7 +163,7 @@ pub(super) mod tests {
         fs::create_dir(&tree).expect("a folder");
         fs::write(&path, "old").expect("a file");
         let before = path.metadata().expect("a file");
-        let changed_at = Version::of(&before).changed_at;
+        let changed_at = FileVersion::of(&before).changed_at;
 
         remember(&path, 3, ObjectFormat::Sha1, changed_at).expect("a file");
         assert_eq!(remembered(&before), None, "a change in the same step of the clock would not show");

@@ -1,12 +1,12 @@
-//! A runner's local copy of the git history of a repository's default branch. Each job's new clone is *seeded* with the
-//! objects of this copy, and fetches only the rest. This history is unrelated to the journal's history.
+//! A runner's cache of the git objects of a repository's default branch. Each job's new clone starts with these
+//! objects, and fetches only the rest.
 //!
-//! Candidates never get into the copy, and a sandbox does not see it. The copy only saves time. If a seeded clone fails
-//! to fetch, the clone starts empty and fetches everything, and the copy is deleted.
+//! Candidates never get into the cache, and a sandbox does not see it. The cache only saves time. If a prefilled clone
+//! fails to fetch, the clone starts empty and fetches everything, and the cache is deleted.
 //!
 //! Usually the objects are copied into the clone. If the check runs in an overlay, the clone gets hard links instead,
 //! in a folder beside the clone that the sandbox mounts read-only. Git never writes into an existing object file. So
-//! the copy can be updated or deleted while such a job runs.
+//! the cache can be updated or deleted while such a job runs.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
@@ -24,7 +24,7 @@ use crate::failure::{Failure, failed};
 use crate::git::{Git, ObjectFormat};
 use crate::progress::Reporter;
 
-/// The ref of the default branch, in the copy and during a clone's fetch.
+/// The ref of the default branch, in the cache and during a clone's fetch.
 const BRANCH: &str = "refs/redlatch/history";
 
 /// Name of the folder beside a checkout that holds the hard links to the objects of the default branch. The clone
@@ -32,42 +32,51 @@ const BRANCH: &str = "refs/redlatch/history";
 /// or write its files.
 pub const LINKED_HISTORY: &str = "history";
 
-/// The file with the head commit of the copy. It is written after each attempt to update the copy, so its age tells
+/// The file with the tip of the cached branch. It is written after each attempt to update the cache, so its age tells
 /// when the next update is due. It is empty if that attempt failed.
-const HEAD_FILE: &str = "head";
+const TIP_FILE: &str = "head";
 
-/// How long a copy is used before it is updated.
+/// How long a cache is used before it is updated.
 const AGE_MAX: Duration = Duration::from_secs(10 * 60);
 
-/// The copy of one repository.
-pub(crate) struct History {
+/// The cache of one repository.
+pub(crate) struct HistoryCache {
     folder: PathBuf,
     source: String,
     format: ObjectFormat,
     is_linked: bool,
 }
 
-impl History {
-    /// The copy of `source` below `parent`. It is created at its first use.
-    pub(crate) fn of(parent: &Path, source: &str, format: ObjectFormat) -> History {
+struct LockedCache {
+    lock: File,
+    tip: String,
+}
+
+impl HistoryCache {
+    /// The cache of `source` below `parent`. It is created at its first use.
+    pub(crate) fn of(parent: &Path, source: &str, format: ObjectFormat) -> HistoryCache {
         let name = format!("history-{}-{}", format.digits(), Digest::of(source.as_bytes()));
-        History { folder: parent.join(name), source: source.to_owned(), format, is_linked: false }
+        HistoryCache { folder: parent.join(name), source: source.to_owned(), format, is_linked: false }
     }
 
     /// Sets whether clones get hard links in [`LINKED_HISTORY`], instead of their own copies of the objects.
-    pub(crate) fn linked(self, is_linked: bool) -> History {
-        History { is_linked, ..self }
+    pub(crate) fn linked(self, is_linked: bool) -> HistoryCache {
+        HistoryCache { is_linked, ..self }
     }
 
-    /// Seeds an empty clone with the objects of the default branch, and then calls `fetch`. Leaves no ref in the clone.
-    /// If seeding or fetching fails, empties the clone and calls `fetch` without the copy.
-    pub(super) fn seed_and_fetch(&self, clone: &Git, fetch: impl Fn() -> Result<(), Failure>) -> Result<(), Failure> {
-        let Some((lock, head)) = blocking(|| self.open()) else {
+    /// Fills an empty clone with the objects of the default branch, and then calls `fetch`. Leaves no ref in the clone.
+    /// If either step fails, empties the clone and calls `fetch` without the cache.
+    pub(super) fn prefill_and_fetch(
+        &self,
+        clone: &Git,
+        fetch: impl Fn() -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let Some(LockedCache { lock, tip }) = blocking(|| self.open()) else {
             return fetch();
         };
-        let copied = blocking(|| self.seed(clone.folder()));
+        let copied = blocking(|| self.prefill(clone.folder()));
         drop(lock);
-        if copied.is_ok() && having(clone, &head, &fetch).is_ok() {
+        if copied.is_ok() && with_known_commit(clone, &tip, &fetch).is_ok() {
             return Ok(());
         }
         // Start again with an empty clone.
@@ -78,14 +87,14 @@ impl History {
         }
         Git::init(clone.folder(), self.format)?;
         fetch()?;
-        // The fetch has worked without the copy, so the copy caused the failure. Delete it. If a part remains, a later
-        // job fails in the same way, and tries the deletion again.
+        // The fetch has worked without the cache, so the cache caused the failure. Delete it. If a part remains, a
+        // later job fails in the same way, and tries the deletion again.
         fs::remove_dir_all(&self.folder).ignore("the next job tries the deletion again");
         Ok(())
     }
 
-    /// Copies or links the objects of the copy for the clone in the folder `clone`.
-    fn seed(&self, clone: &Path) -> io::Result<()> {
+    /// Copies or links the objects of the cache for the clone in the folder `clone`.
+    fn prefill(&self, clone: &Path) -> io::Result<()> {
         let objects = |repository: &Path| repository.join(".git/objects");
         if !self.is_linked {
             return copy_folder(&objects(&self.folder), &objects(clone));
@@ -97,27 +106,27 @@ impl History {
         File::create(info.join("alternates"))?.write_all(alternates.as_bytes())
     }
 
-    /// Updates the copy if an update is due. Returns a shared lock that prevents updates, and the head commit of the
-    /// copy. Returns `None` if another job is updating the copy, or if there is no usable copy.
-    fn open(&self) -> Option<(File, String)> {
+    /// Updates the cache if an update is due, and locks it against further updates. Returns `None` if another job is
+    /// updating the cache, or if there is no usable cache.
+    fn open(&self) -> Option<LockedCache> {
         fs::create_dir_all(&self.folder).ok()?;
         let lock = File::open(&self.folder).ok()?;
-        let head_file = self.folder.join(HEAD_FILE);
-        let age = fs::metadata(&head_file).ok().and_then(|it| it.modified().ok()?.elapsed().ok());
+        let tip_file = self.folder.join(TIP_FILE);
+        let age = fs::metadata(&tip_file).ok().and_then(|it| it.modified().ok()?.elapsed().ok());
         let is_update_due = age.is_none_or(|it| it >= AGE_MAX);
         if is_update_due && lock.try_lock().is_ok() {
-            // Without a copy, each job fetches the whole history, and reports what goes wrong there.
-            let head = self.update().or_else(|failure| self.make_again(failure)).unwrap_or_default();
-            file::replace_file(&head_file, head.as_bytes(), Access::Private).ok()?;
+            // Without a cache, each job fetches the whole history, and reports what goes wrong there.
+            let tip = self.update().or_else(|failure| self.rebuild(failure)).unwrap_or_default();
+            file::replace_file(&tip_file, tip.as_bytes(), Access::Private).ok()?;
             lock.unlock().ok()?;
         }
         lock.try_lock_shared().ok()?;
-        let commit = fs::read_to_string(head_file).ok()?;
-        if commit.is_empty() { None } else { Some((lock, commit)) }
+        let tip = fs::read_to_string(tip_file).ok()?;
+        if tip.is_empty() { None } else { Some(LockedCache { lock, tip }) }
     }
 
-    /// Replaces a copy that cannot be updated although its source answers.
-    fn make_again(&self, failure: Failure) -> Result<String, Failure> {
+    /// Replaces a cache that cannot be updated although its source answers.
+    fn rebuild(&self, failure: Failure) -> Result<String, Failure> {
         if checkout::source::refs(&self.source, &["HEAD".to_owned()])?.is_empty() {
             return Err(failure);
         }
@@ -125,7 +134,7 @@ impl History {
         self.update()
     }
 
-    /// Fetches the default branch. Returns its head.
+    /// Fetches the default branch. Returns its tip.
     fn update(&self) -> Result<String, Failure> {
         let git = Git::init(&self.folder, self.format)?;
         checkout::fetch(&self.folder, &self.source, &format!("+HEAD:{BRANCH}"), &Reporter::default())?;
@@ -136,7 +145,11 @@ impl History {
 
 /// Runs `fetch` while a temporary ref tells git that the clone has this commit. Git looks only at refs, and would
 /// otherwise fetch and check the commit's whole history again.
-pub(super) fn having(clone: &Git, commit: &str, fetch: impl Fn() -> Result<(), Failure>) -> Result<(), Failure> {
+pub(super) fn with_known_commit(
+    clone: &Git,
+    commit: &str,
+    fetch: impl Fn() -> Result<(), Failure>,
+) -> Result<(), Failure> {
     clone.run(&["update-ref", BRANCH, commit])?;
     let fetched = fetch();
     clone.run(&["update-ref", "-d", BRANCH])?;
@@ -144,7 +157,7 @@ pub(super) fn having(clone: &Git, commit: &str, fetch: impl Fn() -> Result<(), F
 }
 
 /// Copies a folder, file by file. Hard links will not do inside a clone: the user account that runs a command becomes
-/// the owner of the clone's files, and so would own the files of the copy too.
+/// the owner of the clone's files, and so would own the files of the cache too.
 fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
@@ -206,8 +219,8 @@ mod tests {
             let source = self.folder.path().to_string_lossy();
             let work = runner.join(commit.to_string());
             fs::create_dir(&work).expect("a folder");
-            let history = History::of(runner, &source, ObjectFormat::Sha1).linked(self.is_linked);
-            checkout::fetched(&work, &source, commit, ObjectFormat::Sha1, Some(&history), &Reporter::default())
+            let history = HistoryCache::of(runner, &source, ObjectFormat::Sha1).linked(self.is_linked);
+            checkout::clone_commit(&work, &source, commit, ObjectFormat::Sha1, Some(&history), &Reporter::default())
                 .expect("a clone")
         }
     }
@@ -250,8 +263,8 @@ mod tests {
         let (source, runner) = (Source::new(), tempfile::tempdir().expect("a folder"));
         source.commit(&source.git.line(&["symbolic-ref", "HEAD"]).expect("a branch"));
         source.clone_with(runner.path(), &source.commit("refs/first"));
-        let history = History::of(runner.path(), &source.folder.path().to_string_lossy(), ObjectFormat::Sha1);
-        file::replace_file(&history.folder.join(HEAD_FILE), &[b'1'; 40], Access::Private).expect("a file");
+        let history = HistoryCache::of(runner.path(), &source.folder.path().to_string_lossy(), ObjectFormat::Sha1);
+        file::replace_file(&history.folder.join(TIP_FILE), &[b'1'; 40], Access::Private).expect("a file");
 
         source.clone_with(runner.path(), &source.commit("refs/second"));
         assert!(!history.folder.exists());
@@ -263,11 +276,11 @@ mod tests {
         let runner = tempfile::tempdir().expect("a folder");
         let landed = source.commit(&source.git.line(&["symbolic-ref", "HEAD"]).expect("a branch"));
         let clone = source.clone_with(runner.path(), &source.commit("refs/first"));
-        let history = History::of(runner.path(), &source.folder.path().to_string_lossy(), ObjectFormat::Sha1);
+        let history = HistoryCache::of(runner.path(), &source.folder.path().to_string_lossy(), ObjectFormat::Sha1);
         let has_landed = || clone.run(&["cat-file", "-e", &landed.to_string()]).is_ok();
 
-        // A damaged copy is removed, and the next clone gets no links.
-        file::replace_file(&history.folder.join(HEAD_FILE), &[b'1'; 40], Access::Private).expect("a file");
+        // A damaged cache is removed, and the next clone gets no links.
+        file::replace_file(&history.folder.join(TIP_FILE), &[b'1'; 40], Access::Private).expect("a file");
         let second = source.clone_with(runner.path(), &source.commit("refs/second"));
         assert!(!history.folder.exists() && !second.folder().with_file_name(LINKED_HISTORY).exists());
         assert!(has_landed());

@@ -1,5 +1,5 @@
 //! Keeps the files of a runner's checkout for its next job, and updates them to another commit. Between two jobs, the
-//! files wait in a *place*: a folder outside the folder of any job.
+//! files wait in a cache folder, outside the folder of any job.
 //!
 //! The runner does not trust the kept files. A file stays only if its path, mode and hash match the new commit. Git's
 //! own folder is never kept, so no object, ref or setting of one job reaches the next.
@@ -18,7 +18,7 @@ use std::{fs, io, thread};
 use redlatch_base::Ignore;
 use redlatch_types::Digest;
 
-use super::{Content, Files, difference, entry, failed, found, hashes, without_conversion};
+use super::{ContentHash, FilesByPath, difference, failed, hash_files, hashes, parse_entry, without_conversion};
 use crate::environment::{blocking, together};
 use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
@@ -33,21 +33,22 @@ const FOLDER_MODE: u32 = 0o040_700;
 const SUBMODULE_MODE: u32 = 0o160_000;
 
 /// A file, link or submodule of a commit.
-struct Entry {
+struct CheckoutEntry {
     mode: u32,
     /// The size. `None` for a submodule.
     bytes: Option<u64>,
-    content: Content,
+    content: ContentHash,
 }
 
 /// The entries of a commit, by path.
-pub(crate) struct Entries(BTreeMap<Vec<u8>, Entry>);
+pub(crate) struct CheckoutEntries(BTreeMap<Vec<u8>, CheckoutEntry>);
 
-impl Entries {
+impl CheckoutEntries {
     /// Parses the output of `ls-tree -r -z -l`.
-    pub(crate) fn parse(listed: &[u8]) -> Result<Entries, GitError> {
-        let entries: Option<_> = listed.split(|it| *it == 0).filter(|it| !it.is_empty()).map(long_entry).collect();
-        entries.map(Entries).ok_or(GitError::Unreadable("ls-tree"))
+    pub(crate) fn parse(listed: &[u8]) -> Result<CheckoutEntries, GitError> {
+        let entries: Option<_> =
+            listed.split(|it| *it == 0).filter(|it| !it.is_empty()).map(parse_long_entry).collect();
+        entries.map(CheckoutEntries).ok_or(GitError::Unreadable("ls-tree"))
     }
 
     /// The size of all files.
@@ -56,23 +57,23 @@ impl Entries {
     }
 }
 
-/// The files of one job. Dropping this keeps them for the next job, if a place is free.
+/// The files of one job. Dropping this keeps them for the next job, if a cache folder is free.
 pub(crate) struct KeptFiles {
     tree: PathBuf,
-    places: [PathBuf; CHECKOUTS_MAX],
+    cache_folders: [PathBuf; CHECKOUTS_MAX],
     format: ObjectFormat,
     /// Whether commands are isolated from the files.
     is_isolated: bool,
     /// The entries whose files are hashed after the job. `None` if nothing is to be hashed.
-    last_entries: Mutex<Option<Entries>>,
+    last_entries: Mutex<Option<CheckoutEntries>>,
 }
 
 impl KeptFiles {
-    /// Prepares to keep the files of the clone of `source` in the folder `tree`. The places are below `parent`.
+    /// Prepares to keep the files of the clone of `source` in the folder `tree`. They are kept below `parent`.
     pub(crate) fn new(parent: &Path, source: &str, tree: &Path, format: ObjectFormat, is_isolated: bool) -> KeptFiles {
         let name = Digest::of(source.as_bytes());
-        let places = std::array::from_fn(|it| parent.join(format!("files-{it}-{name}")));
-        KeptFiles { tree: tree.to_owned(), places, format, is_isolated, last_entries: Mutex::default() }
+        let cache_folders = std::array::from_fn(|number| parent.join(format!("files-{number}-{name}")));
+        KeptFiles { tree: tree.to_owned(), cache_folders, format, is_isolated, last_entries: Mutex::default() }
     }
 
     /// Moves kept files into a clone without files. Returns whether the clone has files now.
@@ -80,10 +81,10 @@ impl KeptFiles {
         if self.has_files() {
             return Ok(true);
         }
-        // A job takes a place by renaming it. Only one job's rename can succeed, so no lock is needed.
+        // A job takes a cache folder by renaming it. Only one job's rename can succeed, so no lock is needed.
         let taken = self.tree.with_file_name("kept");
-        let has_taken_place = self.places.iter().any(|it| fs::rename(it, &taken).is_ok());
-        if !has_taken_place || !fs::symlink_metadata(&taken)?.is_dir() {
+        let is_taken = self.cache_folders.iter().any(|it| fs::rename(it, &taken).is_ok());
+        if !is_taken || !fs::symlink_metadata(&taken)?.is_dir() {
             return Ok(false);
         }
         // Move `.git` into the kept folder, and let that folder replace the clone's folder. Moving the single files
@@ -102,7 +103,7 @@ impl KeptFiles {
     ///
     /// # Errors
     /// [`Failure`] if the files may differ from the commit. The caller then removes them all.
-    pub(crate) fn update(&self, git: &Git, id: &ObjectId, entries: &Entries) -> Result<(), Failure> {
+    pub(crate) fn update(&self, git: &Git, id: &ObjectId, entries: &CheckoutEntries) -> Result<(), Failure> {
         let name = id.to_string();
         let (missing, indexed) = together(
             || self.prune(entries),
@@ -115,21 +116,22 @@ impl KeptFiles {
         without_conversion(git, || git.run_with_input(&["checkout-index", "-z", "--stdin"], &missing_paths))?;
         // `prune` has checked the kept files, so check only the files that git has just written.
         let files = missing.iter().filter(|(_, it)| it.mode != SUBMODULE_MODE);
-        let expected = Files::from_iter(files.map(|(path, it)| (path.to_vec(), it.content.clone())));
+        let expected = FilesByPath::from_iter(files.map(|(path, entry)| (path.to_vec(), entry.content.clone())));
         let above = folders_above(missing.keys().copied());
-        let written = blocking(|| found(&self.tree, self.format, |it| missing.contains_key(it) || above.contains(it)));
+        let written =
+            blocking(|| hash_files(&self.tree, self.format, |path| missing.contains_key(path) || above.contains(path)));
         let written = written.map_err(|error| failed("read the checkout", &error))?;
         difference(&expected, &written).map_or(Ok(()), |it| Err(Failure::usage(it)))
     }
 
     /// Records which files the clone has now. If commands are isolated, these files are hashed after the job.
-    pub(crate) fn hash_later(&self, entries: Entries) {
+    pub(crate) fn hash_later(&self, entries: CheckoutEntries) {
         *self.last_entries.lock().unwrap_or_else(PoisonError::into_inner) = self.is_isolated.then_some(entries);
     }
 
     /// Removes everything from the clone except `.git`, the regular files that match their entries, and the folders
     /// that contain an entry. Follows no link. Returns the entries whose files must still be written.
-    fn prune<'a>(&self, entries: &'a Entries) -> io::Result<BTreeMap<&'a [u8], &'a Entry>> {
+    fn prune<'a>(&self, entries: &'a CheckoutEntries) -> io::Result<BTreeMap<&'a [u8], &'a CheckoutEntry>> {
         let mut missing = BTreeMap::from_iter(entries.0.iter().map(|(path, it)| (path.as_slice(), it)));
         let needed = folders_above(missing.keys().copied());
         let mut folders = vec![self.tree.clone()];
@@ -145,10 +147,10 @@ impl KeptFiles {
                 let entry_with_same_metadata = entries
                     .0
                     .get(name)
-                    .filter(|it| is_plain_file && it.mode == mode && it.bytes == Some(metadata.len()));
+                    .filter(|listed| is_plain_file && listed.mode == mode && listed.bytes == Some(metadata.len()));
                 match entry_with_same_metadata {
                     _ if name == b".git" => {}
-                    Some(Entry { content, .. }) if self.content_of(&path, &metadata)? == *content => {
+                    Some(CheckoutEntry { content, .. }) if self.content_of(&path, &metadata)? == *content => {
                         missing.remove(name);
                     }
                     _ if mode == FOLDER_MODE && needed.contains(name) => folders.push(path),
@@ -161,7 +163,7 @@ impl KeptFiles {
     }
 
     /// Hashes a file. Trusts a remembered hash only if commands are isolated.
-    fn content_of(&self, path: &Path, metadata: &fs::Metadata) -> io::Result<Content> {
+    fn content_of(&self, path: &Path, metadata: &fs::Metadata) -> io::Result<ContentHash> {
         match hashes::remembered(metadata).filter(|_| self.is_isolated) {
             Some(content) => Ok(content),
             None => Ok(hashes::content_of(&fs::read(path)?, self.format)),
@@ -178,19 +180,19 @@ impl Drop for KeptFiles {
     fn drop(&mut self) {
         // Move `.git` out of the folder first, because it must never reach the next job.
         if self.has_files() && fs::rename(self.tree.join(".git"), self.tree.with_file_name("used.git")).is_ok() {
-            // The rename fails for a place that already has files. If no place is free, the files are deleted with the
+            // The rename fails for a cache folder that already has files. If all have files, ours are deleted with the
             // job's folder.
-            let place = self.places.iter().find(|it| fs::rename(&self.tree, it).is_ok());
+            let cache_folder = self.cache_folders.iter().find(|it| fs::rename(&self.tree, it).is_ok());
             let entries = self.last_entries.get_mut().unwrap_or_else(PoisonError::into_inner).take();
-            if let (Some(place), Some(entries)) = (place, entries) {
-                hash_in_background(place.clone(), entries, self.format);
+            if let (Some(cache_folder), Some(entries)) = (cache_folder, entries) {
+                hash_in_background(cache_folder.clone(), entries, self.format);
             }
         }
     }
 }
 
 /// Hashes kept files at the lowest priority. The next job hashes whatever this leaves out, so failures do not matter.
-fn hash_in_background(place: PathBuf, entries: Entries, format: ObjectFormat) {
+fn hash_in_background(cache_folder: PathBuf, entries: CheckoutEntries, format: ObjectFormat) {
     // Use a new thread. A thread cannot raise its priority again, so a thread of a pool would stay slow.
     thread::Builder::new()
         .name("hash-kept-files".to_owned())
@@ -198,7 +200,7 @@ fn hash_in_background(place: PathBuf, entries: Entries, format: ObjectFormat) {
             rustix::process::setpriority_process(None, 19)
                 .ignore("only Linux isolates commands, and there each thread has its own priority");
             let files = entries.0.into_iter().filter_map(|(path, it)| Some((path, it.bytes?)));
-            hashes::remember_all(&place, files, format)
+            hashes::remember_all(&cache_folder, files, format)
         })
         .ignore("without the thread, the first job that needs the hashes computes them");
 }
@@ -209,11 +211,11 @@ fn folders_above<'a>(paths: impl Iterator<Item = &'a [u8]>) -> BTreeSet<&'a [u8]
 }
 
 /// Parses an entry of `ls-tree -l`, which has the size before the tab.
-fn long_entry(line: &[u8]) -> Option<(Vec<u8>, Entry)> {
-    let (path, content) = entry(line)?;
+fn parse_long_entry(line: &[u8]) -> Option<(Vec<u8>, CheckoutEntry)> {
+    let (path, content) = parse_entry(line)?;
     let mut fields = str::from_utf8(line.split(|it| *it == b'\t').next()?).ok()?.split(' ');
     let mode = u32::from_str_radix(fields.next()?, 8).ok()? & MODE_MASK;
-    Some((path, Entry { mode, bytes: fields.next_back()?.parse().ok(), content }))
+    Some((path, CheckoutEntry { mode, bytes: fields.next_back()?.parse().ok(), content }))
 }
 
 #[cfg(test)]
@@ -227,7 +229,7 @@ mod tests {
         fs::write(&path, "other").expect("a file");
         hashes::tests::pretend(&path, b"right");
         let id = hex::encode(ObjectFormat::Sha1.id_of("blob", b"right").expect("an id"));
-        let entries = Entries::parse(format!("100644 blob {id}       5\ta\0").as_bytes()).expect("a list");
+        let entries = CheckoutEntries::parse(format!("100644 blob {id}       5\ta\0").as_bytes()).expect("a list");
         for is_isolated in [true, false] {
             let files = KeptFiles::new(folder.path(), "source", folder.path(), ObjectFormat::Sha1, is_isolated);
             assert_eq!(files.prune(&entries).expect("the files").is_empty(), is_isolated);

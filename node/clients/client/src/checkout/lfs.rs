@@ -1,10 +1,8 @@
-//! Moves the content of Git LFS files between a gated repository (one that a git gate protects) and a checkout.
+//! Moves the content of Git LFS files between a repository and a checkout. For such a file, a commit has only a pointer
+//! with the content's hash and size.
 //!
-//! For such a file, a commit has only a *pointer*: a short text with the hash and size of the *content*. A *store* is a
-//! temporary git directory that holds content during a transfer.
-//!
-//! The program `git-lfs` is used only for the transfer. It runs in an empty bare repository, where it sees no
-//! `.lfsconfig` and no attributes of a candidate. This module compares the content with its pointer, and writes the
+//! The program `git-lfs` is used only for the transfer. It runs in an empty, temporary bare repository, where it sees
+//! no `.lfsconfig` and no attributes of a candidate. This module compares the content with its pointer, and writes the
 //! files.
 
 use std::collections::BTreeSet;
@@ -19,6 +17,7 @@ use redlatch_base::file::{self, Access, FileError};
 use redlatch_types::Digest;
 use tempfile::TempDir;
 
+use super::{SourceAccess, source_access};
 use crate::environment::blocking;
 use crate::escape;
 use crate::git::{Git, GitError};
@@ -29,7 +28,7 @@ const VERSIONS: [&str; 2] = ["version https://git-lfs.github.com/spec/v1", "vers
 pub(crate) const POINTER_BYTES_LIMIT: u64 = 1_024;
 /// Most object ids on one command line.
 const IDS_PER_CALL: usize = 512;
-/// Overrides the caller's settings that move the store, or change which content is transferred.
+/// Overrides the caller's settings that move the content, or change which content is transferred.
 const SETTINGS: [&str; 5] = [
     "lfs.storage=lfs",
     "lfs.fetchinclude=",
@@ -50,7 +49,7 @@ pub(crate) enum LfsError {
     #[error("the gated repository does not give the Git LFS content of {path}: {reason}")]
     Missing { path: String, reason: String },
     #[error("the Git LFS content of {0} does not match its pointer")]
-    Wrong(String),
+    Mismatch(String),
     #[error("cannot upload the content of Git LFS: {0}")]
     Upload(String),
     #[error("unavailable: the server of Git LFS does not answer: {0}")]
@@ -65,7 +64,7 @@ impl ProcessError for LfsError {
     fn code(&self) -> ExitCode {
         match self {
             LfsError::Outage(_) => ExitCode::Unavailable,
-            LfsError::TooLarge { .. } | LfsError::Wrong(_) => ExitCode::Refused,
+            LfsError::TooLarge { .. } | LfsError::Mismatch(_) => ExitCode::Refused,
             _ => ExitCode::Error,
         }
     }
@@ -73,7 +72,7 @@ impl ProcessError for LfsError {
     fn hint(&self) -> Option<String> {
         let hint = match self {
             LfsError::NotInstalled => "install git-lfs",
-            LfsError::Missing { .. } | LfsError::Wrong(_) => {
+            LfsError::Missing { .. } | LfsError::Mismatch(_) => {
                 "in a clone that has the content, run git lfs push --all with the gated repository"
             }
             LfsError::Upload(_) | LfsError::Outage(_) => "check that the repository's host serves Git LFS to this user",
@@ -83,25 +82,25 @@ impl ProcessError for LfsError {
     }
 }
 
-/// What a commit has in place of a file's content.
+/// What a commit has instead of a file's content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Pointer {
+pub(crate) struct LfsPointer {
     pub(crate) id: Digest,
     bytes: u64,
 }
 
-impl Pointer {
+impl LfsPointer {
     /// Parses a blob as a pointer. Returns `None` if the blob is no pointer, or if it points to an empty file, which
     /// has no content to transfer.
-    pub(crate) fn parse(blob: &[u8]) -> Option<Pointer> {
+    pub(crate) fn parse(blob: &[u8]) -> Option<LfsPointer> {
         let lines: Vec<&str> = str::from_utf8(blob).ok()?.lines().collect();
         let field = |name: &str| lines.iter().find_map(|it| it.strip_prefix(name));
-        let pointer = Pointer { id: field("oid sha256:")?.parse().ok()?, bytes: field("size ")?.parse().ok()? };
+        let pointer = LfsPointer { id: field("oid sha256:")?.parse().ok()?, bytes: field("size ")?.parse().ok()? };
         (VERSIONS.contains(lines.first()?) && pointer.bytes > 0).then_some(pointer)
     }
 
     /// The path at which the git directory `directory` keeps this pointer's content.
-    fn place_in(&self, directory: &Path) -> PathBuf {
+    fn content_path_in(&self, directory: &Path) -> PathBuf {
         let [first, second, ..] = self.id.0;
         directory.join(format!("lfs/objects/{first:02x}/{second:02x}/{}", self.id))
     }
@@ -110,7 +109,12 @@ impl Pointer {
 /// The Git LFS files of a commit: those with the attribute `filter=lfs` and a pointer.
 pub(crate) struct LfsFiles<'a> {
     clone: &'a Git,
-    files: Vec<(PathBuf, Pointer)>,
+    files: Vec<LfsFile>,
+}
+
+struct LfsFile {
+    path: PathBuf,
+    pointer: LfsPointer,
 }
 
 impl<'a> LfsFiles<'a> {
@@ -121,13 +125,13 @@ impl<'a> LfsFiles<'a> {
         if !super::has_attributes(&listed) {
             return Ok(LfsFiles { clone, files });
         }
-        // Only a small file can be a pointer. Each item is a blob id and a path.
-        let small: Vec<(&str, &[u8])> = listed.split(|it| *it == 0).filter_map(small_file).collect();
+        // Only a small file can be a pointer.
+        let small: Vec<SmallFile> = listed.split(|it| *it == 0).filter_map(small_file).collect();
         // Ask git for the `filter` attribute of these files. A temporary index leaves the clone's index unchanged.
-        let folder = scratch(clone)?;
+        let folder = scratch_folder(clone)?;
         let indexed = clone.clone().with("GIT_INDEX_FILE", folder.path().join("index"));
         indexed.run(&["read-tree", revision])?;
-        let paths: Vec<&[u8]> = small.iter().flat_map(|(_, path)| [*path, b"\0"]).collect();
+        let paths: Vec<&[u8]> = small.iter().flat_map(|file| [file.path, b"\0"]).collect();
         let filters =
             indexed.run_with_input(&["check-attr", "--cached", "--stdin", "-z", "filter"], &paths.concat())?;
         // Git prints three fields for each file: the path, the attribute and its value. Keep the values.
@@ -135,12 +139,14 @@ impl<'a> LfsFiles<'a> {
         let tracked: Vec<_> =
             small.iter().zip(filters).filter(|(_, filter)| *filter == b"lfs").map(|(file, _)| file).collect();
         // Read the blobs with `filter=lfs`, and keep the blobs that are pointers.
-        let ids: Vec<&str> = tracked.iter().flat_map(|(id, _)| [*id, "\n"]).collect();
+        let ids: Vec<&str> = tracked.iter().flat_map(|file| [file.blob_id, "\n"]).collect();
         let blobs = clone.run_with_input(&["cat-file", "--batch=%(objectsize)"], ids.concat().as_bytes())?;
         let mut rest = blobs.as_slice();
-        for (_, path) in tracked {
+        for file in tracked {
             let blob = next_blob(&mut rest).ok_or(GitError::Unreadable("cat-file"))?;
-            files.extend(Pointer::parse(blob).map(|it| (OsStr::from_bytes(path).into(), it)));
+            files.extend(
+                LfsPointer::parse(blob).map(|pointer| LfsFile { path: OsStr::from_bytes(file.path).into(), pointer }),
+            );
         }
         Ok(LfsFiles { clone, files })
     }
@@ -149,28 +155,28 @@ impl<'a> LfsFiles<'a> {
     pub(crate) fn not_in(mut self, revision: &str) -> Result<LfsFiles<'a>, LfsError> {
         if !self.files.is_empty() {
             let in_revision = LfsFiles::of(self.clone, revision)?.pointers();
-            self.files.retain(|(_, it)| !in_revision.contains(it));
+            self.files.retain(|file| !in_revision.contains(&file.pointer));
         }
         Ok(self)
     }
 
     /// Fails if the size of the content, plus the `used` bytes of the commit's other files, exceeds `limit`.
     pub(crate) fn within(self, used: u64, limit: u64) -> Result<LfsFiles<'a>, LfsError> {
-        let bytes = self.files.iter().map(|(_, pointer)| pointer.bytes).fold(used, u64::saturating_add);
+        let bytes = self.files.iter().map(|file| file.pointer.bytes).fold(used, u64::saturating_add);
         if bytes > limit { Err(LfsError::TooLarge { bytes, limit }) } else { Ok(self) }
     }
 
-    fn pointers(&self) -> BTreeSet<Pointer> {
-        self.files.iter().map(|(_, pointer)| *pointer).collect()
+    fn pointers(&self) -> BTreeSet<LfsPointer> {
+        self.files.iter().map(|file| file.pointer).collect()
     }
 
     /// Downloads the content from `source`, and compares it with the pointers.
-    pub(crate) fn download(self, source: &str) -> Result<Downloaded<'a>, LfsError> {
-        let store = scratch(self.clone)?;
+    pub(crate) fn download(self, source: &str) -> Result<DownloadedLfs<'a>, LfsError> {
+        let git_dir = scratch_folder(self.clone)?;
         if !self.files.is_empty() {
-            self.fetch(&Transfer::new(store.path(), source)?)?;
+            self.fetch(&LfsTransfer::new(git_dir.path(), source)?)?;
         }
-        Ok(Downloaded { lfs: self, store })
+        Ok(DownloadedLfs { lfs: self, git_dir })
     }
 
     /// Uploads each item of `contents` that matches a pointer of these files. Fails unless `source` already has the
@@ -179,14 +185,14 @@ impl<'a> LfsFiles<'a> {
         if self.files.is_empty() {
             return Ok(());
         }
-        let store = scratch(self.clone)?;
+        let git_dir = scratch_folder(self.clone)?;
         let pointers = self.pointers();
         let mut ids = Vec::new();
-        let transfer = Transfer::new(store.path(), source)?;
+        let transfer = LfsTransfer::new(git_dir.path(), source)?;
         for content in contents {
-            let pointer = Pointer { id: Digest::of(content), bytes: content.len() as u64 };
+            let pointer = LfsPointer { id: Digest::of(content), bytes: content.len() as u64 };
             if pointers.contains(&pointer) {
-                file::replace_file(&new_place(&pointer, store.path())?, content, Access::Public)?;
+                file::replace_file(&prepare_content_path(&pointer, git_dir.path())?, content, Access::Public)?;
                 ids.push(pointer.id.to_string());
             }
         }
@@ -202,27 +208,27 @@ impl<'a> LfsFiles<'a> {
         Ok(())
     }
 
-    /// Downloads the content that the transfer's store lacks. Then checks the content of every file against its
+    /// Downloads the content that `transfer.git_dir` lacks. Then checks the content of every file against its
     /// pointer.
-    fn fetch(&self, transfer: &Transfer) -> Result<(), LfsError> {
+    fn fetch(&self, transfer: &LfsTransfer) -> Result<(), LfsError> {
         // `git-lfs` can only fetch the content of a commit. So create a commit that has nothing but the wanted
         // pointers.
         let mut commit = vec!["commit refs/wanted\ncommitter redlatch <> 0 +0000\ndata 0\n".to_owned()];
-        for (name, Pointer { id, bytes }) in self.pointers().into_iter().enumerate() {
+        for (name, LfsPointer { id, bytes }) in self.pointers().into_iter().enumerate() {
             let text = format!("{}\noid sha256:{id}\nsize {bytes}\n", VERSIONS[0]);
             commit.push(format!("M 644 inline {name}\ndata {}\n{text}", text.len()));
         }
-        Git::of_directory(&transfer.store).run_with_input(&["fast-import", "--quiet"], commit.concat().as_bytes())?;
+        Git::of_directory(&transfer.git_dir).run_with_input(&["fast-import", "--quiet"], commit.concat().as_bytes())?;
         let reason = transfer.run(&["fetch", "origin", "refs/wanted"])?;
-        for (path, pointer) in &self.files {
+        for LfsFile { path, pointer } in &self.files {
             let path = escape::value(&path.to_string_lossy());
-            let place = pointer.place_in(&transfer.store);
-            let Ok(found) = place.metadata() else {
+            let content_path = pointer.content_path_in(&transfer.git_dir);
+            let Ok(metadata) = content_path.metadata() else {
                 let reason = reason.unwrap_or_else(|| "git-lfs gave no reason".to_owned());
                 return Err(LfsError::Missing { path, reason });
             };
-            if found.len() != pointer.bytes || blocking(|| file::digest_file(&place))? != pointer.id {
-                return Err(LfsError::Wrong(path));
+            if metadata.len() != pointer.bytes || blocking(|| file::digest_file(&content_path))? != pointer.id {
+                return Err(LfsError::Mismatch(path));
             }
         }
         Ok(())
@@ -230,12 +236,12 @@ impl<'a> LfsFiles<'a> {
 }
 
 /// Verified content, in a folder beside the clone.
-pub(crate) struct Downloaded<'a> {
+pub(crate) struct DownloadedLfs<'a> {
     lfs: LfsFiles<'a>,
-    store: TempDir,
+    git_dir: TempDir,
 }
 
-impl Downloaded<'_> {
+impl DownloadedLfs<'_> {
     /// Replaces the checked-out pointers by their content. Tells git to assume that these files are unchanged, so that
     /// git finds the checkout clean without a Git LFS filter.
     pub(crate) fn write_files(&self) -> Result<(), LfsError> {
@@ -244,51 +250,54 @@ impl Downloaded<'_> {
             return Ok(());
         }
         let tree = clone.folder().canonicalize().map_err(FileError::io("find", clone.folder()))?;
-        for (path, pointer) in files {
+        for LfsFile { path, pointer } in files {
             let path = tree.join(path);
             // Never write through a symbolic link. If the file system ignores letter case, a link in the commit can
-            // take the place of a file.
+            // replace a file.
             if path.canonicalize().map_err(FileError::io("find", &path))? != path {
                 return Err(FileError::NotRegular { path }.into());
             }
             self.copy(pointer, &path)?;
         }
-        let paths: Vec<&[u8]> = files.iter().flat_map(|(path, _)| [path.as_os_str().as_bytes(), b"\0"]).collect();
+        let paths: Vec<&[u8]> = files.iter().flat_map(|file| [file.path.as_os_str().as_bytes(), b"\0"]).collect();
         clone.run_with_input(&["update-index", "--assume-unchanged", "-z", "--stdin"], &paths.concat())?;
         Ok(())
     }
 
     /// Stores the content in the clone, where `git-lfs` finds it without the network.
-    pub(crate) fn keep(&self) -> Result<(), LfsError> {
+    pub(crate) fn store_in_clone(&self) -> Result<(), LfsError> {
         let directory = self.lfs.clone.folder().join(".git");
-        self.lfs.pointers().iter().try_for_each(|it| self.copy(it, &new_place(it, &directory)?))
+        self.lfs
+            .pointers()
+            .iter()
+            .try_for_each(|pointer| self.copy(pointer, &prepare_content_path(pointer, &directory)?))
     }
 
-    /// Copies a pointer's content from the store to the file `to`.
+    /// Copies a pointer's content from `git_dir` to the file `to`.
     ///
-    /// A hard link will not do. If the source is a local repository, `git-lfs` has linked the store to that
+    /// A hard link will not do. If the source is a local repository, `git-lfs` has linked `git_dir` to that
     /// repository's files. With a further link, the user account that runs a command would come to own those files.
-    fn copy(&self, pointer: &Pointer, to: &Path) -> Result<(), LfsError> {
-        let copy = || io::copy(&mut File::open(pointer.place_in(self.store.path()))?, &mut File::create(to)?);
+    fn copy(&self, pointer: &LfsPointer, to: &Path) -> Result<(), LfsError> {
+        let copy = || io::copy(&mut File::open(pointer.content_path_in(self.git_dir.path()))?, &mut File::create(to)?);
         blocking(copy).map_err(FileError::io("write", to))?;
         Ok(())
     }
 }
 
 /// An empty bare repository in which `git-lfs` runs. Its `origin` is the gated repository.
-struct Transfer {
-    store: PathBuf,
+struct LfsTransfer {
+    git_dir: PathBuf,
     remote: Git,
 }
 
-impl Transfer {
-    fn new(store: &Path, source: &str) -> Result<Transfer, LfsError> {
-        let (remote, source) = super::connected(store, source);
-        let local = Git::of_directory(store);
+impl LfsTransfer {
+    fn new(git_dir: &Path, source: &str) -> Result<LfsTransfer, LfsError> {
+        let SourceAccess { git: remote, address: source } = source_access(git_dir, source);
+        let local = Git::of_directory(git_dir);
         local.run(&["init", "-q", "--bare", "--template="])?;
         local.run(&["config", "--", "remote.origin.url", &source])?;
         remote.run(&["lfs", "version"]).map_err(|_| LfsError::NotInstalled)?;
-        Ok(Transfer { store: store.to_owned(), remote })
+        Ok(LfsTransfer { git_dir: git_dir.to_owned(), remote })
     }
 
     /// Runs `git-lfs`. Returns `None` on success, and the reason if `git-lfs` fails. Only an outage of the server is
@@ -308,26 +317,31 @@ impl Transfer {
 }
 
 /// Creates a temporary folder beside the clone, with an absolute path. A command in a sandbox cannot see the folder.
-fn scratch(clone: &Git) -> Result<TempDir, FileError> {
+fn scratch_folder(clone: &Git) -> Result<TempDir, FileError> {
     let parent = clone.folder().join("..");
     parent.canonicalize().and_then(tempfile::tempdir_in).map_err(FileError::io("write", &parent))
 }
 
 /// Returns the path for a pointer's content in a git directory, and creates the folders above that path.
-fn new_place(pointer: &Pointer, directory: &Path) -> Result<PathBuf, FileError> {
-    let place = pointer.place_in(directory);
-    place.parent().map_or(Ok(()), fs::create_dir_all).map_err(FileError::io("write", &place))?;
-    Ok(place)
+fn prepare_content_path(pointer: &LfsPointer, directory: &Path) -> Result<PathBuf, FileError> {
+    let content_path = pointer.content_path_in(directory);
+    content_path.parent().map_or(Ok(()), fs::create_dir_all).map_err(FileError::io("write", &content_path))?;
+    Ok(content_path)
 }
 
-/// The blob id and path in an entry of `ls-tree -l`, if it is a regular file that is small enough for a pointer.
-fn small_file(entry: &[u8]) -> Option<(&str, &[u8])> {
-    let (head, path) = entry.split_at(entry.iter().position(|it| *it == b'\t')?);
-    let mut fields = str::from_utf8(head).ok()?.split_whitespace();
+struct SmallFile<'a> {
+    blob_id: &'a str,
+    path: &'a [u8],
+}
+
+/// Parses an entry of `ls-tree -l`, if it is a regular file that is small enough for a pointer.
+fn small_file(entry: &[u8]) -> Option<SmallFile<'_>> {
+    let (header, path) = entry.split_at(entry.iter().position(|it| *it == b'\t')?);
+    let mut fields = str::from_utf8(header).ok()?.split_whitespace();
     let mode = fields.next()?;
-    let id = fields.nth(1)?;
+    let blob_id = fields.nth(1)?;
     let bytes = fields.next()?.parse::<u64>().ok()?;
-    (mode.starts_with("100") && bytes < POINTER_BYTES_LIMIT).then_some((id, path.get(1..)?))
+    (mode.starts_with("100") && bytes < POINTER_BYTES_LIMIT).then_some(SmallFile { blob_id, path: path.get(1..)? })
 }
 
 /// Takes the next blob from the output of `cat-file --batch=%(objectsize)`.

@@ -101,7 +101,7 @@ fn resolve(name: &str, repo: &str) -> Result<Option<String>, Failure> {
     // For a remote repository, try the names in the same order as git does. For an annotated tag, git lists the commit
     // under `NAME^{}`, so that form is tried first.
     let names = [name.to_owned(), format!("refs/tags/{name}"), full_ref(name)];
-    let names = names.map(|it| [format!("{it}^{{}}"), it]).concat();
+    let names = names.map(|full_name| [format!("{full_name}^{{}}"), full_name]).concat();
     let listed = refs(repo, &names)?;
     let id_of = |name: &String| listed.iter().find(|(it, _)| it == name);
     Ok(names.iter().find_map(id_of).map(|(_, id)| id.clone()))

@@ -1,19 +1,20 @@
 //! Gives a clone the tags in the history of its commit, so that `git describe` works.
 //!
-//! A tag outside that history is left out, because it would bring another candidate into the clone. A *free* tag, which
-//! the git gate does not protect, is left out too. The author of a candidate could push such a tag, and so choose the
-//! version of a build, or the "last release" that a test compares with.
+//! A tag outside that history is left out, because it would bring another candidate into the clone. A tag that the git
+//! gate does not protect is left out too. The author of a candidate could push such a tag, and so choose the version of
+//! a build, or the "last release" that a test compares with.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_types::records::TAGS;
 
 use super::source::upload_pack;
+use super::{SourceAccess, source_access};
 use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectId};
 
-/// Adds those protected tags of `source` that point into the history of `commit`. Returns a note for the user if free
-/// tags were left out.
+/// Adds those protected tags of `source` that point into the history of `commit`. Returns a note for the user if
+/// unprotected tags were left out.
 ///
 /// # Errors
 /// [`Failure`] if the repository does not provide its tags.
@@ -28,7 +29,7 @@ pub(crate) fn add(
 
 /// Asks `source` for its tags. Changes nothing in the clone.
 pub(crate) fn list(clone: &Git, source: &str) -> Result<Vec<u8>, GitError> {
-    let (remote, source) = super::connected(&clone.folder().join(".git"), source);
+    let SourceAccess { git: remote, address: source } = source_access(&clone.folder().join(".git"), source);
     let mut arguments = vec!["ls-remote", "--tags"];
     arguments.extend(upload_pack(&source));
     arguments.extend(["--end-of-options", source.as_str()]);
@@ -43,7 +44,7 @@ pub(crate) fn add_listed(
     commit: &ObjectId,
     is_protected: impl Fn(&str) -> bool,
 ) -> Result<Option<String>, Failure> {
-    let (remote, source) = super::connected(&clone.folder().join(".git"), source);
+    let SourceAccess { git: remote, address: source } = source_access(&clone.folder().join(".git"), source);
     let listed = String::from_utf8_lossy(listed);
     let listed: BTreeMap<&str, &str> =
         listed.lines().filter_map(|line| line.split_once('\t')).map(|(id, name)| (name, id)).collect();
@@ -54,7 +55,7 @@ pub(crate) fn add_listed(
     let history: BTreeSet<&str> = history.lines().collect();
     let mut ref_updates = Vec::new();
     let mut annotated_refspecs = Vec::new();
-    let mut free = 0_usize;
+    let mut unprotected = 0_usize;
     for (name, id) in listed.iter().filter(|(name, _)| name.starts_with(TAGS) && !name.ends_with("^{}")) {
         // Git lists the target of an annotated tag under `NAME^{}`.
         let target = listed.get(format!("{name}^{{}}").as_str()).unwrap_or(id);
@@ -62,7 +63,7 @@ pub(crate) fn add_listed(
             continue;
         }
         if !is_protected(name) {
-            free += 1;
+            unprotected += 1;
             continue;
         }
         ref_updates.push(format!("update {name} {target}\n"));
@@ -81,9 +82,9 @@ pub(crate) fn add_listed(
         fetch.push(&source);
         remote.run_with_input(&fetch, annotated_refspecs.concat().as_bytes())?;
     }
-    Ok((free > 0).then(|| {
+    Ok((unprotected > 0).then(|| {
         format!(
-            "the checkout lacks {free} of the tags, because anyone can push them; \
+            "the checkout lacks {unprotected} of the tags, because anyone can push them; \
              if the command needs them, protect their prefix too, as in redlatch propose protect refs/tags/"
         )
     }))

@@ -1,7 +1,5 @@
-//! The methods of `Client` that fetch single leaves of the journal.
-//!
-//! A leaf is *proven* if its receipt has the signatures that the trust policy requires. A leaf without a proof is only
-//! the word of one node.
+//! The methods of `Client` that fetch single leaves of the journal, with or without a receipt. Without one, the caller
+//! has to trust the node that answers.
 
 use std::time::Duration;
 
@@ -28,9 +26,9 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if no majority signs the leaf in time, or if the proof is invalid.
-    pub async fn proven(&self, at: At) -> Result<(Event, Origin), Failure> {
+    pub async fn proven_event(&self, at: At) -> Result<(Event, Origin), Failure> {
         let receipt = self.ask(async |time_left| self.nodes.receipt(at, time_left).await);
-        self.verified(&receipt.await?)
+        self.verify_receipt(&receipt.await?)
     }
 
     /// Fetches position and bytes of a leaf, without a proof. If a node does not have the leaf yet, asks the next node.
@@ -59,7 +57,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`]. [`ExitCode::Error`] means that the proof is invalid; other codes mean that it could not be checked.
-    pub fn verified(&self, receipt: &str) -> Result<(Event, Origin), Failure> {
+    pub fn verify_receipt(&self, receipt: &str) -> Result<(Event, Origin), Failure> {
         let invalid = |what: String| {
             Failure::new(ExitCode::Error, format!("invalid receipt from a node: {what}"))
                 .hint("stop here, and show this message to the operators of the nodes")

@@ -7,9 +7,8 @@
 //!                                                            └─ yes, other request ─▶ refuse
 //! ```
 //!
-//! A *request* is what the user asks for, and a *command* is the signed message that carries it. Two commands for the
-//! same request differ in their bytes, because each contains its own times and versions. So a repeat is recognized by
-//! the digest of the request. The journal keeps that digest as `correlation_id` in the signed envelope.
+//! Two signed commands for the same request differ in their bytes, because each contains its own times and versions. So
+//! a repeat is recognized by the digest of what the user asks for. The journal keeps that digest as `correlation_id`.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -23,7 +22,7 @@ use redlatch_types::records::{CommandHeader, MissionBasis};
 use redlatch_types::{Canonical, Digest, EventId, Refusal};
 
 use super::{SentRequest, locked};
-use crate::client::{Client, Signer, random};
+use crate::client::{Client, SubjectSigner, random};
 use crate::failure::{Failure, refused};
 use crate::progress::Progress;
 
@@ -31,51 +30,51 @@ use crate::progress::Progress;
 ///
 /// The names of the values must not change, because the digests in the journal cover them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Content {
+pub struct RequestContent {
     command: &'static str,
-    values: BTreeMap<&'static str, Vec<Part>>,
+    values: BTreeMap<&'static str, Vec<RequestPart>>,
 }
 
 /// A name or a value in a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Part {
+enum RequestPart {
     /// These bytes.
     Text(Vec<u8>),
     /// The content of this file.
     File(PathBuf),
 }
 
-impl Content {
+impl RequestContent {
     /// Begins with the words of a command, such as `intent withdraw`.
-    pub fn of(command: &'static str) -> Content {
+    pub fn of(command: &'static str) -> RequestContent {
         let values = BTreeMap::new();
-        Content { command, values }
+        RequestContent { command, values }
     }
 
     /// Adds a value.
     #[must_use]
-    pub fn text(self, name: &'static str, value: impl ToString) -> Content {
+    pub fn text(self, name: &'static str, value: impl ToString) -> RequestContent {
         self.texts(name, [value])
     }
 
     /// Adds the values of a list or an option, if it has any.
-    pub fn texts(self, name: &'static str, values: impl IntoIterator<Item: ToString>) -> Content {
+    pub fn texts(self, name: &'static str, values: impl IntoIterator<Item: ToString>) -> RequestContent {
         let texts = values.into_iter().map(|it| it.to_string().into_bytes());
-        self.add(name, texts.map(Part::Text).collect())
+        self.add(name, texts.map(RequestPart::Text).collect())
     }
 
     /// Adds a value, unless it is the default.
-    pub(crate) fn unless(self, name: &'static str, value: impl ToString, default: &str) -> Content {
+    pub(crate) fn unless(self, name: &'static str, value: impl ToString, default: &str) -> RequestContent {
         self.texts(name, Some(value.to_string()).filter(|it| it != default))
     }
 
     /// Adds the content of files.
     #[must_use]
-    pub fn files<'a>(self, name: &'static str, files: impl IntoIterator<Item = &'a PathBuf>) -> Content {
-        self.add(name, files.into_iter().cloned().map(Part::File).collect())
+    pub fn files<'a>(self, name: &'static str, files: impl IntoIterator<Item = &'a PathBuf>) -> RequestContent {
+        self.add(name, files.into_iter().cloned().map(RequestPart::File).collect())
     }
 
-    fn add(mut self, name: &'static str, parts: Vec<Part>) -> Content {
+    fn add(mut self, name: &'static str, parts: Vec<RequestPart>) -> RequestContent {
         if !parts.is_empty() {
             self.values.insert(name, parts);
         }
@@ -84,8 +83,8 @@ impl Content {
 
     /// The digest that the journal stores.
     pub fn digest(self) -> Result<Digest, Failure> {
-        let text = |name: &str| Part::Text(name.as_bytes().to_vec());
-        let mut parts: Vec<Part> = self.command.split(' ').map(text).collect();
+        let text = |name: &str| RequestPart::Text(name.as_bytes().to_vec());
+        let mut parts: Vec<RequestPart> = self.command.split(' ').map(text).collect();
         for (name, values) in self.values {
             parts.push(text(name));
             parts.extend(values);
@@ -98,13 +97,13 @@ impl Content {
 ///
 /// A pipe can be read only once, and the call itself needs its content. So anything but a regular file gets a random
 /// digest, and a request with a pipe never equals an earlier request.
-fn digest_of(parts: &[Part]) -> Result<Digest, Failure> {
+fn digest_of(parts: &[RequestPart]) -> Result<Digest, Failure> {
     let mut digests = Vec::new();
     for part in parts {
         let digest = match part {
-            Part::Text(text) => Digest::of(text),
-            Part::File(path) if path.is_file() => file::digest_file(path)?,
-            Part::File(_) => random(),
+            RequestPart::Text(text) => Digest::of(text),
+            RequestPart::File(path) if path.is_file() => file::digest_file(path)?,
+            RequestPart::File(_) => random(),
         };
         digests.extend_from_slice(&digest.0);
     }
@@ -113,7 +112,7 @@ fn digest_of(parts: &[Part]) -> Result<Digest, Failure> {
 
 /// The event id of a command, and the digest of what it asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Request {
+pub struct RequestIdentity {
     /// Names the command in the journal.
     pub event: EventId,
     content: Digest,
@@ -121,11 +120,11 @@ pub struct Request {
     pub(super) is_new: bool,
 }
 
-impl Request {
+impl RequestIdentity {
     /// A request whose event id is not reported, so it cannot be repeated.
-    pub fn unrepeatable() -> Request {
+    pub fn unrepeatable() -> RequestIdentity {
         let event = random();
-        Request { event: EventId(event), content: event, is_new: false }
+        RequestIdentity { event: EventId(event), content: event, is_new: false }
     }
 
     /// The event id for the second command, if a call sends two commands. It is derived from the first event id, so a
@@ -151,16 +150,16 @@ impl Client {
     /// [`Failure`] if no node answers, or if the earlier attempt asked for something else.
     pub async fn request(
         &self,
-        signer: &Signer,
+        signer: &SubjectSigner,
         event_id: Option<EventId>,
         digest: Digest,
-    ) -> Result<(Request, Option<Submitted>), Failure> {
+    ) -> Result<(RequestIdentity, Option<Submitted>), Failure> {
         let Some(event) = event_id else {
             let event = EventId(random());
-            let request = Request { event, content: digest, is_new: true };
+            let request = RequestIdentity { event, content: digest, is_new: true };
             return Ok((request, None));
         };
-        let request = Request { event, content: digest, is_new: false };
+        let request = RequestIdentity { event, content: digest, is_new: false };
         // If a call sends two commands, keep the id of the first: the user repeats the call with that id.
         locked(&self.sent).get_or_insert(SentRequest { event_id: event, is_repeat: true });
         let subject = &signer.subject.subject_id;

@@ -12,11 +12,11 @@ use redlatch_types::records::{
 use redlatch_types::{Bytes, Canonical, Envelope, Record, Scope, SigningKey};
 
 use super::{Client, Stamp};
-use crate::client::request::Request;
+use crate::client::request::RequestIdentity;
 use crate::failure::Failure;
 
 /// An enrolled subject with its signing key.
-pub struct Signer {
+pub struct SubjectSigner {
     /// The subject's enrolment record.
     pub subject: ClientIdentity,
     pub(super) key: SigningKey,
@@ -41,7 +41,7 @@ impl Client {
         client
     }
 
-    /// A client with the same connections, which follows the changes of the roster but does not store them on disk.
+    /// A client with the same connections, which fetches the changes of the roster but does not store them on disk.
     #[must_use]
     pub fn without_storing(&self) -> Client {
         let mut client = self.clone();
@@ -50,50 +50,50 @@ impl Client {
     }
 }
 
-impl Signer {
+impl SubjectSigner {
     /// Builds a signed FreezeIntent command.
-    pub fn freeze(&self, stamp: &Stamp, request: &Request, proposal: &ActionProposal) -> Vec<u8> {
+    pub fn freeze(&self, stamp: &Stamp, request: &RequestIdentity, proposal: &ActionProposal) -> Vec<u8> {
         let payload = Bytes(proposal.to_canonical());
         let record = CommandHeader { block_id: proposal.block_id(), ..self.header(stamp, request, &payload) };
-        RawCommand::FreezeIntent(self.seal(stamp.scope, &record), payload).to_canonical()
+        RawCommand::FreezeIntent(self.sign(stamp.scope, &record), payload).to_canonical()
     }
 
     /// Builds a signed Withdraw command.
-    pub fn withdraw(&self, stamp: &Stamp, request: &Request, withdrawal: &Withdrawal) -> Vec<u8> {
+    pub fn withdraw(&self, stamp: &Stamp, request: &RequestIdentity, withdrawal: &Withdrawal) -> Vec<u8> {
         let payload = Bytes(withdrawal.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
         RawCommand::Withdraw(envelope, payload).to_canonical()
     }
 
     /// Builds a signed OpenChallenge command.
-    pub(crate) fn challenge(&self, stamp: &Stamp, request: &Request, question: &ChallengeRequest) -> Vec<u8> {
+    pub(crate) fn challenge(&self, stamp: &Stamp, request: &RequestIdentity, question: &ChallengeRequest) -> Vec<u8> {
         let payload = Bytes(question.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
         RawCommand::OpenChallenge(envelope, payload).to_canonical()
     }
 
     /// Builds a signed RequestCheck command.
-    pub(crate) fn request_check(&self, stamp: &Stamp, request: &Request, check: &CheckRequest) -> Vec<u8> {
+    pub(crate) fn request_check(&self, stamp: &Stamp, request: &RequestIdentity, check: &CheckRequest) -> Vec<u8> {
         let payload = Bytes(check.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
         RawCommand::RequestCheck(envelope, payload).to_canonical()
     }
 
     /// Builds a signed command about evidence.
-    pub(crate) fn evidence(&self, stamp: &Stamp, request: &Request, act: &EvidenceAct) -> Vec<u8> {
+    pub(crate) fn evidence(&self, stamp: &Stamp, request: &RequestIdentity, act: &EvidenceAct) -> Vec<u8> {
         let payload = Bytes(act.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
         RawCommand::Evidence(envelope, payload).to_canonical()
     }
 
     /// Builds a signed command about the landing queue.
-    pub fn queue(&self, stamp: &Stamp, request: &Request, act: &QueueAct) -> Vec<u8> {
+    pub fn queue(&self, stamp: &Stamp, request: &RequestIdentity, act: &QueueAct) -> Vec<u8> {
         let payload = Bytes(act.to_canonical());
         RawCommand::Queue(self.envelope(stamp, request, &payload), payload).to_canonical()
     }
 
     /// Builds a signed command about a mission.
-    pub(crate) fn mission(&self, stamp: &Stamp, request: &Request, command: &MissionCommand) -> Vec<u8> {
+    pub(crate) fn mission(&self, stamp: &Stamp, request: &RequestIdentity, command: &MissionCommand) -> Vec<u8> {
         let payload = Bytes(command.to_canonical());
         let envelope = self.envelope(stamp, request, &payload);
         RawCommand::Mission(envelope, payload).to_canonical()
@@ -107,16 +107,16 @@ impl Signer {
     }
 
     /// Signs a record as this subject.
-    pub fn seal<T: Record>(&self, scope: Scope, record: &T) -> Envelope {
+    pub fn sign<T: Record>(&self, scope: Scope, record: &T) -> Envelope {
         Envelope::seal(scope, &self.key, record)
     }
 
-    fn envelope(&self, stamp: &Stamp, request: &Request, payload: &Bytes) -> Envelope {
-        self.seal(stamp.scope, &self.header(stamp, request, payload))
+    fn envelope(&self, stamp: &Stamp, request: &RequestIdentity, payload: &Bytes) -> Envelope {
+        self.sign(stamp.scope, &self.header(stamp, request, payload))
     }
 
     /// The record that an envelope signs.
-    fn header(&self, stamp: &Stamp, request: &Request, payload: &Bytes) -> CommandHeader {
+    fn header(&self, stamp: &Stamp, request: &RequestIdentity, payload: &Bytes) -> CommandHeader {
         let subject = &self.subject;
         CommandHeader {
             correlation_id: request.correlation(),

@@ -40,7 +40,7 @@ impl Client {
     /// [`Failure`] if no majority answers, if no single brain fits, or if the configuration has no address.
     pub async fn brain_link(&self, repository: &str) -> Result<Link, Failure> {
         let mut brains = self.agreed_subjects("the brain's key").await?;
-        brains.retain(|it| it.actor_kind == ActorKind::Brain && it.revoked_at.is_none());
+        brains.retain(|subject| subject.actor_kind == ActorKind::Brain && subject.revoked_at.is_none());
         if brains.is_empty() {
             return Err(Failure::usage("the organism has no brain").hint("admit one, or ask your clone with --local"));
         }

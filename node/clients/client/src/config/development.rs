@@ -80,7 +80,7 @@ impl ClientConfig {
 /// Whether the address is on this machine, and nothing listens there.
 fn is_down(address: &str) -> bool {
     let local = address.parse().ok().filter(|it: &SocketAddr| it.ip().is_loopback());
-    local.is_some_and(|it| TcpStream::connect_timeout(&it, CONNECT_TIMEOUT).is_err())
+    local.is_some_and(|socket| TcpStream::connect_timeout(&socket, CONNECT_TIMEOUT).is_err())
 }
 
 #[cfg(test)]

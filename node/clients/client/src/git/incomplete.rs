@@ -1,5 +1,4 @@
-//! Fetches what a shallow or partial clone lacks, from the remote that the clone came from. A *shallow* clone lacks old
-//! commits. A *partial* clone has all commits, but lacks some of their files.
+//! Fetches the commits that a shallow clone lacks, or the files that a partial clone lacks, from the clone's remote.
 //!
 //! These calls follow the clone's own configuration. So use them only on the caller's own clone. They add objects, and
 //! change no ref.
@@ -61,7 +60,7 @@ impl Git {
         let options = ["--filter=blob:none", "--stdin", "--end-of-options", &remote];
         let fetch = [&["-c", "fetch.negotiationAlgorithm=noop"], &FETCH_OBJECTS[..], &options].concat();
         let mut count = 0;
-        // Fetch in two rounds, because the first round can bring trees that refer to further missing files.
+        // Fetch twice, because the first fetch can bring trees that refer to further missing files.
         for _ in 0..2 {
             let listed = self.run_with_input(&list_missing, commits.as_bytes())?;
             let lines = listed.split_inclusive(|byte| *byte == b'\n');

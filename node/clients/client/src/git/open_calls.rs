@@ -18,17 +18,22 @@ const INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) static OPEN_CALLS: OpenCalls = OpenCalls::new();
 
-/// The start and the subcommand of each call, the oldest first.
-type Calls = BTreeMap<u64, (Monotonic, String)>;
+struct OpenCall {
+    started_at: Monotonic,
+    subcommand: String,
+}
 
-pub(super) struct OpenCalls(Mutex<Calls>);
+/// The calls by a rising number, so the oldest comes first.
+type CallsByAge = BTreeMap<u64, OpenCall>;
+
+pub(super) struct OpenCalls(Mutex<CallsByAge>);
 
 impl OpenCalls {
     const fn new() -> OpenCalls {
         OpenCalls(Mutex::new(BTreeMap::new()))
     }
 
-    fn calls(&self) -> MutexGuard<'_, Calls> {
+    fn calls(&self) -> MutexGuard<'_, CallsByAge> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -36,7 +41,7 @@ impl OpenCalls {
     pub(super) fn during<T>(&self, subcommand: String, call: impl FnOnce() -> T) -> T {
         let mut calls = self.calls();
         let number = calls.last_key_value().map_or(0, |(last, _)| last + 1);
-        calls.insert(number, (Monotonic::now(), subcommand));
+        calls.insert(number, OpenCall { started_at: Monotonic::now(), subcommand });
         drop(calls);
         let result = call();
         self.calls().remove(&number);
@@ -44,8 +49,8 @@ impl OpenCalls {
     }
 
     fn check(&self, now: Monotonic) -> Result<(), String> {
-        match self.calls().values().next().filter(|(start, _)| now.since(*start) > USUAL_TIME_MAX) {
-            Some((_, subcommand)) => Err(format!("has waited more than a minute for git {subcommand}")),
+        match self.calls().values().next().filter(|call| now.since(call.started_at) > USUAL_TIME_MAX) {
+            Some(OpenCall { subcommand, .. }) => Err(format!("has waited more than a minute for git {subcommand}")),
             None => Ok(()),
         }
     }

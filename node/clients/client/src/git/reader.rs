@@ -18,10 +18,10 @@ const OBJECTS_MAX: usize = 128;
 
 /// The process, which starts with the first call and ends on drop.
 #[derive(Debug, Default)]
-pub(super) struct Reader(Mutex<Option<Process>>);
+pub(super) struct ObjectReader(Mutex<Option<CatFileProcess>>);
 
 #[derive(Debug)]
-struct Process {
+struct CatFileProcess {
     child: Child,
     input: ChildStdin,
     output: BufReader<ChildStdout>,
@@ -45,26 +45,26 @@ impl Git {
             _ => return None,
         };
         let names = str::from_utf8(input).ok()?.lines();
-        let ids: Option<Vec<_>> = names.map(|it| Some(ObjectId::of_bytes(&hex::decode(it).ok()?)?.0)).collect();
+        let ids: Option<Vec<_>> = names.map(|name| Some(ObjectId::of_bytes(&hex::decode(name).ok()?)?.0)).collect();
         let ids = ids.filter(|it| it.len() <= OBJECTS_MAX)?;
-        let mut kept = reader.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle_process = reader.0.lock().unwrap_or_else(PoisonError::into_inner);
         // Take the process out, and put it back only after a success. After a failure, its unread bytes would be
         // mistaken for the next reply.
-        let mut process = kept.take().or_else(|| Process::start(self))?;
+        let mut process = idle_process.take().or_else(|| CatFileProcess::start(self))?;
         let mut printed = Vec::new();
         for id in ids {
             process.print(&id, wants_contents, &mut printed)?;
         }
-        *kept = Some(process);
+        *idle_process = Some(process);
         Some(printed)
     }
 }
 
-impl Process {
-    fn start(git: &Git) -> Option<Process> {
+impl CatFileProcess {
+    fn start(git: &Git) -> Option<CatFileProcess> {
         let mut command = git.command(&["cat-file", "--batch-command"]);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().ok()?;
-        Some(Process { input: child.stdin.take()?, output: BufReader::new(child.stdout.take()?), child })
+        Some(CatFileProcess { input: child.stdin.take()?, output: BufReader::new(child.stdout.take()?), child })
     }
 
     /// Appends to `printed` the size of an object, or its content between two line feeds. `None` if the object is
@@ -89,7 +89,7 @@ impl Process {
     }
 }
 
-impl Drop for Process {
+impl Drop for CatFileProcess {
     fn drop(&mut self) {
         self.child.kill().ignore("killing fails only if git has already ended");
         self.child.wait().ignore("fails only if the process has ended");

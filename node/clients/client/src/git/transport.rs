@@ -4,7 +4,7 @@
 //! The caller cannot change the rules about objects (replace refs, hooks, other object folders). [`super::Git`] sets
 //! them for every call.
 //!
-//! If a connection fails, this module also finds the *obstacle*, such as missing credentials, in git's messages.
+//! If a connection fails, this module also finds the cause, such as missing credentials, in git's messages.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -17,7 +17,7 @@ use crate::environment;
 
 /// The `GIT_` variables that are passed on because they say how to connect, listed without that prefix. Git's other
 /// variables are removed, because they select repositories and objects, or change how git uses them.
-const PASSED: [&str; 12] = [
+const PASSED_VARIABLES: [&str; 12] = [
     "ALLOW_PROTOCOL",
     "ASKPASS",
     "CONFIG_COUNT",
@@ -32,7 +32,7 @@ const PASSED: [&str; 12] = [
     "SSH_VARIANT",
 ];
 /// Prefixes of more such variables.
-const PASSED_FAMILIES: [&str; 5] = ["CONFIG_KEY_", "CONFIG_VALUE_", "HTTP_", "PROXY_SSL_", "SSL_"];
+const PASSED_PREFIXES: [&str; 5] = ["CONFIG_KEY_", "CONFIG_VALUE_", "HTTP_", "PROXY_SSL_", "SSL_"];
 
 /// Protocols that are never used. `http` and `git` do not protect the data against tampering, and `ext` runs a command.
 const UNSAFE_PROTOCOLS: [&str; 3] = ["http", "git", "ext"];
@@ -52,7 +52,7 @@ pub(super) const SETTINGS: [&str; 8] = [
 
 /// Selects the variables of the caller that a remote call gets.
 pub(super) fn variables(all: impl Iterator<Item = (OsString, OsString)>) -> impl Iterator<Item = (OsString, OsString)> {
-    all.filter(|(name, _)| passes(&name.to_string_lossy())).map(|(name, value)| {
+    all.filter(|(name, _)| is_passed_on(&name.to_string_lossy())).map(|(name, value)| {
         if name == "GIT_ALLOW_PROTOCOL" {
             (name, safe_protocols(&value.to_string_lossy()).into())
         } else {
@@ -62,9 +62,9 @@ pub(super) fn variables(all: impl Iterator<Item = (OsString, OsString)>) -> impl
 }
 
 /// Whether a variable is passed on. Credential helpers and ssh commands may need any variable that is not git's own.
-fn passes(name: &str) -> bool {
+fn is_passed_on(name: &str) -> bool {
     match name.strip_prefix("GIT_") {
-        Some(rest) => PASSED.contains(&rest) || PASSED_FAMILIES.iter().any(|it| rest.starts_with(it)),
+        Some(rest) => PASSED_VARIABLES.contains(&rest) || PASSED_PREFIXES.iter().any(|it| rest.starts_with(it)),
         // Remove redlatch's variables. A push to a local repository starts its git gate, which has its own
         // configuration.
         None => !name.starts_with("REDLATCH_"),
@@ -116,7 +116,7 @@ fn as_variables(listed: &str, caller_count: usize) -> Vec<(String, String)> {
 
 /// What prevents git from reaching a remote repository.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Obstacle {
+pub enum ConnectionObstacle {
     /// A setting or a program on this machine.
     Settings,
     /// The remote host does not accept the caller.
@@ -131,39 +131,39 @@ pub enum Obstacle {
 
 /// Parts of git's messages, and what they mean. The first part that matches decides. The messages are compared after
 /// `without_address` has removed the text in quotes.
-const OBSTACLE_SIGNS: [(&str, Obstacle); 26] = [
+const OBSTACLE_SIGNS: [(&str, ConnectionObstacle); 26] = [
     // A configuration file that cannot be read.
-    ("unable to access '/'", Obstacle::Settings),
-    ("cannot exec ", Obstacle::Settings),
-    ("cannot run ", Obstacle::Settings),
-    ("unable to fork", Obstacle::Settings),
-    (": not found", Obstacle::Settings),
-    ("command not found", Obstacle::Settings),
-    ("transport '' not allowed", Obstacle::Settings),
-    ("nable to find remote helper", Obstacle::Settings),
-    ("dubious ownership", Obstacle::Settings),
-    ("bad config ", Obstacle::Settings),
-    ("Authentication failed", Obstacle::Credentials),
-    ("authentication failures", Obstacle::Credentials),
-    ("could not read Username", Obstacle::Credentials),
-    ("could not read Password", Obstacle::Credentials),
-    ("Permission denied", Obstacle::Credentials),
-    ("returned error: 401", Obstacle::Credentials),
-    ("returned error: 403", Obstacle::Credentials),
+    ("unable to access '/'", ConnectionObstacle::Settings),
+    ("cannot exec ", ConnectionObstacle::Settings),
+    ("cannot run ", ConnectionObstacle::Settings),
+    ("unable to fork", ConnectionObstacle::Settings),
+    (": not found", ConnectionObstacle::Settings),
+    ("command not found", ConnectionObstacle::Settings),
+    ("transport '' not allowed", ConnectionObstacle::Settings),
+    ("nable to find remote helper", ConnectionObstacle::Settings),
+    ("dubious ownership", ConnectionObstacle::Settings),
+    ("bad config ", ConnectionObstacle::Settings),
+    ("Authentication failed", ConnectionObstacle::Credentials),
+    ("authentication failures", ConnectionObstacle::Credentials),
+    ("could not read Username", ConnectionObstacle::Credentials),
+    ("could not read Password", ConnectionObstacle::Credentials),
+    ("Permission denied", ConnectionObstacle::Credentials),
+    ("returned error: 401", ConnectionObstacle::Credentials),
+    ("returned error: 403", ConnectionObstacle::Credentials),
     // Hosts also answer this to users who may not see the repository.
-    ("' not found", Obstacle::Credentials),
-    ("Repository not found", Obstacle::Credentials),
-    ("have permission to", Obstacle::Credentials),
-    ("Host key verification failed", Obstacle::Certificate),
-    ("certificate", Obstacle::Certificate),
-    ("SSL CA cert", Obstacle::Certificate),
-    ("does not appear to be a git repository", Obstacle::NoRepository),
-    (NO_REMOTE_ANSWER, Obstacle::Silence),
-    ("unable to access '", Obstacle::Silence),
+    ("' not found", ConnectionObstacle::Credentials),
+    ("Repository not found", ConnectionObstacle::Credentials),
+    ("have permission to", ConnectionObstacle::Credentials),
+    ("Host key verification failed", ConnectionObstacle::Certificate),
+    ("certificate", ConnectionObstacle::Certificate),
+    ("SSL CA cert", ConnectionObstacle::Certificate),
+    ("does not appear to be a git repository", ConnectionObstacle::NoRepository),
+    (NO_REMOTE_ANSWER, ConnectionObstacle::Silence),
+    ("unable to access '", ConnectionObstacle::Silence),
 ];
 
 /// What prevented the connection, or `None` if the failure has another cause.
-pub fn obstacle(messages: &str) -> Option<Obstacle> {
+pub fn obstacle(messages: &str) -> Option<ConnectionObstacle> {
     let has_sign = |sign: &str| lines(messages).any(|line| without_address(line).contains(sign));
     let found = OBSTACLE_SIGNS.iter().find(|(sign, _)| has_sign(sign));
     found.map(|(_, obstacle)| *obstacle)
@@ -182,45 +182,47 @@ fn without_address(line: &str) -> String {
     }
 }
 
-impl Obstacle {
+impl ConnectionObstacle {
     /// The exit code. Missing rights count as a refusal, because nothing has happened.
     pub(super) fn code(self) -> ExitCode {
         match self {
-            Obstacle::Settings => ExitCode::Error,
-            Obstacle::Credentials | Obstacle::Certificate => ExitCode::Refused,
-            Obstacle::NoRepository => ExitCode::Usage,
-            Obstacle::Silence => ExitCode::Unavailable,
+            ConnectionObstacle::Settings => ExitCode::Error,
+            ConnectionObstacle::Credentials | ConnectionObstacle::Certificate => ExitCode::Refused,
+            ConnectionObstacle::NoRepository => ExitCode::Usage,
+            ConnectionObstacle::Silence => ExitCode::Unavailable,
         }
     }
 
     /// What the caller can do.
     pub(super) fn hint(self) -> &'static str {
         match self {
-            Obstacle::Settings => {
+            ConnectionObstacle::Settings => {
                 "check the URL (http:, git: and ext: are not allowed) and the programs in your git configuration"
             }
-            Obstacle::Credentials => {
+            ConnectionObstacle::Credentials => {
                 "set up git's login as for git push: an ssh key, a credential helper or GIT_ASKPASS (there is no \
                      prompt in the terminal); then check --repo"
             }
-            Obstacle::Certificate => {
+            ConnectionObstacle::Certificate => {
                 "set the certificate authority in http.sslCAInfo or GIT_SSL_CAINFO; for ssh, add the host's key to \
                      known_hosts"
             }
-            Obstacle::NoRepository => "check --repo, and that this user may access the repository",
-            Obstacle::Silence => "check --repo and that its host runs, then try again",
+            ConnectionObstacle::NoRepository => "check --repo, and that this user may access the repository",
+            ConnectionObstacle::Silence => "check --repo and that its host runs, then try again",
         }
     }
 }
 
-impl fmt::Display for Obstacle {
+impl fmt::Display for ConnectionObstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Obstacle::Settings => "git on this machine cannot connect to the repository",
-            Obstacle::Credentials => "the repository's host does not accept this user",
-            Obstacle::Certificate => "git and the repository's host do not accept each other's certificate or key",
-            Obstacle::NoRepository => "there is no repository at this address",
-            Obstacle::Silence => "unavailable: the repository does not answer",
+            ConnectionObstacle::Settings => "git on this machine cannot connect to the repository",
+            ConnectionObstacle::Credentials => "the repository's host does not accept this user",
+            ConnectionObstacle::Certificate => {
+                "git and the repository's host do not accept each other's certificate or key"
+            }
+            ConnectionObstacle::NoRepository => "there is no repository at this address",
+            ConnectionObstacle::Silence => "unavailable: the repository does not answer",
         })
     }
 }
@@ -258,8 +260,8 @@ mod tests {
             "GIT_CONFIG",
             "REDLATCH_CONFIG",
         ];
-        assert_eq!(passed.iter().find(|it| !passes(it)), None);
-        assert_eq!(kept_back.iter().find(|it| passes(it)), None);
+        assert_eq!(passed.iter().find(|it| !is_passed_on(it)), None);
+        assert_eq!(kept_back.iter().find(|it| is_passed_on(it)), None);
         let variable = [("GIT_ALLOW_PROTOCOL".into(), "ext:ssh:http:https".into())];
         let allowed: Vec<_> = variables(variable.into_iter()).collect();
         assert_eq!(allowed, [("GIT_ALLOW_PROTOCOL".into(), "ssh:https".into())]);
@@ -289,47 +291,53 @@ mod tests {
             (
                 "git@host: Permission denied (publickey).\r\n\
                  fatal: Could not read from remote repository.\n",
-                Some(Obstacle::Credentials),
+                Some(ConnectionObstacle::Credentials),
             ),
             (
                 "fatal: could not read Username for 'https://host': terminal prompts disabled\n",
-                Some(Obstacle::Credentials),
+                Some(ConnectionObstacle::Credentials),
             ),
-            ("fatal: Authentication failed for 'https://host/certificate/'\n", Some(Obstacle::Credentials)),
+            ("fatal: Authentication failed for 'https://host/certificate/'\n", Some(ConnectionObstacle::Credentials)),
             (
                 "fatal: unable to access 'https://host/x/': The requested URL returned error: 403\n",
-                Some(Obstacle::Credentials),
+                Some(ConnectionObstacle::Credentials),
             ),
-            ("fatal: repository 'https://host/x/' not found\n", Some(Obstacle::Credentials)),
+            ("fatal: repository 'https://host/x/' not found\n", Some(ConnectionObstacle::Credentials)),
             (
                 "fatal: unable to access 'https://host/x/': server certificate verification failed. \
                  CAfile: none CRLfile: none\n",
-                Some(Obstacle::Certificate),
+                Some(ConnectionObstacle::Certificate),
             ),
             (
                 "fatal: unable to access 'https://host/x/': SSL: certificate subject name (a) does not \
                  match target host name 'host'\n",
-                Some(Obstacle::Certificate),
+                Some(ConnectionObstacle::Certificate),
             ),
             (
                 "Host key verification failed.\r\nfatal: Could not read from remote repository.\n",
-                Some(Obstacle::Certificate),
+                Some(ConnectionObstacle::Certificate),
             ),
-            ("fatal: cannot exec '/opt/ssh': Permission denied\nfatal: unable to fork\n", Some(Obstacle::Settings)),
-            ("fatal: unable to access '/srv/agent/.gitconfig': Permission denied\n", Some(Obstacle::Settings)),
-            ("fatal: transport 'http' not allowed\n", Some(Obstacle::Settings)),
+            (
+                "fatal: cannot exec '/opt/ssh': Permission denied\nfatal: unable to fork\n",
+                Some(ConnectionObstacle::Settings),
+            ),
+            (
+                "fatal: unable to access '/srv/agent/.gitconfig': Permission denied\n",
+                Some(ConnectionObstacle::Settings),
+            ),
+            ("fatal: transport 'http' not allowed\n", Some(ConnectionObstacle::Settings)),
             (
                 "fatal: unable to access 'https://certificate.example/': Couldn't connect to server\n",
-                Some(Obstacle::Silence),
+                Some(ConnectionObstacle::Silence),
             ),
             (
                 "fatal: unable to access 'https://host/x/': The requested URL returned error: 503\n",
-                Some(Obstacle::Silence),
+                Some(ConnectionObstacle::Silence),
             ),
             (
                 "fatal: '/srv/certificate' does not appear to be a git repository\n\
                  fatal: Could not read from remote repository.\n",
-                Some(Obstacle::NoRepository),
+                Some(ConnectionObstacle::NoRepository),
             ),
             ("fatal: bad tree object 1\n", None),
         ];

@@ -5,8 +5,8 @@
 //!                                                     └─▶ declined: done
 //! ```
 //!
-//! A *challenge* is the text that one person must sign for one intent. The journal issues it. A *question* is the
-//! intent together with its challenge, and an *assertion* is the authenticator's signature of the person's answer.
+//! The journal issues a challenge with the text that one person must sign for one intent. The authenticator answers
+//! with a WebAuthn assertion.
 //!
 //! The calls do not trust the nodes. [`person`] verifies intent and challenge with the trust policy, and renders
 //! the text itself. The authenticator signs exactly that text. The caller shows it to the person.
@@ -27,9 +27,9 @@ use redlatch_proto::v1::support_request::Support;
 use redlatch_types::records::{ActionPayload, EnrolledKey, HumanApproval, Text};
 use redlatch_types::{ChallengeId, Digest, EventId, IntentDigest, Refusal, SubjectId};
 
-use crate::answer::{Advice, Approved};
-use crate::authenticator;
-use crate::client::request::Content;
+use crate::answer::{ApprovedIntent, VerifierAdvice};
+use crate::authenticator::{self, AuthenticatorIdentity};
+use crate::client::request::RequestContent;
 use crate::client::{Client, TIME_LIMIT_MAX};
 use crate::failure::{Failure, refused};
 use crate::intent::cause::check_approvable;
@@ -37,7 +37,7 @@ use crate::intent::report::fetch_advice;
 use crate::intent::watch::{Completion, Watch};
 use crate::progress::Progress;
 
-use person::{Answer, Person, Question, Recorded};
+use person::{ApprovalAnswer, ApprovalQuestion, ApprovalTally, Person};
 
 pub use crate::intent::frozen::fetch_intent;
 
@@ -57,16 +57,16 @@ pub struct Approve {
 }
 
 /// Shows the person a proven question and the verifiers' advice. Returns whether the person wants to sign.
-pub trait Confirm: FnOnce(&Question, &[Advice]) -> Result<bool, Failure> {}
+pub trait Confirm: FnOnce(&ApprovalQuestion, &[VerifierAdvice]) -> Result<bool, Failure> {}
 
-impl<F: FnOnce(&Question, &[Advice]) -> Result<bool, Failure>> Confirm for F {}
+impl<F: FnOnce(&ApprovalQuestion, &[VerifierAdvice]) -> Result<bool, Failure>> Confirm for F {}
 
 impl Client {
     /// Approves an intent if `confirm` agrees, and waits until the intent takes effect.
     ///
     /// # Errors
     /// [`Failure`] if the journal refuses the approval, or if the intent does not take effect in time.
-    pub async fn approve(&self, request: &Approve, confirm: impl Confirm) -> Result<Approved, Failure> {
+    pub async fn approve(&self, request: &Approve, confirm: impl Confirm) -> Result<ApprovedIntent, Failure> {
         let client = &self.for_call().await?;
         let answer = approve(client, request, confirm).await;
         let Err(mut failure) = answer else { return answer };
@@ -80,30 +80,30 @@ impl Client {
     }
 }
 
-async fn approve(client: &Client, request: &Approve, confirm: impl Confirm) -> Result<Approved, Failure> {
-    let decider = Decider::new(client).await?;
+async fn approve(client: &Client, request: &Approve, confirm: impl Confirm) -> Result<ApprovedIntent, Failure> {
+    let approver = SoftwareApprover::new(client).await?;
     let intent = fetch_intent(client, request.intent).await?;
     check_approvable(client, request.intent, &intent).await?;
 
-    let content = Content::of("approve").text("intent", request.intent);
-    let question = decider.question(request.intent, request.event_id, content).await?;
+    let content = RequestContent::of("approve").text("intent", request.intent);
+    let question = approver.question(request.intent, request.event_id, content).await?;
     if !confirm(&question, &fetch_advice(client, request.intent).await)? {
         let text = "not approved: nothing was signed";
         return Err(Failure::new(ExitCode::Refused, text));
     }
-    let answer = Answer::Approve;
-    let assertion = decider.sign(&question, &answer)?;
-    let approval = question.support(&answer, &decider.key, assertion);
+    let answer = ApprovalAnswer::Approve;
+    let assertion = approver.sign(&question, &answer)?;
+    let approval = question.support(&answer, &approver.key, assertion);
     let until = Monotonic::now().plus(request.wait.min(TIME_LIMIT_MAX));
-    decider.send_approval(&question, &approval, until).await?;
-    let completion = decider.wait(request.intent, &approval, until).await?;
+    approver.send_approval(&question, &approval, until).await?;
+    let completion = approver.wait(request.intent, &approval, until).await?;
     // After a reset, say how to restore the grants that need it.
     if let ActionPayload::ResetFrozen(reset) = &intent.payload
-        && let Some(step) = decider.person.in_force().step_after(reset)
+        && let Some(step) = approver.person.in_force().step_after(reset)
     {
         client.reporter().notice(step);
     }
-    Ok(Approved {
+    Ok(ApprovedIntent {
         intent: request.intent.to_string(),
         approver: question.challenge.approver_subject_id.to_string(),
         challenge: question.challenge.id().to_string(),
@@ -113,21 +113,26 @@ async fn approve(client: &Client, request: &Approve, confirm: impl Confirm) -> R
 }
 
 /// A person who decides with the key of their software authenticator.
-pub(crate) struct Decider<'a> {
+pub(crate) struct SoftwareApprover<'a> {
     client: &'a Client,
     person: Person<'a>,
     key: EnrolledKey,
 }
 
-impl<'a> Decider<'a> {
+struct RelyingPartyOrigin<'a> {
+    id: &'a Text,
+    origin: &'a Text,
+}
+
+impl<'a> SoftwareApprover<'a> {
     /// Finds the owner of the client's authenticator, and the authenticator's enrolled key.
     ///
     /// # Errors
     /// [`Failure`] if the person has no enrolled authenticator.
-    pub(crate) async fn new(client: &'a Client) -> Result<Decider<'a>, Failure> {
+    pub(crate) async fn new(client: &'a Client) -> Result<SoftwareApprover<'a>, Failure> {
         let person = Person::new(client).await?;
 
-        let (owner, credential_id) = authenticator::identity(client.authenticator()?)?;
+        let AuthenticatorIdentity { owner, credential_id } = authenticator::identity(client.authenticator()?)?;
         let key =
             person.in_force().human_keys.iter().find(|key| {
                 key.subject_id == owner && key.credential_id.0 == credential_id && key.revoked_at.is_none()
@@ -137,7 +142,7 @@ impl<'a> Decider<'a> {
             Failure::new(ExitCode::Refused, text)
                 .hint("enrol it with redlatch propose key enrol; persons must approve that")
         })?;
-        Ok(Decider { client, person: person.with_name(owner), key })
+        Ok(SoftwareApprover { client, person: person.with_name(owner), key })
     }
 
     /// Opens a challenge, and returns the question. If an earlier attempt with `event_id` has already opened a
@@ -146,8 +151,8 @@ impl<'a> Decider<'a> {
         &self,
         intent: IntentDigest,
         event_id: Option<EventId>,
-        content: Content,
-    ) -> Result<Question, Failure> {
+        content: RequestContent,
+    ) -> Result<ApprovalQuestion, Failure> {
         let digest = content.digest()?;
         let (request, earlier_outcome) = self.person.request(event_id, digest).await?;
         match earlier_outcome {
@@ -157,7 +162,7 @@ impl<'a> Decider<'a> {
     }
 
     /// Signs the answer with the authenticator.
-    fn sign(&self, question: &Question, answer: &Answer) -> Result<SoftAssertion, Failure> {
+    fn sign(&self, question: &ApprovalQuestion, answer: &ApprovalAnswer) -> Result<SoftAssertion, Failure> {
         let relying_party = self.relying_party()?;
         if !self.person.keys(question.intent.action).contains(&&self.key) {
             return Err(refused(Refusal::ApproverExcluded));
@@ -180,12 +185,12 @@ impl<'a> Decider<'a> {
         self.person.name()
     }
 
-    /// The id of the relying party for which the key was made, and the first web origin that the constitution lists for
-    /// it.
-    fn relying_party(&self) -> Result<(&Text, &Text), Failure> {
+    /// The relying party for which the key was made, with the first web origin that the constitution lists for it.
+    fn relying_party(&self) -> Result<RelyingPartyOrigin<'_>, Failure> {
         let constitution = &self.person.in_force().constitution;
         let relying_party = constitution.relying_party_of(&self.key);
-        let with_origin = relying_party.and_then(|(id, origins)| Some((id, origins.first()?)));
+        let with_origin =
+            relying_party.and_then(|(id, origins)| Some(RelyingPartyOrigin { id, origin: origins.first()? }));
         with_origin.ok_or_else(|| {
             let text = "the constitution lists no origin for this authenticator's key";
             Failure::new(ExitCode::Refused, text)
@@ -193,16 +198,25 @@ impl<'a> Decider<'a> {
         })
     }
 
-    fn ask_authenticator(&self, (rp_id, origin): (&Text, &Text), value: &Digest) -> Result<SoftAssertion, Failure> {
+    fn ask_authenticator(
+        &self,
+        relying_party: RelyingPartyOrigin<'_>,
+        value: &Digest,
+    ) -> Result<SoftAssertion, Failure> {
         let file = self.client.authenticator()?;
-        authenticator::answer(file, rp_id.as_str(), origin.as_str(), value)
+        authenticator::sign(file, relying_party.id.as_str(), relying_party.origin.as_str(), value)
     }
 
     /// Sends the approval to the leader. A refusal counts as success if it only means that the approval is not needed
     /// any more, or has arrived before.
-    async fn send_approval(&self, question: &Question, approval: &Support, until: Monotonic) -> Result<(), Failure> {
+    async fn send_approval(
+        &self,
+        question: &ApprovalQuestion,
+        approval: &Support,
+        until: Monotonic,
+    ) -> Result<(), Failure> {
         let response = match self.person.submit(approval.clone(), until).await? {
-            Ok(Recorded { persons, required, .. }) => {
+            Ok(ApprovalTally { persons, required, .. }) => {
                 self.client.report(Progress::Approved { persons, required });
                 if question.intent.is_review() {
                     self.client.reporter().notice(if persons < required {

@@ -1,13 +1,12 @@
-//! Earned autonomy: the track records of agents and reviewers, and the marks with which persons report errors.
-//! `redlatch autonomy` shows these records.
+//! Earned autonomy: the track records of agents and reviewers, which `redlatch autonomy` shows, and persons' reports of
+//! wrong actions.
 //!
 //! ```text
-//!   nodes ══ leaves, signed head ══▶ Ledger ──▶ report: cases, errors, what is missing, the next command
+//!   nodes ══ leaves, signed tree head ══▶ Ledger ──▶ report: cases, errors, what is missing, the next command
 //! ```
 //!
-//! The client trusts no number from a node or a runner. It replays the journal's leaves into a *ledger*, which holds
-//! the resulting state and the cases and errors of each subject. That replay is called a *count*. A ledger is *proven*
-//! if its hash matches a head that the nodes have signed.
+//! The client trusts no number from a node or a runner. It replays the journal's leaves into a `Ledger` with the cases
+//! and errors of each subject, and checks the ledger's hash against a tree head that the nodes have signed.
 
 mod mark;
 mod report;
@@ -24,14 +23,15 @@ use redlatch_types::event::Event;
 use redlatch_types::policy::RequiredSigners;
 use redlatch_types::receipt::{Receipt, Verified, verify_for};
 
-use crate::answer::Autonomy;
+use crate::answer::AutonomyReport;
 use crate::client::Client;
 use crate::config::read_policy;
 use crate::failure::Failure;
 use crate::snapshot::Meter;
 use crate::tail::Tail;
-use stored::StoredCount;
+use stored::StoredLedger;
 
+pub use mark::NamedLandings;
 pub use report::report;
 
 impl Client {
@@ -40,7 +40,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the subject is not measured, or as from [`Client::catch_up`].
-    pub async fn autonomy(&self, ledger: &mut Ledger, subject: Option<&SubjectId>) -> Result<Autonomy, Failure> {
+    pub async fn autonomy(&self, ledger: &mut Ledger, subject: Option<&SubjectId>) -> Result<AutonomyReport, Failure> {
         let rules = self.for_call().await?.in_force().await?;
         if rules.evidence_rule().is_none() {
             return Ok(report::unmeasured(&rules));
@@ -57,26 +57,26 @@ impl Client {
         Ok(answer)
     }
 
-    /// Adds the new leaves to `ledger`, and proves the whole ledger by a fresh signed head. If the ledger does not
-    /// match that head, as after a recovery, the count begins again at leaf 0. A call that fails or is cancelled leaves
-    /// its progress in `ledger`, and the next call proves those leaves too.
+    /// Adds the new leaves to `ledger`, and proves the whole ledger by a fresh signed tree head. If they do not match,
+    /// as after a recovery, the replay begins again at leaf 0. A call that fails or is cancelled leaves its progress in
+    /// `ledger`, and the next call proves those leaves too.
     ///
-    /// An empty ledger begins with the count that an earlier call has stored in the client's state folder.
+    /// An empty ledger is first replaced by the one that an earlier call has stored in the client's state folder.
     ///
     /// # Errors
-    /// [`Failure`] if no node answers, or if the leaves do not match the signed head.
+    /// [`Failure`] if no node answers, or if the leaves do not match the tree head.
     pub async fn catch_up(&self, ledger: &mut Ledger) -> Result<(), Failure> {
-        self.count(ledger).await.map(drop)
+        self.update_ledger(ledger).await.map(drop)
     }
 
     /// Like [`Client::catch_up`]. Returns how many leaves it has read.
-    pub(crate) async fn count(&self, ledger: &mut Ledger) -> Result<u64, Failure> {
+    pub(crate) async fn update_ledger(&self, ledger: &mut Ledger) -> Result<u64, Failure> {
         let client = self.for_call().await?;
         let folder = client.config().state.clone();
         let journal = client.journal();
-        let open = move || StoredCount::open(&folder, &journal);
-        // Read the file before fetching the head. In the other order, another process could meanwhile store a count
-        // that goes beyond that head.
+        let open = move || StoredLedger::open(&folder, &journal);
+        // Read the file before fetching the tree head. In the other order, another process could meanwhile store a
+        // ledger that goes beyond that tree head.
         if ledger.size() == 0 {
             let open = open.clone();
             *ledger = world::blocking(move || open()?.read()).await.unwrap_or_default();
@@ -95,12 +95,12 @@ impl Client {
     /// for each new event, after the ledger has applied that event.
     async fn read_leaves(&self, ledger: &mut Ledger, mut observe: impl FnMut(&Ledger, &Event)) -> Result<u64, Failure> {
         let client = self.for_call().await?;
-        let head = client.fresh_head().await?;
+        let tree_head = client.fresh_tree_head().await?;
         loop {
             let first = ledger.size();
             let mut tail = Tail::new(&client.nodes, first);
-            let mut meter = Meter::new("counted", first, head.size, client.reporter());
-            while ledger.size() < head.size {
+            let mut meter = Meter::new("counted", first, tree_head.size, client.reporter());
+            while ledger.size() < tree_head.size {
                 let position = ledger.size();
                 let until = Monotonic::now().plus(client.deadline());
                 let leaf = tail.next(until).await?.ok_or_else(|| {
@@ -114,10 +114,10 @@ impl Client {
                 observe(ledger, &event);
                 meter.show(ledger.size());
             }
-            if ledger.state.head().root == head.root {
+            if ledger.state.head().root == tree_head.root {
                 return Ok(first);
             }
-            // The ledger does not match the head. Read again from leaf 0, unless this round began there.
+            // The ledger does not match the tree head. Read again from leaf 0, unless this replay began there.
             *ledger = Ledger::default();
             if first == 0 {
                 client.nodes.prefer_next_node();
@@ -126,17 +126,17 @@ impl Client {
         }
     }
 
-    /// Fetches and verifies a signed head that covers every leaf written so far. The nodes' signatures suffice, because
+    /// Fetches and verifies a tree head that covers every leaf written so far. The nodes' signatures suffice, because
     /// a demotion must not wait for witnesses.
-    pub async fn fresh_head(&self) -> Result<Verified, Failure> {
+    pub async fn fresh_tree_head(&self) -> Result<Verified, Failure> {
         let size = self.signed_status().await?.record().tree_size;
         let last = At::Position(size.saturating_sub(1));
         let receipt = self.nodes.receipt_for(last, RequiredSigners::Nodes, self.left()).await?;
         let receipt = Receipt::parse(receipt.as_bytes()).map_err(unproven)?;
         let policy = self.rosters().policy(&read_policy(self.policy_file())?).map_err(unproven)?;
-        let head = verify_for(&receipt, &policy, RequiredSigners::Nodes).map_err(unproven)?;
-        let is_fresh = head.size >= size && head.origin.history >= self.history();
-        is_fresh.then_some(head).ok_or_else(|| unproven("a node has sent an old head of the journal"))
+        let tree_head = verify_for(&receipt, &policy, RequiredSigners::Nodes).map_err(unproven)?;
+        let is_fresh = tree_head.size >= size && tree_head.origin.history >= self.history();
+        is_fresh.then_some(tree_head).ok_or_else(|| unproven("a node has sent an old head of the journal"))
     }
 }
 

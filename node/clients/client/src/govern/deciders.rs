@@ -55,18 +55,19 @@ pub(crate) fn of(rules: &InForce) -> Vec<Decider> {
         keys: keys.get(person).map_or(0, Vec::len),
         needs_second_key: keys.get(person).is_some_and(|it| is_single_device(it)),
     });
-    deciders.filter(|it| it.can_approve || !it.may_be_absent).collect()
+    deciders.filter(|decider| decider.can_approve || !decider.may_be_absent).collect()
 }
 
 /// Refuses a new person whose name says that it is a computer of an enrolled person, who could then approve twice.
 pub(crate) fn check_not_second_voice(rules: &InForce, change: &ActionPayload) -> Result<(), Failure> {
     let ActionPayload::SubjectChange(change) = change else { return Ok(()) };
-    let is_person = |it: &ClientIdentity| it.actor_kind == ActorKind::Human && it.person.is_none();
+    let is_person = |subject: &ClientIdentity| subject.actor_kind == ActorKind::Human && subject.person.is_none();
     let Some(new) = change.record(|_| None).filter(is_person) else { return Ok(()) };
     let name = &new.subject_id;
-    let mut persons = rules.subjects.iter().filter(|it| is_active(it) && is_person(it)).map(|it| &it.subject_id);
+    let mut persons =
+        rules.subjects.iter().filter(|subject| is_active(subject) && is_person(subject)).map(|it| &it.subject_id);
     let is_new = !matches!(**change, SubjectPayload::Rotate(_));
-    match persons.find(|it| is_new && name.as_str().starts_with(&format!("{it}-"))) {
+    match persons.find(|person| is_new && name.as_str().starts_with(&format!("{person}-"))) {
         Some(person) => Err(Failure::usage(format!(
             "{name} names a computer of {person}, who would get a second voice"
         ))
@@ -108,13 +109,13 @@ fn new_realms_without_approvers(rules: &InForce, change: &ActionPayload) -> Vec<
         return Vec::new();
     }
     let before = rules.realms_without_approvers();
-    let lacking = after(rules, change).realms_without_approvers();
+    let lacking = rules_after(rules, change).realms_without_approvers();
     lacking.iter().filter(|it| !before.contains(it)).map(ToString::to_string).collect()
 }
 
 /// Persons who need a second key after the change, and did not before.
 fn new_single_keys(rules: &InForce, change: &ActionPayload) -> Vec<SubjectId> {
-    let after = after(rules, change);
+    let after = rules_after(rules, change);
     let before = usable_keys(rules);
     let mut persons = Vec::new();
     for (person, keys) in usable_keys(&after) {
@@ -138,7 +139,9 @@ fn new_person(change: &ActionPayload) -> Option<&SubjectId> {
         return None;
     };
     match &**change {
-        SubjectPayload::Enrol(it) if it.actor_kind == ActorKind::Human && it.person.is_none() => Some(&it.subject_id),
+        SubjectPayload::Enrol(new) if new.actor_kind == ActorKind::Human && new.person.is_none() => {
+            Some(&new.subject_id)
+        }
         _ => None,
     }
 }
@@ -146,9 +149,9 @@ fn new_person(change: &ActionPayload) -> Option<&SubjectId> {
 /// If the change makes the organism more dependent, returns the names of all persons without whom it could then not
 /// decide. That is the case if a further person becomes indispensable, or if the change leaves a single approver.
 fn new_dependence(rules: &InForce, change: &ActionPayload) -> Option<String> {
-    let after = after(rules, change);
-    let needed_before = needed(rules);
-    let needed_after = needed(&after);
+    let after = rules_after(rules, change);
+    let needed_before = indispensable_persons(rules);
+    let needed_after = indispensable_persons(&after);
     let approvers_after = approvers(&after).len();
     let leaves_one = approvers_after == 1 && approvers(rules).len() > 1;
     let depends_more = leaves_one || needed_after.iter().any(|it| !needed_before.contains(it));
@@ -156,23 +159,22 @@ fn new_dependence(rules: &InForce, change: &ActionPayload) -> Option<String> {
     (approvers_after > 0 && depends_more).then(|| needed_after.join(" or "))
 }
 
-/// The persons that the organism cannot decide without.
-fn needed(rules: &InForce) -> Vec<String> {
+fn indispensable_persons(rules: &InForce) -> Vec<String> {
     let deciders = of(rules).into_iter().filter(|it| !it.may_be_absent);
     deciders.map(|it| it.person.to_string()).collect()
 }
 
 /// The rules as they would be after a change. Applies only the parts of the change that affect who can decide.
-fn after(rules: &InForce, change: &ActionPayload) -> InForce {
+fn rules_after(rules: &InForce, change: &ActionPayload) -> InForce {
     let mut after = rules.clone();
     match change {
         ActionPayload::ConstitutionAmend(amend) => after.constitution = amend.constitution.clone(),
         ActionPayload::SubjectChange(change) => {
-            if let SubjectPayload::Admit(it) = &**change {
-                after.human_keys.extend(it.human_keys.iter().cloned());
+            if let SubjectPayload::Admit(admitted) = &**change {
+                after.human_keys.extend(admitted.human_keys.iter().cloned());
             }
             if let SubjectPayload::AddRepository(added) = &**change {
-                for user in after.subjects.iter_mut().filter(|it| added.subjects.contains(&it.subject_id)) {
+                for user in after.subjects.iter_mut().filter(|subject| added.subjects.contains(&subject.subject_id)) {
                     user.scopes.push(added.repository.name.clone());
                 }
             }
@@ -225,8 +227,8 @@ fn approvers(rules: &InForce) -> BTreeSet<&SubjectId> {
 /// another person here. The journal counts it as another person only below `APPROVAL_LEVEL`.
 fn usable_keys(rules: &InForce) -> BTreeMap<&SubjectId, Vec<&EnrolledKey>> {
     let subjects = rules.subjects.iter().filter(|it| is_active(it));
-    let subjects = subjects.filter(|it| rules.feature_level < TEAM_LEVEL || it.has_scope(ORGANISM_REALM));
-    let persons = subjects.filter(|it| *it.person() == it.subject_id);
+    let subjects = subjects.filter(|subject| rules.feature_level < TEAM_LEVEL || subject.has_scope(ORGANISM_REALM));
+    let persons = subjects.filter(|subject| *subject.person() == subject.subject_id);
     let enrolled: BTreeSet<&SubjectId> = persons.map(|it| &it.subject_id).collect();
     let can_approve = |key: &&EnrolledKey| {
         RECOVERY_ACTIONS.iter().all(|it| rules.may_decide(key, *it)) && enrolled.contains(&key.subject_id)
@@ -241,10 +243,10 @@ fn usable_keys(rules: &InForce) -> BTreeMap<&SubjectId, Vec<&EnrolledKey>> {
 /// Persons with a client that can propose changes to the organism. A client that acts for no person counts as a person
 /// itself.
 fn proposers(rules: &InForce) -> BTreeSet<&SubjectId> {
-    let can_propose = |it: &&ClientIdentity| {
-        let mut scopes = it.scopes.iter();
-        is_active(it)
-            && !matches!(it.actor_kind, ActorKind::Gate | ActorKind::Brain)
+    let can_propose = |subject: &&ClientIdentity| {
+        let mut scopes = subject.scopes.iter();
+        is_active(subject)
+            && !matches!(subject.actor_kind, ActorKind::Gate | ActorKind::Brain)
             && scopes.any(|scope| scope.as_str() == ORGANISM_REALM)
     };
     rules.subjects.iter().filter(can_propose).map(ClientIdentity::person).collect()
@@ -278,13 +280,13 @@ mod tests {
 
         let change = revoke_key(&rules, "deputy");
         let alone = after(&rules, &change);
-        assert_eq!(needed(&alone), ["approver"]);
+        assert_eq!(indispensable_persons(&alone), ["approver"]);
         let notes = notes(&rules, &change);
         assert!(notes[0].contains("persons cannot decide without approver"), "{notes:?}");
 
         let mut both = crate::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
         both.constitution.human_approvals_required = 2;
-        assert_eq!(needed(&both), ["approver", "deputy", "operator"]);
+        assert_eq!(indispensable_persons(&both), ["approver", "deputy", "operator"]);
     }
 
     #[test]

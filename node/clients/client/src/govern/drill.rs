@@ -19,13 +19,13 @@ use redlatch_types::mandate::NegativeVerb;
 use redlatch_types::records::{ActorKind, ClientIdentity, RedScope};
 use redlatch_types::{AutonomyEpoch, IntentDigest, MissionNumber, Name, SubjectId};
 
-use crate::answer::{Drilled, Landed, Raised};
+use crate::answer::{DrillReport, LandedCommit, RedConfirmation};
 use crate::client::Client;
-use crate::clone::{self, Remote};
+use crate::clone::{self, GatedRemote, RemoteBranch};
 use crate::failure::Failure;
-use crate::follow_up::Answered;
+use crate::follow_up::WithFollowUp;
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
-use crate::govern::propose::{Change, Terms};
+use crate::govern::propose::{ProposalOptions, ProposedChange};
 use crate::govern::red::{Raise, show};
 use crate::in_force::InForce;
 use crate::push;
@@ -68,7 +68,7 @@ impl Client {
     /// # Errors
     /// [`Failure`] if the caller is no operator, if a stop is in force, or if a step fails. After the RED, its hint says
     /// how to end the stop.
-    pub async fn drill(&self, request: &Drill) -> Result<Answered<Drilled>, Failure> {
+    pub async fn drill(&self, request: &Drill) -> Result<WithFollowUp<DrillReport>, Failure> {
         let landed = land_scratch_commit(self, request).await?;
         let intent = landed.intent;
         let order = Raise {
@@ -78,19 +78,19 @@ impl Client {
             order_id: Some(intent.0),
         };
         // Nothing is urgent in a drill, so slow nodes must not turn it into a stop of everything.
-        let raised = self.with_deadline(self.deadline() * 10).raise_red(&order).await.map_err(unfinished)?;
+        let raised = self.with_deadline(self.deadline() * 10).raise_red(&order).await.map_err(with_stop_hint)?;
         self.reporter().notice(format!("RED {} orders the rollback: waiting for the git gate", raised.outbox_epoch));
-        let grounds = await_rollback(self, intent, &raised).await.map_err(unfinished)?;
-        let reset = Change::Reset { cause: format!("a drill: the landing on {DRILL_BRANCH} is undone"), grounds };
-        let proposed = self.propose(&reset, Terms::default()).await.map_err(unfinished)?;
-        let answer = Drilled {
+        let stops = await_rollback(self, intent, &raised).await.map_err(with_stop_hint)?;
+        let reset = ProposedChange::Reset { cause: format!("a drill: the landing on {DRILL_BRANCH} is undone"), stops };
+        let proposed = self.propose(&reset, ProposalOptions::default()).await.map_err(with_stop_hint)?;
+        let answer = DrillReport {
             repository: landed.repository,
             r#ref: landed.r#ref,
             intent,
             outbox_epoch: raised.outbox_epoch,
             reset: proposed.answer.intent,
         };
-        Ok(Answered { answer, next: proposed.next })
+        Ok(WithFollowUp { answer, next: proposed.next })
     }
 }
 
@@ -121,15 +121,16 @@ fn check_start(caller: &ClientIdentity, rules: &InForce, own_mission: Option<Mis
 }
 
 /// Makes the landing that the RED will undo.
-async fn land_scratch_commit(client: &Client, request: &Drill) -> Result<Landed, Failure> {
+async fn land_scratch_commit(client: &Client, request: &Drill) -> Result<LandedCommit, Failure> {
     let client = &client.for_call().await?;
     let (signer, rules) = client.signer().await?;
     let own_mission = client.live_mission_proposed_by(&signer.subject.subject_id).await?;
     check_start(&signer.subject, &rules, own_mission)?;
     let git = Git::in_folder(&request.source).with_lazy_fetch();
-    let format =
-        git.format().map_err(|it| Failure::from(it).hint("run this command in a clone, or name one with --source"))?;
-    let remote = Remote::find(client, (&signer, &rules), &git, request.repository.as_ref(), &request.repo)?;
+    let format = git
+        .format()
+        .map_err(|error| Failure::from(error).hint("run this command in a clone, or name one with --source"))?;
+    let remote = GatedRemote::find(client, &signer, &rules, &git, request.repository.as_ref(), &request.repo)?;
     let commit_on = |parent: &ObjectId| scratch_commit(&git, parent, format, rules.epoch.autonomy_epoch);
     let landing = |commit: &ObjectId| Land {
         repository: Some(remote.name.clone()),
@@ -142,10 +143,11 @@ async fn land_scratch_commit(client: &Client, request: &Drill) -> Result<Landed,
     };
 
     // Build on the scratch branch if it exists, and otherwise on the branch from which it will fork.
-    let (reference, mut parent) = match push::remote_head(&git, &remote.address, DRILL_BRANCH, format)? {
-        Some(head) => (DRILL_BRANCH.to_owned(), head),
-        None => first_parent(&git, &remote, &rules)?,
-    };
+    let ParentBranch { reference, tip: mut parent } =
+        match push::remote_head(&git, &remote.address, DRILL_BRANCH, format)? {
+            Some(tip) => ParentBranch { reference: DRILL_BRANCH.to_owned(), tip },
+            None => first_parent(&git, &remote, &rules)?,
+        };
     rebase::fetch(&git, &remote.address, &reference, &parent, format)?;
     // A relay cannot undo the creation of a branch. So on a forge, create the scratch branch with a separate landing.
     if reference != DRILL_BRANCH && rules.relayed.contains(remote.name.as_str()) {
@@ -156,16 +158,22 @@ async fn land_scratch_commit(client: &Client, request: &Drill) -> Result<Landed,
     Ok(client.land(&landing(&commit_on(&parent)?)).await?)
 }
 
-/// The branch from which the scratch branch forks, and its head.
-fn first_parent(git: &Git, remote: &Remote, rules: &InForce) -> Result<(String, ObjectId), Failure> {
+struct ParentBranch {
+    reference: String,
+    tip: ObjectId,
+}
+
+/// The branch from which the scratch branch forks.
+fn first_parent(git: &Git, remote: &GatedRemote, rules: &InForce) -> Result<ParentBranch, Failure> {
     let hint = "land a first commit, and run the drill in a clone that follows its branch";
     let protection = rules.constitution.protection_of(&remote.name);
     let found = clone::branch(git, &remote.address, |it| protection.covers(it));
-    let (reference, head) = found.map_err(|it| if it.code == ExitCode::Usage { it.hint(hint) } else { it })?;
-    let (head, _) = head
+    let RemoteBranch { name: reference, tip } =
+        found.map_err(|failure| if failure.code == ExitCode::Usage { failure.hint(hint) } else { failure })?;
+    let (tip, _) = tip
         .and_then(|it| ObjectId::of_bytes(&it))
         .ok_or_else(|| Failure::usage(format!("{reference} has no commit on which a drill can build")).hint(hint))?;
-    Ok((reference, head))
+    Ok(ParentBranch { reference, tip })
 }
 
 /// Creates a commit on top of `parent` that writes [`FILE`]. No other commit has the same tree, so if a person declines
@@ -179,14 +187,14 @@ fn scratch_commit(
 ) -> Result<ObjectId, GitError> {
     let parent = parent.to_string();
     let write = |arguments: &[&str], input: &[u8]| {
-        git.run_with_input(arguments, input).map(|it| String::from_utf8_lossy(&it).trim_end().to_owned())
+        git.run_with_input(arguments, input).map(|output| String::from_utf8_lossy(&output).trim_end().to_owned())
     };
     let text = format!("A drill of redlatch in autonomy epoch {epoch}, on commit {parent}.\n");
     let blob = write(&["hash-object", "-w", "--no-filters", "--stdin"], text.as_bytes())?;
 
     let listed = git.run(&["ls-tree", "-z", "--full-tree", &parent])?;
     let entry_end = format!("\t{FILE}\0");
-    let others = listed.split_inclusive(|it| *it == 0).filter(|it| !it.ends_with(entry_end.as_bytes()));
+    let others = listed.split_inclusive(|it| *it == 0).filter(|entry| !entry.ends_with(entry_end.as_bytes()));
     let mut entries = Vec::from_iter(others.flatten().copied());
     entries.extend(format!("100644 blob {blob}{entry_end}").into_bytes());
     let tree = write(&["mktree", "-z", "--missing"], &entries)?;
@@ -201,9 +209,9 @@ fn scratch_commit(
     git.resolve(&write(&["hash-object", "-w", "-t", "commit", "--stdin"], commit.as_bytes())?, format)
 }
 
-/// Waits until the landing is undone and the stop is complete. Returns the numbers of the grounds that this stop has
-/// created, for the reset. The grounds of other stops are left out.
-async fn await_rollback(client: &Client, intent: IntentDigest, raised: &Raised) -> Result<Vec<u64>, Failure> {
+/// Waits until the landing is undone and the stop is complete. Returns the stop numbers for the reset. The
+/// numbers of other stops are left out.
+async fn await_rollback(client: &Client, intent: IntentDigest, raised: &RedConfirmation) -> Result<Vec<u64>, Failure> {
     let until = Monotonic::now().plus(ROLLBACK_TIMEOUT);
     loop {
         let client = &client.for_call().await?;
@@ -215,10 +223,10 @@ async fn await_rollback(client: &Client, intent: IntentDigest, raised: &Raised) 
             "undone" => {
                 // Also wait until the sentinel has closed the RED, because it permits no reset while the RED is open.
                 let open = show::outbox(client).await?.open;
-                let mut grounds = client.in_force().await?.grounds;
-                grounds.retain(|it| it.scopes.contains(&RedScope::Intent(intent)));
-                if !grounds.is_empty() && open.iter().all(|it| it.outbox_epoch != Some(raised.outbox_epoch)) {
-                    return Ok(grounds.iter().map(|it| it.number.0).collect());
+                let mut stops = client.in_force().await?.grounds;
+                stops.retain(|stop| stop.scopes.contains(&RedScope::Intent(intent)));
+                if !stops.is_empty() && open.iter().all(|red| red.outbox_epoch != Some(raised.outbox_epoch)) {
+                    return Ok(stops.iter().map(|it| it.number.0).collect());
                 }
                 "the stop is not complete"
             }
@@ -234,7 +242,7 @@ async fn await_rollback(client: &Client, intent: IntentDigest, raised: &Raised) 
 
 /// Adapts a failure after which the drill's stop may be in force. Removes the event id, and adds a hint on how to end
 /// the stop.
-fn unfinished(failure: Failure) -> Failure {
+fn with_stop_hint(failure: Failure) -> Failure {
     Failure { event_id: None, is_repeat: false, ..failure }.hint(
         "redlatch red show says how far the drill's stop is. Once it is complete, end it with redlatch propose reset \
          --cause drill. Unless the rollback is done, repair the cause and run the drill again",

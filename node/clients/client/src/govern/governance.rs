@@ -1,9 +1,5 @@
 //! Builds the answers of `redlatch governance` and `redlatch key status` from the current rules and parties. These
 //! answers are what one node reports, without a proof. Only receipts prove the changes of the rules.
-//!
-//! A grant lets a subject act without a person, within a budget. A ground is the numbered reason why a scope is
-//! stopped.
-//! A decider is a person who can approve changes to the organism.
 
 mod level;
 mod scopes;
@@ -15,8 +11,8 @@ use redlatch_types::records::{AutonomyGrant, Owned, OwnerRule};
 use redlatch_types::time::rfc3339;
 
 use crate::answer::{
-    Governed, GovernedDecider, GovernedGrant, GovernedGround, GovernedKey, GovernedNode, GovernedOwners,
-    GovernedRepository, GovernedSubject, KeyStatus, SeatedVerifier,
+    GovernanceReport, GovernedDecider, GovernedGrant, GovernedKey, GovernedNode, GovernedOwners, GovernedRepository,
+    GovernedStop, GovernedSubject, KeyStatus, SeatedVerifier,
 };
 use crate::client::Client;
 use crate::failure::Failure;
@@ -25,10 +21,10 @@ use crate::govern::propose::parse;
 use crate::in_force::InForce;
 
 impl Client {
-    /// The current mode, subjects, grants, keys of persons, and everything that is frozen.
-    pub async fn governance(&self) -> Result<Governed, Failure> {
+    /// The current mode, subjects, grants, keys of persons, and everything that is stopped.
+    pub async fn governance(&self) -> Result<GovernanceReport, Failure> {
         let client = &self.for_call().await?;
-        Ok(Governed::from(&client.in_force().await?))
+        Ok(GovernanceReport::from(&client.in_force().await?))
     }
 
     /// The quorum's key, and which of its verifiers may be down.
@@ -40,48 +36,50 @@ impl Client {
     }
 }
 
-impl From<&InForce> for Governed {
-    fn from(in_force: &InForce) -> Governed {
+impl From<&InForce> for GovernanceReport {
+    fn from(in_force: &InForce) -> GovernanceReport {
         answer(in_force)
     }
 }
 
-fn answer(in_force: &InForce) -> Governed {
-    let subject = |it: &redlatch_types::records::ClientIdentity| GovernedSubject {
-        subject: it.subject_id.to_string(),
-        kind: it.actor_kind.to_string(),
-        scopes: texts(&it.scopes),
-        person: it.person.as_ref().map(ToString::to_string),
-        admitted_until: it.admission.as_ref().map(|it| rfc3339(it.expires_at)),
-        revoked: it.revoked_at.is_some(),
+fn answer(in_force: &InForce) -> GovernanceReport {
+    let subject = |subject: &redlatch_types::records::ClientIdentity| GovernedSubject {
+        subject: subject.subject_id.to_string(),
+        kind: subject.actor_kind.to_string(),
+        scopes: texts(&subject.scopes),
+        person: subject.person.as_ref().map(ToString::to_string),
+        admitted_until: subject.admission.as_ref().map(|admission| rfc3339(admission.expires_at)),
+        revoked: subject.revoked_at.is_some(),
     };
-    let nodes = in_force.roster.nodes.iter().map(|it| GovernedNode {
-        node: it.name.to_string(),
-        number: it.node_id.0.into(),
-        seat: it.seat.to_string(),
+    let nodes = in_force.roster.nodes.iter().map(|node| GovernedNode {
+        node: node.name.to_string(),
+        number: node.node_id.0.into(),
+        seat: node.seat.to_string(),
     });
-    let repositories = in_force
-        .repositories
+    let repositories = in_force.repositories.iter().map(|repository| GovernedRepository {
+        repository: repository.name.to_string(),
+        url: repository.url.to_string(),
+    });
+    let keys = in_force.human_keys.iter().map(|key| GovernedKey {
+        key: key.id().to_string(),
+        person: key.subject_id.to_string(),
+        device: key.platform.to_string(),
+        class: key.attestation_class.to_string(),
+        location: key.location().to_owned(),
+        revoked: key.revoked_at.is_some(),
+    });
+    let stops = in_force
+        .grounds
         .iter()
-        .map(|it| GovernedRepository { repository: it.name.to_string(), url: it.url.to_string() });
-    let keys = in_force.human_keys.iter().map(|it| GovernedKey {
-        key: it.id().to_string(),
-        person: it.subject_id.to_string(),
-        device: it.platform.to_string(),
-        class: it.attestation_class.to_string(),
-        location: it.location().to_owned(),
-        revoked: it.revoked_at.is_some(),
+        .map(|stop| GovernedStop { ground: stop.number.0.into(), cause: stop.cause.to_string() });
+    let deciders = deciders::of(in_force).into_iter().map(|decider| GovernedDecider {
+        person: decider.person.to_string(),
+        can_approve: decider.can_approve,
+        may_be_absent: decider.may_be_absent,
+        keys: (decider.keys as u64).into(),
+        needs_second_key: decider.needs_second_key,
     });
-    let grounds =
-        in_force.grounds.iter().map(|it| GovernedGround { ground: it.number.0.into(), cause: it.cause.to_string() });
-    let deciders = deciders::of(in_force).into_iter().map(|it| GovernedDecider {
-        person: it.person.to_string(),
-        can_approve: it.can_approve,
-        may_be_absent: it.may_be_absent,
-        keys: (it.keys as u64).into(),
-        needs_second_key: it.needs_second_key,
-    });
-    Governed {
+    GovernanceReport {
         mode: in_force.epoch.active_mode.to_string(),
         autonomy_epoch: in_force.epoch.autonomy_epoch.0.into(),
         constitution_epoch: in_force.constitution.constitution_epoch.0.into(),
@@ -89,10 +87,10 @@ fn answer(in_force: &InForce) -> Governed {
         persons_required: in_force.constitution.human_approvals_required.into(),
         nodes: nodes.collect(),
         subjects: in_force.subjects.iter().map(subject).collect(),
-        grants: in_force.grants.iter().map(grant_answer).collect(),
+        grants: in_force.grants.iter().map(|(grant, committed)| grant_answer(grant, *committed)).collect(),
         repositories: repositories.collect(),
         human_keys: keys.collect(),
-        grounds: grounds.collect(),
+        grounds: stops.collect(),
         deciders: deciders.collect(),
         owners: in_force.constitution.owner_rules().iter().map(owners_answer).collect(),
     }
@@ -114,19 +112,19 @@ fn owners_answer(rule: &OwnerRule) -> GovernedOwners {
 }
 
 /// Describes a grant. `committed` is the number of actions that have used its budget.
-fn grant_answer((it, committed): &(AutonomyGrant, u64)) -> GovernedGrant {
+fn grant_answer(grant: &AutonomyGrant, committed: u64) -> GovernedGrant {
     GovernedGrant {
-        grant: it.id().to_string(),
-        subject: it.subject_id.to_string(),
-        tier: it.max_tier.to_string(),
-        mode: it.mode.to_string(),
-        actions: texts(&it.action_classes),
-        budget: it.budget.into(),
-        committed: (*committed).into(),
-        expires_at: rfc3339(it.expires_at),
-        resources: it.resource_environment_scope.iter().map(parse::written).collect(),
-        daily_budget: it.daily_budget.map(Into::into),
-        restorable_tier: it.restorable_tier.map(|tier| tier.to_string()),
+        grant: grant.id().to_string(),
+        subject: grant.subject_id.to_string(),
+        tier: grant.max_tier.to_string(),
+        mode: grant.mode.to_string(),
+        actions: texts(&grant.action_classes),
+        budget: grant.budget.into(),
+        committed: committed.into(),
+        expires_at: rfc3339(grant.expires_at),
+        resources: grant.resource_environment_scope.iter().map(parse::written).collect(),
+        daily_budget: grant.daily_budget.map(Into::into),
+        restorable_tier: grant.restorable_tier.map(|tier| tier.to_string()),
     }
 }
 
@@ -144,12 +142,12 @@ fn tolerance(in_force: &InForce) -> Tolerance {
 /// The answer of `key status`. A group key comes into force only after all four verifiers have confirmed their shares.
 /// So `confirmed` is true whenever there is a key.
 fn status_answer(in_force: &InForce, tolerance: &Tolerance) -> KeyStatus {
-    let verifiers = in_force.roster.verifiers.iter().map(|it| SeatedVerifier {
-        verifier: it.verifier_id.to_string(),
-        seat: u64::from(it.identifier).into(),
-        domain: it.failure_domain.to_string(),
-        vote_key: it.vote_key.to_string(),
-        may_be_down: tolerance.spare.contains(&it.verifier_id),
+    let verifiers = in_force.roster.verifiers.iter().map(|verifier| SeatedVerifier {
+        verifier: verifier.verifier_id.to_string(),
+        seat: u64::from(verifier.identifier).into(),
+        domain: verifier.failure_domain.to_string(),
+        vote_key: verifier.vote_key.to_string(),
+        may_be_down: tolerance.spare.contains(&verifier.verifier_id),
     });
     let epoch = in_force.epoch.quorum_key_epoch.0;
     KeyStatus {

@@ -4,8 +4,7 @@
 //!   change, current rules ─▶ payload ─▶ FreezeIntent ─▶ intent ─▶ redlatch approve, or the quorum
 //! ```
 //!
-//! An organism is one installation of redlatch, with its nodes, its keys and its rules. The journal carries out a
-//! change to it; an enrolled effector carries out an external effect.
+//! The journal carries out a change to the organism. An enrolled effector carries out an external effect.
 //!
 //! The action and the current mode determine who decides: persons, a policy or the verifiers. The answer says which.
 
@@ -50,12 +49,12 @@ use redlatch_types::records::{
 };
 use redlatch_types::{AutonomyEpoch, Canonical, Digest, EventId, GroundNumber, IntentDigest, Name, SubjectId};
 
-use crate::answer::Proposed;
+use crate::answer::ProposedIntent;
 use crate::client::Client;
-use crate::client::Signer;
-use crate::client::request::{Content, Request};
+use crate::client::SubjectSigner;
+use crate::client::request::{RequestContent, RequestIdentity};
 use crate::failure::{Failure, refused, unexpected_answer};
-use crate::follow_up::{Answered, FollowUp};
+use crate::follow_up::{FollowUp, WithFollowUp};
 use crate::in_force::InForce;
 use crate::intent::frozen::fetch_intent;
 use crate::intent::watch::Watch;
@@ -65,9 +64,9 @@ use crate::trial_result::Trial;
 use crate::govern::deciders;
 use crate::intent;
 
-pub use block::Block;
-pub use builds::{Build, Builds};
-pub use change::{Change, Promotion, Swap};
+pub use block::BlockDefinition;
+pub use builds::{BuildArgument, BuildListChange};
+pub use change::{GrantPromotion, HeadSwap, ProposedChange};
 pub use check::{CHECK_SECONDS, Check, Protects, lacks_setup_hosts};
 pub use check_edit::CheckEdit;
 pub use ci::Ci;
@@ -81,7 +80,7 @@ pub use test_paths::usual_test_paths;
 
 /// Lifetime and event id of a proposal.
 #[derive(Clone, Copy, Debug)]
-pub struct Terms {
+pub struct ProposalOptions {
     /// How long the proposal is valid, in seconds of state time.
     pub ttl: u64,
     /// Event id of an earlier attempt: get its outcome instead of proposing again.
@@ -90,21 +89,25 @@ pub struct Terms {
     pub is_for_future: bool,
 }
 
-impl Default for Terms {
-    fn default() -> Terms {
-        Terms { ttl: 86_400, event_id: None, is_for_future: false }
+impl Default for ProposalOptions {
+    fn default() -> ProposalOptions {
+        ProposalOptions { ttl: 86_400, event_id: None, is_for_future: false }
     }
 }
 
 /// The proposed action, and its executor if the caller named one.
-pub type Action = (ActionPayload, Option<SubjectId>);
+pub type ProposedAction = (ActionPayload, Option<SubjectId>);
 
 impl Client {
     /// Proposes a change, and says who decides on it.
     ///
     /// # Errors
     /// [`Failure`] if the change is not valid, if the journal refuses it, or if no node answers.
-    pub async fn propose(&self, change: &Change, terms: Terms) -> Result<Answered<Proposed>, Failure> {
+    pub async fn propose(
+        &self,
+        change: &ProposedChange,
+        terms: ProposalOptions,
+    ) -> Result<WithFollowUp<ProposedIntent>, Failure> {
         self.propose_with(change, change.content(), Vec::new(), terms).await
     }
 
@@ -121,10 +124,12 @@ impl Client {
         typed: &CheckEdit,
         edit: &CheckEdit,
         trial: Option<&Trial>,
-        terms: Terms,
-    ) -> Result<Answered<Proposed>, Failure> {
+        terms: ProposalOptions,
+    ) -> Result<WithFollowUp<ProposedIntent>, Failure> {
         let Some(trial) = trial else {
-            return self.propose_with(&Change::EditCheck(edit.clone()), typed.content(), Vec::new(), terms).await;
+            return self
+                .propose_with(&ProposedChange::EditCheck(edit.clone()), typed.content(), Vec::new(), terms)
+                .await;
         };
         let in_force = self.for_call().await?.in_force().await?;
         let edit = edit.with_result_of(trial, &in_force);
@@ -133,16 +138,16 @@ impl Client {
         if record.terms.is_empty() {
             self.reporter().notice("warning: persons do not see the trial of a check without a setup and test paths");
         }
-        self.propose_with(&Change::EditCheck(edit), typed.content(), vec![evidence], terms).await
+        self.propose_with(&ProposedChange::EditCheck(edit), typed.content(), vec![evidence], terms).await
     }
 
     async fn propose_with(
         &self,
-        change: &Change,
-        content: Content,
+        change: &ProposedChange,
+        content: RequestContent,
         evidence: Vec<Digest>,
-        terms: Terms,
-    ) -> Result<Answered<Proposed>, Failure> {
+        terms: ProposalOptions,
+    ) -> Result<WithFollowUp<ProposedIntent>, Failure> {
         let client = &self.for_call().await?;
         let action = async |in_force: &InForce| {
             if change.sets_rules_of_work() {
@@ -152,7 +157,7 @@ impl Client {
                 in_force.check_admission_level(feature)?;
             }
             let now = client.signed_status().await?.record().state_time;
-            let (proposed, executor) = payload(client, change, in_force, now).await?;
+            let (proposed, executor) = build_action(client, change, in_force, now).await?;
             let unmatched = unmatched::guards(client, change, &proposed, in_force);
             if !unmatched.is_empty() && !terms.is_for_future {
                 let text = format!("a new rule would guard nothing: {}", unmatched.join("; "));
@@ -165,17 +170,17 @@ impl Client {
     }
 }
 
-/// Proposes an action for which [`Change`] has no variant. The callback `action` builds it from the current rules. If
-/// the same event id was already used, returns the first outcome instead, whatever the current rules are.
+/// Proposes an action for which [`ProposedChange`] has no variant. The callback `action` builds it from the current
+/// rules. If the same event id was already used, returns the first outcome instead, whatever the current rules are.
 ///
 /// # Errors
 /// [`Failure`], also if the journal refuses the action.
 pub async fn propose_action(
     client: &Client,
-    content: Content,
-    action: impl AsyncFnOnce(&InForce) -> Result<Action, Failure>,
-    terms: Terms,
-) -> Result<Answered<Proposed>, Failure> {
+    content: RequestContent,
+    action: impl AsyncFnOnce(&InForce) -> Result<ProposedAction, Failure>,
+    terms: ProposalOptions,
+) -> Result<WithFollowUp<ProposedIntent>, Failure> {
     let answer = freeze(client, content, action, Vec::new(), terms).await;
     answer.map_err(|it| client.with_event_id(it))
 }
@@ -184,11 +189,11 @@ pub async fn propose_action(
 /// outcome, uses that outcome instead. If persons decide the intent, the next step is their approval.
 async fn freeze(
     client: &Client,
-    content: Content,
-    action: impl AsyncFnOnce(&InForce) -> Result<Action, Failure>,
+    content: RequestContent,
+    action: impl AsyncFnOnce(&InForce) -> Result<ProposedAction, Failure>,
     evidence: Vec<Digest>,
-    terms: Terms,
-) -> Result<Answered<Proposed>, Failure> {
+    terms: ProposalOptions,
+) -> Result<WithFollowUp<ProposedIntent>, Failure> {
     let (signer, in_force) = client.signer().await?;
     let digest = content.digest()?;
     let (request, earlier_outcome) = client.request(&signer, terms.event_id, digest).await?;
@@ -196,31 +201,39 @@ async fn freeze(
         Some(outcome) => outcome,
         None => {
             let (mut payload, executor) = action(&in_force).await?;
-            let (now, ttl) = prepare(client, (&signer, &in_force), &mut payload, terms.ttl).await?;
+            let ProposalTimes { now, ttl_seconds } =
+                prepare(client, &signer, &in_force, &mut payload, terms.ttl).await?;
             let mut proposed = intent::proposal(&signer, &in_force, payload, executor, now)?;
             proposed.evidence = evidence;
-            intent::submit(client, &signer, proposed, &request, ttl).await?
+            intent::submit(client, &signer, proposed, &request, ttl_seconds).await?
         }
     };
     let digest = match submitted.accepted().map_err(refused)? {
         Accepted::Frozen(digest) => digest,
         other => return Err(unexpected_answer(&other)),
     };
-    let variant = variant(client, digest).await?;
-    let answer = Proposed { intent: digest, decided_by: variant.to_string(), event_id: request.event };
+    let variant = authority_variant(client, digest).await?;
+    let answer = ProposedIntent { intent: digest, decided_by: variant.to_string(), event_id: request.event };
     let next = FollowUp::Approve { intent: digest, others: 0, kind: client.genesis.kind };
     let next = (variant == AuthorityVariant::Human).then_some(next);
-    Ok(Answered { answer, next })
+    Ok(WithFollowUp { answer, next })
+}
+
+struct ProposalTimes {
+    /// The current state time.
+    now: u64,
+    /// The requested lifetime, plus the delay.
+    ttl_seconds: u64,
 }
 
 /// Gets the measurements and the delay that the evidence rule requires, and reports what the proposer should know.
-/// Returns the current state time, and the proposal's lifetime in seconds: `ttl` plus the delay.
 async fn prepare(
     client: &Client,
-    (signer, in_force): (&Signer, &InForce),
+    signer: &SubjectSigner,
+    in_force: &InForce,
     payload: &mut ActionPayload,
     ttl: u64,
-) -> Result<(u64, u64), Failure> {
+) -> Result<ProposalTimes, Failure> {
     deciders::check_not_second_voice(in_force, payload)?;
     for text in deciders::notes(in_force, payload) {
         client.reporter().notice(text);
@@ -241,7 +254,7 @@ async fn prepare(
     mode::report_delays(client, payload, in_force).await;
     // The limit cuts only the added delay, and never the lifetime that the caller has asked for.
     let with_delay = ttl.saturating_add(delay).min(INTENT_TTL_MS_MAX / 1_000);
-    Ok((now, with_delay.max(ttl)))
+    Ok(ProposalTimes { now, ttl_seconds: with_delay.max(ttl) })
 }
 
 /// Freezes a change to the organism, and returns the digest of the intent. If this subject's intent for the same change
@@ -251,15 +264,16 @@ async fn prepare(
 /// [`Failure`], also if the journal refuses the change.
 pub async fn propose_once(client: &Client, mut payload: ActionPayload) -> Result<IntentDigest, Failure> {
     let (signer, in_force) = client.signer().await?;
-    if let Some((digest, _)) = waiting_intent(client, (&signer, &in_force), &payload).await? {
+    if let Some((digest, _)) = waiting_intent(client, &signer, &in_force, &payload).await? {
         return Ok(digest);
     }
-    let (_, ttl) = prepare(client, (&signer, &in_force), &mut payload, Terms::default().ttl).await?;
+    let ProposalTimes { ttl_seconds, .. } =
+        prepare(client, &signer, &in_force, &mut payload, ProposalOptions::default().ttl).await?;
     // `intent::proposal` uses the state time only to choose a grant. At time 0, no grant counts as expired.
     let state_time = 0;
     let proposal = intent::proposal(&signer, &in_force, payload, None, state_time)?;
-    let request = Request::unrepeatable();
-    match intent::submit(client, &signer, proposal, &request, ttl).await?.accepted().map_err(refused)? {
+    let request = RequestIdentity::unrepeatable();
+    match intent::submit(client, &signer, proposal, &request, ttl_seconds).await?.accepted().map_err(refused)? {
         Accepted::Frozen(digest) => Ok(digest),
         other => Err(unexpected_answer(&other)),
     }
@@ -269,12 +283,14 @@ pub async fn propose_once(client: &Client, mut payload: ActionPayload) -> Result
 /// event id.
 pub(crate) async fn waiting_intent(
     client: &Client,
-    (signer, in_force): (&Signer, &InForce),
+    signer: &SubjectSigner,
+    in_force: &InForce,
     payload: &ActionPayload,
 ) -> Result<Option<(IntentDigest, EventId)>, Failure> {
     let live = client.ask(async |left| client.nodes.all_intents(left).await).await?;
-    let is_similar =
-        |it: &&v1::LiveIntent| it.proposer == signer.subject.subject_id.as_str() && it.action == payload.class().word();
+    let is_similar = |listed: &&v1::LiveIntent| {
+        listed.proposer == signer.subject.subject_id.as_str() && listed.action == payload.class().word()
+    };
     for listed in live.iter().filter(is_similar) {
         let Ok(digest) = listed.intent_digest[..].try_into().map(|it| IntentDigest(Digest(it))) else {
             continue;
@@ -299,7 +315,7 @@ pub async fn await_change(client: &Client, intent: IntentDigest, until: Monotoni
 }
 
 /// Who decides the frozen intent, according to the journal.
-async fn variant(client: &Client, digest: IntentDigest) -> Result<AuthorityVariant, Failure> {
+async fn authority_variant(client: &Client, digest: IntentDigest) -> Result<AuthorityVariant, Failure> {
     let absent = || CallError::Absent(format!("the freeze of {digest}"));
     let (_, bytes) = client.leaf(&IndexKey::Frozen(digest)).await?;
     match Event::from_canonical(&bytes) {
@@ -309,63 +325,70 @@ async fn variant(client: &Client, digest: IntentDigest) -> Result<AuthorityVaria
 }
 
 /// Builds the action for a change from the current rules. Only an external effect can name an executor.
-async fn payload(client: &Client, change: &Change, in_force: &InForce, now: u64) -> Result<Action, Failure> {
+async fn build_action(
+    client: &Client,
+    change: &ProposedChange,
+    in_force: &InForce,
+    now: u64,
+) -> Result<ProposedAction, Failure> {
     let reporter = client.reporter();
-    let grant = |it| ActionPayload::GrantChange(Box::new(it));
-    let subject = |it| ActionPayload::SubjectChange(Box::new(it));
-    let key = |it| ActionPayload::KeyChange(Box::new(it));
+    let grant = |change| ActionPayload::GrantChange(Box::new(change));
+    let subject = |change| ActionPayload::SubjectChange(Box::new(change));
+    let key = |change| ActionPayload::KeyChange(Box::new(change));
     let amend = |constitution| ActionPayload::ConstitutionAmend(Box::new(AmendPayload { constitution }));
     let seats = || in_force.roster.verifiers.clone();
     let payload = match change {
-        Change::Mode { mode, evidence, rollback_plan } => {
+        ProposedChange::Mode { mode, evidence, rollback_plan } => {
             mode::activation(*mode, evidence, rollback_plan.as_ref(), in_force)?
         }
-        Change::PromoteGrant(it) => grant(promotion(it, in_force, now, reporter)?),
-        Change::Evidence(it) => it.payload(client, in_force).await?,
-        Change::RemoveEvidence => evidence::removal(in_force)?,
-        Change::DemoteGrant(name, tier) => grant(GrantPayload::Demote(grants::id_of(in_force, name)?, *tier)),
-        Change::RenewGrant(it) => grant(GrantPayload::Renew(it.payload(in_force, now)?)),
-        Change::RestoreGrants(it) => grant(GrantPayload::Restore(it.payload(in_force)?)),
-        Change::ScopeSubject(name, scopes) => subject(rescoped(name, scopes, in_force, reporter)?),
-        Change::RevokeGrant(name) => grant(GrantPayload::Revoke(grants::id_of(in_force, name)?)),
-        Change::EnrolSubject(it) => subject(SubjectPayload::Enrol(it.record(None, now))),
-        Change::RotateSubject(it) => {
-            subject(SubjectPayload::Rotate(it.record(Some(find_subject(in_force, &it.subject)?), now)))
+        ProposedChange::PromoteGrant(it) => grant(promotion(it, in_force, now, reporter)?),
+        ProposedChange::Evidence(it) => it.payload(client, in_force).await?,
+        ProposedChange::RemoveEvidence => evidence::removal(in_force)?,
+        ProposedChange::DemoteGrant { grant: name, tier } => {
+            grant(GrantPayload::Demote(grants::id_of(in_force, name)?, *tier))
         }
-        Change::RevokeSubject(id) => subject(SubjectPayload::Revoke(id.clone())),
-        Change::EnrolKey(file) => key(KeyPayload::Enrol(key_record(file)?)),
-        Change::RotateKey(id, file) => key(KeyPayload::Rotate(*id, key_record(file)?)),
-        Change::RevokeKey(id) => key(KeyPayload::Revoke(*id)),
-        Change::Constitution(file) => amend(constitution::edited(file, in_force, now, reporter)?),
-        Change::Check(it) => amend(check::amended(it, in_force, now)?),
-        Change::EditCheck(it) => amend(check::amended(&it.applied(in_force)?, in_force, now)?),
-        Change::RatifyBlock(it) => it.ratification(in_force, reporter)?,
-        Change::ArchiveBlock(of, name) => block::archival(of.as_ref(), name, in_force)?,
-        Change::Forge(it) => amend(it.amended(in_force, now)?),
-        Change::Owners(it) => amend(it.amended(in_force, now, reporter)?),
-        Change::Protect { protection, free } => amend(protection.amended(free, in_force, now, client)?),
-        Change::SafeDefaults => amend(safe_defaults::amended(in_force, now, reporter)?),
-        Change::Serve(it) => amend(it.amended(in_force, now)?),
-        Change::Reset { cause, grounds } => {
-            let reset = reset(cause, grounds, in_force, reporter)?;
+        ProposedChange::RenewGrant(it) => grant(GrantPayload::Renew(it.payload(in_force, now)?)),
+        ProposedChange::RestoreGrants(it) => grant(GrantPayload::Restore(it.payload(in_force)?)),
+        ProposedChange::ScopeSubject { subject: name, scopes } => subject(rescoped(name, scopes, in_force, reporter)?),
+        ProposedChange::RevokeGrant(name) => grant(GrantPayload::Revoke(grants::id_of(in_force, name)?)),
+        ProposedChange::EnrolSubject(it) => subject(SubjectPayload::Enrol(it.record(None, now))),
+        ProposedChange::RotateSubject(rotated) => {
+            subject(SubjectPayload::Rotate(rotated.record(Some(find_subject(in_force, &rotated.subject)?), now)))
+        }
+        ProposedChange::RevokeSubject(id) => subject(SubjectPayload::Revoke(id.clone())),
+        ProposedChange::EnrolKey(file) => key(KeyPayload::Enrol(key_record(file)?)),
+        ProposedChange::RotateKey { key: id, file } => key(KeyPayload::Rotate(*id, key_record(file)?)),
+        ProposedChange::RevokeKey(id) => key(KeyPayload::Revoke(*id)),
+        ProposedChange::Constitution(file) => amend(constitution::edited(file, in_force, now, reporter)?),
+        ProposedChange::Check(it) => amend(check::amended(it, in_force, now)?),
+        ProposedChange::EditCheck(it) => amend(check::amended(&it.applied(in_force)?, in_force, now)?),
+        ProposedChange::RatifyBlock(it) => it.ratification(in_force, reporter)?,
+        ProposedChange::ArchiveBlock { repository, name } => block::archival(repository.as_ref(), name, in_force)?,
+        ProposedChange::Forge(it) => amend(it.amended(in_force, now)?),
+        ProposedChange::Owners(it) => amend(it.amended(in_force, now, reporter)?),
+        ProposedChange::Protect { protection, free } => amend(protection.amended(free, in_force, now, client)?),
+        ProposedChange::SafeDefaults => amend(safe_defaults::amended(in_force, now, reporter)?),
+        ProposedChange::Serve(it) => amend(it.amended(in_force, now)?),
+        ProposedChange::Reset { cause, stops } => {
+            let reset = reset(cause, stops, in_force, reporter)?;
             super::red::show::until_complete(client, in_force, &reset).await?;
             ActionPayload::ResetFrozen(reset)
         }
-        Change::Adopt(it) => ActionPayload::AdoptHead(it.payload(client).await?),
-        Change::Resolve(it) => ActionPayload::ResolveEffect(it.clone()),
-        Change::Release(it) => return swap(it, ActionPayload::ReleasePromote),
-        Change::BlockRatify(it) => return swap(it, ActionPayload::BlockRatify),
-        Change::BlockArchive(it) => return swap(it, ActionPayload::BlockArchive),
-        Change::Effect(it) => return swap(it, ActionPayload::ExternalEffect),
-        Change::Builds(it) => it.change(client, in_force).await?,
-        Change::NewQuorumKey => ActionPayload::VerifierSetChange(seats()),
-        Change::ReplaceVerifier(it) => ActionPayload::VerifierSetChange(verifiers::replaced(seats(), it)?),
+        ProposedChange::Adopt(it) => ActionPayload::AdoptHead(it.payload(client).await?),
+        ProposedChange::Resolve(it) => ActionPayload::ResolveEffect(it.clone()),
+        ProposedChange::Release(it) => return swap(it, ActionPayload::ReleasePromote),
+        ProposedChange::BlockRatify(it) => return swap(it, ActionPayload::BlockRatify),
+        ProposedChange::BlockArchive(it) => return swap(it, ActionPayload::BlockArchive),
+        ProposedChange::Effect(it) => return swap(it, ActionPayload::ExternalEffect),
+        ProposedChange::Builds(it) => it.change(client, in_force).await?,
+        ProposedChange::NewQuorumKey => ActionPayload::VerifierSetChange(seats()),
+        ProposedChange::ReplaceVerifier(it) => ActionPayload::VerifierSetChange(verifiers::replaced(seats(), it)?),
     };
     Ok((payload, None))
 }
 
 /// Builds an external effect that moves a resource from an old head to a new head. `action` selects the kind of action.
-fn swap(swap: &Swap, action: impl FnOnce(SwapPayload) -> ActionPayload) -> Result<Action, Failure> {
+fn swap(swap: &HeadSwap, action: impl FnOnce(SwapPayload) -> ActionPayload) -> Result<ProposedAction, Failure> {
     let payload = SwapPayload {
         resource: ExternalResource { realm: swap.realm.clone(), path: text("--path", &swap.path)? },
         old: swap.old.clone(),
@@ -399,11 +422,16 @@ fn text(what: &str, value: &str) -> Result<Text, Failure> {
     Text::new(value).map_err(|error| Failure::usage(format!("{what}: {error}")))
 }
 
-fn promotion(request: &Promotion, in_force: &InForce, now: u64, reporter: &Reporter) -> Result<GrantPayload, Failure> {
+fn promotion(
+    request: &GrantPromotion,
+    in_force: &InForce,
+    now: u64,
+    reporter: &Reporter,
+) -> Result<GrantPayload, Failure> {
     let (dataset_digest, rollback_digest) = request.justification.digests(in_force)?;
     let replaced = request.replaces.as_ref().map(|name| grants::only(in_force, name)).transpose()?;
     Ok(GrantPayload::Promote(PromotionPayload {
-        grant: promoted(request, replaced, in_force, now, reporter)?,
+        grant: promoted_grant(request, replaced, in_force, now, reporter)?,
         replaces: replaced.map(AutonomyGrant::id),
         dataset_digest,
         rollback_digest,
@@ -412,8 +440,8 @@ fn promotion(request: &Promotion, in_force: &InForce, now: u64, reporter: &Repor
 
 /// Builds the grant that a promotion gives: a copy of the grant `old` with the next tier, or a first grant if there is
 /// no `old`.
-fn promoted(
-    promotion: &Promotion,
+fn promoted_grant(
+    promotion: &GrantPromotion,
     old: Option<&AutonomyGrant>,
     in_force: &InForce,
     now: u64,
@@ -476,10 +504,10 @@ pub fn key_record(path: &Path) -> Result<EnrolledKey, Failure> {
     })
 }
 
-/// Builds the reset of the stops with the numbers `grounds`, or of all stops if that list is empty. Warns if the
+/// Builds the reset of the stops with the numbers `stops`, or of all stops if that list is empty. Warns if the
 /// journal will not carry out this reset.
-fn reset(cause: &str, grounds: &[u64], in_force: &InForce, reporter: &Reporter) -> Result<ResetPayload, Failure> {
-    let mut numbers: Vec<GroundNumber> = match grounds {
+fn reset(cause: &str, stops: &[u64], in_force: &InForce, reporter: &Reporter) -> Result<ResetPayload, Failure> {
+    let mut numbers: Vec<GroundNumber> = match stops {
         [] => in_force.grounds.iter().map(|it| it.number).collect(),
         named => named.iter().map(|it| GroundNumber(*it)).collect(),
     };

@@ -1,7 +1,7 @@
 //! Shows a person only what an amendment changes in the constitution, instead of the whole new constitution.
 //!
-//! The *summary* of an intent is the text that a person signs. It ends with *terms*: lines with a name and a value.
-//! A *rule* is one term together with its *parts*, the indented terms that follow it.
+//! The summary that a person signs ends with `name: value` lines. Each rule has one such line, followed by indented
+//! lines with its details.
 //!
 //! A person signs the whole new constitution, which names the digest of its predecessor. So the predecessor and the
 //! differences determine the signed text, and a node cannot hide a difference by reporting other rules.
@@ -19,13 +19,13 @@ const OWNERS: &str = "owners of";
 /// The label of the warning about a list entry that contains a comma, and so reads like several entries.
 const AMBIGUOUS: &str = "WARNING, one entry looks like a list";
 
-/// A name and its value.
-type Term = (&'static str, String);
+/// The name and the value in one line of a summary.
+type SummaryLine = (&'static str, String);
 
 /// The summary of an amendment, with its differences from `in_force` in place of the whole constitution.
 ///
 /// Returns `None` if the person must read the whole summary. That is the case if the intent does not amend exactly
-/// `in_force`, if it changes the order of rules, or if no term differs.
+/// `in_force`, if it changes the order of rules, or if no line differs.
 pub fn short_summary(intent: &Intent, in_force: &Constitution) -> Option<String> {
     let ActionPayload::ConstitutionAmend(amendment) = &intent.payload else {
         return None;
@@ -52,9 +52,9 @@ fn changes(in_force: &Constitution, next: &Constitution, level: Option<u64>) -> 
         old_runtime_approval_digest: Digest::ZERO,
         ..in_force.clone()
     });
-    let shows_owners = in_force.owner_rules() != next.owner_rules();
-    let is_part: fn(&str) -> bool = |name| name.starts_with(' ');
-    let mut text = difference(&old, &terms(next.clone()), is_part, shows_owners)?;
+    let always_shown = (in_force.owner_rules() != next.owner_rules()).then_some(OWNERS);
+    let is_detail: fn(&str) -> bool = |name| name.starts_with(' ');
+    let mut text = difference(&old, &terms(next.clone()), is_detail, always_shown)?;
     for entry in ambiguous_entries(in_force).union(&ambiguous_entries(next)) {
         text += &format!("{AMBIGUOUS}: {entry}\n");
     }
@@ -62,27 +62,37 @@ fn changes(in_force: &Constitution, next: &Constitution, level: Option<u64>) -> 
 }
 
 /// The list entries that contain ", ", with which the summary separates entries. One entry "a, b" prints like the two
-/// entries "a" and "b", so a change of such an entry may not show in the terms.
+/// entries "a" and "b", so a change of such an entry may not show in the summary.
 fn ambiguous_entries(rules: &Constitution) -> BTreeSet<&Text> {
     let mut lists = vec![&rules.webauthn_origins];
     lists.extend(rules.relying_parties.iter().map(|it| &it.origins));
     lists.extend(rules.protections.iter().map(|it| &it.ref_prefixes));
-    for it in &rules.checks {
-        lists.extend([&it.ref_prefixes, &it.defining_paths, &it.terms.dependency_paths, &it.terms.test_paths]);
+    for check in &rules.checks {
+        lists.extend([
+            &check.ref_prefixes,
+            &check.defining_paths,
+            &check.terms.dependency_paths,
+            &check.terms.test_paths,
+        ]);
     }
     let scopes = rules.policy_clauses().flat_map(|it| &it.resource_environment_scope);
     let prefixes = scopes.chain(&rules.mission_refs).chain(&rules.reserved_resources).map(|it| &it.ref_prefix);
     lists.into_iter().flatten().chain(prefixes).filter(|it| it.as_str().contains(", ")).collect()
 }
 
-/// Compares two lists of terms rule by rule, and returns the lines that differ. Returns `None` if the rules that both
-/// lists have are in a different order.
+/// Compares two summaries rule by rule, and returns the lines that differ. Returns `None` if the rules that both have
+/// are in a different order.
 ///
-/// `is_part` tells from its name whether a term belongs to the preceding rule. With `shows_owners`, unchanged rules
-/// about owners are listed too.
-fn difference(old: &[Term], new: &[Term], is_part: fn(&str) -> bool, shows_owners: bool) -> Option<String> {
-    let mut old_rules = old.chunk_by(|_, next| is_part(next.0)).peekable();
-    let mut new_rules = new.chunk_by(|_, next| is_part(next.0)).peekable();
+/// `is_detail` tells from its name whether a line belongs to the preceding rule. A rule with the name `always_shown` is
+/// listed even if it is unchanged.
+fn difference(
+    old: &[SummaryLine],
+    new: &[SummaryLine],
+    is_detail: fn(&str) -> bool,
+    always_shown: Option<&str>,
+) -> Option<String> {
+    let mut old_rules = old.chunk_by(|_, next| is_detail(next.0)).peekable();
+    let mut new_rules = new.chunk_by(|_, next| is_detail(next.0)).peekable();
     let mut text = String::new();
     loop {
         while let Some(removed) = old_rules.next_if(|rule| !new.contains(&rule[0])) {
@@ -94,12 +104,10 @@ fn difference(old: &[Term], new: &[Term], is_part: fn(&str) -> bool, shows_owner
         match (old_rules.next(), new_rules.next()) {
             (None, None) => return Some(text),
             (Some(before), Some(after)) if before[0] == after[0] => {
-                let is_owner_rule = after[0].0 == OWNERS;
-                if before != after || (shows_owners && is_owner_rule) {
-                    // Print the rule's first term as a heading. Then compare the parts, which have no parts of their
-                    // own.
+                if before != after || always_shown == Some(after[0].0) {
+                    // Print the rule's first line as a heading. Then compare its details, which are not nested further.
                     text += &lines("", &after[..1]);
-                    text += &difference(&before[1..], &after[1..], |_| false, false)?;
+                    text += &difference(&before[1..], &after[1..], |_| false, None)?;
                 }
             }
             _ => return None,
@@ -107,7 +115,7 @@ fn difference(old: &[Term], new: &[Term], is_part: fn(&str) -> bool, shows_owner
     }
 }
 
-fn lines(sign: &str, terms: &[Term]) -> String {
+fn lines(sign: &str, terms: &[SummaryLine]) -> String {
     Vec::from_iter(terms.iter().map(|(name, value)| format!("{sign}{name}: {value}\n"))).concat()
 }
 

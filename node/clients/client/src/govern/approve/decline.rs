@@ -6,11 +6,11 @@ use redlatch_base::world::Monotonic;
 use redlatch_types::records::Text;
 use redlatch_types::{EventId, IntentDigest, Refusal};
 
-use super::person::Answer;
-use super::{Confirm, Decider, fetch_intent};
-use crate::answer::Declined;
+use super::person::ApprovalAnswer;
+use super::{Confirm, SoftwareApprover, fetch_intent};
+use crate::answer::DeclinedIntent;
 use crate::client::Client;
-use crate::client::request::Content;
+use crate::client::request::RequestContent;
 use crate::failure::Failure;
 use crate::intent::report::fetch_advice;
 
@@ -45,7 +45,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the journal refuses the decline, or if no node answers.
-    pub async fn decline(&self, request: &Decline, confirm: impl Confirm) -> Result<Declined, Failure> {
+    pub async fn decline(&self, request: &Decline, confirm: impl Confirm) -> Result<DeclinedIntent, Failure> {
         let client = &self.for_call().await?;
         let answer = decline(client, request, confirm).await;
         let Err(mut failure) = answer else { return answer };
@@ -62,23 +62,23 @@ impl Client {
     }
 }
 
-async fn decline(client: &Client, arguments: &Decline, confirm: impl Confirm) -> Result<Declined, Failure> {
+async fn decline(client: &Client, arguments: &Decline, confirm: impl Confirm) -> Result<DeclinedIntent, Failure> {
     let Decline { intent, reason, event_id } = arguments;
-    let decider = Decider::new(client).await?;
-    let content = Content::of("decline").text("intent", intent).text("reason", reason);
-    let question = decider.question(*intent, *event_id, content).await?;
+    let approver = SoftwareApprover::new(client).await?;
+    let content = RequestContent::of("decline").text("intent", intent).text("reason", reason);
+    let question = approver.question(*intent, *event_id, content).await?;
     if !confirm(&question, &fetch_advice(client, *intent).await)? {
         let text = "not declined: nothing was signed";
         return Err(Failure::new(ExitCode::Refused, text));
     }
-    let answer = Answer::Decline(arguments.reason.clone());
-    let assertion = decider.sign(&question, &answer)?;
+    let answer = ApprovalAnswer::Decline(arguments.reason.clone());
+    let assertion = approver.sign(&question, &answer)?;
     let until = Monotonic::now().plus(client.deadline());
-    let sent = decider.person.send(&question, &answer, &decider.key, assertion, until);
+    let sent = approver.person.send(&question, &answer, &approver.key, assertion, until);
     let recorded = sent.await?;
-    Ok(Declined {
+    Ok(DeclinedIntent {
         intent: arguments.intent.to_string(),
-        person: decider.person.name().to_string(),
+        person: approver.person.name().to_string(),
         reason: arguments.reason.to_string(),
         ended: recorded.ended,
     })

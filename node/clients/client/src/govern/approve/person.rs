@@ -5,8 +5,8 @@
 //!   OpenChallenge ─▶ challenge receipt ───────┴─▶ same bytes? ─▶ Question ─▶ authenticator ─▶ leader
 //! ```
 //!
-//! The *summary* is the text that describes the intent. The journal's *challenge* has that text and a nonce for one
-//! person. The client renders the summary itself, and accepts the challenge only if both texts are equal.
+//! The journal's challenge has a summary of the intent, and a nonce for one person. The client renders the summary
+//! itself, and accepts the challenge only if both texts are equal.
 //!
 //! This module has no authenticator and no screen. Its callers show the question, and let the person sign.
 
@@ -29,8 +29,8 @@ use redlatch_types::records::{
 use redlatch_types::{Bytes, Canonical, ChallengeId, Digest, EventId, IntentDigest, Scope, SubjectId};
 
 use super::{amendment, reason};
-use crate::client::request::Request;
-use crate::client::{Client, Signer, Stamp, random};
+use crate::client::request::RequestIdentity;
+use crate::client::{Client, Stamp, SubjectSigner, random};
 use crate::failure::{Failure, refused};
 use crate::in_force::InForce;
 use crate::intent::frozen::{fetch_intent, unexpected_answer};
@@ -42,12 +42,12 @@ const REQUEST_TTL_MS: u64 = 10 * 60 * 1_000;
 pub struct Person<'a> {
     name: SubjectId,
     client: &'a Client,
-    signer: Signer,
+    signer: SubjectSigner,
     in_force: InForce,
 }
 
 /// What one person is asked: a proven intent, and the journal's challenge about it.
-pub struct Question {
+pub struct ApprovalQuestion {
     /// Digest of the intent.
     pub digest: IntentDigest,
     /// The intent, from its proven freeze.
@@ -61,7 +61,7 @@ pub struct Question {
 
 /// A person's answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum ApprovalAnswer {
     /// The person approves.
     Approve,
     /// The person declines, with this reason.
@@ -70,7 +70,7 @@ pub enum Answer {
 
 /// What the journal knows after it has recorded an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Recorded {
+pub struct ApprovalTally {
     /// Number of persons who have approved.
     pub persons: u32,
     /// Number of persons who must approve.
@@ -124,14 +124,18 @@ impl<'a> Person<'a> {
     ///
     /// # Errors
     /// [`Failure`] if the person may not decide the intent, or if a proof or the text is wrong.
-    pub async fn question(&self, intent: IntentDigest, request: &Request) -> Result<Question, Failure> {
+    pub async fn question(&self, intent: IntentDigest, request: &RequestIdentity) -> Result<ApprovalQuestion, Failure> {
         let record = fetch_intent(self.client, intent).await?;
         self.open_challenge(intent, request).await?;
         self.opened_question(intent, record, request).await
     }
 
     /// The question whose challenge an earlier attempt with this request has opened.
-    pub(super) async fn earlier_question(&self, intent: IntentDigest, request: &Request) -> Result<Question, Failure> {
+    pub(super) async fn earlier_question(
+        &self,
+        intent: IntentDigest,
+        request: &RequestIdentity,
+    ) -> Result<ApprovalQuestion, Failure> {
         let record = fetch_intent(self.client, intent).await?;
         self.opened_question(intent, record, request).await
     }
@@ -145,12 +149,12 @@ impl<'a> Person<'a> {
         &self,
         event_id: Option<EventId>,
         digest: Digest,
-    ) -> Result<(Request, Option<Submitted>), Failure> {
+    ) -> Result<(RequestIdentity, Option<Submitted>), Failure> {
         self.client.request(&self.signer, event_id, digest).await
     }
 
     /// Asks the journal for a challenge for this person.
-    async fn open_challenge(&self, intent: IntentDigest, request: &Request) -> Result<(), Failure> {
+    async fn open_challenge(&self, intent: IntentDigest, request: &RequestIdentity) -> Result<(), Failure> {
         let question =
             ChallengeRequest { intent_digest: intent, approver_subject_id: self.name().clone(), nonce: random() };
         let open = |stamp: &Stamp| self.signer.challenge(stamp, request, &question);
@@ -166,10 +170,10 @@ impl<'a> Person<'a> {
         &self,
         digest: IntentDigest,
         intent: Intent,
-        request: &Request,
-    ) -> Result<Question, Failure> {
+        request: &RequestIdentity,
+    ) -> Result<ApprovalQuestion, Failure> {
         let origin = IndexKey::Origin(self.signer.subject.subject_id.clone(), request.event);
-        let (event, _) = self.client.proven(At::IndexKey(origin.to_bytes())).await?;
+        let (event, _) = self.client.proven_event(At::IndexKey(origin.to_bytes())).await?;
         let challenge = match event {
             Event::ChallengeIssued(id, challenge, _) if challenge.id() == id => *challenge,
             other => return Err(unexpected_answer(&other)),
@@ -183,7 +187,7 @@ impl<'a> Person<'a> {
         }
         let scope = *self.client.signed_status().await?.scope();
         let short_summary = amendment::short_summary(&intent, &self.in_force.constitution);
-        Ok(Question { digest, intent, challenge, short_summary, scope })
+        Ok(ApprovalQuestion { digest, intent, challenge, short_summary, scope })
     }
 
     /// Sends the signed answer to the leader.
@@ -192,19 +196,19 @@ impl<'a> Person<'a> {
     /// [`Failure`] if the journal refuses the answer, or if no leader answers in time.
     pub async fn send(
         &self,
-        question: &Question,
-        answer: &Answer,
+        question: &ApprovalQuestion,
+        answer: &ApprovalAnswer,
         key: &EnrolledKey,
         assertion: SoftAssertion,
         until: Monotonic,
-    ) -> Result<Recorded, Failure> {
+    ) -> Result<ApprovalTally, Failure> {
         let support = question.support(answer, key, assertion);
         match self.submit(support, until).await? {
             Ok(recorded) => Ok(recorded),
             // The leader has refused a retry, because this same decline has already ended the intent. Only the reply to
             // the first attempt was lost, so report success.
             Err(_) if self.has_ended(question.digest, answer).await => {
-                Ok(Recorded { persons: 0, required: self.required(), ended: true })
+                Ok(ApprovalTally { persons: 0, required: self.required(), ended: true })
             }
             Err(response) => Err(reason::failure(&response, &key.id())),
         }
@@ -215,17 +219,17 @@ impl<'a> Person<'a> {
         &self,
         support: Support,
         until: Monotonic,
-    ) -> Result<Result<Recorded, v1::SupportResponse>, Failure> {
+    ) -> Result<Result<ApprovalTally, v1::SupportResponse>, Failure> {
         let reply = self.client.nodes.support(support, time_left(until)).await?;
         if !reply.refusal.is_empty() {
             return Ok(Err(reply));
         }
-        Ok(Ok(Recorded { persons: reply.persons, required: reply.required, ended: reply.ended }))
+        Ok(Ok(ApprovalTally { persons: reply.persons, required: reply.required, ended: reply.ended }))
     }
 
     /// Whether `answer` is a decline, and the journal shows that exactly this decline has ended the intent.
-    async fn has_ended(&self, intent: IntentDigest, answer: &Answer) -> bool {
-        let Answer::Decline(given) = answer else {
+    async fn has_ended(&self, intent: IntentDigest, answer: &ApprovalAnswer) -> bool {
+        let ApprovalAnswer::Decline(given) = answer else {
             return false;
         };
         match self.find(&IndexKey::Ended(intent)).await {
@@ -249,9 +253,9 @@ impl<'a> Person<'a> {
     }
 }
 
-impl Question {
+impl ApprovalQuestion {
     /// The 32 bytes that the authenticator signs for this answer.
-    pub fn to_sign(&self, answer: &Answer) -> Digest {
+    pub fn to_sign(&self, answer: &ApprovalAnswer) -> Digest {
         let challenge = &self.challenge;
         let approval = webauthn::challenge(
             &self.scope,
@@ -261,17 +265,17 @@ impl Question {
             &challenge.approver_subject_id,
         );
         match answer {
-            Answer::Approve => approval,
-            Answer::Decline(reason) => webauthn::decline_challenge(&approval, reason),
+            ApprovalAnswer::Approve => approval,
+            ApprovalAnswer::Decline(reason) => webauthn::decline_challenge(&approval, reason),
         }
     }
 
     /// The signed answer, as the leader expects it.
-    pub(super) fn support(&self, answer: &Answer, key: &EnrolledKey, assertion: SoftAssertion) -> Support {
+    pub(super) fn support(&self, answer: &ApprovalAnswer, key: &EnrolledKey, assertion: SoftAssertion) -> Support {
         let assertion = record(self.challenge.id(), key, assertion);
         match answer {
-            Answer::Approve => Support::Approval(assertion.to_canonical()),
-            Answer::Decline(reason) => {
+            ApprovalAnswer::Approve => Support::Approval(assertion.to_canonical()),
+            ApprovalAnswer::Decline(reason) => {
                 let reason = reason.clone();
                 Support::Decline(HumanDecline { assertion, reason }.to_canonical())
             }

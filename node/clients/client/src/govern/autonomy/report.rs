@@ -1,8 +1,6 @@
 //! Builds the answer of `redlatch autonomy` from a ledger: who acts alone, what is missing, and the next command.
 //!
-//! A *row*, or standing, has the numbers of one subject for one action on one set of resources. So one grant can have
-//! several rows. A row is *proven* if it meets the evidence rule, and a proven reviewer is called *calibrated*.
-//! A *setback* is an event that lowers an agent by one tier.
+//! The answer has one row for each subject, action and set of resources, so one grant can have several rows.
 
 use redlatch_journal::authority::{Grant, IntentStage};
 use redlatch_journal::evidence::{self, Ledger, percent};
@@ -12,7 +10,7 @@ use redlatch_types::reach::Reach;
 use redlatch_types::records::{ActionPayload, CaseRole, EvidenceRequirements, Mode, RequiredMetrics, Tier};
 use redlatch_types::time::rfc3339;
 
-use crate::answer::{Autonomy, EvidenceRule, MetricSpec, Standing};
+use crate::answer::{AutonomyReport, AutonomyRow, EvidenceRuleView, MetricSpec};
 use crate::evidence::lack_of_runners;
 use crate::govern::propose::parse;
 use crate::in_force::InForce;
@@ -20,10 +18,10 @@ use crate::in_force::InForce;
 const PROMOTE: &str = "redlatch propose grant promote";
 
 /// The answer without an evidence rule.
-pub(super) fn unmeasured(rules: &InForce) -> Autonomy {
+pub(super) fn unmeasured(rules: &InForce) -> AutonomyReport {
     let hint = "not measured: the constitution has no evidence rule, so any file justifies a promotion. Cases count from \
                 the day of the rule: redlatch propose evidence";
-    Autonomy {
+    AutonomyReport {
         mode: rules.epoch.active_mode.to_string(),
         leaves: 0.into(),
         rule: None,
@@ -33,12 +31,12 @@ pub(super) fn unmeasured(rules: &InForce) -> Autonomy {
 }
 
 /// The numbers of all agents and reviewers after the leaves of a ledger. `None` without an evidence rule.
-pub fn report(ledger: &Ledger) -> Option<Autonomy> {
+pub fn report(ledger: &Ledger) -> Option<AutonomyReport> {
     let state = &ledger.state.authority;
     let rules = InForce::read(&view::in_force(state)?).ok()?;
     let mut rows = ledger.cases.standings(state);
     // Drop the rows without a grant in the realm of an effector, because nothing can land there.
-    rows.retain(|it| it.grant.is_some() || rules.effector_address(&it.resources.repository).is_none());
+    rows.retain(|row| row.grant.is_some() || rules.effector_address(&row.resources.repository).is_none());
     // A hint if a change of the mode is decided, and only waits for its delay to pass.
     let delayed_mode = state.unfinished_intents().find_map(|(_, live)| {
         let ActionPayload::ModeActivate(activation) = &live.intent.payload else {
@@ -60,7 +58,7 @@ pub fn report(ledger: &Ledger) -> Option<Autonomy> {
     let stop_hint = (!rules.grounds.is_empty()).then(|| {
         "nothing rises during a stop. redlatch red show has the cause, and this ends it: redlatch propose reset --cause TEXT".to_owned()
     });
-    let context = Context {
+    let context = RowContext {
         ledger,
         rules: &rules,
         rule: state.evidence_rule()?,
@@ -78,11 +76,11 @@ pub fn report(ledger: &Ledger) -> Option<Autonomy> {
     hints.extend(ledger.cases.false_reports.last().map(|(position, runner)| {
         format!("the measurement of {runner} in leaf {position} does not follow from the journal")
     }));
-    Some(Autonomy {
+    Some(AutonomyReport {
         mode: rules.epoch.active_mode.to_string(),
         leaves: ledger.size().into(),
         rule: Some(rule_answer(context.rule)),
-        standings: rows.iter().map(|it| context.standing(it)).collect(),
+        standings: rows.iter().map(|it| context.row_answer(it)).collect(),
         hints,
     })
 }
@@ -92,15 +90,15 @@ fn demotion_hints(ledger: &Ledger) -> Vec<String> {
     let state = &ledger.state.authority;
     let setbacks = ledger.cases.due_setbacks(state);
     let due = ledger.cases.demotions(state).into_keys().map(|agent| {
-        let cause = setbacks.get(&agent).map_or_else(|| "has too many errors".to_owned(), |it| format!("loses a tier, because {it}"));
+        let cause = setbacks.get(&agent).map_or_else(|| "has too many errors".to_owned(), |setback| format!("loses a tier, because {setback}"));
         format!("{agent} {cause}. If no stop follows within a minute, check the runners and the sentinel's signal, and run redlatch propose grant demote")
     });
     let demoted = ledger.cases.served_setbacks().into_iter();
-    due.chain(demoted.map(|(agent, it)| format!("{agent} has lost a tier, because {it}"))).collect()
+    due.chain(demoted.map(|(agent, setback)| format!("{agent} has lost a tier, because {setback}"))).collect()
 }
 
 /// What is needed to describe one row.
-struct Context<'a> {
+struct RowContext<'a> {
     ledger: &'a Ledger,
     rules: &'a InForce,
     rule: &'a EvidenceRequirements,
@@ -113,12 +111,12 @@ struct Context<'a> {
     needs_drill: bool,
 }
 
-impl Context<'_> {
-    fn standing(&self, row: &evidence::Standing) -> Standing {
+impl RowContext<'_> {
+    fn row_answer(&self, row: &evidence::Standing) -> AutonomyRow {
         let grant = row.grant.as_ref().map(|it| &it.grant);
         let counts = &row.counts;
         let mut missing = Vec::from_iter(row.missing.iter().map(ToString::to_string));
-        if grant.is_some_and(|it| !it.delegate_subject_ids.is_empty()) {
+        if grant.is_some_and(|grant| !grant.delegate_subject_ids.is_empty()) {
             missing.push("a grant without delegates".to_owned());
         }
         let proven = missing.is_empty();
@@ -131,8 +129,8 @@ impl Context<'_> {
             (_, Ok(canary_note)) => (true, format!("acts alone{canary_note}, but is not proven")),
         };
         let (next_tier, lacks) =
-            grant.and_then(|it| self.ledger.cases.next_tier(&self.ledger.state.authority, it)).unzip();
-        Standing {
+            grant.and_then(|grant| self.ledger.cases.next_tier(&self.ledger.state.authority, grant)).unzip();
+        AutonomyRow {
             subject: row.subject.to_string(),
             role: row.role.to_string(),
             grant: grant.map(|it| it.id().to_string()),
@@ -155,7 +153,7 @@ impl Context<'_> {
             missing,
             next_tier: next_tier.map(|it| it.to_string()),
             next_tier_lacks: lacks.iter().flatten().map(ToString::to_string).collect(),
-            next: self.next(row).filter(|_| self.may_propose),
+            next: self.next_command(row).filter(|_| self.may_propose),
         }
     }
 
@@ -189,13 +187,13 @@ impl Context<'_> {
         } else if !self.rules.allows_more(grant, self.now) {
             Err("its grant has expired or is used up".to_owned())
         } else {
-            Ok(canary.map_or_else(String::new, |it| format!(" in its canary ({} left)", it.actions_left)))
+            Ok(canary.map_or_else(String::new, |canary| format!(" in its canary ({} left)", canary.actions_left)))
         }
     }
 
-    /// The command that brings the row's subject closer to acting alone or, for a reviewer, to being calibrated. `None`
+    /// The command that brings the row's subject closer to acting alone or, for a reviewer, to meeting the rule. `None`
     /// if no command helps now.
-    fn next(&self, row: &evidence::Standing) -> Option<String> {
+    fn next_command(&self, row: &evidence::Standing) -> Option<String> {
         if row.role == CaseRole::Reviewer {
             return (!self.rule.hides_verdicts && !row.missing.is_empty())
                 .then(|| "redlatch propose evidence --hide-verdicts".to_owned());
@@ -205,9 +203,9 @@ impl Context<'_> {
         let is_usable = |it: &Grant| it.grant.mode >= mode;
         // A grant for a high enough mode can be advanced. Otherwise the agent needs a new grant, with these options.
         let (risks, resources) = match &row.grant {
-            Some(it) if is_usable(it) => return self.next_of_grant(it, tier),
-            Some(it) => (
-                String::from_iter(it.grant.risk_domains.iter().map(|risk| format!(" --risk {risk}"))),
+            Some(stored) if is_usable(stored) => return self.next_command_for_grant(stored, tier),
+            Some(stored) => (
+                String::from_iter(stored.grant.risk_domains.iter().map(|risk| format!(" --risk {risk}"))),
                 parse::written(&row.resources),
             ),
             None => (" --risk low".to_owned(), format!("{}:refs/heads/", row.resources.repository)),
@@ -217,7 +215,8 @@ impl Context<'_> {
                 && other.grant.as_ref().is_some_and(is_usable)
         });
         // The reader pastes the command into a shell, so use a placeholder if the resources have special characters.
-        let is_plain = resources.chars().all(|it| it.is_ascii_alphanumeric() || ":/._-".contains(it));
+        let is_plain =
+            resources.chars().all(|character| character.is_ascii_alphanumeric() || ":/._-".contains(character));
         let resources = if is_plain { &resources } else { "RESOURCES" };
         (!has_other_usable_grant).then(|| {
             format!(
@@ -231,9 +230,9 @@ impl Context<'_> {
     /// possible now.
     ///
     /// The steps are, in this order: restore a tier that a reset has lowered, promote the grant towards `tier`, renew
-    /// an ended grant, and raise the organism's mode to the grant's mode. Most steps need all rows of the grant to be
-    /// proven.
-    fn next_of_grant(&self, stored: &Grant, tier: Tier) -> Option<String> {
+    /// an ended grant, and raise the organism's mode to the grant's mode. Most steps need all rows of the grant to
+    /// meet the evidence rule.
+    fn next_command_for_grant(&self, stored: &Grant, tier: Tier) -> Option<String> {
         let grant = &stored.grant;
         let mut grant_rows = self.rows.iter().filter(|it| it.grant.as_ref() == Some(stored));
         let is_proven = grant_rows.all(|it| it.missing.is_empty()) && grant.delegate_subject_ids.is_empty();
@@ -259,7 +258,7 @@ impl Context<'_> {
         } else if has_ended {
             Some(format!("redlatch propose grant renew {name}"))
         } else {
-            let has_reviewer = self.rows.iter().any(|it| it.role == CaseRole::Reviewer && it.missing.is_empty());
+            let has_reviewer = self.rows.iter().any(|row| row.role == CaseRole::Reviewer && row.missing.is_empty());
             let may_rise =
                 grant.mode > self.rules.epoch.active_mode && (grant.mode < Mode::FullAutonomy || has_reviewer);
             // Before the mode can rise, the root may have to allow it, and a drill may be needed. Suggest the root's
@@ -271,8 +270,8 @@ impl Context<'_> {
     }
 }
 
-fn rule_answer(rule: &EvidenceRequirements) -> EvidenceRule {
-    EvidenceRule {
+fn rule_answer(rule: &EvidenceRequirements) -> EvidenceRuleView {
+    EvidenceRuleView {
         runners: rule.runners.iter().map(ToString::to_string).collect(),
         reviewers: rule.reviewers.iter().map(ToString::to_string).collect(),
         hides_verdicts: rule.hides_verdicts,

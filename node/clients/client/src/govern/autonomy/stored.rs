@@ -1,12 +1,12 @@
-//! Stores a proven count in the client's state folder, so that the next process reads only new leaves. A *count* is the
-//! ledger that results from replaying the journal up to some leaf. The file has three parts:
+//! Stores a proven ledger in the client's state folder, so that the next process reads only new leaves. The file has
+//! three parts:
 //!
 //! ```text
-//!   SHA-256 of the rest │ a line with build, organism and history │ the ledger, with the Merkle frontier of its head
+//!   SHA-256 of the rest │ a line with build, organism and history │ the ledger, with its Merkle frontier
 //! ```
 //!
-//! A signed head proves which leaves were counted, but not that the stored numbers are right. So the file is used only
-//! by the executable that wrote it, and only in a folder that no other account can write.
+//! A signed tree head proves which leaves were counted, but not that the stored numbers are right. So the file is used
+//! only by the executable that wrote it, and only in a folder that no other account can write.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -18,39 +18,38 @@ use redlatch_types::Digest;
 
 /// Name of the file in the state folder.
 const FILE: &str = "count";
-/// The count is stored again whenever it passes a multiple of this many leaves.
+/// The ledger is stored again whenever it passes a multiple of this many leaves.
 const STORE_EVERY_LEAVES: u64 = 256;
 
-/// The file of a count.
-pub(super) struct StoredCount {
+pub(super) struct StoredLedger {
     path: PathBuf,
     /// The line with build, organism and history. A file with another line is ignored.
     label: String,
 }
 
-/// Whether to store a count that has grown from `first` to `size` leaves.
+/// Whether to store a ledger that has grown from `first` to `size` leaves.
 pub(super) fn is_due(first: u64, size: u64) -> bool {
     first == 0 || first / STORE_EVERY_LEAVES != size / STORE_EVERY_LEAVES
 }
 
-impl StoredCount {
+impl StoredLedger {
     /// Locates the file in `folder`, without reading it. `journal` names organism and history. Returns `None` if the
     /// folder is not set, if another account can write it, or if the build is unknown.
-    pub(super) fn open(folder: &Path, journal: &str) -> Option<StoredCount> {
-        StoredCount::of_build(folder, journal, build_id().parse().ok()?)
+    pub(super) fn open(folder: &Path, journal: &str) -> Option<StoredLedger> {
+        StoredLedger::of_build(folder, journal, build_id().parse().ok()?)
     }
 
-    fn of_build(folder: &Path, journal: &str, build: Digest) -> Option<StoredCount> {
+    fn of_build(folder: &Path, journal: &str, build: Digest) -> Option<StoredLedger> {
         // Create the folder only inside a folder of this account. If the superuser created it for another account, that
         // account would be locked out.
         if !folder.exists() && is_own(folder.parent()?) {
             file::create_private_folder(folder).ok()?;
         }
-        is_own(folder).then(|| StoredCount { path: folder.join(FILE), label: format!("{build} {journal}\n") })
+        is_own(folder).then(|| StoredLedger { path: folder.join(FILE), label: format!("{build} {journal}\n") })
     }
 
     /// Returns `None` if the file is missing or damaged, or has another label. The caller must prove the ledger by a
-    /// fresh head.
+    /// fresh tree head.
     pub(super) fn read(&self) -> Option<Ledger> {
         let bytes = file::read_if_exists(&self.path).ok()??;
         let (digest, rest) = bytes.split_first_chunk()?;
@@ -69,7 +68,9 @@ impl StoredCount {
 
 /// Whether only this account can write the folder.
 fn is_own(folder: &Path) -> bool {
-    folder.metadata().is_ok_and(|it| it.uid() == rustix::process::geteuid().as_raw() && it.mode() & 0o022 == 0)
+    folder
+        .metadata()
+        .is_ok_and(|metadata| metadata.uid() == rustix::process::geteuid().as_raw() && metadata.mode() & 0o022 == 0)
 }
 
 #[cfg(test)]
@@ -100,7 +101,7 @@ mod tests {
     #[test]
     fn ignores_a_damaged_or_foreign_count() {
         let folder = tempfile::Builder::new().permissions(Permissions::from_mode(0o700)).tempdir().unwrap();
-        let open = |journal, build| StoredCount::of_build(folder.path(), journal, Digest([build; 32]));
+        let open = |journal, build| StoredLedger::of_build(folder.path(), journal, Digest([build; 32]));
         let is_used = |journal, build| open(journal, build).and_then(|it| it.read()).is_some();
         let stored = open("a/1", 1).unwrap();
         stored.write(&Ledger::default().to_bytes()).unwrap();
@@ -119,7 +120,7 @@ mod tests {
         assert!(is_used("a/1", 1));
         fs::set_permissions(folder.path(), Permissions::from_mode(0o770)).unwrap();
         assert!(!is_used("a/1", 1));
-        assert!(StoredCount::of_build(Path::new(""), "a/1", Digest([1; 32])).is_none());
+        assert!(StoredLedger::of_build(Path::new(""), "a/1", Digest([1; 32])).is_none());
     }
 
     #[test]

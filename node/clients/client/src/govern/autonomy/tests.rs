@@ -4,11 +4,11 @@ use redlatch_kit::{MAIN, MEASURERS, NO_COMMIT, World};
 use redlatch_types::records::{Mode, ReviewVerdict, Tier};
 
 use super::report;
-use crate::answer::Standing;
+use crate::answer::AutonomyRow;
 use crate::progress::Reporter;
 use crate::snapshot::{tests::saved, verify};
 
-fn standing(world: &World, subject: &str) -> Standing {
+fn standing(world: &World, subject: &str) -> AutonomyRow {
     let all = report(&world.ledger()).expect("a rule").standings;
     all.into_iter().find(|it| it.subject == subject).expect("measured")
 }

@@ -10,7 +10,7 @@ use redlatch_types::records::FeatureSupport;
 use redlatch_types::{Envelope, Refusal};
 
 use super::{scopes, upgrade};
-use crate::answer::Level;
+use crate::answer::RaisedLevel;
 use crate::client::Client;
 use crate::failure::{Failure, refused, unexpected_answer};
 
@@ -19,7 +19,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if a node does not answer, or if the nodes run different builds.
-    pub async fn raise_level(&self) -> Result<Level, Failure> {
+    pub async fn raise_level(&self) -> Result<RaisedLevel, Failure> {
         let client = &self.for_call().await?;
         let in_force = client.in_force().await?;
         let mut supports = Vec::new();
@@ -64,6 +64,6 @@ impl Client {
             Accepted::FeatureLevelRaised(level) => level,
             other => return Err(unexpected_answer(&other)),
         };
-        Ok(Level { feature_level: level.into() })
+        Ok(RaisedLevel { feature_level: level.into() })
     }
 }

@@ -21,13 +21,13 @@ pub(super) fn obstacles(rules: &InForce) -> Vec<String> {
     let mut realms = BTreeSet::from_iter(rules.realms_without_approvers());
     // The new level also restricts which passkeys may decide changes to the organism.
     let are_enough = |level| {
-        let able = key_holders(rules).filter(|it| has_governing_key(rules, it, level));
+        let able = key_holders(rules).filter(|person| has_governing_key(rules, person, level));
         able.count() as u64 >= rules.constitution.human_approvals_required.max(1)
     };
     if are_enough(rules.feature_level) && !are_enough(TEAM_LEVEL) {
         realms.extend(Name::new(ORGANISM_REALM).ok());
     }
-    realms.iter().map(|it| format!("at level {TEAM_LEVEL}, too few persons could approve in {it}")).collect()
+    realms.iter().map(|realm| format!("at level {TEAM_LEVEL}, too few persons could approve in {realm}")).collect()
 }
 
 /// Suggests a command for each person who lacks a scope.
@@ -64,14 +64,14 @@ fn key_holders(rules: &InForce) -> impl Iterator<Item = &ClientIdentity> {
     let holders =
         BTreeSet::from_iter(rules.human_keys.iter().filter(|it| rules.is_usable(it)).map(|it| &it.subject_id));
     let enrolled = rules.subjects.iter().filter(|it| it.revoked_at.is_none());
-    enrolled.filter(move |it| *it.person() == it.subject_id && holders.contains(&it.subject_id))
+    enrolled.filter(move |subject| *subject.person() == subject.subject_id && holders.contains(&subject.subject_id))
 }
 
 /// Whether the person has a key that may approve a reset at this feature level.
 fn has_governing_key(rules: &InForce, person: &ClientIdentity, level: u64) -> bool {
     let may_reset =
         |key: &EnrolledKey| rules.constitution.lets_decide(key, ActionClass::ResetFrozen, &rules.kernel, level);
-    rules.human_keys.iter().any(|it| it.subject_id == person.subject_id && rules.is_usable(it) && may_reset(it))
+    rules.human_keys.iter().any(|key| key.subject_id == person.subject_id && rules.is_usable(key) && may_reset(key))
 }
 
 #[cfg(test)]

@@ -1,8 +1,7 @@
 //! `redlatch upgrade check`: reports the progress of an upgrade of redlatch itself.
 //!
-//! The command asks each node and verifier, the sentinel and the actuator for its *build*, the hash of its executable.
-//! It then lists the *obstacles* that prevent raising the feature level, and names the next step. The target is
-//! `LATEST_LEVEL`, the highest feature level that this tool supports.
+//! The command asks each node and verifier, the sentinel and the actuator for the hash of its executable. It then lists
+//! what prevents raising the feature level to this tool's `LATEST_LEVEL`, and names the next step.
 
 use std::time::Duration;
 
@@ -16,7 +15,7 @@ use redlatch_types::limits::LATEST_LEVEL;
 use redlatch_types::records::{AllowedBuilds, CheckRule, PinnedParty, RosterNode, TestProtection};
 
 use super::scopes;
-use crate::answer::{PartyBuild, ReleasedBuilds, Upgrade};
+use crate::answer::{PartyBuild, ReleasedBuilds, UpgradeReport};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::in_force::InForce;
@@ -24,14 +23,26 @@ use crate::in_force::InForce;
 /// Timeout for one party.
 const PARTY_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A party's answer: its build id, its highest feature level, and a note on how it differs from its pins. The note is
-/// empty if nothing differs. The error says why the party does not answer.
-type Answer = Result<(String, u64, String), String>;
+#[derive(Default)]
+struct ReportedBuild {
+    build_id: String,
+    supported_level: u64,
+    /// How the party differs from its pins, or empty.
+    note: String,
+}
+
+/// The error says why the party does not answer.
+type BuildReply = Result<ReportedBuild, String>;
+
+struct ReleaseMismatch {
+    obstacle: String,
+    remedy: String,
+}
 
 impl Client {
     /// Asks every node and verifier, the sentinel and the actuator what they run. With a `release`, each party and
     /// package that differs from it is an obstacle too.
-    pub async fn check_upgrade(&self, release: Option<ReleasedBuilds>) -> Result<Upgrade, Failure> {
+    pub async fn check_upgrade(&self, release: Option<ReleasedBuilds>) -> Result<UpgradeReport, Failure> {
         let client = &self.for_call().await?;
         let (in_force, parties) = futures::join!(client.in_force(), builds(client));
         let in_force = in_force?;
@@ -52,7 +63,7 @@ impl Client {
 ///
 /// They come before any installation, because new nodes hold the organism until its level is raised. Only the repair of
 /// a faulty party comes earlier, because persons may need that party to decide.
-fn with_raise_obstacles(mut upgrade: Upgrade, rules: &InForce) -> Upgrade {
+fn with_raise_obstacles(mut upgrade: UpgradeReport, rules: &InForce) -> UpgradeReport {
     upgrade.raise_obstacles = scopes::obstacles(rules);
     let mut step = "run the suggested commands of redlatch upgrade check, and have each one approved";
     if rules.feature_level < LATEST_LEVEL && !rules.grounds.is_empty() {
@@ -66,7 +77,7 @@ fn with_raise_obstacles(mut upgrade: Upgrade, rules: &InForce) -> Upgrade {
     upgrade
 }
 
-fn has_faulty_party(upgrade: &Upgrade) -> bool {
+fn has_faulty_party(upgrade: &UpgradeReport) -> bool {
     upgrade.parties.iter().any(|it| !it.note.is_empty())
 }
 
@@ -82,10 +93,11 @@ fn report_suggestion(check: &CheckRule) -> Option<String> {
 /// What each party runs, in the order in which they are upgraded.
 pub(super) async fn builds(client: &Client) -> Vec<PartyBuild> {
     let roster = client.rosters().roster();
-    let nodes = roster.nodes.iter().map(async |it| party(format!("node/{}", it.name), ask_node(client, it).await));
-    let verifiers = roster.verifiers.iter().map(async |it| {
-        let name = it.verifier_id.as_str();
-        party(format!("verifier/{name}"), ask_verifier(client, name).await)
+    let nodes =
+        roster.nodes.iter().map(async |node| party_build(format!("node/{}", node.name), ask_node(client, node).await));
+    let verifiers = roster.verifiers.iter().map(async |verifier| {
+        let name = verifier.verifier_id.as_str();
+        party_build(format!("verifier/{name}"), ask_verifier(client, name).await)
     });
     let (nodes, verifiers, actuator, sentinel) = futures::join!(
         join_all(nodes),
@@ -94,44 +106,52 @@ pub(super) async fn builds(client: &Client) -> Vec<PartyBuild> {
         ask_pinned(client, &roster.sentinel, client.sentinel()),
     );
     let pinned = [
-        party(format!("actuator/{}", roster.actuator.name), actuator),
-        party(format!("sentinel/{}", roster.sentinel.name), sentinel),
+        party_build(format!("actuator/{}", roster.actuator.name), actuator),
+        party_build(format!("sentinel/{}", roster.sentinel.name), sentinel),
     ];
     nodes.into_iter().chain(verifiers).chain(pinned).collect()
 }
 
-fn party(party: String, answer: Answer) -> PartyBuild {
+fn party_build(party: String, answer: BuildReply) -> PartyBuild {
     let (build_id, supported_level, note) = match answer {
-        Ok((build_id, level, note)) => (build_id, Some(level.into()), note),
+        Ok(ReportedBuild { build_id, supported_level, note }) => (build_id, Some(supported_level.into()), note),
         Err(why) => (String::new(), None, format!("does not answer: {why}")),
     };
     PartyBuild { party, build_id, supported_level, note }
 }
 
-async fn ask_node(client: &Client, node: &RosterNode) -> Answer {
+async fn ask_node(client: &Client, node: &RosterNode) -> BuildReply {
     let nodes = client.node_of_roster(node).map_err(|it| it.text)?;
     let status = nodes.cluster(node.name.as_str(), PARTY_TIMEOUT).await.map_err(|it| it.to_string())?;
-    Ok((status.build_id, status.supported_level, String::new()))
+    Ok(ReportedBuild { build_id: status.build_id, supported_level: status.supported_level, note: String::new() })
 }
 
-async fn ask_verifier(client: &Client, name: &str) -> Answer {
+async fn ask_verifier(client: &Client, name: &str) -> BuildReply {
     let link = client.verifier(name).map_err(|it| it.text)?;
     let mut verifier = VerifierClient::with_interceptor(link.channel(), link.interceptor());
     let answer = world::timeout(PARTY_TIMEOUT, verifier.last(v1::LastRequest {})).await;
     match answer.map_err(|late| late.to_string())? {
-        Ok(answer) => Ok((answer.get_ref().build_id.clone(), answer.get_ref().supported_level, String::new())),
+        Ok(answer) => Ok(ReportedBuild {
+            build_id: answer.get_ref().build_id.clone(),
+            supported_level: answer.get_ref().supported_level,
+            note: String::new(),
+        }),
         // A verifier of the first release does not know this call. Report an empty build id and level 0.
-        Err(status) if status.code() == tonic::Code::Unimplemented => Ok(Default::default()),
+        Err(status) if status.code() == tonic::Code::Unimplemented => Ok(ReportedBuild::default()),
         Err(status) => Err(status_text(&status)),
     }
 }
 
 /// Asks the sentinel or the actuator, and compares what it runs with its pins in the roster.
-async fn ask_pinned(client: &Client, pins: &PinnedParty, link: Result<Link, Failure>) -> Answer {
+async fn ask_pinned(client: &Client, pins: &PinnedParty, link: Result<Link, Failure>) -> BuildReply {
     let info = meet(&link.map_err(|it| it.text)?, None, PARTY_TIMEOUT).await?;
     let difference = info.runs_as.check(pins, client.genesis.kind).err();
-    let note = difference.map(|it| format!("differs from its pins: {it}"));
-    Ok((info.runs_as.build.to_string(), info.supported_level, note.unwrap_or_default()))
+    let note = difference.map(|difference| format!("differs from its pins: {difference}"));
+    Ok(ReportedBuild {
+        build_id: info.runs_as.build.to_string(),
+        supported_level: info.supported_level,
+        note: note.unwrap_or_default(),
+    })
 }
 
 /// The parties that answer, but whose builds do not support this feature level.
@@ -140,11 +160,11 @@ pub(super) fn behind(parties: &[PartyBuild], level: u64) -> impl Iterator<Item =
 }
 
 /// Derives the obstacles and the next step from the parties' answers. `listed` has the roster's approved builds.
-fn judge(feature_level: u64, listed: &AllowedBuilds, parties: Vec<PartyBuild>) -> Upgrade {
-    let troubled: Vec<&PartyBuild> = parties.iter().filter(|it| !it.note.is_empty()).collect();
+fn judge(feature_level: u64, listed: &AllowedBuilds, parties: Vec<PartyBuild>) -> UpgradeReport {
+    let faulty: Vec<&PartyBuild> = parties.iter().filter(|it| !it.note.is_empty()).collect();
     let outdated: Vec<&PartyBuild> = behind(&parties, LATEST_LEVEL).collect();
-    let next = match (troubled.first(), outdated.first()) {
-        // Repair a troubled party first. Restarting another party during that outage could cost the majority.
+    let next = match (faulty.first(), outdated.first()) {
+        // Repair a faulty party first. Restarting another party during that outage could cost the majority.
         (Some(first), _) => format!("restart nothing else; run redlatch doctor on the host of {}", first.party),
         (None, Some(first)) => installation_step(first),
         (None, None) if feature_level < LATEST_LEVEL => String::from(
@@ -153,15 +173,15 @@ fn judge(feature_level: u64, listed: &AllowedBuilds, parties: Vec<PartyBuild>) -
         ),
         (None, None) => "nothing: every party supports the level of this tool, and it is in force".to_owned(),
     };
-    let troubles = troubled.iter().map(|it| format!("{} {}", it.party, it.note));
-    let outdated = outdated.iter().map(|it| format!("{} runs a build below level {LATEST_LEVEL}", it.party));
-    Upgrade {
+    let faults = faulty.iter().map(|party| format!("{} {}", party.party, party.note));
+    let outdated = outdated.iter().map(|party| format!("{} runs a build below level {LATEST_LEVEL}", party.party));
+    UpgradeReport {
         feature_level: feature_level.into(),
         supported_level: LATEST_LEVEL.into(),
         node_builds: listed.nodes.iter().map(ToString::to_string).collect(),
         verifier_builds: listed.verifiers.iter().map(ToString::to_string).collect(),
         service_builds: listed.services.iter().map(ToString::to_string).collect(),
-        obstacles: troubles.chain(outdated).collect(),
+        obstacles: faults.chain(outdated).collect(),
         raise_obstacles: Vec::new(),
         next,
         parties,
@@ -186,33 +206,41 @@ fn installation_step(party: &PartyBuild) -> String {
 }
 
 /// Adds an obstacle for each package, list of builds and party that does not match the release.
-fn compare(mut upgrade: Upgrade, release: ReleasedBuilds) -> Upgrade {
-    // Each item is an obstacle, and the step that removes it.
-    let mut found = Vec::new();
+fn compare(mut upgrade: UpgradeReport, release: ReleasedBuilds) -> UpgradeReport {
+    let mut mismatches = Vec::new();
     for name in release.differing_packages.iter().flatten() {
         let step = "install nothing; take the packages from the release's folder `files`";
-        found.push((format!("the package {name} is not that of the release"), step.to_owned()));
+        mismatches.push(ReleaseMismatch {
+            obstacle: format!("the package {name} is not that of the release"),
+            remedy: step.to_owned(),
+        });
     }
     let services = ReleasedBuilds::SERVICES.into_iter().filter(|it| !release.of_role(it).is_empty());
     let lists = [("node", &upgrade.node_builds), ("verifier", &upgrade.verifier_builds)];
     for (role, listed) in lists.into_iter().chain(services.map(|it| (it, &upgrade.service_builds))) {
         if !listed.is_empty() && !release.of_role(role).iter().any(|it| listed.contains(it)) {
             let step = "run redlatch propose builds with the same --release, and let persons approve";
-            found.push((format!("the roster does not list the released build for {role}s"), step.to_owned()));
+            mismatches.push(ReleaseMismatch {
+                obstacle: format!("the roster does not list the released build for {role}s"),
+                remedy: step.to_owned(),
+            });
         }
     }
     let answering = upgrade.parties.iter().filter(|it| it.supported_level.is_some());
-    for party in answering.filter(|it| !release.of_role(role(it)).contains(&it.build_id)) {
-        found.push((format!("{} runs a build that is not in the release", party.party), installation_step(party)));
+    for party in answering.filter(|party| !release.of_role(role(party)).contains(&party.build_id)) {
+        mismatches.push(ReleaseMismatch {
+            obstacle: format!("{} runs a build that is not in the release", party.party),
+            remedy: installation_step(party),
+        });
     }
     // The repair of a faulty party stays the first step.
     if !has_faulty_party(&upgrade)
-        && let Some((_, step)) = found.first()
+        && let Some(first) = mismatches.first()
     {
-        upgrade.next.clone_from(step);
+        upgrade.next.clone_from(&first.remedy);
     }
-    upgrade.obstacles.extend(found.into_iter().map(|(obstacle, _)| obstacle));
-    Upgrade { release: Some(release), ..upgrade }
+    upgrade.obstacles.extend(mismatches.into_iter().map(|mismatch| mismatch.obstacle));
+    UpgradeReport { release: Some(release), ..upgrade }
 }
 
 #[cfg(test)]
@@ -224,7 +252,10 @@ mod tests {
     use super::*;
 
     fn running(name: &str, level: u64) -> PartyBuild {
-        party(name.to_owned(), Ok(("ab".repeat(32), level, String::new())))
+        party_build(
+            name.to_owned(),
+            Ok(ReportedBuild { build_id: "ab".repeat(32), supported_level: level, note: String::new() }),
+        )
     }
 
     #[test]
@@ -242,7 +273,7 @@ mod tests {
         // A released program does not count for another role.
         let other = || running("verifier/v1", LATEST_LEVEL);
         for (upgrade, obstacles, next) in [
-            (compared(&["a.deb"], 0, party("node/n1".to_owned(), Err(String::new()))), 3, "restart nothing"),
+            (compared(&["a.deb"], 0, party_build("node/n1".to_owned(), Err(String::new()))), 3, "restart nothing"),
             (compared(&["a.deb"], 0, other()), 3, "install nothing"),
             (compared(&[], 0, other()), 2, "run redlatch propose builds"),
             (compared(&[], 0xab, other()), 1, "install the new package on the host of verifier/v1"),
@@ -267,7 +298,7 @@ mod tests {
         let upgrade = check(&rules, running("node/n1", LATEST_LEVEL));
         assert!(upgrade.next.contains("redlatch propose reset") && upgrade.obstacles[0].contains("a stop"));
         assert_eq!(upgrade.obstacles, upgrade.raise_obstacles);
-        assert!(check(&rules, party("node/n1".to_owned(), Err(String::new()))).next.contains("doctor"));
+        assert!(check(&rules, party_build("node/n1".to_owned(), Err(String::new()))).next.contains("doctor"));
 
         rules.feature_level = LATEST_LEVEL;
         assert_eq!(check(&rules, running("node/n1", LATEST_LEVEL)).obstacles, [""; 0], "no raise is left");
@@ -277,7 +308,7 @@ mod tests {
     fn names_one_step_after_the_other() {
         let next = |level, parties| judge(level, &AllowedBuilds::default(), parties).next;
         let (new, old) = (LATEST_LEVEL, 0);
-        let silent = party("node/n3".to_owned(), Err("refused".to_owned()));
+        let silent = party_build("node/n3".to_owned(), Err("refused".to_owned()));
         assert!(next(8, vec![running("node/n1", old), silent]).ends_with("doctor on the host of node/n3"));
         assert!(next(8, vec![running("node/n1", new), running("node/n2", old)]).contains("host of node/n2"));
         assert!(next(8, vec![running("sentinel/s", old)]).contains("root draft"));

@@ -9,7 +9,7 @@ use redlatch_types::records::{ActionPayload, BlockPayload, GitRef, RepositoryBlo
 
 use super::check::{Check, check_usable, completed};
 use super::{parse, text};
-use crate::client::request::Content;
+use crate::client::request::RequestContent;
 use crate::failure::Failure;
 use crate::git::full_ref;
 use crate::in_force::InForce;
@@ -17,7 +17,7 @@ use crate::progress::Reporter;
 
 /// A named part of a repository, with the checks that a landing needs if it touches that part.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Block {
+pub struct BlockDefinition {
     /// The repository. Not needed if the organism has only one.
     pub repository: Option<Name>,
     /// Name of the block.
@@ -33,9 +33,9 @@ pub struct Block {
     pub risk: Option<RiskClass>,
 }
 
-impl Block {
-    pub(super) fn content(&self) -> Content {
-        Content::of("block ratify")
+impl BlockDefinition {
+    pub(super) fn content(&self) -> RequestContent {
+        RequestContent::of("block ratify")
             .texts("repository", self.repository.as_slice())
             .text("name", &self.name)
             .text("branch", &self.branch)
@@ -58,11 +58,11 @@ impl Block {
             reporter.notice("warning: the branch has no check of its own, so every landing needs the checks of all blocks: see redlatch propose check");
         }
 
-        let checks = self.checks.iter().map(|it| {
+        let checks = self.checks.iter().map(|typed| {
             let check = Check {
                 repository: branch.repository.to_string(),
-                name: format!("{}/{}", self.name, it.name),
-                ..it.clone()
+                name: format!("{}/{}", self.name, typed.name),
+                ..typed.clone()
             };
             completed(check, in_force)
         });

@@ -1,8 +1,7 @@
 //! Proposes the builds that nodes, verifiers and other services should run, for `redlatch propose builds`.
 //!
-//! A *build* is an executable, identified by its SHA-256. The roster has a list of builds for each of three *roles*:
-//! nodes, verifiers and services. An empty list allows every build. Otherwise an unlisted build raises an alarm or is
-//! refused, depending on the boot policy.
+//! The roster lists the SHA-256 of the allowed executables for nodes, for verifiers and for services. An empty list
+//! allows every build. Otherwise an unlisted build raises an alarm or is refused, depending on the boot policy.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -17,19 +16,19 @@ use redlatch_types::records::{ActionPayload, AllowedBuilds, RosterPayload};
 
 use crate::answer::{PartyBuild, ReleasedBuilds};
 use crate::client::Client;
-use crate::client::request::Content;
+use crate::client::request::RequestContent;
 use crate::failure::Failure;
 use crate::in_force::InForce;
 
 /// A change of the roster's lists of builds. A role without an entry keeps its list.
 #[derive(Clone, Debug, Default)]
-pub struct Builds {
+pub struct BuildListChange {
     /// The builds to add for nodes.
-    pub nodes: Vec<Build>,
+    pub nodes: Vec<BuildArgument>,
     /// The builds to add for verifiers.
-    pub verifiers: Vec<Build>,
+    pub verifiers: Vec<BuildArgument>,
     /// The builds to add for gates, effectors, runners and brains.
-    pub services: Vec<Build>,
+    pub services: Vec<BuildArgument>,
     /// Whether these builds replace the listed builds of their role. Otherwise they are added to the list.
     pub only: bool,
     /// Whether these builds come from a release. If so, and `only` is off, the first list for nodes or verifiers also
@@ -37,56 +36,58 @@ pub struct Builds {
     pub is_release: bool,
 }
 
-/// One entry of [`Builds`].
+/// One entry of [`BuildListChange`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Build {
+pub enum BuildArgument {
     /// The SHA-256 of an executable.
-    Known(Digest),
+    Sha256(Digest),
     /// The path of an executable, whose SHA-256 is still to be computed.
     Executable(PathBuf),
     /// Removes the role's list, so that every build is allowed.
     Any,
 }
 
-impl FromStr for Build {
+impl FromStr for BuildArgument {
     type Err = !;
 
-    fn from_str(text: &str) -> Result<Build, !> {
+    fn from_str(text: &str) -> Result<BuildArgument, !> {
         Ok(match pasted_id(text).and_then(|it| it.parse().ok()) {
-            Some(digest) => Build::Known(digest),
-            None if text == "any" => Build::Any,
-            None => Build::Executable(text.into()),
+            Some(digest) => BuildArgument::Sha256(digest),
+            None if text == "any" => BuildArgument::Any,
+            None => BuildArgument::Executable(text.into()),
         })
     }
 }
 
-impl Build {
+impl BuildArgument {
     fn digest(&self) -> Result<Digest, Failure> {
         match self {
-            Build::Known(digest) => Ok(*digest),
-            Build::Executable(path) => file::digest_file(path)
-                .map_err(|it| Failure::from(it).hint("name an executable, or its SHA-256 as 64 digits")),
-            Build::Any => Err(Failure::usage("`any` removes a list, so it cannot stand beside a build")),
+            BuildArgument::Sha256(digest) => Ok(*digest),
+            BuildArgument::Executable(path) => file::digest_file(path)
+                .map_err(|error| Failure::from(error).hint("name an executable, or its SHA-256 as 64 digits")),
+            BuildArgument::Any => Err(Failure::usage("`any` removes a list, so it cannot stand beside a build")),
         }
     }
 }
 
-impl Builds {
+impl BuildListChange {
     /// The builds in a release: see [`crate::release::released_builds`].
-    pub fn of_release(release: &ReleasedBuilds, only: bool) -> Builds {
-        let of = |role| Vec::from_iter(release.of_role(role).iter().filter_map(|it| it.parse().ok()).map(Build::Known));
+    pub fn of_release(release: &ReleasedBuilds, only: bool) -> BuildListChange {
+        let of = |role| {
+            Vec::from_iter(release.of_role(role).iter().filter_map(|it| it.parse().ok()).map(BuildArgument::Sha256))
+        };
         let services = ReleasedBuilds::SERVICES.map(of).concat();
-        Builds { nodes: of("node"), verifiers: of("verifier"), services, only, is_release: true }
+        BuildListChange { nodes: of("node"), verifiers: of("verifier"), services, only, is_release: true }
     }
 
-    pub(super) fn content(&self) -> Content {
+    pub(super) fn content(&self) -> RequestContent {
         // The error for an unreadable file is ignored here, because `change` reports it later.
-        let word = |build: &Build| match (build.digest(), build) {
+        let word = |build: &BuildArgument| match (build.digest(), build) {
             (Ok(digest), _) => digest.to_string(),
-            (Err(_), Build::Executable(path)) => format!("Executable({path:?})"),
+            (Err(_), BuildArgument::Executable(path)) => format!("Executable({path:?})"),
             (Err(_), _) => "Any".to_owned(),
         };
-        Content::of("propose builds")
+        RequestContent::of("propose builds")
             .texts("nodes", self.nodes.iter().map(word))
             .texts("verifiers", self.verifiers.iter().map(word))
             .texts("services", self.services.iter().map(word))
@@ -123,7 +124,7 @@ impl Builds {
                 Some(("verifier", _)) if listed.verifiers.is_empty() => &mut self.verifiers,
                 _ => continue,
             };
-            match build_id.parse().map(Build::Known) {
+            match build_id.parse().map(BuildArgument::Sha256) {
                 Ok(build) if builds_of_role.contains(&build) => {}
                 Ok(build) => {
                     builds_of_role.push(build);
@@ -156,16 +157,16 @@ impl Builds {
     }
 
     /// Returns `self` if the rules allow this change. Refuses builds of services below the feature level that they
-    /// need.
-    /// Also refuses `any` if the boot policy allows only listed builds.
-    fn allowed_by(&self, rules: &InForce) -> Result<&Builds, Failure> {
+    /// need. Also refuses `any` if the boot policy allows only listed builds.
+    fn allowed_by(&self, rules: &InForce) -> Result<&BuildListChange, Failure> {
         if !self.services.is_empty() && rules.feature_level < SERVICE_BUILDS_LEVEL {
             return Err(Failure::usage(format!(
                 "a list of builds for services needs feature level {SERVICE_BUILDS_LEVEL}"
             ))
             .hint("upgrade every party, and run redlatch raise-level"));
         }
-        let removes_list = [&self.nodes, &self.verifiers, &self.services].iter().any(|it| it.contains(&Build::Any));
+        let removes_list =
+            [&self.nodes, &self.verifiers, &self.services].iter().any(|it| it.contains(&BuildArgument::Any));
         if removes_list && BootPolicy::of(&rules.kernel) == BootPolicy::Refuse {
             return Err(Failure::usage("the boot policy allows only listed builds, so it needs its lists")
                 .hint("list the build, or end that policy: redlatch root draft --boot-policy alarm"));
@@ -192,11 +193,11 @@ impl Builds {
 
     /// Returns one role's list after this change. `listed` is its list in the roster, and `named` what the user has
     /// asked for.
-    fn next_list(&self, listed: &[Digest], named: &[Build]) -> Result<Vec<Digest>, Failure> {
-        if named == [Build::Any] {
+    fn next_list(&self, listed: &[Digest], named: &[BuildArgument]) -> Result<Vec<Digest>, Failure> {
+        if named == [BuildArgument::Any] {
             return Ok(Vec::new());
         }
-        let mut next = named.iter().map(Build::digest).collect::<Result<BTreeSet<_>, _>>()?;
+        let mut next = named.iter().map(BuildArgument::digest).collect::<Result<BTreeSet<_>, _>>()?;
         if !self.only || named.is_empty() {
             next.extend(listed);
         }
@@ -217,10 +218,10 @@ mod tests {
             note: String::new(),
         };
         let parties = [("node/n1", "aa"), ("node/n2", "aa"), ("node/n3", ""), ("verifier/v1", "bb")].map(running);
-        let mut builds = Builds::default();
+        let mut builds = BuildListChange::default();
         let notices =
             builds.add_running(&AllowedBuilds { verifiers: vec![Digest::ZERO], ..AllowedBuilds::default() }, &parties);
-        assert_eq!(builds.nodes, [Build::Known(Digest([0xaa; 32]))]);
+        assert_eq!(builds.nodes, [BuildArgument::Sha256(Digest([0xaa; 32]))]);
         assert!(builds.verifiers.is_empty() && notices.len() == 2, "{notices:?}");
     }
 
@@ -234,7 +235,11 @@ mod tests {
             (10, BootPolicy::Refuse, true, 1),
         ] {
             (rules.feature_level, rules.kernel.verified_boot_policy_digest) = (level, policy.digest());
-            let mut builds = Builds { services: vec![Build::Known(Digest::ZERO)], only, ..Builds::default() };
+            let mut builds = BuildListChange {
+                services: vec![BuildArgument::Sha256(Digest::ZERO)],
+                only,
+                ..BuildListChange::default()
+            };
             builds.defer_services(&rules);
             assert_eq!(builds.services.len(), kept);
         }
@@ -246,7 +251,7 @@ mod tests {
         let lists = |nodes| AllowedBuilds { nodes, verifiers: vec![old], services: vec![old] };
         let propose = |words: &str, only| {
             let nodes = words.split(' ').map(|it| it.parse().unwrap()).collect();
-            let builds = Builds { nodes, only, ..Builds::default() };
+            let builds = BuildListChange { nodes, only, ..BuildListChange::default() };
             builds.payload(&lists(vec![old])).map_err(|it| it.to_string())
         };
         let twice = format!("{new} {}", "AA".repeat(32));

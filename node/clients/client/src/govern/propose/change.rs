@@ -1,14 +1,14 @@
 //! The changes that a caller can pass to `Client::propose`, as a user describes them.
 //!
-//! The parent module turns a `Change` into an action for the journal, using the rules in force.
+//! The parent module turns a `ProposedChange` into an action for the journal, using the rules in force.
 
 use std::path::PathBuf;
 
 use redlatch_types::records::{ActionClass, Mode, ResolvePayload, ResourceScope, RiskClass, Tier};
 use redlatch_types::{Bytes, HumanKeyId, Name, SubjectId};
 
-use super::block::Block;
-use super::builds::Builds;
+use super::block::BlockDefinition;
+use super::builds::BuildListChange;
 use super::check::Check;
 use super::check_edit::CheckEdit;
 use super::evidence::Evidence;
@@ -18,14 +18,14 @@ use super::refs::{Adoption, Protection};
 use super::served_paths::ServedPaths;
 use super::subject::Subject;
 use super::verifiers::Replace;
-use crate::client::request::Content;
+use crate::client::request::RequestContent;
 
 /// A change to the organism, or an external effect.
 ///
 /// If a change names a file, the proposal depends on the file's content, and not on its path.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-pub enum Change {
+pub enum ProposedChange {
     /// Activate a mode.
     Mode {
         /// The mode.
@@ -36,27 +36,42 @@ pub enum Change {
         rollback_plan: Option<PathBuf>,
     },
     /// Give a first grant, or raise an existing grant by one tier.
-    PromoteGrant(Box<Promotion>),
+    PromoteGrant(Box<GrantPromotion>),
     /// Give a grant a new budget and a new expiry time.
     RenewGrant(Renewal),
     /// Give grants back the tier that they lost in a reset.
     RestoreGrants(Restoration),
-    /// Lower a grant to this tier. The text is its id, the first digits, or a subject that has only this grant.
-    DemoteGrant(String, Tier),
-    /// Revoke a grant, named as in [`Change::DemoteGrant`].
+    /// Lower a grant's tier.
+    DemoteGrant {
+        /// Its id, the first digits, or a subject that has only this grant.
+        grant: String,
+        /// The new tier.
+        tier: Tier,
+    },
+    /// Revoke a grant, named as in [`ProposedChange::DemoteGrant`].
     RevokeGrant(String),
     /// Enrol a new subject.
     EnrolSubject(Subject),
     /// Replace the key and the scopes of a subject.
     RotateSubject(Subject),
     /// Replace the scopes of a subject. It keeps its key.
-    ScopeSubject(SubjectId, Vec<Name>),
+    ScopeSubject {
+        /// The subject.
+        subject: SubjectId,
+        /// Its new scopes.
+        scopes: Vec<Name>,
+    },
     /// Revoke a subject permanently.
     RevokeSubject(SubjectId),
     /// Enrol the person's key whose public record is in this file.
     EnrolKey(PathBuf),
-    /// Replace a person's key with the one whose public record is in this file.
-    RotateKey(HumanKeyId, PathBuf),
+    /// Replace a person's key.
+    RotateKey {
+        /// The old key.
+        key: HumanKeyId,
+        /// The public record of the new key.
+        file: PathBuf,
+    },
     /// Revoke a person's key permanently.
     RevokeKey(HumanKeyId),
     /// Replace the constitution with this file, an edited answer of [`Client::constitution`](crate::Client::constitution).
@@ -71,9 +86,14 @@ pub enum Change {
     /// Remove the evidence rule.
     RemoveEvidence,
     /// Add a block, or replace the block of this name.
-    RatifyBlock(Block),
-    /// Archive the block with this repository and this name. The repository may be `None` if the organism has only one.
-    ArchiveBlock(Option<Name>, Name),
+    RatifyBlock(BlockDefinition),
+    /// Archive a block.
+    ArchiveBlock {
+        /// Not needed if the organism has only one.
+        repository: Option<Name>,
+        /// Name of the block.
+        name: Name,
+    },
     /// Decide which refs of a repository are protected.
     Protect {
         /// The prefixes to add, and the setting for submodules.
@@ -87,38 +107,40 @@ pub enum Change {
     Serve(ServedPaths),
     /// Replace the unsafe defaults of earlier releases in the constitution.
     SafeDefaults,
-    /// Accept the present head of a ref that has moved without its gate.
+    /// Accept the present tip of a ref that has moved without its gate.
     Adopt(Adoption),
     /// Reopen what a stop or an act of the root has closed.
     Reset {
         /// What went wrong, and how it was repaired.
         cause: String,
-        /// Numbers of the grounds (the stops) to end. An empty list means all grounds in force.
-        grounds: Vec<u64>,
+        /// Numbers of the stops to end. An empty list means all stops in force.
+        stops: Vec<u64>,
     },
     /// Record how a claimed effect or a rollback ended, if its executor does not know.
     Resolve(ResolvePayload),
     /// Promote a release to a channel.
-    Release(Swap),
-    /// An effect of the class `block_ratify` in another system. It changes no block: see [`Change::RatifyBlock`].
-    BlockRatify(Swap),
-    /// An effect of the class `block_archive` in another system. It changes no block: see [`Change::ArchiveBlock`].
-    BlockArchive(Swap),
+    Release(HeadSwap),
+    /// An effect of the class `block_ratify` in another system. It changes no block: see
+    /// [`ProposedChange::RatifyBlock`].
+    BlockRatify(HeadSwap),
+    /// An effect of the class `block_archive` in another system. It changes no block: see
+    /// [`ProposedChange::ArchiveBlock`].
+    BlockArchive(HeadSwap),
     /// Any other effect that an enrolled effector carries out.
-    Effect(Swap),
+    Effect(HeadSwap),
     /// Let the four verifiers create a new key.
     NewQuorumKey,
     /// Replace a verifier. The four verifiers then create a new key.
     ReplaceVerifier(Replace),
     /// Change the lists of builds.
-    Builds(Builds),
+    Builds(BuildListChange),
     /// Change who must approve in a repository, or in the realm of an effector.
     Owners(super::Ownership),
 }
 
 /// A first grant (tier A1 at most), or the next tier of an existing one.
 #[derive(Clone, Debug)]
-pub struct Promotion {
+pub struct GrantPromotion {
     /// Subject that gets the grant. Not needed with `replaces`.
     pub subject: Option<SubjectId>,
     /// An existing grant to raise by one tier, named by its id or by a subject that has only this grant. The raised
@@ -148,7 +170,7 @@ pub struct Promotion {
 
 /// Changes the head of an external resource from `old` to `new`.
 #[derive(Clone, Debug)]
-pub struct Swap {
+pub struct HeadSwap {
     /// Environment or system that contains the resource.
     pub realm: Name,
     /// Name of the resource in its realm.
@@ -161,102 +183,104 @@ pub struct Swap {
     pub executor: Option<SubjectId>,
 }
 
-impl Change {
+impl ProposedChange {
     /// Whether the change sets rules for daily work. A held organism needs no such change to raise its level.
     pub(super) fn sets_rules_of_work(&self) -> bool {
         matches!(
             self,
-            Change::Check(_)
-                | Change::EditCheck(_)
-                | Change::Protect { .. }
-                | Change::Owners(_)
-                | Change::Forge(_)
-                | Change::Serve(_)
-                | Change::SafeDefaults
-                | Change::RatifyBlock(_)
-                | Change::ArchiveBlock(..)
-                | Change::Evidence(_)
-                | Change::RemoveEvidence
+            ProposedChange::Check(_)
+                | ProposedChange::EditCheck(_)
+                | ProposedChange::Protect { .. }
+                | ProposedChange::Owners(_)
+                | ProposedChange::Forge(_)
+                | ProposedChange::Serve(_)
+                | ProposedChange::SafeDefaults
+                | ProposedChange::RatifyBlock(_)
+                | ProposedChange::ArchiveBlock { .. }
+                | ProposedChange::Evidence(_)
+                | ProposedChange::RemoveEvidence
         )
     }
 
     /// If the change needs the feature level `ADMISSION_LEVEL`, returns the name of the feature for an error message.
     pub(super) fn later_feature(&self) -> Option<&'static str> {
         match self {
-            Change::RenewGrant(_) => Some("a renewal"),
-            Change::Builds(_) => Some("a list of builds"),
-            Change::Adopt(_) => Some("an adoption"),
-            Change::RestoreGrants(_) => Some("a restoration"),
-            Change::ScopeSubject(..) => Some("a change of scopes without a new key"),
-            Change::PromoteGrant(it) => it.daily_budget.map(|_| "a daily budget"),
+            ProposedChange::RenewGrant(_) => Some("a renewal"),
+            ProposedChange::Builds(_) => Some("a list of builds"),
+            ProposedChange::Adopt(_) => Some("an adoption"),
+            ProposedChange::RestoreGrants(_) => Some("a restoration"),
+            ProposedChange::ScopeSubject { .. } => Some("a change of scopes without a new key"),
+            ProposedChange::PromoteGrant(it) => it.daily_budget.map(|_| "a daily budget"),
             _ => None,
         }
     }
 
     /// Describes the change as a command and its values. The digest of this description identifies a repeated request.
-    pub fn content(&self) -> Content {
-        let of = Content::of;
+    pub fn content(&self) -> RequestContent {
+        let of = RequestContent::of;
         match self {
-            Change::Mode { mode, evidence, rollback_plan } => {
+            ProposedChange::Mode { mode, evidence, rollback_plan } => {
                 of("propose mode").text("mode", mode).files("evidence", evidence).files("rollback_plan", rollback_plan)
             }
-            Change::PromoteGrant(it) => it.content(),
-            Change::DemoteGrant(grant, tier) => of("propose grant demote").text("grant", grant).text("tier", tier),
-            Change::Evidence(it) => it.content(),
-            Change::RemoveEvidence => of("propose evidence").text("remove", true),
-            Change::Check(it) => it.content(),
-            Change::EditCheck(it) => it.content(),
-            Change::RatifyBlock(it) => it.content(),
-            Change::ArchiveBlock(repository, name) => {
+            ProposedChange::PromoteGrant(it) => it.content(),
+            ProposedChange::DemoteGrant { grant, tier } => {
+                of("propose grant demote").text("grant", grant).text("tier", tier)
+            }
+            ProposedChange::Evidence(it) => it.content(),
+            ProposedChange::RemoveEvidence => of("propose evidence").text("remove", true),
+            ProposedChange::Check(it) => it.content(),
+            ProposedChange::EditCheck(it) => it.content(),
+            ProposedChange::RatifyBlock(it) => it.content(),
+            ProposedChange::ArchiveBlock { repository, name } => {
                 of("block archive").texts("repository", repository.as_slice()).text("name", name)
             }
-            Change::Forge(it) => it.content(),
-            Change::Owners(it) => it.content(),
-            Change::Protect { protection, free } => protection.content(free),
-            Change::Serve(it) => it.content(),
-            Change::SafeDefaults => Content::of("propose safe-defaults"),
-            Change::Adopt(it) => {
-                of("propose adopt").text("ref", &it.reference).texts("repository", it.repository.as_slice())
+            ProposedChange::Forge(it) => it.content(),
+            ProposedChange::Owners(it) => it.content(),
+            ProposedChange::Protect { protection, free } => protection.content(free),
+            ProposedChange::Serve(it) => it.content(),
+            ProposedChange::SafeDefaults => RequestContent::of("propose safe-defaults"),
+            ProposedChange::Adopt(adoption) => {
+                of("propose adopt").text("ref", &adoption.reference).texts("repository", adoption.repository.as_slice())
             }
-            Change::RenewGrant(it) => it.content(),
-            Change::RestoreGrants(it) => it.content(),
-            Change::ScopeSubject(subject, scopes) => {
+            ProposedChange::RenewGrant(it) => it.content(),
+            ProposedChange::RestoreGrants(it) => it.content(),
+            ProposedChange::ScopeSubject { subject, scopes } => {
                 of("propose subject scopes").text("subject", subject).texts("scopes", scopes)
             }
-            Change::RevokeGrant(grant) => of("propose grant revoke").text("grant", grant),
-            Change::EnrolSubject(it) => it.content("propose subject enrol"),
-            Change::RotateSubject(it) => it.content("propose subject rotate"),
-            Change::RevokeSubject(subject) => of("propose subject revoke").text("subject", subject),
-            Change::EnrolKey(file) => of("propose key enrol").files("file", [file]),
-            Change::RotateKey(key, file) => of("propose key rotate").text("key", key).files("file", [file]),
-            Change::RevokeKey(key) => of("propose key revoke").text("key", key),
-            Change::Constitution(file) => of("propose constitution").files("file", [file]),
-            Change::Reset { cause, grounds } => of("propose reset").text("cause", cause).texts("grounds", grounds),
-            Change::Resolve(it) => of("propose resolve")
-                .text("transaction", it.transaction_id)
-                .text("outcome", it.outcome)
-                .unless("head", hex::encode(&it.observed_head.0), ""),
-            Change::Release(it) => it.content("propose release"),
+            ProposedChange::RevokeGrant(grant) => of("propose grant revoke").text("grant", grant),
+            ProposedChange::EnrolSubject(it) => it.content("propose subject enrol"),
+            ProposedChange::RotateSubject(it) => it.content("propose subject rotate"),
+            ProposedChange::RevokeSubject(subject) => of("propose subject revoke").text("subject", subject),
+            ProposedChange::EnrolKey(file) => of("propose key enrol").files("file", [file]),
+            ProposedChange::RotateKey { key, file } => of("propose key rotate").text("key", key).files("file", [file]),
+            ProposedChange::RevokeKey(key) => of("propose key revoke").text("key", key),
+            ProposedChange::Constitution(file) => of("propose constitution").files("file", [file]),
+            ProposedChange::Reset { cause, stops } => of("propose reset").text("cause", cause).texts("grounds", stops),
+            ProposedChange::Resolve(resolution) => of("propose resolve")
+                .text("transaction", resolution.transaction_id)
+                .text("outcome", resolution.outcome)
+                .unless("head", hex::encode(&resolution.observed_head.0), ""),
+            ProposedChange::Release(it) => it.content("propose release"),
             // The stored digests name these two commands by their action classes.
-            Change::BlockRatify(it) => it.content("propose block-ratify"),
-            Change::BlockArchive(it) => it.content("propose block-archive"),
-            Change::Effect(it) => it.content("propose effect"),
-            Change::Builds(it) => it.content(),
-            Change::NewQuorumKey => of("key dkg"),
-            Change::ReplaceVerifier(it) => of("key replace")
-                .text("verifier", &it.verifier)
-                .text("vote_key", it.vote_key)
-                .text("witness_key", it.witness_key)
-                .texts("name", &it.name)
-                .texts("domain", &it.domain),
+            ProposedChange::BlockRatify(it) => it.content("propose block-ratify"),
+            ProposedChange::BlockArchive(it) => it.content("propose block-archive"),
+            ProposedChange::Effect(it) => it.content("propose effect"),
+            ProposedChange::Builds(it) => it.content(),
+            ProposedChange::NewQuorumKey => of("key dkg"),
+            ProposedChange::ReplaceVerifier(replace) => of("key replace")
+                .text("verifier", &replace.verifier)
+                .text("vote_key", replace.vote_key)
+                .text("witness_key", replace.witness_key)
+                .texts("name", &replace.name)
+                .texts("domain", &replace.domain),
         }
     }
 }
 
-impl Promotion {
-    fn content(&self) -> Content {
+impl GrantPromotion {
+    fn content(&self) -> RequestContent {
         self.justification
-            .add_to(Content::of("propose grant promote"))
+            .add_to(RequestContent::of("propose grant promote"))
             .texts("subject", &self.subject)
             .texts("replaces", &self.replaces)
             .unless("role", &self.role, "developer")
@@ -271,9 +295,9 @@ impl Promotion {
     }
 }
 
-impl Swap {
-    fn content(&self, command: &'static str) -> Content {
-        Content::of(command)
+impl HeadSwap {
+    fn content(&self, command: &'static str) -> RequestContent {
+        RequestContent::of(command)
             .text("realm", &self.realm)
             .text("path", &self.path)
             .unless("old", hex::encode(&self.old.0), "")

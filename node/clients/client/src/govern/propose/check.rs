@@ -3,7 +3,7 @@
 //! This module fills in a check's defaults, validates the check, and converts it to and from its record, `CheckRule`.
 //!
 //! A check has three lists of paths: its defining paths (the field `paths`), its dependency paths and its test paths.
-//! The field `paths` also stores the check's *options* (test protection, tries, overlay), as marked entries at its end.
+//! The field `paths` also stores the check's options (test protection, tries, overlay), as marked entries at its end.
 
 use redlatch_types::Digest;
 use redlatch_types::endpoint::{self, as_typed};
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::test_paths::usual_test_paths;
 use super::{Ci, defining_paths, parse};
-use crate::client::request::Content;
+use crate::client::request::RequestContent;
 use crate::failure::Failure;
 use crate::git::Git;
 use crate::in_force::InForce;
@@ -143,12 +143,12 @@ impl Check {
     /// A sentence that names the check and the invalid value.
     pub fn record(&self) -> Result<CheckRule, String> {
         let with_check_name = |fault: &dyn std::fmt::Display| format!("check {}: {fault}", self.name);
-        let text = |it: &str| Text::new(it).map_err(|fault| with_check_name(&fault));
+        let text = |value: &str| Text::new(value).map_err(|fault| with_check_name(&fault));
         let all_branches = ["refs/heads/".to_owned()];
         let refs = if self.refs.is_empty() { &all_branches } else { &self.refs[..] };
         let paths = |list: &[String]| parse::patterns(list).map_err(|flaw| with_check_name(&flaw));
         let hosts = |list: &[String]| endpoint::parse_all(list).map_err(|fault| with_check_name(&fault));
-        let runners = self.runners.iter().map(|it| it.parse().map_err(|fault| with_check_name(&fault)));
+        let runners = self.runners.iter().map(|runner| runner.parse().map_err(|fault| with_check_name(&fault)));
         let check = CheckRule {
             repository: self.repository.parse().map_err(|fault| with_check_name(&fault))?,
             name: self.name.parse().map_err(|fault| with_check_name(&fault))?,
@@ -173,7 +173,7 @@ impl Check {
         };
         check.validate().map_err(|fault| with_check_name(&fault))?;
         check_passable(&self.command)
-            .map_err(|it| with_check_name(&format!("{}: {}", it.text, it.hint.unwrap_or_default())))?;
+            .map_err(|failure| with_check_name(&format!("{}: {}", failure.text, failure.hint.unwrap_or_default())))?;
         Ok(check)
     }
 
@@ -272,8 +272,8 @@ impl Check {
         }
     }
 
-    pub(super) fn content(&self) -> Content {
-        Content::of("propose check")
+    pub(super) fn content(&self) -> RequestContent {
+        RequestContent::of("propose check")
             .text("repository", &self.repository)
             .text("name", &self.name)
             .text("command", &self.command)
@@ -310,7 +310,7 @@ pub(super) fn amended(check: &Check, in_force: &InForce, now: u64) -> Result<Con
         effective_at: now,
         ..in_force.constitution.successor()
     };
-    next.checks.retain(|it| (it.repository.as_str(), it.name.as_str()) != (&check.repository, &check.name));
+    next.checks.retain(|old| (old.repository.as_str(), old.name.as_str()) != (&check.repository, &check.name));
     if check.command.is_empty() && check.ci.is_none() {
         if next.checks == in_force.constitution.checks {
             let text = format!("{} has no check named {}", check.repository, check.name);
@@ -340,9 +340,9 @@ pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckRul
         // protection of the check in force, so that proposing a check again does not drop `Report` by an oversight.
         let mut checks_in_force = in_force.constitution.all_checks();
         let replaced =
-            checks_in_force.find(|it| it.repository.as_str() == check.repository && it.name.as_str() == check.name);
+            checks_in_force.find(|old| old.repository.as_str() == check.repository && old.name.as_str() == check.name);
         options.protection =
-            replaced.map_or(TestProtection::Scripts, |it| it.options.protection.max(TestProtection::Scripts));
+            replaced.map_or(TestProtection::Scripts, |old| old.options.protection.max(TestProtection::Scripts));
         check = check.with_options(options);
     }
     check.with_defaults().record().map_err(Failure::usage)
@@ -350,7 +350,10 @@ pub(super) fn completed(mut check: Check, in_force: &InForce) -> Result<CheckRul
 
 /// The enrolled runners of a repository.
 pub(super) fn runners(in_force: &InForce, repository: &str) -> Vec<String> {
-    let enrolled = in_force.subjects.iter().filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at.is_none());
+    let enrolled = in_force
+        .subjects
+        .iter()
+        .filter(|subject| subject.actor_kind == ActorKind::Runner && subject.revoked_at.is_none());
     let of_repository = enrolled.filter(|runner| runner.scopes.iter().any(|scope| scope.as_str() == repository));
     of_repository.map(|it| it.subject_id.to_string()).collect()
 }
@@ -380,7 +383,7 @@ pub(super) fn check_usable(next: &Constitution, in_force: &InForce) -> Result<()
             ));
         }
         let enrolled = runners(in_force, repository.as_str());
-        if let Some(other) = check.runners.iter().find(|it| !enrolled.contains(&it.to_string())) {
+        if let Some(other) = check.runners.iter().find(|runner| !enrolled.contains(&runner.to_string())) {
             return Err(format!("check {name}: {other} is not an enrolled runner of {repository}"));
         }
         if siblings().filter(|it| it.name == *name).count() > 1 || siblings().count() > CHECKS_PER_REPOSITORY_MAX {
