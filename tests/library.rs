@@ -8,7 +8,7 @@ use redlatch_admin::recover::{self, Collect, DraftRecovery};
 use redlatch_admin::root::{self, Changes, SignAct};
 use redlatch_admin::{node, restore};
 use redlatch_client::intent::Freeze;
-use redlatch_client::propose::{Change, Terms};
+use redlatch_client::propose::{ProposedChange, ProposalOptions};
 use redlatch_client::snapshot::{Save, Source};
 use redlatch_client::{Client, ClientConfig, ExitCode, FollowUp, Progress, Refusal, Reporter};
 use redlatch_tests::cluster::{Cluster, STEP_TIMEOUT};
@@ -63,8 +63,8 @@ fn one_client_serves_concurrent_calls_and_returns_values() {
     assert_eq!(refused.event_id, Some(first.event_id));
 
     let (operator, runtime) = open(&cluster.organism_folder(), "operator");
-    let change = Change::RevokeSubject("runner".parse().expect("a name"));
-    let proposed = runtime.block_on(operator.propose(&change, Terms::default()));
+    let change = ProposedChange::RevokeSubject("runner".parse().expect("a name"));
+    let proposed = runtime.block_on(operator.propose(&change, ProposalOptions::default()));
     let proposed = proposed.expect("frozen");
     let next = proposed.next.expect("persons decide");
     assert!(matches!(next, FollowUp::Approve { intent, .. } if intent == proposed.answer.intent));

@@ -2,7 +2,7 @@
 
 mod outages;
 
-use redlatch_client::client::request::Request;
+use redlatch_client::client::request::RequestIdentity;
 use redlatch_client::{Client, ClientConfig};
 use redlatch_proto::v1::QueueRequest;
 use redlatch_types::records::{BuildResult, CandidateBuild, LandingContents, QueueAct};
@@ -260,7 +260,7 @@ fn build_another_commit(organism: &Organism, clone: &Checkout, request: &str) {
         let client = Client::open(config).expect("valid");
         let (signer, _) = client.signer().await.expect("the gate");
         for act in [QueueAct::Advance(request), QueueAct::Build(request, build)] {
-            let command = Request::unrepeatable();
+            let command = RequestIdentity::unrepeatable();
             let answer = client.submit_stamped(&signer, &command, 60_000, |it| signer.queue(it, &command, &act)).await;
             answer.expect("an answer").accepted().expect("the journal cannot read git");
         }

@@ -27,7 +27,7 @@ use futures::future::select;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::answer::Admitted;
+use redlatch_client::answer::AdmittedParty;
 use redlatch_client::client::time_limit;
 use redlatch_client::in_force::InForce;
 use redlatch_client::intent::cause::Circumstances;
@@ -87,7 +87,7 @@ pub struct Admit {
 ///
 /// # Errors
 /// [`Failure`] if the request does not fit the party, if persons decline, or if the time is over.
-pub async fn admit(client: &Client, arguments: &Admit, folder: Option<&Path>) -> Result<Advised<Admitted>, Failure> {
+pub async fn admit(client: &Client, arguments: &Admit, folder: Option<&Path>) -> Result<Advised<AdmittedParty>, Failure> {
     let client = client.for_call().await?;
     let folder = folder.filter(|_| client.genesis.kind == OrganismKind::Development);
     // `local` is set only with `--new`, which also installs the newcomer on this machine.
@@ -131,7 +131,7 @@ pub async fn admit(client: &Client, arguments: &Admit, folder: Option<&Path>) ->
             NewcomerFile { path, next_step }
         }
     };
-    let answer = Admitted {
+    let answer = AdmittedParty {
         party: party.party(),
         until: rfc3339(until),
         file: path.display().to_string(),
@@ -285,7 +285,7 @@ async fn propose_and_await(
             });
         }
         client.reporter().notice("proposing the admission again: a change to the organism came between");
-        client.follow().await?;
+        client.update_rosters().await?;
     }
 }
 
@@ -322,7 +322,7 @@ async fn await_admission_file(
     let started = Monotonic::now();
     loop {
         client.restart_deadline();
-        client.follow().await?;
+        client.update_rosters().await?;
         // Use the roster that the witnesses have signed, not the roster that the node reports.
         let rules = InForce { roster: client.rosters().roster().clone(), ..client.in_force().await? };
         if change::admission_of(&newcomer.enrolment, &rules) == Some(&admission) {

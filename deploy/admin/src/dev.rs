@@ -35,7 +35,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, FileError};
 use redlatch_base::waiting::waiting_for;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::answer::{self, Running};
+use redlatch_client::answer::{self, RunningOrganism};
 use redlatch_client::propose::{Check, key_record};
 use redlatch_client::recorded::is_configured_by_variable;
 use redlatch_client::{Failure, environment};
@@ -425,7 +425,7 @@ fn print_running(
     processes: &[DevProcess],
     common: &Common,
 ) -> Result<output::Reader, Failure> {
-    let process_answer = |process: &DevProcess| answer::Process {
+    let process_answer = |process: &DevProcess| answer::StartedProcess {
         name: process.name.clone(),
         role: process.role.to_owned(),
         pid: process.child.pid(),
@@ -433,7 +433,7 @@ fn print_running(
         listen: process.listen.iter().map(|(key, address)| (key.clone(), address.to_string())).collect(),
     };
     let (nodes, parties): (Vec<_>, Vec<_>) = processes.iter().partition(|it| it.role == "node");
-    let answer = Running {
+    let answer = RunningOrganism {
         ready: true,
         folder: folder.display().to_string(),
         nodes: nodes.into_iter().map(process_answer).collect(),

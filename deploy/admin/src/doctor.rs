@@ -23,7 +23,7 @@ use clap::Args;
 use futures::future::join_all;
 use redlatch_base::transport::Credentials;
 use redlatch_base::{Role, world};
-use redlatch_client::answer::{AskedPeer, Decimal, Diagnosis, Effect, Problem, Severity, Trouble};
+use redlatch_client::answer::{AskedPeer, Decimal, Diagnosis, ProblemEffect, Problem, Severity, DoctorFinding};
 use redlatch_client::{Client, ClientConfig, Failure};
 
 use configuration::{Configuration, PeerEndpoint};
@@ -87,8 +87,8 @@ async fn organism_problems(configurations: &[Configuration]) -> Option<Vec<Probl
 }
 
 /// `None` if the organism is only degraded, and so still works.
-fn trouble_of(problem: Problem) -> Option<Trouble> {
-    (problem.effect < Effect::Attention).then(|| Trouble {
+fn trouble_of(problem: Problem) -> Option<DoctorFinding> {
+    (problem.effect < ProblemEffect::Attention).then(|| DoctorFinding {
         severity: Severity::Broken,
         place: "organism".to_owned(),
         what: problem.text,
@@ -142,9 +142,9 @@ fn may_call(caller: Option<Role>, called: Role) -> bool {
     called != Role::Actuator || !matches!(caller, Some(Role::Client | Role::Runner))
 }
 
-fn unreadable(file: &str, failure: &Failure) -> Trouble {
+fn unreadable(file: &str, failure: &Failure) -> DoctorFinding {
     let next = failure.hint.clone();
-    Trouble {
+    DoctorFinding {
         severity: Severity::Broken,
         place: file.to_owned(),
         what: failure.text.clone(),
@@ -152,13 +152,13 @@ fn unreadable(file: &str, failure: &Failure) -> Trouble {
     }
 }
 
-fn not_installed(folder: &Path) -> Trouble {
+fn not_installed(folder: &Path) -> DoctorFinding {
     let next = if folder.join("keys").is_dir() {
         "run `redlatch install` with the bundle that the root has signed; on a replaced host, with its act or admission"
     } else {
         "run `redlatch enrol` on this host, or name another folder with --folder"
     };
-    Trouble {
+    DoctorFinding {
         severity: Severity::Broken,
         place: "host".to_owned(),
         what: format!("{} has no configuration", folder.display()),

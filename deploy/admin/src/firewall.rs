@@ -28,7 +28,7 @@ use redlatch_base::config::{self, Sources};
 use redlatch_base::file::{self, Access};
 use redlatch_base::transport::{Credentials, Dialer, Directory, ListenerKind, Tls};
 use redlatch_base::{setup, world};
-use redlatch_client::answer::{Severity, Trouble};
+use redlatch_client::answer::{Severity, DoctorFinding};
 use redlatch_client::{ExitCode, Failure, rosters};
 use redlatch_link::nodes;
 use redlatch_types::records::{Genesis, Roster};
@@ -214,7 +214,7 @@ pub(crate) fn lock(folder: &Path) -> Result<std::fs::File, Failure> {
 }
 
 /// The first problem of the firewall, as a finding of `redlatch doctor`. `None` if there is no problem, or no firewall.
-pub(crate) async fn trouble(folder: &Path) -> Option<Trouble> {
+pub(crate) async fn trouble(folder: &Path) -> Option<DoctorFinding> {
     const REFRESH: &str = "run `redlatch firewall` as root";
     let wanted = match AllowedCallers::read(folder) {
         Ok(callers) => WantedRules::find(folder, callers?).await,
@@ -241,7 +241,7 @@ pub(crate) async fn trouble(folder: &Path) -> Option<Trouble> {
             },
         },
     };
-    Some(Trouble { severity, place: FOLDER.to_owned(), what, next: next.to_owned() })
+    Some(DoctorFinding { severity, place: FOLDER.to_owned(), what, next: next.to_owned() })
 }
 
 /// If this party was installed from an act of the root, returns the roster of that act. The nodes have this roster only

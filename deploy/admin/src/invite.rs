@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use clap::Args;
 use redlatch_base::world;
-use redlatch_client::answer::Invited;
+use redlatch_client::answer::InvitedParty;
 use redlatch_client::{Failure, Reporter};
 use redlatch_types::limits::HOUR_MS;
 use redlatch_types::records::EnrolledKey;
@@ -111,14 +111,14 @@ impl Invite {
 ///
 /// # Errors
 /// [`Failure`] if the request is invalid, or if no served console has used the folder.
-pub fn invite(request: &Invite) -> Result<Advised<Invited>, Failure> {
+pub fn invite(request: &Invite) -> Result<Advised<InvitedParty>, Failure> {
     let (invitation, link) = request.create(&Invitations::of_console(&request.folder).origin()?)?;
     let name = &request.name;
     let step = match request.role {
         InvitedRole::Person => format!("send the link to {name}"),
         InvitedRole::Agent | InvitedRole::Runner => format!("on the host of {name}, run redlatch join '{link}'"),
     };
-    let answer = Invited { party: invitation.party(), link, expires_at: rfc3339(invitation.expires_at) };
+    let answer = InvitedParty { party: invitation.party(), link, expires_at: rfc3339(invitation.expires_at) };
     Ok(Advised::new(answer).and(format!("next: {step}; persons then compare the code, and approve on their console")))
 }
 

@@ -17,11 +17,11 @@ use std::time::Duration;
 use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::answer::{Proposed, RejoinedNode};
+use redlatch_client::answer::{ProposedIntent, RejoinedNode};
 use redlatch_client::in_force::InForce;
-use redlatch_client::propose::{Terms, propose_action};
-use redlatch_client::request::Content;
-use redlatch_client::{Answered, Client, Failure};
+use redlatch_client::propose::{ProposalOptions, propose_action};
+use redlatch_client::request::RequestContent;
+use redlatch_client::{WithFollowUp, Client, Failure};
 use redlatch_journal::majority;
 use redlatch_model::config::NodeConfig;
 use redlatch_node::NodeFiles;
@@ -45,13 +45,13 @@ const LAG_ENTRIES_MAX: u64 = 64;
 ///
 /// # Errors
 /// [`Failure`] if its name or number is used, or if the journal refuses the proposal.
-pub async fn join(client: &Client, file: &Path, terms: Terms) -> Result<Answered<Proposed>, Failure> {
+pub async fn join(client: &Client, file: &Path, terms: ProposalOptions) -> Result<WithFollowUp<ProposedIntent>, Failure> {
     let node = record::read(file)?;
     let join = async |in_force: &InForce| {
         check_can_join(in_force, &node)?;
         Ok(RosterPayload::Join(node))
     };
-    let content = Content::of("node join").files("file", [&file.to_owned()]);
+    let content = RequestContent::of("node join").files("file", [&file.to_owned()]);
     propose_change(&client.for_call().await?, content, join, terms).await
 }
 
@@ -59,7 +59,7 @@ pub async fn join(client: &Client, file: &Path, terms: Terms) -> Result<Answered
 ///
 /// # Errors
 /// [`Failure`] if the node is not a learner, if it has not caught up, or if the journal refuses the proposal.
-pub async fn promote(client: &Client, name: &str, unseen: bool, terms: Terms) -> Result<Answered<Proposed>, Failure> {
+pub async fn promote(client: &Client, name: &str, unseen: bool, terms: ProposalOptions) -> Result<WithFollowUp<ProposedIntent>, Failure> {
     let client = client.for_call().await?;
     let promote = async |in_force: &InForce| {
         let node = find_node(in_force, name)?;
@@ -71,7 +71,7 @@ pub async fn promote(client: &Client, name: &str, unseen: bool, terms: Terms) ->
         }
         Ok(change)
     };
-    let content = Content::of("node promote").text("node", name);
+    let content = RequestContent::of("node promote").text("node", name);
     propose_change(&client, content, promote, terms).await
 }
 
@@ -79,24 +79,24 @@ pub async fn promote(client: &Client, name: &str, unseen: bool, terms: Terms) ->
 ///
 /// # Errors
 /// [`Failure`] if the roster has no such node, if no running majority would remain, or if the journal refuses.
-pub async fn remove(client: &Client, name: &str, terms: Terms) -> Result<Answered<Proposed>, Failure> {
+pub async fn remove(client: &Client, name: &str, terms: ProposalOptions) -> Result<WithFollowUp<ProposedIntent>, Failure> {
     let client = client.for_call().await?;
     let remove = async |in_force: &InForce| {
         let change = RosterPayload::Remove(find_node(in_force, name)?.node_id);
         check_majority(&client, in_force, &change).await?;
         Ok(change)
     };
-    let content = Content::of("node remove").text("node", name);
+    let content = RequestContent::of("node remove").text("node", name);
     propose_change(&client, content, remove, terms).await
 }
 
 /// Proposes the change of the roster that `change` derives from the rules in force.
 async fn propose_change(
     client: &Client,
-    content: Content,
+    content: RequestContent,
     change: impl AsyncFnOnce(&InForce) -> Result<RosterPayload, Failure>,
-    terms: Terms,
-) -> Result<Answered<Proposed>, Failure> {
+    terms: ProposalOptions,
+) -> Result<WithFollowUp<ProposedIntent>, Failure> {
     let change = async |in_force: &InForce| {
         let payload = ActionPayload::RosterChange(Box::new(change(in_force).await?));
         Ok((payload, None))

@@ -220,7 +220,7 @@ fn has_proven_parties(reported: &Roster, proven: &Roster) -> bool {
 
 /// The latest head that a majority of the nodes has signed.
 async fn last_head(client: &Client) -> Result<JournalHead, Failure> {
-    client.fresh_head().await.map(|it| JournalHead { size: it.size, root: it.root })
+    client.fresh_tree_head().await.map(|it| JournalHead { size: it.size, root: it.root })
 }
 
 pub(crate) fn drafted(draft: &Draft, file: &Path, successors: &Successors) -> DraftedAct {

@@ -145,7 +145,7 @@ enum Command {
 #[derive(Serialize)]
 struct Printed<T>(T);
 
-impl<T: Serialize> redlatch_client::answer::Answer for Printed<T> {}
+impl<T: Serialize> redlatch_client::answer::JsonAnswer for Printed<T> {}
 
 /// Runs the program.
 pub fn main() -> ExitCode {

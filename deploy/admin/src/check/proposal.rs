@@ -3,9 +3,9 @@
 
 use std::path::Path;
 
-use redlatch_client::answer::Proposed;
-use redlatch_client::propose::{CheckEdit, Terms};
-use redlatch_client::{Answered, Client, Failure, Reporter};
+use redlatch_client::answer::ProposedIntent;
+use redlatch_client::propose::{CheckEdit, ProposalOptions};
+use redlatch_client::{WithFollowUp, Client, Failure, Reporter};
 use redlatch_types::records::CheckRule;
 
 use super::survey::{CheckCommands, ProjectSurvey};
@@ -31,8 +31,8 @@ pub async fn propose(
     typed: &CheckEdit,
     choice: TrialChoice,
     organism: Option<&Path>,
-    terms: Terms,
-) -> Result<Answered<Proposed>, Failure> {
+    terms: ProposalOptions,
+) -> Result<WithFollowUp<ProposedIntent>, Failure> {
     let reporter = client.reporter();
     let rules = client.for_call().await?.in_force().await?;
     let repository = rules.named_repository(&typed.repository)?;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use redlatch_base::config::{self, Sources};
 use redlatch_base::file::{self, Access};
 use redlatch_client::Failure;
-use redlatch_client::propose::{Change, ServedPaths};
+use redlatch_client::propose::{ProposedChange, ServedPaths};
 
 use redlatch_terminal::{Common, output};
 use redlatch_types::records::ActorKind;
@@ -35,7 +35,7 @@ pub(super) async fn add(folder: &Path, operator: &Common) -> Result<(), Failure>
     }
 
     for repository in repositories.iter().filter(|repository| rules.constitution.served_in(repository).is_none()) {
-        let change = Change::Serve(ServedPaths { repository: repository.to_string(), paths: vec!["**".to_owned()] });
+        let change = ProposedChange::Serve(ServedPaths { repository: repository.to_string(), paths: vec!["**".to_owned()] });
         grow::propose_and_approve(folder, operator, &change).await?;
         output::note(&format!(
             "agents may ask the brain about every file of {repository}; redlatch propose brain limits that"

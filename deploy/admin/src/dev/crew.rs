@@ -10,7 +10,7 @@ use clap::Args;
 use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
-use redlatch_client::answer::Proposed;
+use redlatch_client::answer::ProposedIntent;
 use redlatch_client::{ClientConfig, Failure};
 use redlatch_terminal::{Common, output};
 use redlatch_types::limits::RUN_PARTIES_MAX;
@@ -238,7 +238,7 @@ impl AgentService {
             let promote =
                 [&["-o", "json", "propose", "grant", "promote", "--replaces", &self.name], &files[..]].concat();
             let answer = serde_json::from_slice(&run_tool(organism, &promote).await?);
-            let Proposed { intent, .. } =
+            let ProposedIntent { intent, .. } =
                 answer.map_err(|error| Failure::new(ExitCode::Error, format!("cannot read a proposal: {error}")))?;
             grow::approve_and_await(organism, &client.for_call().await?, intent).await?;
         }

@@ -11,7 +11,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world::Monotonic;
 use redlatch_client::in_force::InForce;
-use redlatch_client::propose::{Change, Check, Terms, await_change};
+use redlatch_client::propose::{ProposedChange, Check, ProposalOptions, await_change};
 use redlatch_client::{Client, Failure, Reporter};
 use redlatch_terminal::{Common, output};
 use redlatch_types::IntentDigest;
@@ -66,10 +66,10 @@ pub(super) async fn approve_and_await(folder: &Path, client: &Client, intent: In
     .map(drop)
 }
 
-pub(super) async fn propose_and_approve(folder: &Path, operator: &Common, change: &Change) -> Result<(), Failure> {
+pub(super) async fn propose_and_approve(folder: &Path, operator: &Common, change: &ProposedChange) -> Result<(), Failure> {
     // Print no progress, because those messages mention options of `redlatch propose`.
     let client = operator.current_client("operator").await?.with_reporter(Reporter::default());
-    let proposed = client.propose(change, Terms { is_for_future: true, ..Terms::default() }).await?;
+    let proposed = client.propose(change, ProposalOptions { is_for_future: true, ..ProposalOptions::default() }).await?;
     approve_and_await(folder, &client.for_call().await?, proposed.answer.intent).await
 }
 
@@ -111,7 +111,7 @@ pub(super) async fn change_rules(folder: &Path, project: &ProjectOptions, operat
         })?;
         let check = project.apply_to(Check::with_same_paths(&old));
         if check.clone().with_defaults().record().ok() != Some(old) {
-            changes.push(("the check", Change::Check(check)));
+            changes.push(("the check", ProposedChange::Check(check)));
         }
     }
     if let Some(mut protection) = project.protection(repository(&client)) {
@@ -119,7 +119,7 @@ pub(super) async fn change_rules(folder: &Path, project: &ProjectOptions, operat
         protection.submodules = old.is_some_and(|it| it.allows_submodules);
         if protection.record().ok().as_ref() != old {
             let listed = old.iter().flat_map(|it| &it.ref_prefixes).map(ToString::to_string);
-            changes.push(("the protected refs", Change::Protect { protection, free: listed.collect() }));
+            changes.push(("the protected refs", ProposedChange::Protect { protection, free: listed.collect() }));
         }
     }
     for (what, change) in changes {

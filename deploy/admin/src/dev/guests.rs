@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use redlatch_client::Failure;
-use redlatch_client::propose::{Change, ForgeRules};
+use redlatch_client::propose::{ProposedChange, ForgeRules};
 use redlatch_terminal::{Common, output};
 
 use super::grow;
@@ -25,7 +25,7 @@ pub(super) async fn allow(folder: &Path, operator: &Common) -> Result<(), Failur
         run_tool(folder, &["admit", GUEST, "--new", "agent", "--repository", repository]).await?;
         let others =
             ForgeRules { repository: repository.to_owned(), others: Some(GUEST.to_owned()), ..ForgeRules::default() };
-        grow::propose_and_approve(folder, operator, &Change::Forge(others)).await?;
+        grow::propose_and_approve(folder, operator, &ProposedChange::Forge(others)).await?;
         output::note(
             "comment /land on a pull request to land it after a person has approved; see redlatch propose forge --help",
         );

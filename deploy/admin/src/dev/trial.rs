@@ -10,7 +10,7 @@ use redlatch_base::file::{self, Access};
 use redlatch_base::world;
 use redlatch_client::git::Git;
 use redlatch_client::in_force::InForce;
-use redlatch_client::propose::{Change, Check, lacks_setup_hosts};
+use redlatch_client::propose::{ProposedChange, Check, lacks_setup_hosts};
 use redlatch_client::trial::{FILE, Trial, TrialVerdict};
 use redlatch_client::{Client, Failure, escape};
 use redlatch_terminal::{Common, output};
@@ -139,7 +139,7 @@ async fn replace(folder: &Path, operator: &Common, tried: &CheckRule, learned: C
     if current.as_ref() != Some(tried) {
         return Err(Failure::usage("the check has changed during its trial"));
     }
-    propose_and_approve(folder, operator, &Change::Check(learned)).await
+    propose_and_approve(folder, operator, &ProposedChange::Check(learned)).await
 }
 
 /// As long as the default branch's tip fails the check, tries again after each move of that branch. Never returns.

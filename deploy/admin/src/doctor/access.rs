@@ -10,7 +10,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use futures::future::join_all;
-use redlatch_client::answer::{Severity, Trouble};
+use redlatch_client::answer::{Severity, DoctorFinding};
 use redlatch_client::client::random;
 use redlatch_client::git;
 use redlatch_gate::Refused;
@@ -42,12 +42,12 @@ struct ProbedRemote {
 }
 
 /// Runs all probes of one configuration, and returns a finding for each probe that fails or cannot run.
-pub(super) async fn troubles(configuration: &Configuration, account: &ProbeAccount) -> Vec<Trouble> {
+pub(super) async fn troubles(configuration: &Configuration, account: &ProbeAccount) -> Vec<DoctorFinding> {
     let has_hosts = !configuration.content["evaluate"]["git"]["hosts"][0].is_null();
     // Only the journal has the URLs of the repositories that persons have added after the founding.
     let uses_added = has_hosts || matches!(configuration.kind.file, "runner.toml" | "brain.toml");
     let added = if uses_added { configuration.added_repositories().await } else { Some(BTreeMap::new()) };
-    let unlisted = added.is_none().then(|| Trouble {
+    let unlisted = added.is_none().then(|| DoctorFinding {
         severity: Severity::Unknown,
         place: configuration.kind.file.to_owned(),
         what: "could not try the added repositories, because no node has listed them".to_owned(),
@@ -56,7 +56,7 @@ pub(super) async fn troubles(configuration: &Configuration, account: &ProbeAccou
     let remotes = remotes(configuration, added.unwrap_or_default());
     let probes = join_all(remotes.iter().map(|remote| probe_remote(configuration, account, remote)));
     let (files_result, remote_results) = futures::join!(probe_gate_files(configuration, account), probes);
-    let trouble = |severity, what, next: &str| Trouble {
+    let trouble = |severity, what, next: &str| DoctorFinding {
         severity,
         place: configuration.kind.file.to_owned(),
         what: without_logins(&format!("{} {what}", account.shown())),

@@ -1,11 +1,11 @@
-//! The last step of `redlatch doctor`: turns the gathered facts about a host and its peers into [`Trouble`]s, each with
+//! The last step of `redlatch doctor`: turns the gathered facts about a host and its peers into [`DoctorFinding`]s, each with
 //! one next step. This module does no I/O.
 
 use std::path::PathBuf;
 
 use redlatch_base::validity::{CertificateHealth, Validity};
 use redlatch_client::Failure;
-use redlatch_client::answer::{Severity, Trouble};
+use redlatch_client::answer::{Severity, DoctorFinding};
 use redlatch_types::limits::CLOCK_SKEW_MS_MAX;
 
 /// Less free space than this needs attention.
@@ -33,7 +33,7 @@ pub(super) struct HostFacts {
     /// What `config check` of the service says. `None` if this kind of configuration has no such command.
     pub(super) start: Option<StartCheck>,
     /// What the service's account cannot read, fetch or push.
-    pub(super) access: Vec<Trouble>,
+    pub(super) access: Vec<DoctorFinding>,
 }
 
 /// A check that failed.
@@ -127,7 +127,7 @@ pub(super) enum PeerContact {
 }
 
 /// The findings about one configuration.
-pub(super) fn host(facts: &HostFacts, now_ms: u64) -> Vec<Trouble> {
+pub(super) fn host(facts: &HostFacts, now_ms: u64) -> Vec<DoctorFinding> {
     let mut troubles = Vec::new();
     troubles.extend(facts.failed.iter().map(|it| failed(facts, it)));
     troubles.extend(certificate(facts, now_ms));
@@ -144,12 +144,12 @@ pub(super) fn host(facts: &HostFacts, now_ms: u64) -> Vec<Trouble> {
     troubles
 }
 
-fn trouble(facts: &HostFacts, severity: Severity, what: impl Into<String>, next: impl Into<String>) -> Trouble {
-    Trouble { severity, place: facts.config_file.clone(), what: what.into(), next: next.into() }
+fn trouble(facts: &HostFacts, severity: Severity, what: impl Into<String>, next: impl Into<String>) -> DoctorFinding {
+    DoctorFinding { severity, place: facts.config_file.clone(), what: what.into(), next: next.into() }
 }
 
 /// Turns a failure into a finding. The failure's hint becomes the next step.
-fn of_failure(facts: &HostFacts, severity: Severity, failure: &Failure) -> Trouble {
+fn of_failure(facts: &HostFacts, severity: Severity, failure: &Failure) -> DoctorFinding {
     let next = failure
         .hint
         .clone()
@@ -157,7 +157,7 @@ fn of_failure(facts: &HostFacts, severity: Severity, failure: &Failure) -> Troub
     trouble(facts, severity, failure.text.clone(), next)
 }
 
-fn failed(facts: &HostFacts, check: &FailedCheck) -> Trouble {
+fn failed(facts: &HostFacts, check: &FailedCheck) -> DoctorFinding {
     if check.denied {
         let what = format!("not checked: {}", check.failure.text);
         return trouble(facts, Severity::Unknown, what, "run this command as root");
@@ -165,7 +165,7 @@ fn failed(facts: &HostFacts, check: &FailedCheck) -> Trouble {
     of_failure(facts, Severity::Broken, &check.failure)
 }
 
-fn certificate(facts: &HostFacts, now_ms: u64) -> Option<Trouble> {
+fn certificate(facts: &HostFacts, now_ms: u64) -> Option<DoctorFinding> {
     const NEXT: &str = "have the holder of the authority run `redlatch certificate issue`, then run `redlatch \
                         certificate install` here";
     let (severity, text) = match facts.certificate.as_ref()?.health(now_ms) {
@@ -176,7 +176,7 @@ fn certificate(facts: &HostFacts, now_ms: u64) -> Option<Trouble> {
     Some(trouble(facts, severity, format!("certificate: {text}"), NEXT))
 }
 
-fn data(facts: &HostFacts, data: &DataFacts) -> Vec<Trouble> {
+fn data(facts: &HostFacts, data: &DataFacts) -> Vec<DoctorFinding> {
     let path = data.path.display();
     let mut troubles = Vec::new();
     if data.is_not_a_folder {
@@ -203,7 +203,7 @@ fn data(facts: &HostFacts, data: &DataFacts) -> Vec<Trouble> {
     troubles
 }
 
-fn listener(facts: &HostFacts, listener: &ListenAddress) -> Option<Trouble> {
+fn listener(facts: &HostFacts, listener: &ListenAddress) -> Option<DoctorFinding> {
     let ListenAddress { name, address, state } = listener;
     match state {
         ListenAddressState::Free => None,
@@ -222,7 +222,7 @@ fn listener(facts: &HostFacts, listener: &ListenAddress) -> Option<Trouble> {
     }
 }
 
-fn start(facts: &HostFacts) -> Option<Trouble> {
+fn start(facts: &HostFacts) -> Option<DoctorFinding> {
     match facts.start.as_ref()? {
         StartCheck::Passed => None,
         StartCheck::Warned(failure) => Some(of_failure(facts, Severity::Soon, failure)),
@@ -231,7 +231,7 @@ fn start(facts: &HostFacts) -> Option<Trouble> {
     }
 }
 
-fn readiness(facts: &HostFacts) -> Vec<Trouble> {
+fn readiness(facts: &HostFacts) -> Vec<DoctorFinding> {
     match (&facts.readiness, &facts.service) {
         (None, _) => Vec::new(),
         (Some(ReadyzAnswer::Silent(why)), Some(service)) => {
@@ -251,7 +251,7 @@ fn readiness(facts: &HostFacts) -> Vec<Trouble> {
 
 /// A finding for one line of `/readyz`: `unmet NAME: REASON` or `met   NAME: NOTE`. A met condition gives a finding
 /// only if it has a note.
-fn condition(facts: &HostFacts, line: &str) -> Option<Trouble> {
+fn condition(facts: &HostFacts, line: &str) -> Option<DoctorFinding> {
     let (state, rest) = line.split_once(' ')?;
     let (name, reason) = rest.trim_start().split_once(": ")?;
     // A verifier lists `peers` a second time, as `fellows`. Certificate, free space and access have their own findings.
@@ -312,7 +312,7 @@ fn next_for(condition: &str) -> &'static str {
 }
 
 /// The finding about one peer. `None` if nothing is known to be wrong.
-pub(super) fn peer(facts: &PeerFacts) -> Option<Trouble> {
+pub(super) fn peer(facts: &PeerFacts) -> Option<DoctorFinding> {
     let PeerFacts { name, address, contact } = facts;
     let port = address.rsplit(':').next().unwrap_or_default();
     let (what, next) = match contact {
@@ -336,16 +336,16 @@ pub(super) fn peer(facts: &PeerFacts) -> Option<Trouble> {
             format!("run `redlatch doctor` on the host of {name}"),
         ),
     };
-    Some(Trouble { severity: Severity::Broken, place: name.clone(), what, next })
+    Some(DoctorFinding { severity: Severity::Broken, place: name.clone(), what, next })
 }
 
-fn clock(name: &str, skew_ms: i64) -> Option<Trouble> {
+fn clock(name: &str, skew_ms: i64) -> Option<DoctorFinding> {
     if skew_ms.unsigned_abs() <= CLOCK_SKEW_MS_MAX {
         return None;
     }
     let side = if skew_ms > 0 { "ahead of" } else { "behind" };
     let seconds = skew_ms.unsigned_abs() / 1_000;
-    Some(Trouble {
+    Some(DoctorFinding {
         severity: Severity::Broken,
         place: name.to_owned(),
         what: format!("its clock is {seconds} s {side} the clock of this host"),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_client::answer::Missing;
+use redlatch_client::answer::AbsenceTolerance;
 use redlatch_client::deciders::{RECOVERY_ACTIONS, SECOND_KEY};
 use redlatch_journal::decide::origin_is_sound;
 use redlatch_journal::webauthn::{CREDENTIAL_ID_LEN_MAX, CredentialKey};
@@ -399,9 +399,9 @@ fn approval_problems(plan: &Plan) -> Vec<String> {
 #[derive(Debug, PartialEq)]
 pub(crate) struct TolerableLosses {
     /// The nodes, verifiers, sentinel and actuator.
-    pub(crate) hosts: Missing,
-    pub(crate) domains: Missing,
-    pub(crate) persons: Missing,
+    pub(crate) hosts: AbsenceTolerance,
+    pub(crate) domains: AbsenceTolerance,
+    pub(crate) persons: AbsenceTolerance,
 }
 
 /// Tests for each host, failure domain and person whether the organism can still decide without it.
@@ -428,9 +428,9 @@ pub(crate) fn tolerances(plan: &Plan) -> TolerableLosses {
     }
 }
 
-fn partition_by_need(names: impl IntoIterator<Item = String>, may_be_missing: impl Fn(&str) -> bool) -> Missing {
+fn partition_by_need(names: impl IntoIterator<Item = String>, may_be_missing: impl Fn(&str) -> bool) -> AbsenceTolerance {
     let (may_be_missing, needed) = names.into_iter().partition(|it: &String| may_be_missing(it));
-    Missing { may_be_missing, needed }
+    AbsenceTolerance { may_be_missing, needed }
 }
 
 /// Whether these processes can decide: a majority of all nodes, three verifiers in three failure domains, the sentinel

@@ -19,7 +19,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::keys::{TokenUri, open_or_create_key};
 use redlatch_base::world;
-use redlatch_client::answer::Enrolled;
+use redlatch_client::answer::NewEnrolment;
 use redlatch_client::{Failure, environment};
 use redlatch_terminal::pasted;
 use redlatch_types::{FailureDomain, OrganismId};
@@ -70,7 +70,7 @@ pub struct Enrol {
 ///
 /// # Errors
 /// [`Failure`] if the request does not fit the role, if the folder belongs to another party, or if the token fails.
-pub fn enrol(request: &Enrol) -> Result<Advised<Enrolled>, Failure> {
+pub fn enrol(request: &Enrol) -> Result<Advised<NewEnrolment>, Failure> {
     if request.token.is_some() && !request.role.is_roster_member() {
         let text = format!("the role {} cannot keep its key in a token", request.role);
         return Err(Failure::new(ExitCode::Usage, text).hint("repeat the command without --token"));
@@ -78,7 +78,7 @@ pub fn enrol(request: &Enrol) -> Result<Advised<Enrolled>, Failure> {
     let EnrolmentFile { enrolment, file } = create(request)?;
     let name = &enrolment.name;
     let file = file.display();
-    let answer = Enrolled { party: enrolment.party(), file: file.to_string(), fingerprint: enrolment.fingerprint() };
+    let answer = NewEnrolment { party: enrolment.party(), file: file.to_string(), fingerprint: enrolment.fingerprint() };
     Ok(Advised::new(answer)
         .and_if(
             enrolment.role == PartyRole::Person,

@@ -262,7 +262,7 @@ fn answer(file: &Path, plan: &Plan) -> FoundingPlan {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_client::answer::Missing;
+    use redlatch_client::answer::AbsenceTolerance;
     use redlatch_types::SigningKey;
     use redlatch_types::builds::BootPolicy;
 
@@ -425,7 +425,7 @@ mod tests {
     fn says_what_may_be_missing() {
         let missing = |spare: &[&str], needed: &[&str]| {
             let names = |it: &[&str]| -> Vec<String> { it.iter().map(ToString::to_string).collect() };
-            let missing = Missing { may_be_missing: names(spare), needed: names(needed) };
+            let missing = AbsenceTolerance { may_be_missing: names(spare), needed: names(needed) };
             missing.sentence("host")
         };
         assert_eq!(missing(&["a"], &[]), "any single host may be missing");

@@ -21,7 +21,7 @@ use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::transport::status_text;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::answer::{FoundingAnswer, State};
+use redlatch_client::answer::{FoundingAnswer, OrganismState};
 use redlatch_client::client::time_limit;
 use redlatch_client::{Client, Failure, Reporter, status};
 use redlatch_link::founding::{FoundingNode, ConsentingParty};
@@ -277,7 +277,7 @@ async fn wait_until_ready(client: &Client, until: Monotonic) -> Result<(), Failu
         client.restart_deadline();
         let missing = match status::of_nodes(client).await {
             Err(failure) => failure.text,
-            Ok(report) if report.state == State::Unavailable => {
+            Ok(report) if report.state == OrganismState::Unavailable => {
                 "no majority of the nodes with a leader answers".to_owned()
             }
             Ok(report) if report.mode.is_empty() => "the genesis is not applied yet".to_owned(),

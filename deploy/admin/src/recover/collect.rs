@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use clap::Args;
 use redlatch_base::exit::ExitCode;
-use redlatch_client::answer::Collected;
+use redlatch_client::answer::RecoveryInventory;
 use redlatch_client::snapshot::folder::{Lock, SignedHead, lock_saved, replay, replay_under, signed_head};
 use redlatch_client::{Client, Failure, Reporter};
 use redlatch_journal::State;
@@ -67,7 +67,7 @@ pub async fn collect(
     operator: impl FnOnce() -> Result<Client, Failure>,
     arguments: &Collect,
     reporter: &Reporter,
-) -> Result<Advised<Collected>, Failure> {
+) -> Result<Advised<RecoveryInventory>, Failure> {
     // Check every input first, because deciding the leaves again takes long.
     let (_lock, head) = lock_backup(&arguments.folder, reporter)?;
     arguments.known.check_files()?;
@@ -312,7 +312,7 @@ impl Backup {
     ///
     /// # Errors
     /// [`Failure`] if two parties contradict each other, or if a file of `known` cannot be used.
-    pub(super) fn collect(&self, answers: Answers, rosters: &[Roster], known: &Known) -> Result<Collected, Failure> {
+    pub(super) fn collect(&self, answers: Answers, rosters: &[Roster], known: &Known) -> Result<RecoveryInventory, Failure> {
         let (mut findings, earlier_tail) = self.earlier()?;
         known.add_acts(&mut findings)?;
         let tail = self.choose(earlier_tail, answers.tails)?;
@@ -357,7 +357,7 @@ impl Backup {
         let last_red = findings.outboxes.get(&sentinel);
         self.folder.store_survivors(backup.size, &tail.leaves)?;
         findings.store(&self.folder)?;
-        Ok(Collected {
+        Ok(RecoveryInventory {
             backup: backup.size.into(),
             kept: kept.size.into(),
             lost: findings.lost().into(),

@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 
 use redlatch_base::file;
 use redlatch_base::world::Monotonic;
-use redlatch_client::answer::State;
+use redlatch_client::answer::OrganismState;
 use redlatch_client::client::time_limit;
 use redlatch_client::in_force::InForce;
-use redlatch_client::propose::{Terms, await_change, propose_once};
+use redlatch_client::propose::{ProposalOptions, await_change, propose_once};
 use redlatch_client::{Failure, Reporter};
 use redlatch_types::Digest;
 use redlatch_types::builds::BootPolicy;
@@ -29,7 +29,7 @@ pub(super) async fn list_before_restart(settings: &ServerSettings, reporter: &Re
     let green_rules = async {
         let client = host::operator().await?;
         host::require(
-            matches!(client.status().await?.state, State::Green | State::Attention),
+            matches!(client.status().await?.state, OrganismState::Green | OrganismState::Attention),
             "the organism is not green",
         )?;
         client.in_force().await
@@ -95,7 +95,7 @@ async fn ask_persons(lists: AllowedBuilds, settings: &ServerSettings, reporter: 
         let intent = propose_once(&client, payload).await?;
         reporter.notice(format!("waiting for persons, who approve the new builds at {}", settings.origin()));
         client.restart_deadline();
-        await_change(&client, intent, Monotonic::now().plus(time_limit(Terms::default().ttl))).await
+        await_change(&client, intent, Monotonic::now().plus(time_limit(ProposalOptions::default().ttl))).await
     };
     listed.await.map_err(|it| it.hint(WAYS_OUT))
 }

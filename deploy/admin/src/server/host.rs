@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use redlatch_base::file::{self, FileError};
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::answer::{Drift, Effect, Problem, State};
+use redlatch_client::answer::{RepositoryDrift, ProblemEffect, Problem, OrganismState};
 use redlatch_client::{Client, ClientConfig, ExitCode, Failure};
 use redlatch_types::records::ONE_SERVER_DOMAIN;
 
@@ -197,9 +197,9 @@ pub(super) async fn await_health(is_expected: impl Fn(&Problem) -> bool) -> Resu
         let problems = Vec::from_iter(status.problems.iter().map(|it| it.text.as_str())).join("; ");
         let are_nodes_ready = status.nodes.iter().all(|it| it.unreachable.is_none() && !it.witnesses_missing);
         let is_ready = are_nodes_ready && status.stop_path_proven;
-        let are_outages_expected = status.problems.iter().all(|it| it.effect != Effect::Unavailable || is_expected(it));
+        let are_outages_expected = status.problems.iter().all(|it| it.effect != ProblemEffect::Unavailable || is_expected(it));
         let works =
-            status.state != State::Unavailable || are_outages_expected || status.drifts.iter().any(Drift::is_known);
+            status.state != OrganismState::Unavailable || are_outages_expected || status.drifts.iter().any(RepositoryDrift::is_known);
         require(is_ready && works, &format!("the organism is not ready: {problems}"))?;
         Ok(status.problems)
     })

@@ -6,7 +6,7 @@ use redlatch_base::file;
 use redlatch_base::world::Monotonic;
 use redlatch_client::client::time_limit;
 use redlatch_client::git::{Git, listed_refs};
-use redlatch_client::propose::{Adoption, Change, Terms, await_change};
+use redlatch_client::propose::{Adoption, ProposedChange, ProposalOptions, await_change};
 use redlatch_client::{Failure, Progress, Reporter};
 use redlatch_types::Name;
 use redlatch_types::records::{GitRef, Text};
@@ -53,7 +53,7 @@ pub(super) async fn adopt(settings: &ServerSettings, reporter: &Reporter) -> Res
         if client.nodes.resource(resource.id(), client.deadline()).await?.head.is_none_or(|it| it == head) {
             continue;
         }
-        let change = Change::Adopt(Adoption {
+        let change = ProposedChange::Adopt(Adoption {
             reference: reference.clone(),
             repository: Some(repository.clone()),
             repo: clone.display().to_string(),
@@ -66,7 +66,7 @@ pub(super) async fn adopt(settings: &ServerSettings, reporter: &Reporter) -> Res
 
 /// Proposes `change`, and waits until it is in force. `what` names the change for the administrator.
 pub(super) async fn ask_persons(
-    change: &Change,
+    change: &ProposedChange,
     what: &str,
     settings: &ServerSettings,
     reporter: &Reporter,
@@ -79,8 +79,8 @@ pub(super) async fn ask_persons(
         }
     });
     let client = host::operator().await?.with_reporter(notices);
-    let intent = client.propose(change, Terms::default()).await?.answer.intent;
+    let intent = client.propose(change, ProposalOptions::default()).await?.answer.intent;
     reporter.notice(format!("waiting for persons, who approve {what} at {}", settings.origin()));
     client.restart_deadline();
-    await_change(&client, intent, Monotonic::now().plus(time_limit(Terms::default().ttl))).await
+    await_change(&client, intent, Monotonic::now().plus(time_limit(ProposalOptions::default().ttl))).await
 }

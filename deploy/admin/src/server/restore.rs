@@ -14,8 +14,8 @@ use clap::Args;
 use redlatch_base::config::{self, Sources};
 use redlatch_base::file::{self, Access};
 use redlatch_base::keys;
-use redlatch_client::answer::View;
-use redlatch_client::propose::Change;
+use redlatch_client::answer::SourceReply;
+use redlatch_client::propose::ProposedChange;
 use redlatch_client::snapshot::folder::signed_head;
 use redlatch_client::{Client, ExitCode, Failure, Reporter};
 use redlatch_model::config::NodeConfig;
@@ -209,12 +209,12 @@ async fn reset(settings: &ServerSettings, reporter: &Reporter) -> Result<(), Fai
     // the sentinel has no open RED.
     host::retry(async || {
         let outbox = host::operator().await?.stops().await?.outbox;
-        host::require(matches!(outbox, View::Seen(it) if it.open.is_empty()), "the sentinel has an open stop")
+        host::require(matches!(outbox, SourceReply::Seen(it) if it.open.is_empty()), "the sentinel has an open stop")
     })
     .await?;
     let client = host::operator().await?;
     if client.in_force().await?.grounds.iter().any(|it| matches!(it.cause, GroundCause::RootAct(_))) {
-        let change = Change::Reset { cause: REASON.to_owned(), grounds: Vec::new() };
+        let change = ProposedChange::Reset { cause: REASON.to_owned(), stops: Vec::new() };
         repair::ask_persons(&change, "the reset", settings, reporter).await?;
     }
     host::retry(async || {

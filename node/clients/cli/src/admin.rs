@@ -15,7 +15,7 @@ pub(crate) mod server;
 use clap::Args;
 use redlatch_admin::Advised;
 use redlatch_client::Failure;
-use redlatch_client::answer::Answer;
+use redlatch_client::answer::JsonAnswer;
 use redlatch_terminal::{Common, Done, output, screen};
 
 // The option of a command that signs with the root's key.
@@ -41,7 +41,7 @@ fn ask(question: &str, word: &str) -> Result<bool, Failure> {
 }
 
 /// Prints an answer, and then its advice on standard error.
-fn print<T: Answer>(common: &Common, advised: &Advised<T>, text: impl FnOnce(&T) -> String) -> Done {
+fn print<T: JsonAnswer>(common: &Common, advised: &Advised<T>, text: impl FnOnce(&T) -> String) -> Done {
     common.print(&advised.answer, text)?;
     advised.advice.iter().for_each(|it| output::note(it));
     Ok(0)

@@ -4,7 +4,7 @@
 
 use std::os::fd::AsFd;
 
-use redlatch_client::answer::Advice;
+use redlatch_client::answer::VerifierAdvice;
 use redlatch_client::{describe, escape};
 use redlatch_terminal::screen;
 use redlatch_types::records::VoteVerdict;
@@ -13,7 +13,7 @@ const HEADING: &str = "automatic checks by the verifiers, as a node reports them
 
 /// The advice as text: first the verifiers that would approve, then those that would reject, with their reasons.
 /// `stream` is where the text will be printed, and gives its width.
-pub(crate) fn text(advice: &[Advice], stream: impl AsFd) -> String {
+pub(crate) fn text(advice: &[VerifierAdvice], stream: impl AsFd) -> String {
     if advice.is_empty() {
         return String::new();
     }
@@ -38,7 +38,7 @@ fn approves(verdict: &str) -> bool {
     verdict == VoteVerdict::Approve.word()
 }
 
-fn name(advice: &Advice) -> String {
+fn name(advice: &VerifierAdvice) -> String {
     escape::value(&advice.verifier)
 }
 
@@ -47,7 +47,7 @@ type Reason = (String, String);
 
 /// Groups the verifiers that would reject by their reasons. Each pair has the verifiers' names and their common
 /// reasons.
-fn dissents(advice: &[Advice]) -> Vec<(Vec<String>, Vec<Reason>)> {
+fn dissents(advice: &[VerifierAdvice]) -> Vec<(Vec<String>, Vec<Reason>)> {
     let mut dissents: Vec<(Vec<String>, Vec<Reason>)> = Vec::new();
     for dissent in advice.iter().filter(|it| !approves(&it.verdict)) {
         let reasons = reasons(dissent);
@@ -61,7 +61,7 @@ fn dissents(advice: &[Advice]) -> Vec<(Vec<String>, Vec<Reason>)> {
 }
 
 /// The findings of those evaluators of one verifier that reject the intent.
-fn reasons(dissent: &Advice) -> Vec<Reason> {
+fn reasons(dissent: &VerifierAdvice) -> Vec<Reason> {
     let rejecting = dissent.findings.iter().filter(|it| !approves(&it.verdict));
     let reasons = rejecting.flat_map(|it| {
         let sentences = it.sentences.iter();
@@ -82,13 +82,13 @@ pub(crate) fn short(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_client::answer::Finding;
+    use redlatch_client::answer::FindingsView;
 
     use super::*;
 
-    fn advice(verifier: &str, verdict: &str, sentence: &str) -> Advice {
-        let finding = Finding { evaluator: "git".into(), verdict: verdict.into(), sentences: vec![sentence.into()] };
-        Advice {
+    fn advice(verifier: &str, verdict: &str, sentence: &str) -> VerifierAdvice {
+        let finding = FindingsView { evaluator: "git".into(), verdict: verdict.into(), sentences: vec![sentence.into()] };
+        VerifierAdvice {
             verifier: verifier.into(),
             failure_domain: "east".into(),
             verdict: verdict.into(),

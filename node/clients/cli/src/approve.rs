@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use clap::Args;
 use redlatch_base::world;
-use redlatch_client::answer::{Advice, Approved, Declined, Latch};
+use redlatch_client::answer::{VerifierAdvice, ApprovedIntent, DeclinedIntent, LatchView};
 use redlatch_client::approve;
 use redlatch_client::approve::decline::{self, what_follows};
-use redlatch_client::approve::person::Question;
+use redlatch_client::approve::person::ApprovalQuestion;
 use redlatch_client::call::call_of;
 use redlatch_client::call::preview::InputPreview;
 use redlatch_client::lookup::ShortId;
@@ -161,7 +161,7 @@ async fn describe_stops(client: &Client, reset: &ResetPayload) -> Vec<String> {
 }
 
 /// What a stop covers, and why it was raised.
-fn stop_text(ground: &Ground, latches: &[Latch]) -> String {
+fn stop_text(ground: &Ground, latches: &[LatchView]) -> String {
     let scopes = Vec::from_iter(ground.scopes.iter().map(ToString::to_string)).join(", ");
     let start = format!("ground {} is the stop of {}, as a node reports it", ground.number, escape::value(&scopes));
     let GroundCause::Latch(number) = &ground.cause else {
@@ -188,7 +188,7 @@ pub(crate) fn client_of_person(yes: bool, common: &Common) -> Result<Client, Fai
 /// Returns the callback that the client calls before it signs. It shows the question, the `stops` that a reset would
 /// end and the verifiers' advice. Then it asks the person to type `word`, unless `yes` is set.
 fn confirm(word: &'static str, yes: bool, verbose: bool, stops: Vec<String>) -> impl approve::Confirm {
-    move |question: &Question, advice: &[Advice]| {
+    move |question: &ApprovalQuestion, advice: &[VerifierAdvice]| {
         let short_summary = question.short_summary.as_deref().filter(|_| !verbose);
         note(&challenge_text(question, short_summary));
         if short_summary.is_some() {
@@ -205,7 +205,7 @@ fn confirm(word: &'static str, yes: bool, verbose: bool, stops: Vec<String>) -> 
 }
 
 /// The text that the person reads before they decide.
-fn challenge_text(question: &Question, short_summary: Option<&str>) -> String {
+fn challenge_text(question: &ApprovalQuestion, short_summary: Option<&str>) -> String {
     let challenge = &question.challenge;
     let summary = String::from_utf8_lossy(&challenge.canonical_summary.0);
     let until = output::time(challenge.expires_at);
@@ -219,7 +219,7 @@ fn ask_for(word: &str, challenge: &ApprovalChallenge) -> Result<bool, Failure> {
     screen::is_confirmed(&format!("type `{word}` to {word} as {person}"), word)
 }
 
-fn approved_text(answer: &Approved) -> String {
+fn approved_text(answer: &ApprovedIntent) -> String {
     let state = match answer.stage.as_str() {
         "in_force" => "the change is in force",
         "committed" => "committed: the decision is final",
@@ -233,7 +233,7 @@ fn approved_text(answer: &Approved) -> String {
     ])
 }
 
-fn declined_text(answer: &Declined) -> String {
+fn declined_text(answer: &DeclinedIntent) -> String {
     output::lines(&[
         ("declined", answer.intent.clone()),
         ("by", answer.person.clone()),

@@ -7,7 +7,8 @@ use std::path::Path;
 
 use clap::{Args, Subcommand};
 use redlatch_base::text::pasted_id;
-use redlatch_client::answer::{Autonomy, EvidenceRule, Marked, Standing};
+use redlatch_client::autonomy::NamedLandings;
+use redlatch_client::answer::{AutonomyReport, EvidenceRuleView, WrongLanding, AutonomyRow};
 use redlatch_client::autonomy::Ledger;
 use redlatch_client::propose::parse::duration_text;
 use redlatch_terminal::{Common, Done, output};
@@ -42,7 +43,7 @@ pub(crate) async fn run(arguments: AutonomyArguments, common: &Common) -> Done {
         return common.print(&answer, |it| common.repeat_dir_in(&text(it), &["propose"]));
     };
     let name = pasted_id(&landing).unwrap_or(landing);
-    let (intents, mut ledger) = client.landings_named(&name, Path::new(".")).await?;
+    let NamedLandings { intents, mut ledger } = client.landings_named(&name, Path::new(".")).await?;
     let before = errors(client.autonomy(&mut ledger, None).await?);
     let mut has_new_mark = false;
     for intent in intents {
@@ -64,16 +65,16 @@ pub(crate) async fn run(arguments: AutonomyArguments, common: &Common) -> Done {
 
 /// The errors, recent errors and tier of each standing, for comparing them before and after a mark. The tier is
 /// included because a new error can cause a demotion, after which the counts may be the same as before.
-fn errors(answer: Autonomy) -> Vec<(u64, u64, Option<String>)> {
+fn errors(answer: AutonomyReport) -> Vec<(u64, u64, Option<String>)> {
     answer.standings.into_iter().map(|it| (it.errors.0, it.recent_errors.0, it.tier)).collect()
 }
 
-fn marked_text(it: &Marked) -> String {
+fn marked_text(it: &WrongLanding) -> String {
     let marked = if it.is_repeat { "marked before" } else { "marked" };
     output::lines(&[(marked, it.intent.clone()), ("change", it.change.clone()), ("error of", it.subject.clone())])
 }
 
-fn text(answer: &Autonomy) -> String {
+fn text(answer: &AutonomyReport) -> String {
     let mut head = vec![("mode", answer.mode.clone())];
     head.extend(answer.rule.iter().flat_map(rule_lines));
     head.extend(answer.hints.iter().map(|it| ("note", it.clone())));
@@ -86,7 +87,7 @@ fn text(answer: &Autonomy) -> String {
     parts.join("\n")
 }
 
-fn rule_lines(rule: &EvidenceRule) -> Vec<(&'static str, String)> {
+fn rule_lines(rule: &EvidenceRuleView) -> Vec<(&'static str, String)> {
     let release = rule.mode_release.as_ref().map(|it| format!(", and needs release {it}"));
     let reviewers = if rule.reviewers.is_empty() { String::new() } else { rule.reviewer.summary.clone() };
     let mut lines = vec![
@@ -101,7 +102,7 @@ fn rule_lines(rule: &EvidenceRule) -> Vec<(&'static str, String)> {
     lines
 }
 
-fn row(it: &Standing) -> Vec<String> {
+fn row(it: &AutonomyRow) -> Vec<String> {
     let action = if it.role == "reviewer" { "review" } else { &it.action };
     let tier = it.tier.as_deref().unwrap_or("-");
     let mut cells = vec![it.subject.clone(), tier.to_owned(), format!("{action} {}", it.resources)];
@@ -111,7 +112,7 @@ fn row(it: &Standing) -> Vec<String> {
 }
 
 /// The lines below the table for one standing: its summary, what it lacks, and the next step.
-fn details(standing: &Standing, all: &[Standing]) -> String {
+fn details(standing: &AutonomyRow, all: &[AutonomyRow]) -> String {
     let summary = match all.iter().filter(|other| other.subject == standing.subject).count() {
         1 => standing.summary.clone(),
         _ => format!("{} ({} {})", standing.summary, standing.action, standing.resources),

@@ -2,8 +2,8 @@
 //! to *ratify* a block (make it part of the rules) or to *archive* one (end it).
 
 use clap::{Args, Subcommand};
-use redlatch_client::answer::{Blocks, ListedBlock};
-use redlatch_client::propose::{Block, CHECK_SECONDS, Change, Check};
+use redlatch_client::answer::{ListedBlocks, ListedBlock};
+use redlatch_client::propose::{BlockDefinition, CHECK_SECONDS, ProposedChange, Check};
 use redlatch_terminal::proposal::Proposal;
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::Name;
@@ -78,7 +78,7 @@ pub(crate) async fn run(command: BlockCommand, common: &Common) -> Done {
         BlockCommand::List => {
             return common.print(&common.client("operator")?.blocks().await?, table);
         }
-        BlockCommand::Archive(it) => (it.proposal, Change::ArchiveBlock(it.repository, it.name)),
+        BlockCommand::Archive(it) => (it.proposal, ProposedChange::ArchiveBlock { repository: it.repository, name: it.name }),
         BlockCommand::Ratify(it) => {
             let branch = match it.branch {
                 Some(named) => named,
@@ -102,7 +102,7 @@ pub(crate) async fn run(command: BlockCommand, common: &Common) -> Done {
                 old_tests_may_change: it.tests.old_tests_may_change,
                 ..Check::default()
             });
-            let block = Block {
+            let block = BlockDefinition {
                 checks: checks.collect(),
                 repository: it.block.repository,
                 name: it.block.name,
@@ -110,13 +110,13 @@ pub(crate) async fn run(command: BlockCommand, common: &Common) -> Done {
                 paths: it.paths,
                 risk: it.risk,
             };
-            (Proposal { is_for_future: it.future, ..it.block.proposal }, Change::RatifyBlock(block))
+            (Proposal { is_for_future: it.future, ..it.block.proposal }, ProposedChange::RatifyBlock(block))
         }
     };
     proposal.submit(&change, common).await
 }
 
-fn table(answer: &Blocks) -> String {
+fn table(answer: &ListedBlocks) -> String {
     if answer.blocks.is_empty() {
         return "there are no blocks; redlatch block ratify proposes one\n".to_owned();
     }

@@ -7,7 +7,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use redlatch_client::answer::{Actions, Called, Claimed, Reported};
+use redlatch_client::answer::{Actions, CallOutcomeView, EffectClaimView, EffectReportView};
 use redlatch_client::call::{Call, Run};
 use redlatch_client::client::time_limit;
 use redlatch_client::effect::Report;
@@ -187,7 +187,7 @@ pub(crate) fn framed(text: &str) -> String {
     text.lines().map(|it| format!("  | {}\n", escape::line(it))).collect()
 }
 
-fn called_text(answer: &Called) -> String {
+fn called_text(answer: &CallOutcomeView) -> String {
     framed(&redlatch_client::logs::without_colours(answer.output.as_deref().unwrap_or_default()))
         + &output::lines(&[
             ("intent", answer.intent.clone()),
@@ -196,7 +196,7 @@ fn called_text(answer: &Called) -> String {
         ])
 }
 
-fn claimed_text(answer: &Claimed) -> String {
+fn claimed_text(answer: &EffectClaimView) -> String {
     output::lines(&[
         ("claimed", answer.intent.clone()),
         ("resource", answer.resource.clone()),
@@ -207,6 +207,6 @@ fn claimed_text(answer: &Claimed) -> String {
     ])
 }
 
-fn reported_text(answer: &Reported) -> String {
+fn reported_text(answer: &EffectReportView) -> String {
     output::lines(&[("reported", answer.outcome.clone()), ("transaction", answer.transaction.clone())])
 }

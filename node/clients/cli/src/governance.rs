@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use redlatch_client::answer::{Governed, GovernedDecider, GovernedGrant, ReleasedBuilds, Upgrade};
+use redlatch_client::answer::{GovernanceReport, GovernedDecider, GovernedGrant, ReleasedBuilds, UpgradeReport};
 use redlatch_client::deciders::SECOND_KEY;
 use redlatch_client::{Failure, release};
 use redlatch_terminal::{Common, Done, output};
@@ -84,7 +84,7 @@ pub(crate) fn release_lines(release: &ReleasedBuilds) -> Vec<(&'static str, Stri
     lines
 }
 
-fn upgrade_text(upgrade: &Upgrade) -> String {
+fn upgrade_text(upgrade: &UpgradeReport) -> String {
     let rows = upgrade.parties.iter().map(|it| {
         let level = match it.supported_level.map(|level| level.0) {
             None => "-".to_owned(),
@@ -123,7 +123,7 @@ fn upgrade_text(upgrade: &Upgrade) -> String {
     format!("{table}\n{}", output::lines(&lines))
 }
 
-fn text(rules: &Governed) -> String {
+fn text(rules: &GovernanceReport) -> String {
     let mode = format!("{} at epoch {}", rules.mode, rules.autonomy_epoch);
     let mut text = output::lines(&[
         ("mode", mode),
@@ -223,18 +223,18 @@ mod tests {
     fn warns_about_a_person_on_whom_the_organism_depends() {
         let mut rules =
             redlatch_client::in_force::InForce::of_genesis(redlatch_kit::genesis_of_init()).expect("a mode");
-        let shown = text(&Governed::from(&rules));
+        let shown = text(&GovernanceReport::from(&rules));
         assert!(shown.contains("PERSON    CAN APPROVE") && !shown.contains("warning"), "{shown}");
         for key in &mut rules.human_keys {
             key.attestation_class = AttestationClass::Platform;
         }
-        let shown = text(&Governed::from(&rules));
+        let shown = text(&GovernanceReport::from(&rules));
         assert!(shown.contains("warning: deputy has one key; a person with one key is locked out"), "{shown}");
         rules.human_keys.retain(|it| it.subject_id.as_str() == "approver");
-        let shown = text(&Governed::from(&rules));
+        let shown = text(&GovernanceReport::from(&rules));
         assert!(shown.contains("warning: without approver, persons cannot decide"), "{shown}");
         rules.human_keys.clear();
-        let shown = text(&Governed::from(&rules));
+        let shown = text(&GovernanceReport::from(&rules));
         assert!(shown.contains("warning: no person can approve"), "{shown}");
     }
 }

@@ -4,7 +4,7 @@
 mod report;
 
 use clap::{Args, Subcommand};
-use redlatch_client::answer::{LiveIntent, LiveIntents, Submitted};
+use redlatch_client::answer::{LiveIntent, LiveIntents, SubmittedIntent};
 use redlatch_client::intent::{self, NOT_WANTED};
 use redlatch_client::lookup::ShortId;
 use redlatch_model::view::shorten;
@@ -92,7 +92,7 @@ pub(crate) async fn run(command: IntentCommand, common: &Common) -> Done {
     }
 }
 
-fn text(answer: &Submitted) -> String {
+fn text(answer: &SubmittedIntent) -> String {
     let mut pairs = vec![
         ("result", answer.result.clone()),
         ("intent", answer.intent.to_string()),

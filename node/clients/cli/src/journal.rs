@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use redlatch_client::answer::{Leaf, VerifiedJournal};
+use redlatch_client::answer::{LeafView, VerifiedJournal};
 use redlatch_client::describe;
 use redlatch_client::journal::Leaves;
 use redlatch_client::snapshot::{Source, replay};
@@ -66,7 +66,7 @@ pub(crate) async fn run(command: &JournalCommand, common: &Common) -> Done {
 
 /// Prints leaves until they end, or until the program that reads standard output has closed it.
 async fn print(mut leaves: Leaves, format: Format) -> Done {
-    let line = |leaf: &Leaf| {
+    let line = |leaf: &LeafView| {
         let position = leaf.position.0;
         let event = &leaf.event_view;
         format!("{position:>8}  {:<22} {}\n", describe::word(event), describe::line(event))

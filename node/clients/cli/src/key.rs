@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use redlatch_admin::found::{reset, seal};
 use redlatch_base::{keys, world};
 use redlatch_client::answer::{NewKey, ResetKeys};
-use redlatch_client::propose::{Change, verifiers};
+use redlatch_client::propose::{ProposedChange, verifiers};
 use redlatch_terminal::output::{self, Format};
 use redlatch_terminal::proposal::Proposal;
 use redlatch_terminal::{Common, Done, pasted};
@@ -74,9 +74,9 @@ pub(crate) async fn run(command: KeyCommand, common: &Common) -> Done {
         }
         KeyCommand::Unseal(place) => Ok(report_written(&seal::unseal(&place)?)),
         KeyCommand::Status => status(common).await,
-        KeyCommand::Dkg { proposal } => proposal.submit(&Change::NewQuorumKey, common).await,
+        KeyCommand::Dkg { proposal } => proposal.submit(&ProposedChange::NewQuorumKey, common).await,
         KeyCommand::Replace(it) => {
-            let change = Change::ReplaceVerifier(verifiers::Replace {
+            let change = ProposedChange::ReplaceVerifier(verifiers::Replace {
                 verifier: it.verifier,
                 vote_key: it.vote_key,
                 witness_key: it.witness_key,

@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use clap::Args;
 use redlatch_base::exit::ExitCode;
-use redlatch_client::answer::{Landed, Location};
+use redlatch_client::answer::{LandedCommit, Location};
 use redlatch_client::lookup::ShortId;
-use redlatch_client::{Client, Failure, FailureCause, Progress, Reporter, Unsuccessful, land, mission};
+use redlatch_client::{Client, Failure, FailureCause, Progress, Reporter, FailureWithAnswer, land, mission};
 use redlatch_terminal::output::{self, Format, progress, waiting};
 use redlatch_terminal::{Common, Done};
 use redlatch_types::records::LandingMethod;
@@ -193,7 +193,7 @@ async fn land_with(client: &Client, arguments: Land, common: &Common, summary: O
     let mut landed = client.land(&request).await;
     waiting::hide();
     // A landing with evidence cannot use `--rebase`, so it needs a different hint when the branch has moved.
-    if let Err(Unsuccessful { failure, .. }) = &mut landed
+    if let Err(FailureWithAnswer { failure, .. }) = &mut landed
         && failure.cause == Some(FailureCause::BranchMoved)
         && !request.evidence.is_empty()
     {
@@ -247,7 +247,7 @@ fn reporter(hides_event_id: bool) -> Reporter {
 }
 
 /// The lines that say in which repository the commit has landed, and how to get it into `origin` and into the clone.
-fn location(answer: &Landed) -> impl Iterator<Item = (&'static str, String)> {
+fn location(answer: &LandedCommit) -> impl Iterator<Item = (&'static str, String)> {
     let Location { address, is_origin, push_command, pull_command } = &answer.location;
     let created = answer.creates_protected_ref.then(|| format!("{}, which is protected", answer.r#ref));
     let origin = if *is_origin { ", which is origin" } else { "" };

@@ -1,6 +1,6 @@
 //! `redlatch manifest`: prints facts about the organism, each with its source and age, and the agents that are present.
 
-use redlatch_client::answer::{Decimal, Fact, Manifest, Present};
+use redlatch_client::answer::{Decimal, Fact, Manifest, ConnectedAgent};
 use redlatch_client::describe::short;
 use redlatch_client::escape;
 use redlatch_terminal::{Common, Done, output};
@@ -27,7 +27,7 @@ fn text(manifest: &Manifest) -> String {
             it.value.as_deref().unwrap_or("not known").to_owned(),
         ]
     };
-    let agent = |it: &Present| {
+    let agent = |it: &ConnectedAgent| {
         vec![it.subject.clone(), it.ingress.clone(), it.instance.clone(), seconds(it.age_ms), it.activity.clone()]
     };
     let headings = ["FACT", "FRESHNESS", "AGE", "SOURCE", "REVISION", "DIGEST", "DETAIL"];

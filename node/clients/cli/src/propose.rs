@@ -1,5 +1,5 @@
 //! `redlatch propose`: proposes a change of the organism, such as a new grant, check or subject, a reset, or an effect
-//! in another system. Each subcommand's options are converted into a `Change`, which the client library submits to the
+//! in another system. Each subcommand's options are converted into a `ProposedChange`, which the client library submits to the
 //! journal as an intent. The change takes effect only after it is approved.
 
 mod check;
@@ -14,7 +14,7 @@ use redlatch_client::Failure;
 use redlatch_client::lookup::ShortId;
 use redlatch_client::propose::grants::{self, BUDGET, LIFE_S};
 use redlatch_client::propose::parse::scope;
-use redlatch_client::propose::{self, Change, Terms};
+use redlatch_client::propose::{self, ProposedChange, ProposalOptions};
 use redlatch_terminal::proposal::{Proposal, Subject};
 use redlatch_terminal::{Common, Done, output, pasted};
 use redlatch_types::records::{ActionClass, Mode, OutcomeKind, ResolvePayload, ResourceScope, RiskClass, Tier};
@@ -29,7 +29,7 @@ pub(crate) struct Propose {
     #[command(subcommand)]
     change: Kind,
     /// How long the proposal is valid, in seconds of state time.
-    #[arg(long, global = true, value_name = "SECONDS", default_value_t = Terms::default().ttl)]
+    #[arg(long, global = true, value_name = "SECONDS", default_value_t = ProposalOptions::default().ttl)]
     ttl: u64,
     /// Event id of an earlier attempt: get its outcome instead of proposing again.
     #[arg(long, global = true, value_name = "HEX")]
@@ -329,18 +329,18 @@ pub(crate) async fn run(arguments: Propose, common: &Common) -> Done {
     let change = arguments.change(common).await?;
     if matches!(
         change,
-        Change::RevokeSubject(_)
-            | Change::RotateSubject(_)
-            | Change::ScopeSubject(..)
-            | Change::RevokeKey(_)
-            | Change::RotateKey(..)
-            | Change::RevokeGrant(_)
-            | Change::DemoteGrant(..)
+        ProposedChange::RevokeSubject(_)
+            | ProposedChange::RotateSubject(_)
+            | ProposedChange::ScopeSubject { .. }
+            | ProposedChange::RevokeKey(_)
+            | ProposedChange::RotateKey { .. }
+            | ProposedChange::RevokeGrant(_)
+            | ProposedChange::DemoteGrant { .. }
     ) {
         common.check_not_guessed()?;
     }
     let (edit, choice) = match (&change, trial_choice) {
-        (Change::EditCheck(edit), Some(choice)) => (edit, choice),
+        (ProposedChange::EditCheck(edit), Some(choice)) => (edit, choice),
         _ => return proposal.submit(&change, common).await,
     };
     let client = common.client("operator")?;
@@ -351,48 +351,48 @@ pub(crate) async fn run(arguments: Propose, common: &Common) -> Done {
 
 impl Propose {
     /// Converts the options into the change to propose. This calls the nodes only to look up a shortened id.
-    pub(crate) async fn change(self, common: &Common) -> Result<Change, Failure> {
+    pub(crate) async fn change(self, common: &Common) -> Result<ProposedChange, Failure> {
         Ok(match self.change {
-            Kind::Mode(it) => Change::Mode { mode: it.mode, evidence: it.evidence, rollback_plan: it.rollback_plan },
+            Kind::Mode(it) => ProposedChange::Mode { mode: it.mode, evidence: it.evidence, rollback_plan: it.rollback_plan },
             Kind::Grant(it) => it.into(),
             Kind::Evidence(it) => (*it).into(),
-            Kind::Subject(SubjectChange::Scopes { subject, scopes }) => Change::ScopeSubject(subject, scopes),
-            Kind::Subject(SubjectChange::Enrol(it)) => Change::EnrolSubject(it.into()),
-            Kind::Subject(SubjectChange::Rotate(it)) => Change::RotateSubject(it.into()),
-            Kind::Subject(SubjectChange::Revoke { subject }) => Change::RevokeSubject(subject),
-            Kind::Key(KeyChange::Enrol { file }) => Change::EnrolKey(file),
-            Kind::Key(KeyChange::Rotate { key, file }) => Change::RotateKey(key_id(&key, common).await?, file),
-            Kind::Key(KeyChange::Revoke { key }) => Change::RevokeKey(key_id(&key, common).await?),
+            Kind::Subject(SubjectChange::Scopes { subject, scopes }) => ProposedChange::ScopeSubject { subject, scopes },
+            Kind::Subject(SubjectChange::Enrol(it)) => ProposedChange::EnrolSubject(it.into()),
+            Kind::Subject(SubjectChange::Rotate(it)) => ProposedChange::RotateSubject(it.into()),
+            Kind::Subject(SubjectChange::Revoke { subject }) => ProposedChange::RevokeSubject(subject),
+            Kind::Key(KeyChange::Enrol { file }) => ProposedChange::EnrolKey(file),
+            Kind::Key(KeyChange::Rotate { key, file }) => ProposedChange::RotateKey { key: key_id(&key, common).await?, file },
+            Kind::Key(KeyChange::Revoke { key }) => ProposedChange::RevokeKey(key_id(&key, common).await?),
             Kind::Check(it) => it.change()?,
             Kind::Protect { refs, free, repository, submodules } => {
                 let repository = repository.map(|it| it.to_string()).unwrap_or_default();
-                Change::Protect { protection: propose::Protection { repository, refs, submodules }, free }
+                ProposedChange::Protect { protection: propose::Protection { repository, refs, submodules }, free }
             }
             Kind::Forge { accounts, others, approvals, repository } => {
                 let repository = repository.map(|it| it.to_string()).unwrap_or_default();
-                Change::Forge(propose::ForgeRules { repository, accounts, others, approvals })
+                ProposedChange::Forge(propose::ForgeRules { repository, accounts, others, approvals })
             }
             Kind::Owners(it) => it.change()?,
-            Kind::SafeDefaults => Change::SafeDefaults,
-            Kind::Brain { paths, repository, .. } => Change::Serve(propose::ServedPaths {
+            Kind::SafeDefaults => ProposedChange::SafeDefaults,
+            Kind::Brain { paths, repository, .. } => ProposedChange::Serve(propose::ServedPaths {
                 repository: repository.map(|it| it.to_string()).unwrap_or_default(),
                 paths,
             }),
-            Kind::Builds(it) => Change::Builds(it.request(common)?),
-            Kind::Adopt(it) => Change::Adopt(it.into()),
-            Kind::Constitution { file } => Change::Constitution(file),
-            Kind::Reset { cause, grounds } => Change::Reset { cause, grounds },
+            Kind::Builds(it) => ProposedChange::Builds(it.request(common)?),
+            Kind::Adopt(it) => ProposedChange::Adopt(it.into()),
+            Kind::Constitution { file } => ProposedChange::Constitution(file),
+            Kind::Reset { cause, grounds } => ProposedChange::Reset { cause, stops: grounds },
             Kind::Resolve { transaction, outcome, head } => {
                 let transaction_id = match transaction.whole() {
                     Some(id) => id,
                     None => common.client("operator")?.find_transaction(&transaction).await?,
                 };
-                Change::Resolve(ResolvePayload { transaction_id, outcome, observed_head: head })
+                ProposedChange::Resolve(ResolvePayload { transaction_id, outcome, observed_head: head })
             }
-            Kind::Release(it) => Change::Release(it.into()),
-            Kind::ExternalRatify(it) => Change::BlockRatify(it.into()),
-            Kind::ExternalArchive(it) => Change::BlockArchive(it.into()),
-            Kind::Effect(it) => Change::Effect(it.into()),
+            Kind::Release(it) => ProposedChange::Release(it.into()),
+            Kind::ExternalRatify(it) => ProposedChange::BlockRatify(it.into()),
+            Kind::ExternalArchive(it) => ProposedChange::BlockArchive(it.into()),
+            Kind::Effect(it) => ProposedChange::Effect(it.into()),
         })
     }
 }
@@ -404,13 +404,13 @@ async fn key_id(typed: &ShortId, common: &Common) -> Result<HumanKeyId, Failure>
     }
 }
 
-impl From<GrantChange> for Change {
-    fn from(change: GrantChange) -> Change {
+impl From<GrantChange> for ProposedChange {
+    fn from(change: GrantChange) -> ProposedChange {
         match change {
-            GrantChange::Promote(it) => Change::PromoteGrant(Box::new((*it).into())),
-            GrantChange::Demote { grant, tier } => Change::DemoteGrant(grant_name(grant), tier),
+            GrantChange::Promote(it) => ProposedChange::PromoteGrant(Box::new((*it).into())),
+            GrantChange::Demote { grant, tier } => ProposedChange::DemoteGrant { grant: grant_name(grant), tier },
             GrantChange::Renew { grant, budget, daily_budget, life, justification } => {
-                Change::RenewGrant(grants::Renewal {
+                ProposedChange::RenewGrant(grants::Renewal {
                     grant,
                     budget,
                     daily_budget,
@@ -419,9 +419,9 @@ impl From<GrantChange> for Change {
                 })
             }
             GrantChange::Restore { grants, tier, justification } => {
-                Change::RestoreGrants(grants::Restoration { grants, tier, justification: justification.into() })
+                ProposedChange::RestoreGrants(grants::Restoration { grants, tier, justification: justification.into() })
             }
-            GrantChange::Revoke { grant } => Change::RevokeGrant(grant_name(grant)),
+            GrantChange::Revoke { grant } => ProposedChange::RevokeGrant(grant_name(grant)),
         }
     }
 }
@@ -431,9 +431,9 @@ fn grant_name(typed: String) -> String {
     pasted::id::<GrantId>(&typed).map_or(typed, |id| id.to_string())
 }
 
-impl From<Promotion> for propose::Promotion {
-    fn from(it: Promotion) -> propose::Promotion {
-        propose::Promotion {
+impl From<Promotion> for propose::GrantPromotion {
+    fn from(it: Promotion) -> propose::GrantPromotion {
+        propose::GrantPromotion {
             subject: it.subject,
             replaces: it.replaces,
             role: it.role,
@@ -450,9 +450,9 @@ impl From<Promotion> for propose::Promotion {
     }
 }
 
-impl From<Swap> for propose::Swap {
-    fn from(it: Swap) -> propose::Swap {
-        propose::Swap { realm: it.realm, path: it.path, old: it.old, new: it.new, executor: it.executor }
+impl From<Swap> for propose::HeadSwap {
+    fn from(it: Swap) -> propose::HeadSwap {
+        propose::HeadSwap { realm: it.realm, path: it.path, old: it.old, new: it.new, executor: it.executor }
     }
 }
 
@@ -463,26 +463,26 @@ struct Builds {
     /// A build of redlatch-node to add: the executable, or its SHA-256; may be repeated. `any` removes the list.
     #[arg(long = "node", value_name = "BUILD", conflicts_with = "ReleaseOptions")]
     #[arg(required_unless_present_any = ["verifiers", "services", "release"])]
-    nodes: Vec<propose::Build>,
+    nodes: Vec<propose::BuildArgument>,
     /// The same for redlatch-verifier.
     #[arg(long = "verifier", value_name = "BUILD", conflicts_with = "ReleaseOptions")]
-    verifiers: Vec<propose::Build>,
+    verifiers: Vec<propose::BuildArgument>,
     /// The same for redlatch-runner, redlatch-brain, and redlatch as a git gate or effector. These share one list.
     #[arg(long = "service", value_name = "BUILD", conflicts_with = "ReleaseOptions")]
-    services: Vec<propose::Build>,
+    services: Vec<propose::BuildArgument>,
     /// Drop the earlier builds of each role that you name.
     #[arg(long)]
     only: bool,
 }
 
 impl Builds {
-    fn request(self, common: &Common) -> Result<propose::Builds, Failure> {
+    fn request(self, common: &Common) -> Result<propose::BuildListChange, Failure> {
         Ok(match self.release.read(None, common)? {
             Some(release) => {
                 output::note(&output::lines(&release_lines(&release)));
-                propose::Builds::of_release(&release, self.only)
+                propose::BuildListChange::of_release(&release, self.only)
             }
-            None => propose::Builds {
+            None => propose::BuildListChange {
                 nodes: self.nodes,
                 verifiers: self.verifiers,
                 services: self.services,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use redlatch_base::exit::ExitCode;
-use redlatch_client::answer::{Invalid, Valid};
+use redlatch_client::answer::{InvalidProof, ValidReceipt};
 use redlatch_client::lookup::ShortId;
 use redlatch_client::receipt::{self, LeafOf, Rejection};
 use redlatch_client::{Client, Failure, audit, describe};
@@ -118,7 +118,7 @@ pub(crate) fn reject(rejection: Rejection, format: Format) -> Done {
     };
     match format {
         Format::Json => {
-            let answer = Invalid { valid: false, reason };
+            let answer = InvalidProof { valid: false, reason };
             output::print(format, &answer, |it| it.reason.clone())?;
         }
         Format::Table => output::note(&reason),
@@ -126,7 +126,7 @@ pub(crate) fn reject(rejection: Rejection, format: Format) -> Done {
     Ok(code)
 }
 
-fn text(answer: &Valid, is_verbose: bool) -> String {
+fn text(answer: &ValidReceipt, is_verbose: bool) -> String {
     let mut pairs = vec![
         ("valid", format!("yes, by the policy's {}", answer.group)),
         ("origin", format!("{} (the journal's name)", answer.origin)),

@@ -5,8 +5,8 @@ mod drill;
 mod show;
 
 use clap::{Args, Subcommand};
-use redlatch_client::Unsuccessful;
-use redlatch_client::answer::{Raised, Readings};
+use redlatch_client::FailureWithAnswer;
+use redlatch_client::answer::{RedConfirmation, SignalReds};
 use redlatch_client::red::{self, Reading};
 use redlatch_terminal::output::{self, Format};
 use redlatch_terminal::{Common, Done};
@@ -92,14 +92,14 @@ async fn raise(arguments: Raise, common: &Common) -> Done {
     }
     let result = match stopped.await_verbs(&client).await {
         Ok(()) => Ok(stopped.answer),
-        Err(failure) => Err(Unsuccessful { failure, answer: Some(Box::new(stopped.answer)) }),
+        Err(failure) => Err(FailureWithAnswer { failure, answer: Some(Box::new(stopped.answer)) }),
     };
     common.print_result(result, |_| String::new())
 }
 
 /// The text for a raised RED. It says only that the sentinel has stored the order. It does not claim that the stop is
 /// in force, because the nodes may be down.
-fn text(raised: &Raised, common: &Common) -> String {
+fn text(raised: &RedConfirmation, common: &Common) -> String {
     let number = raised.outbox_epoch;
     let folder = common.dir.as_ref().filter(|_| common.config.is_none());
     let place = folder.map(|it| format!(" (development) in {}", it.display())).unwrap_or_default();
@@ -114,7 +114,7 @@ fn text(raised: &Raised, common: &Common) -> String {
     crate::status::open_text(&raised.open) + &note + &output::lines(&pairs)
 }
 
-fn readings_text(answer: &Readings) -> String {
+fn readings_text(answer: &SignalReds) -> String {
     match &answer.reds[..] {
         [] => "all readings are in bounds\n".to_owned(),
         reds => {

@@ -10,7 +10,7 @@ use redlatch_client::answer::{ReleaseReport, ReleaseResult, VerifiedRelease};
 use redlatch_client::client::time_limit;
 use redlatch_client::mission::parse_number;
 use redlatch_client::release::{self, NewRelease};
-use redlatch_client::{Client, ExitCode, Failure, Unsuccessful};
+use redlatch_client::{Client, ExitCode, Failure, FailureWithAnswer};
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::MissionNumber;
 use redlatch_types::records::ReleaseChannel;
@@ -76,12 +76,12 @@ pub(crate) struct Folder {
 
 impl Folder {
     /// Writes the release into the folder of `--out`, if that option is given. A failure still carries the report.
-    async fn save(&self, client: &Client, report: ReleaseReport) -> Result<ReleaseReport, Unsuccessful<ReleaseReport>> {
+    async fn save(&self, client: &Client, report: ReleaseReport) -> Result<ReleaseReport, FailureWithAnswer<ReleaseReport>> {
         let Some(folder) = &self.out else {
             return Ok(report);
         };
         let mission = parse_number(&report.mission).map_err(|it| Failure::new(ExitCode::Error, it))?;
-        Unsuccessful::unless(client.save_release(mission, folder).await.err(), report)
+        FailureWithAnswer::unless(client.save_release(mission, folder).await.err(), report)
     }
 }
 

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use redlatch_client::answer::{ListedJournal, ListedJournals, VerifiedJournal};
 use redlatch_client::snapshot::{self, Save, Source};
-use redlatch_client::{Failure, Unsuccessful};
+use redlatch_client::{Failure, FailureWithAnswer};
 use redlatch_terminal::{Common, Done, output};
 
 #[derive(Subcommand)]
@@ -70,7 +70,7 @@ pub(crate) async fn save(folder: &Path, source: Source<'_>, common: &Common) -> 
 /// to fail on a false measurement of a runner.
 pub(crate) fn verify(folder: &Path, extra_check: fn(&VerifiedJournal) -> Option<Failure>, common: &Common) -> Done {
     let (answer, head) = snapshot::verify(folder, &output::reporter())?;
-    common.print_result(Unsuccessful::unless(extra_check(&answer), answer), |answer| {
+    common.print_result(FailureWithAnswer::unless(extra_check(&answer), answer), |answer| {
         let mut lines = vec![
             ("journal", answer.origin.clone()),
             ("leaves", format!("{}, each follows from the leaves before it", answer.leaves)),

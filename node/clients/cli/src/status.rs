@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use clap::Args;
 use redlatch_base::world;
-use redlatch_client::answer::{AskedVerifier, Certificate, Effect, Node, Pinned, State, Status};
+use redlatch_client::answer::{AskedVerifier, CertificateExpiry, ProblemEffect, NodeStatusView, PinnedPartyReport, OrganismState, OrganismStatus};
 use redlatch_client::status::Overview;
 use redlatch_client::{Client, Failure, escape};
 use redlatch_terminal::output::{self, Format, Reader};
@@ -46,9 +46,9 @@ pub(crate) async fn run(arguments: &StatusArguments, common: &Common) -> Done {
     let (report, text) = fetch(&client, common).await?;
     common.print(&report, |_| text)?;
     Ok(match report.state {
-        State::Green | State::Attention => EXIT_GREEN,
-        State::Unavailable => EXIT_ERROR,
-        State::Stopped => EXIT_STOPPED,
+        OrganismState::Green | OrganismState::Attention => EXIT_GREEN,
+        OrganismState::Unavailable => EXIT_ERROR,
+        OrganismState::Stopped => EXIT_STOPPED,
     })
 }
 
@@ -70,7 +70,7 @@ async fn watch(client: &Client, common: &Common) -> Done {
 
 /// Returns the status, and its text for people. For JSON output the text is empty, which saves the further calls to the
 /// nodes that the text needs.
-async fn fetch(client: &Client, common: &Common) -> Result<(Status, String), Failure> {
+async fn fetch(client: &Client, common: &Common) -> Result<(OrganismStatus, String), Failure> {
     if common.output == Format::Json {
         return Ok((client.status().await?, String::new()));
     }
@@ -94,7 +94,7 @@ fn text(overview: &Overview, common: &Common) -> String {
         text += &format!("\n{}\n{}\n{}", summary(report), nodes_table(&report.nodes), pins_text(&report.parties));
     } else {
         text += &labelled("organism", &[format!("{}{}", escape::value(&report.organism_name), kind_suffix(report))]);
-        let meaning = if report.state == State::Green { ": the services work, and nothing is stopped" } else { "" };
+        let meaning = if report.state == OrganismState::Green { ": the services work, and nothing is stopped" } else { "" };
         text += &labelled("state", &[format!("{}{meaning}", report.state.word())]);
         text += &verifiers_text(&report.verifiers);
         text += &certificates_text(&report.certificates);
@@ -125,14 +125,14 @@ fn labelled(label: &str, lines: &[String]) -> String {
 }
 
 /// Whether anything other than a stop is wrong. A stop needs no details, because the section `stops` explains it.
-fn needs_details(report: &Status) -> bool {
-    report.problems.iter().any(|it| it.effect != Effect::Stopped)
+fn needs_details(report: &OrganismStatus) -> bool {
+    report.problems.iter().any(|it| it.effect != ProblemEffect::Stopped)
         || report.nodes.iter().any(|it| it.unreachable.is_some() || !notes(it).is_empty())
         || report.parties.iter().any(|it| it.as_pinned == Some(false))
 }
 
 /// The suffix for the organism's name. Empty for a production organism on separate servers.
-fn kind_suffix(report: &Status) -> &'static str {
+fn kind_suffix(report: &OrganismStatus) -> &'static str {
     if report.development {
         " (development)"
     } else if report.one_server {
@@ -143,7 +143,7 @@ fn kind_suffix(report: &Status) -> &'static str {
 }
 
 /// The last lines of the text: unlisted builds, drift, repositories without a named check, and hints.
-fn warnings(report: &Status, is_verbose: bool) -> String {
+fn warnings(report: &OrganismStatus, is_verbose: bool) -> String {
     let mut text = String::new();
     for party in &report.unlisted_builds {
         let [role, name, build] = [&party.role, &party.name, &party.build_id].map(|it| escape::value(it));
@@ -184,7 +184,7 @@ fn warnings(report: &Status, is_verbose: bool) -> String {
 }
 
 /// Everything that concerns the whole organism.
-fn summary(report: &Status) -> String {
+fn summary(report: &OrganismStatus) -> String {
     let history = match report.begun_by {
         None => report.history.to_string(),
         Some(act) => format!("{}, begun by act {act} of the root", report.history),
@@ -207,7 +207,7 @@ fn summary(report: &Status) -> String {
     let mut text = output::lines(&pairs);
     // Skip the outages, because the section `can land` already lists them.
     let problems = report.problems.iter();
-    for it in problems.filter(|it| it.effect != Effect::Unavailable) {
+    for it in problems.filter(|it| it.effect != ProblemEffect::Unavailable) {
         let line = escape::line(&it.text);
         text.push_str(&format!("{:<12}{line}\n", it.effect.word()));
     }
@@ -223,7 +223,7 @@ fn summary(report: &Status) -> String {
 
 /// The labelled lines about the journal's state, such as the mode and the epochs. Only a node that has applied the
 /// genesis knows this state. If no such node answers, a single line says why the mode is unknown.
-fn journal_lines(report: &Status) -> Vec<(&'static str, String)> {
+fn journal_lines(report: &OrganismStatus) -> Vec<(&'static str, String)> {
     if report.mode.is_empty() {
         let why = if report.nodes.iter().all(|it| it.unreachable.is_some()) {
             "no node answers"
@@ -251,7 +251,7 @@ fn journal_lines(report: &Status) -> Vec<(&'static str, String)> {
 }
 
 /// Says when a test last showed that a stop would arrive, and whether that test is recent enough.
-fn stop_path_words(report: &Status) -> String {
+fn stop_path_words(report: &OrganismStatus) -> String {
     let age = report.stop_path_age_ms.map(|age| age.0 / 1_000);
     match (age, report.stop_path_proven) {
         (None, _) => "never tested successfully: no positive decisions until then".to_owned(),
@@ -262,7 +262,7 @@ fn stop_path_words(report: &Status) -> String {
     }
 }
 
-fn nodes_table(nodes: &[Node]) -> String {
+fn nodes_table(nodes: &[NodeStatusView]) -> String {
     let headings = [
         "NODE",
         "ADDRESS",
@@ -281,7 +281,7 @@ fn nodes_table(nodes: &[Node]) -> String {
     output::table(&headings, &rows)
 }
 
-fn row(node: &Node) -> Vec<String> {
+fn row(node: &NodeStatusView) -> Vec<String> {
     if let Some(why) = &node.unreachable {
         let (role, note) = if node.is_quarantined() {
             // The list of problems already gives the reason for the quarantine.
@@ -312,7 +312,7 @@ fn row(node: &Node) -> Vec<String> {
 }
 
 /// What is unusual about a node that answers.
-fn notes(node: &Node) -> Vec<String> {
+fn notes(node: &NodeStatusView) -> Vec<String> {
     let mut notes = Vec::new();
     if node.earlier_history {
         notes.push("missed a recovery: run redlatch restore on its host".to_owned());
@@ -343,7 +343,7 @@ fn notes(node: &Node) -> Vec<String> {
 
 /// The first digits of a node's state digest, and the number of leaves that the digest covers. The digests of two nodes
 /// can be compared only if they cover the same number of leaves.
-fn state(node: &Node) -> String {
+fn state(node: &NodeStatusView) -> String {
     match node.state_digest.get(..8) {
         Some(digest) => format!("{digest} at {}", node.state_digest_size),
         None => "-".to_owned(),
@@ -351,7 +351,7 @@ fn state(node: &Node) -> String {
 }
 
 /// A table that says whether the sentinel and the actuator run what the roster pins for them.
-fn pins_text(parties: &[Pinned]) -> String {
+fn pins_text(parties: &[PinnedPartyReport]) -> String {
     let short = |digest: Option<&String>| {
         let digest = digest.and_then(|it| it.get(..12));
         digest.unwrap_or("-").to_owned()
@@ -387,7 +387,7 @@ fn verifiers_text(verifiers: &[AskedVerifier]) -> String {
 }
 
 /// One line for each certificate that needs attention.
-fn certificates_text(certificates: &[Certificate]) -> String {
+fn certificates_text(certificates: &[CertificateExpiry]) -> String {
     let noted = certificates.iter().filter(|it| !it.note.is_empty());
     let lines = noted.map(|it| format!("certificate {}: {}\n", escape::line(&it.holder), escape::line(&it.note)));
     lines.collect()
@@ -400,10 +400,10 @@ mod tests {
     #[test]
     fn shows_the_tables_only_for_a_problem_or_on_request() {
         let shown = |clock_fit: bool, verbose: bool| {
-            let nodes = vec![Node { clock_fit, ..Node::default() }];
+            let nodes = vec![NodeStatusView { clock_fit, ..NodeStatusView::default() }];
             let hints = vec!["make a backup".to_owned()];
             let overview = Overview {
-                status: Status { state: State::Green, nodes, hints, ..Status::default() },
+                status: OrganismStatus { state: OrganismState::Green, nodes, hints, ..OrganismStatus::default() },
                 landing: vec!["yes, in app".to_owned()],
                 waiting: vec!["nothing".to_owned()],
                 stops: vec!["none".to_owned()],
@@ -429,7 +429,7 @@ mod tests {
 
     #[test]
     fn shows_only_the_certificate_that_has_a_note() {
-        let of = |holder: &str, note: &str| Certificate {
+        let of = |holder: &str, note: &str| CertificateExpiry {
             holder: holder.to_owned(),
             expires_at_ms: 0.into(),
             note: note.to_owned(),

@@ -27,7 +27,7 @@ use std::{fs, io};
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
-use redlatch_link::fetch_checks::{checked_fetch, is_verdict_of_fetch};
+use redlatch_link::fetch_checks::{checked_fetch, reports_missing_or_bad_objects};
 
 use self::history::HistoryCache;
 use self::lfs::LfsFiles;
@@ -194,7 +194,7 @@ pub(crate) fn fetch(tree: &Path, source: &str, id: &impl Display, reporter: &Rep
         Err(GitError::Failed { stderr, .. }) if stderr.contains("not our ref") => {
             Err(GitError::NoCommit(id_text).into())
         }
-        Err(GitError::Failed { stderr, .. }) if is_verdict_of_fetch(&stderr) && completing_command().is_none() => {
+        Err(GitError::Failed { stderr, .. }) if reports_missing_or_bad_objects(&stderr) && completing_command().is_none() => {
             Err(GitError::NotFetched { name: id_text, reason: stderr }.into())
         }
         Err(error @ GitError::Failed { .. }) => {

@@ -16,13 +16,13 @@ use std::time::Duration;
 
 use rand_core::RngCore;
 use redlatch_base::exit::{ExitCode, ProcessError};
-use redlatch_base::transport::{Credentials, Dialer, Link, Service};
+use redlatch_base::transport::{Credentials, Dialer, Link, ListenerKind};
 use redlatch_base::validity::Validity;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_base::{PeerIdentity, Role, keys, setup};
 use redlatch_gate::hold_line::HoldLine;
 use redlatch_link::founding::FoundingNode;
-use redlatch_link::nodes::{CallError, Member, Nodes, Retry, Submitted};
+use redlatch_link::nodes::{CallError, ClusterMember, Nodes, Retry, SubmitOutcome};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Reply;
 use redlatch_types::limits::INTENT_TTL_MS_MAX;
@@ -414,7 +414,7 @@ impl Client {
     /// # Errors
     /// [`Failure`] if the configuration has no address for it.
     pub fn verifier(&self, name: &str) -> Result<Link, Failure> {
-        let addresses = self.dialer.directory().addresses(Service::Verifier, &self.config.verifiers);
+        let addresses = self.dialer.directory().addresses(ListenerKind::Verifier, &self.config.verifiers);
         let address = addresses.get(name).map_or("", String::as_str);
         self.link(&format!("verifiers.{name}"), Role::Verifier, name, address)
     }
@@ -482,12 +482,12 @@ impl Client {
     /// [`Failure`] if the configuration has no address for it.
     pub fn node_of_roster(&self, node: &RosterNode) -> Result<Nodes, Failure> {
         let name = node.name.as_str();
-        let mut addresses = self.dialer.directory().addresses(Service::Node, &self.config.nodes);
+        let mut addresses = self.dialer.directory().addresses(ListenerKind::Node, &self.config.nodes);
         let address = addresses.remove(name).ok_or_else(|| {
             Failure::usage(format!("`nodes.{name}` is not set"))
                 .hint("set it to the host:port of the node's client listener")
         })?;
-        let member = Member { name: name.to_owned(), address, record_key: node.record_key };
+        let member = ClusterMember { name: name.to_owned(), address, record_key: node.record_key };
         Ok(Nodes::new(&self.dialer, &[member])?)
     }
 
@@ -496,14 +496,14 @@ impl Client {
     /// # Errors
     /// [`Failure`] if an address cannot be used.
     pub fn founding_nodes(&self) -> Result<Vec<FoundingNode>, Failure> {
-        let node = |member: &Member| FoundingNode::new(&self.dialer, &member.name, &member.address);
+        let node = |member: &ClusterMember| FoundingNode::new(&self.dialer, &member.name, &member.address);
         let nodes: Result<Vec<FoundingNode>, _> = self.nodes.members().map(node).collect();
         Ok(nodes?)
     }
 
     /// New connections to the same nodes.
     pub fn another_connection(&self) -> Result<Nodes, Failure> {
-        let members: Vec<Member> = self.nodes.members().cloned().collect();
+        let members: Vec<ClusterMember> = self.nodes.members().cloned().collect();
         Ok(Nodes::new(&self.dialer, &members)?)
     }
 
@@ -589,7 +589,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`]. A refusal by the journal is not an error here.
-    pub async fn submit(&self, command: &RawCommand) -> Result<Submitted, Failure> {
+    pub async fn submit(&self, command: &RawCommand) -> Result<SubmitOutcome, Failure> {
         let bytes = command.to_canonical();
         let retry = Retry::SameAnswer;
         let submitted = self.send(&bytes, &retry);
@@ -597,7 +597,7 @@ impl Client {
         submitted.await.map_err(|error| with_repeat_hint(&error, repeat))
     }
 
-    async fn send(&self, bytes: &[u8], retry: &Retry) -> Result<Submitted, CallError> {
+    async fn send(&self, bytes: &[u8], retry: &Retry) -> Result<SubmitOutcome, CallError> {
         let receipt_wait = Duration::ZERO;
         let submit = async |time_left| self.nodes.submit(bytes, retry, time_left, receipt_wait).await;
         self.ask(submit).await
@@ -615,9 +615,9 @@ impl Client {
         request: &RequestIdentity,
         ttl_ms: u64,
         mut command: impl FnMut(&Stamp) -> Vec<u8>,
-    ) -> Result<Submitted, Failure> {
+    ) -> Result<SubmitOutcome, Failure> {
         let event = request.event;
-        let retry = Retry::ByKey(signer.subject.subject_id.clone(), event);
+        let retry = Retry::ByKey { subject: signer.subject.subject_id.clone(), event };
         let repeat = format!("run it again with --event-id {event} to get the first outcome");
         if request.is_new {
             self.report(Progress::EventId(event));

@@ -29,8 +29,8 @@ use redlatch_types::records::{
 use redlatch_types::{Bytes, EventId, IntentDigest, Name, SubjectId};
 
 use crate::answer::{self, Decimal};
-use crate::client::request::{Content, Request};
-use crate::client::{Client, Signer, Stamp};
+use crate::client::request::{RequestContent, RequestIdentity};
+use crate::client::{Client, SubjectSigner, Stamp};
 use crate::failure::{Failure, refused, unexpected_answer};
 use crate::git::{self, Git};
 use crate::in_force::InForce;
@@ -64,8 +64,8 @@ pub const NOT_WANTED: &str = "not wanted any more";
 
 impl Freeze {
     /// Describes the request as a command and its values. The digest of this description identifies a repeated request.
-    pub fn content(&self) -> Content {
-        Content::of("intent freeze")
+    pub fn content(&self) -> RequestContent {
+        RequestContent::of("intent freeze")
             .text("repo", &self.repo)
             .text("reference", &self.reference)
             .unless("old", &self.old, "")
@@ -79,7 +79,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the journal refuses it, or if no node answers.
-    pub async fn freeze(&self, request: &Freeze) -> Result<answer::Submitted, Failure> {
+    pub async fn freeze(&self, request: &Freeze) -> Result<answer::SubmittedIntent, Failure> {
         let client = &self.for_call().await?;
         let answer = freeze(client, request).await;
         answer.map_err(|it| client.with_event_id(it))
@@ -94,14 +94,14 @@ impl Client {
         intent: IntentDigest,
         reason: &str,
         event_id: Option<EventId>,
-    ) -> Result<answer::Submitted, Failure> {
+    ) -> Result<answer::SubmittedIntent, Failure> {
         let client = &self.for_call().await?;
         let answer = withdraw(client, intent, reason, event_id).await;
         answer.map_err(|it| client.with_event_id(it))
     }
 }
 
-async fn freeze(client: &Client, arguments: &Freeze) -> Result<answer::Submitted, Failure> {
+async fn freeze(client: &Client, arguments: &Freeze) -> Result<answer::SubmittedIntent, Failure> {
     let (signer, in_force) = client.signer().await?;
     let payload = ActionPayload::Land(land(arguments)?);
     let digest = arguments.content().digest()?;
@@ -124,9 +124,9 @@ async fn freeze(client: &Client, arguments: &Freeze) -> Result<answer::Submitted
 /// [`Failure`] if no node answers. A refusal by the journal is not an error here.
 pub(crate) async fn submit(
     client: &Client,
-    signer: &Signer,
+    signer: &SubjectSigner,
     mut proposal: ActionProposal,
-    request: &Request,
+    request: &RequestIdentity,
     ttl_s: u64,
 ) -> Result<SubmitOutcome, Failure> {
     let resource = proposal.payload.resource().id();
@@ -158,9 +158,9 @@ async fn withdraw(
     intent: IntentDigest,
     reason: &str,
     event_id: Option<EventId>,
-) -> Result<answer::Submitted, Failure> {
+) -> Result<answer::SubmittedIntent, Failure> {
     let (signer, _) = client.signer().await?;
-    let content = Content::of("intent withdraw").text("intent", intent);
+    let content = RequestContent::of("intent withdraw").text("intent", intent);
     let digest = content.unless("reason", reason, NOT_WANTED).digest()?;
     let (request, earlier_outcome) = client.request(&signer, event_id, digest).await?;
     let withdrawal = Withdrawal { intent_digest: intent, reason: Text::lossy(reason) };
@@ -176,7 +176,7 @@ async fn withdraw(
 }
 
 /// The result of a command, or its refusal.
-fn result(submitted: SubmitOutcome, event: EventId) -> Result<answer::Submitted, Failure> {
+fn result(submitted: SubmitOutcome, event: EventId) -> Result<answer::SubmittedIntent, Failure> {
     let entry = submitted.entry;
     let leaves = submitted.leaves.clone();
     let accepted = submitted.accepted().map_err(refused)?;
@@ -187,7 +187,7 @@ fn result(submitted: SubmitOutcome, event: EventId) -> Result<answer::Submitted,
     };
     // A repeated command has no leaf of its own.
     let position = (!leaves.is_empty()).then_some(leaves.start);
-    Ok(answer::Submitted {
+    Ok(answer::SubmittedIntent {
         result: result.to_owned(),
         intent,
         event_id: event,
@@ -231,7 +231,7 @@ fn land(arguments: &Freeze) -> Result<LandPayload, Failure> {
 /// # Errors
 /// [`Failure`] if an external effect needs an executor and there is not exactly one.
 pub fn proposal(
-    signer: &Signer,
+    signer: &SubjectSigner,
     in_force: &InForce,
     payload: ActionPayload,
     executor: Option<SubjectId>,

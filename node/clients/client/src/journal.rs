@@ -8,7 +8,7 @@ use redlatch_proto::v1::JournalLeaf;
 use redlatch_types::Canonical;
 use redlatch_types::event::Event;
 
-use crate::answer::Leaf;
+use crate::answer::LeafView;
 use crate::client::Client;
 use crate::describe;
 use crate::failure::Failure;
@@ -50,7 +50,7 @@ impl Leaves {
     ///
     /// # Errors
     /// [`Failure`] if this build cannot read the leaf. Without `follow`, also if no node answers.
-    pub async fn next(&mut self) -> Result<Option<Leaf>, Failure> {
+    pub async fn next(&mut self) -> Result<Option<LeafView>, Failure> {
         // Each leaf gets the full deadline, however many leaves there are.
         let timeout = if self.follow { SILENCE_TIMEOUT } else { self.client.deadline() };
         // Whether the nodes are silent, and the user was told so. Each silence is reported only once.
@@ -75,10 +75,10 @@ impl Leaves {
     }
 }
 
-fn read(leaf: &JournalLeaf) -> Result<Leaf, Failure> {
+fn read(leaf: &JournalLeaf) -> Result<LeafView, Failure> {
     let event = Event::from_canonical(&leaf.leaf).map_err(|fault| {
         let text = format!("this version of redlatch cannot read leaf {}: {fault}", leaf.position);
         Failure::new(ExitCode::Error, text).hint("install the version that the nodes run")
     })?;
-    Ok(Leaf { position: leaf.position.into(), event_view: describe::event_view(&event) })
+    Ok(LeafView { position: leaf.position.into(), event_view: describe::event_view(&event) })
 }

@@ -89,8 +89,8 @@ mod unmatched;
 
 pub use client::{Client, request};
 pub use config::ClientConfig;
-pub use failure::{Failure, FailureCause, Unsuccessful, refused, unexpected_answer};
-pub use follow_up::{Answered, FollowUp};
+pub use failure::{Failure, FailureCause, FailureWithAnswer, refused, unexpected_answer};
+pub use follow_up::{WithFollowUp, FollowUp};
 pub use govern::{approve, autonomy, deciders, drill, governance, propose, red};
 pub use inspect::{audit, block, health, manifest, observe, status, trust_policy};
 pub use progress::{Progress, Reporter, Step};

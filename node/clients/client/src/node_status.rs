@@ -1,4 +1,4 @@
-//! Asks each node for its status, and combines the answers into one `Status`. [`Client::status`] adds the other
+//! Asks each node for its status, and combines the answers into one `OrganismStatus`. [`Client::status`] adds the other
 //! parties.
 //!
 //! This module also sends a service's *report* about itself (its build, certificate and faults) to the nodes. The
@@ -15,7 +15,7 @@ use redlatch_proto::v1::{self, ClusterResponse};
 use redlatch_types::checkpoint::Stage;
 use redlatch_types::limits::PROOF_TEST_AGE_MS_MAX;
 
-use crate::answer::{Decimal, Drift, MovedRef, Node, PendingRollback, Status, UnlistedBuild, Unresolved};
+use crate::answer::{Decimal, RepositoryDrift, MovedRef, NodeStatusView, PendingRollback, OrganismStatus, UnlistedBuild, UnresolvedAction};
 use crate::client::Client;
 use crate::failure::Failure;
 
@@ -24,12 +24,12 @@ pub(crate) const NODE_TIMEOUT: Duration = Duration::from_secs(3);
 const BUILD_REPORT_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The nodes' part of a status, and the leader's reports about the other parties.
-pub(crate) type Reported = (Status, Vec<v1::PartyReport>);
+pub(crate) type Reported = (OrganismStatus, Vec<v1::PartyReport>);
 
 /// The role of a node in quarantine.
 const QUARANTINED: &str = "quarantined";
 
-impl Node {
+impl NodeStatusView {
     /// Whether the node is in quarantine. It then serves nothing, so it also counts as unreachable.
     pub fn is_quarantined(&self) -> bool {
         self.role == QUARANTINED
@@ -67,7 +67,7 @@ impl Client {
     }
 }
 
-impl Status {
+impl OrganismStatus {
     /// The latest state time that a node reports.
     pub fn state_time(&self) -> u64 {
         self.nodes.iter().map(|it| it.state_time_ms.0).max().unwrap_or_default()
@@ -82,7 +82,7 @@ impl Status {
 ///
 /// # Errors
 /// [`Failure`] if no node accepts the caller.
-pub async fn of_nodes(client: &Client) -> Result<Status, Failure> {
+pub async fn of_nodes(client: &Client) -> Result<OrganismStatus, Failure> {
     let (status, _) = with_reports(client).await?;
     Ok(status)
 }
@@ -125,7 +125,7 @@ pub(crate) fn report(
     client: &Client,
     answers: &[Result<ClusterResponse, CallError>],
     quarantined: &[bool],
-) -> Result<Status, Failure> {
+) -> Result<OrganismStatus, Failure> {
     // If no node accepts the caller, say so instead of reporting the cluster as down.
     let denied = answers.iter().find_map(|answer| match answer {
         Err(error @ (CallError::Denied(_) | CallError::NotTrusted(_))) => Some(error.clone()),
@@ -145,7 +145,7 @@ pub(crate) fn report(
             node.degraded = node.unreachable.clone().unwrap_or_default();
         }
         let shown = answer.as_ref().ok();
-        Node { earlier_history: shown.is_some_and(|it| !is_current(it, history)), ..node }
+        NodeStatusView { earlier_history: shown.is_some_and(|it| !is_current(it, history)), ..node }
     });
     let mut status = summary(client, nodes.collect(), answers);
     status.judge_nodes();
@@ -167,21 +167,21 @@ fn moved_address<'a>(client: &'a Client, name: &str) -> Option<&'a str> {
     Some(node.admission.as_ref()?.address.as_str())
 }
 
-fn node_answer(name: &str, address: &str, answer: &Result<ClusterResponse, CallError>) -> Node {
+fn node_answer(name: &str, address: &str, answer: &Result<ClusterResponse, CallError>) -> NodeStatusView {
     let name = name.to_owned();
     let address = address.to_owned();
     let state = answer.as_ref().ok().and_then(|it| it.state_digest.as_ref());
     match answer {
-        Err(error) => Node {
+        Err(error) => NodeStatusView {
             name,
             address,
             unreachable: Some(match error {
                 CallError::Unavailable(why) => why.clone(),
                 other => other.to_string(),
             }),
-            ..Node::default()
+            ..NodeStatusView::default()
         },
-        Ok(status) => Node {
+        Ok(status) => NodeStatusView {
             name,
             address,
             unreachable: None,
@@ -216,7 +216,7 @@ fn difference(a: u64, b: u64) -> i64 {
     i64::try_from(i128::from(a) - i128::from(b)).unwrap_or(i64::MAX)
 }
 
-fn summary(client: &Client, nodes: Vec<Node>, answers: &[Result<ClusterResponse, CallError>]) -> Status {
+fn summary(client: &Client, nodes: Vec<NodeStatusView>, answers: &[Result<ClusterResponse, CallError>]) -> OrganismStatus {
     let history = client.history();
     let answered = || {
         let shown = answers.iter().flatten();
@@ -227,7 +227,7 @@ fn summary(client: &Client, nodes: Vec<Node>, answers: &[Result<ClusterResponse,
     let newest = newest.unwrap_or_default();
     let stops: BTreeSet<String> = answered().flat_map(|it| it.stops.clone()).collect();
     let (stop_path_age_ms, stop_path_proven) = stop_path(&newest);
-    Status {
+    OrganismStatus {
         history: history.into(),
         // The root's act that has begun a history gets that history's first number.
         begun_by: (history > 0).then(|| client.rosters().first_number().into()),
@@ -252,7 +252,7 @@ fn summary(client: &Client, nodes: Vec<Node>, answers: &[Result<ClusterResponse,
         unsettled: newest.unsettled,
         unresolved: newest.unresolved.into_iter().map(unresolved).collect(),
         nodes,
-        ..Status::default()
+        ..OrganismStatus::default()
     }
 }
 
@@ -273,17 +273,17 @@ fn stop_path(status: &ClusterResponse) -> (Option<u64>, bool) {
     }
 }
 
-fn unresolved(it: v1::Unresolved) -> Unresolved {
-    Unresolved { transaction: it.transaction, intent: it.intent, action: it.action, moves_ref: it.moves_ref }
+fn unresolved(it: v1::Unresolved) -> UnresolvedAction {
+    UnresolvedAction { transaction: it.transaction, intent: it.intent, action: it.action, moves_ref: it.moves_ref }
 }
 
-fn drift(it: v1::Drift) -> Drift {
+fn drift(it: v1::Drift) -> RepositoryDrift {
     let moved = it.moved.map(|it| MovedRef {
         r#ref: it.reference,
         from: hex::encode(it.recorded_head),
         to: hex::encode(it.head),
     });
-    Drift { repository: it.repository, kind: it.kind, text: it.text, moved }
+    RepositoryDrift { repository: it.repository, kind: it.kind, text: it.text, moved }
 }
 
 /// Merges the unlisted builds that the nodes report. Drops duplicates, which occur if two nodes believe that they lead.

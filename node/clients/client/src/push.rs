@@ -9,14 +9,14 @@ use redlatch_gate::{GateError, Refused};
 use redlatch_types::records::CandidatePush;
 use redlatch_types::{Bytes, Digest, IntentDigest, Scope};
 
-use crate::client::Signer;
-use crate::clone::{self, Remote};
+use crate::client::SubjectSigner;
+use crate::clone::{self, GatedRemote};
 use crate::escape;
 use crate::failure::{Failure, FailureCause};
-use crate::git::{self, Git, GitError, ObjectFormat, ObjectId, Obstacle};
+use crate::git::{self, Git, GitError, ObjectFormat, ObjectId, ConnectionObstacle};
 
 /// The subject that signs for a pushed object, and the scope of its signature.
-pub(crate) type Seal<'a> = (&'a Signer, Scope);
+pub(crate) type Seal<'a> = (&'a SubjectSigner, Scope);
 
 /// The object that a ref of the remote repository points to. `None` if the repository has no such ref.
 pub(crate) fn remote_head(
@@ -40,8 +40,8 @@ pub(crate) fn remote_head(
 /// explanation is treated as temporary.
 fn unreachable(error: GitError) -> Failure {
     match error {
-        GitError::Failed { stderr, .. } => GitError::Unreached { obstacle: Obstacle::Silence, reason: stderr }.into(),
-        GitError::Unreached { obstacle: Obstacle::NoRepository, .. } => {
+        GitError::Failed { stderr, .. } => GitError::Unreached { obstacle: ConnectionObstacle::Silence, reason: stderr }.into(),
+        GitError::Unreached { obstacle: ConnectionObstacle::NoRepository, .. } => {
             Failure::from(error).hint("check --repo; a relative path starts at --source")
         }
         other => other.into(),
@@ -70,7 +70,7 @@ impl Stored {
     }
 
     /// Whether the remote repository already has this ref, with this object.
-    fn exists(&self, git: &Git, remote: &Remote) -> Result<bool, Failure> {
+    fn exists(&self, git: &Git, remote: &GatedRemote) -> Result<bool, Failure> {
         let (_, format) = ObjectId::of_bytes(self.object.bytes()).ok_or(GitError::Unreadable("an id"))?;
         Ok(remote_head(git, &remote.address, &self.reference, format)?.as_ref() == Some(&self.object))
     }
@@ -78,10 +78,10 @@ impl Stored {
 
 /// Creates refs in the remote repository. A ref that already has its object is no error. For each ref, the push carries
 /// a statement that `signer` has signed.
-pub(crate) fn store(git: &Git, remote: &Remote, refs: &[Stored], (signer, scope): Seal<'_>) -> Result<(), Failure> {
+pub(crate) fn store(git: &Git, remote: &GatedRemote, refs: &[Stored], (signer, scope): Seal<'_>) -> Result<(), Failure> {
     let update = |it: &Stored| {
         let statement = CandidatePush { repository: remote.name.clone(), object: Bytes(it.object.bytes().to_vec()) };
-        (candidate_option(&signer.seal(scope, &statement)), it.object.clone(), it.reference.clone())
+        (candidate_option(&signer.sign(scope, &statement)), it.object.clone(), it.reference.clone())
     };
     let Err(failure) = push(git, &remote.address, &refs.iter().map(update).collect::<Vec<_>>()) else {
         return Ok(());

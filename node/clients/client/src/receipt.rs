@@ -15,7 +15,7 @@ use redlatch_types::records::OrganismClass;
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, IntentDigest, LatchNumber, MarkerNumber, TickNumber, proven};
 
-use crate::answer::{EventView, Proof, Valid};
+use crate::answer::{EventView, FetchedReceipt, ValidReceipt};
 use crate::client::{Client, TIME_LIMIT_MAX};
 use crate::config::{read_named, read_policy};
 use crate::describe;
@@ -61,7 +61,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the journal has no such leaf, or if no majority signs it in time.
-    pub async fn receipt(&self, leaf: LeafOf, wait: Duration) -> Result<Proof, Failure> {
+    pub async fn receipt(&self, leaf: LeafOf, wait: Duration) -> Result<FetchedReceipt, Failure> {
         let client = &self.for_call().await?;
         let key = |key: IndexKey| At::IndexKey(key.to_bytes());
         let at = match leaf {
@@ -77,7 +77,7 @@ impl Client {
             client.signed_status().await?;
         }
         let receipt = client.nodes.receipt(at, wait.min(TIME_LIMIT_MAX)).await?;
-        Ok(Proof { receipt })
+        Ok(FetchedReceipt { receipt })
     }
 }
 
@@ -105,7 +105,7 @@ impl Client {
 /// # Ok(())
 /// # }
 /// ```
-pub fn verify(receipt: &Path, policy: &Path) -> Result<Result<Valid, Rejection>, Failure> {
+pub fn verify(receipt: &Path, policy: &Path) -> Result<Result<ValidReceipt, Rejection>, Failure> {
     let policy = read_policy(policy)?;
     let verdict = judge_bytes(&read_named(receipt)?, &policy);
     Ok(verdict.map(|(verified, event)| valid(&verified, event.as_ref())))
@@ -118,13 +118,13 @@ pub(crate) fn judge_bytes(bytes: &[u8], policy: &Policy) -> Result<(Verified, Op
 }
 
 /// Builds the answer that describes a verified receipt.
-fn valid(verified: &Verified, event: Option<&Event>) -> Valid {
+fn valid(verified: &Verified, event: Option<&Event>) -> ValidReceipt {
     let group = match verified.required_signers {
         RequiredSigners::Quorum => "quorum",
         RequiredSigners::Nodes => "nodes",
     };
     let seen = rfc3339(verified.time_s.saturating_mul(1_000));
-    Valid {
+    ValidReceipt {
         valid: true,
         proves: "history only".to_owned(),
         origin: verified.origin.to_string(),

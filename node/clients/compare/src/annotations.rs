@@ -1,6 +1,6 @@
 //! The reasons in the forms with which a forge marks the files of a pull request.
 
-use redlatch_client::answer::{Fate, Prediction, Reason};
+use redlatch_client::answer::{PredictedOutcome, Prediction, PredictionReason};
 use redlatch_types::Digest;
 use serde_json::{Value, json};
 
@@ -10,8 +10,8 @@ use crate::text::{cause_words, sentence};
 pub(crate) fn of_github(prediction: &Prediction) -> Vec<String> {
     let data = |text: &str| text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
     let property = |text: &str| data(text).replace(':', "%3A").replace(',', "%2C");
-    let command = |reason: &Reason| {
-        let level = if reason.cause.fate() == Fate::Fails { "error" } else { "warning" };
+    let command = |reason: &PredictionReason| {
+        let level = if reason.cause.fate() == PredictedOutcome::Fails { "error" } else { "warning" };
         let file = reason.path.as_ref().map(|it| format!("file={},", property(it))).unwrap_or_default();
         format!("::{level} {file}title=The change {}::{}", cause_words(reason.cause), data(&sentence(reason)))
     };
@@ -20,12 +20,12 @@ pub(crate) fn of_github(prediction: &Prediction) -> Vec<String> {
 
 /// A code quality report of GitLab. It demands a place, so a reason without a file gets the repository's top.
 pub(crate) fn of_gitlab(prediction: &Prediction) -> String {
-    let finding = |reason: &Reason| {
+    let finding = |reason: &PredictionReason| {
         json!({
             "description": sentence(reason),
             "check_name": reason.cause,
             "fingerprint": Digest::of(reason.text.as_bytes()).to_string(),
-            "severity": if reason.cause.fate() == Fate::Fails { "blocker" } else { "major" },
+            "severity": if reason.cause.fate() == PredictedOutcome::Fails { "blocker" } else { "major" },
             "location": {"path": reason.path.as_deref().unwrap_or("."), "lines": {"begin": 1}},
         })
     };
@@ -41,9 +41,9 @@ mod tests {
     #[test]
     fn a_name_cannot_end_a_workflow_command_or_begin_another() {
         let path = "a,b::c\n::stop%".to_owned();
-        let reason = Reason { cause: ReasonCause::TestChanged, text: format!("{path} is removed"), path: Some(path) };
+        let reason = PredictionReason { cause: ReasonCause::TestChanged, text: format!("{path} is removed"), path: Some(path) };
         let [base, commit, subject, setup, check, log] = Default::default();
-        let verdict = Fate::Ask;
+        let verdict = PredictedOutcome::Ask;
         let findings = Vec::new();
         let reasons = vec![reason];
         let prediction = Prediction { base, commit, subject, verdict, setup, check, findings, reasons, log };

@@ -8,7 +8,7 @@ use clap::Args;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::{file, world};
 use redlatch_client::Failure;
-use redlatch_client::answer::{Fate, Prediction, Reason, ReasonCause};
+use redlatch_client::answer::{PredictedOutcome, Prediction, PredictionReason, ReasonCause};
 use redlatch_client::git::ObjectId;
 use redlatch_types::Canonical;
 use redlatch_types::records::CheckRule;
@@ -78,7 +78,7 @@ async fn run_checks(
         hide(&mut first.sandbox, secrets)?;
         let prediction = predictor.predict(&first, [base, head]).await?;
         is_tested |= first.check.reads_sources() && !prediction.reasons.iter().any(is_untested);
-        let has_failed = prediction.verdict == Fate::Fails;
+        let has_failed = prediction.verdict == PredictedOutcome::Fails;
         predictions.push(prediction);
         if has_failed {
             break;
@@ -87,7 +87,7 @@ async fn run_checks(
     joined(predictions, is_tested).ok_or_else(|| Failure::usage("--definitions: the file has no check"))
 }
 
-fn is_untested(reason: &Reason) -> bool {
+fn is_untested(reason: &PredictionReason) -> bool {
     reason.cause == ReasonCause::Untested
 }
 
@@ -115,7 +115,7 @@ fn joined(predictions: Vec<Prediction>, is_tested: bool) -> Option<Prediction> {
         whole.log.push_str(&next.log);
     }
     whole.reasons.retain(|it| !(is_tested && is_untested(it)));
-    whole.verdict = Fate::of(&whole.reasons);
+    whole.verdict = PredictedOutcome::of(&whole.reasons);
     Some(whole)
 }
 
@@ -135,9 +135,9 @@ mod tests {
     #[test]
     fn one_check_that_has_tested_the_change_is_enough_and_no_reason_repeats() {
         let whole = joined(vec![asking(&["untested"]), asking(&[])], true).expect("a prediction");
-        assert_eq!((whole.verdict, whole.reasons.len()), (Fate::Alone, 0));
+        assert_eq!((whole.verdict, whole.reasons.len()), (PredictedOutcome::Alone, 0));
         let whole = joined(vec![asking(&["untested"]), asking(&["untested", "check_failed"])], false);
-        assert_eq!(whole.map(|it| (it.verdict, it.reasons.len())), Some((Fate::Fails, 2)));
+        assert_eq!(whole.map(|it| (it.verdict, it.reasons.len())), Some((PredictedOutcome::Fails, 2)));
     }
 
     #[test]

@@ -29,7 +29,7 @@ use clap::builder::{NonEmptyStringValueParser, RangedU64ValueParser};
 use redlatch_admin::dev::FirstCheck;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::Access;
-use redlatch_client::answer::{Decimal, Fate, Prediction, Predictions, ReasonCount};
+use redlatch_client::answer::{Decimal, PredictedOutcome, Prediction, Predictions, ReasonCount};
 use redlatch_client::git::ObjectId;
 use redlatch_client::{Failure, environment};
 use redlatch_terminal::output::{self, waiting};
@@ -123,9 +123,9 @@ impl Compare {
         }
         common.print(&prediction, text::of_prediction)?;
         Ok(match prediction.verdict {
-            Fate::Alone => 0,
-            Fate::Ask => ASKS,
-            Fate::Fails => ExitCode::Refused as u8,
+            PredictedOutcome::Alone => 0,
+            PredictedOutcome::Ask => ASKS,
+            PredictedOutcome::Fails => ExitCode::Refused as u8,
         })
     }
 
@@ -183,9 +183,9 @@ fn pattern(typed: &str) -> Result<Text, String> {
 /// Counts the verdicts, and the causes of the questions.
 fn counted(commits: Vec<Prediction>) -> Predictions {
     let with = |fate| commits.iter().filter(move |it| it.verdict == fate);
-    let [alone, ask, fails] = [Fate::Alone, Fate::Ask, Fate::Fails].map(|it| Decimal(with(it).count() as u64));
+    let [alone, ask, fails] = [PredictedOutcome::Alone, PredictedOutcome::Ask, PredictedOutcome::Fails].map(|it| Decimal(with(it).count() as u64));
     let mut counts = BTreeMap::new();
-    for cause in with(Fate::Ask).flat_map(|it| BTreeSet::from_iter(it.reasons.iter().map(|reason| reason.cause))) {
+    for cause in with(PredictedOutcome::Ask).flat_map(|it| BTreeSet::from_iter(it.reasons.iter().map(|reason| reason.cause))) {
         *counts.entry(cause).or_insert(0) += 1;
     }
     let mut causes = Vec::from_iter(counts.into_iter().map(|(cause, it)| ReasonCount { cause, commits: Decimal(it) }));

@@ -1,7 +1,7 @@
 //! Takes one change through the steps of a landing: the queue's build, the runner's job, and the verifiers' rules.
 
 use redlatch_admin::dev::FirstCheck;
-use redlatch_client::answer::{Fate, Prediction, Reason, ReasonCause};
+use redlatch_client::answer::{PredictedOutcome, Prediction, PredictionReason, ReasonCause};
 use redlatch_client::git::ObjectId;
 use redlatch_client::runner::{Candidate, DryRun, DryRunEnd};
 use redlatch_client::{Failure, escape};
@@ -97,7 +97,7 @@ impl<'a> Predictor<'a> {
             base: base.to_string(),
             commit: head.to_string(),
             subject: self.repository.subject(head)?,
-            verdict: Fate::of(&end.reasons),
+            verdict: PredictedOutcome::of(&end.reasons),
             setup: first.check.terms.setup.as_ref().map(ToString::to_string).unwrap_or_default(),
             check: first.check.command.to_string(),
             findings: end.findings,
@@ -109,5 +109,5 @@ impl<'a> Predictor<'a> {
 
 /// The result of a change whose check has not run.
 fn ended_by(cause: ReasonCause, text: String) -> DryRunEnd {
-    DryRunEnd { findings: Vec::new(), reasons: vec![Reason { cause, text, path: None }], log: String::new() }
+    DryRunEnd { findings: Vec::new(), reasons: vec![PredictionReason { cause, text, path: None }], log: String::new() }
 }

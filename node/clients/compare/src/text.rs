@@ -1,6 +1,6 @@
 //! The answers as text for people.
 
-use redlatch_client::answer::{Fate, Prediction, Predictions, Reason, ReasonCause};
+use redlatch_client::answer::{PredictedOutcome, Prediction, Predictions, PredictionReason, ReasonCause};
 use redlatch_client::checks::log_end;
 use redlatch_client::describe::quote_item;
 use redlatch_client::escape;
@@ -13,11 +13,11 @@ const BAR_COLUMNS: usize = 20;
 /// Most characters of a commit's subject in a table.
 const SUBJECT_CHARS_MAX: usize = 50;
 
-pub(crate) fn verdict_words(fate: Fate) -> &'static str {
+pub(crate) fn verdict_words(fate: PredictedOutcome) -> &'static str {
     match fate {
-        Fate::Alone => "would land alone",
-        Fate::Ask => "would ask a person",
-        Fate::Fails => "fails",
+        PredictedOutcome::Alone => "would land alone",
+        PredictedOutcome::Ask => "would ask a person",
+        PredictedOutcome::Fails => "fails",
     }
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn cause_words(cause: ReasonCause) -> &'static str {
 }
 
 /// A reason as one line.
-pub(crate) fn sentence(reason: &Reason) -> String {
+pub(crate) fn sentence(reason: &PredictionReason) -> String {
     escape::line(&quote_item(&reason.text))
 }
 

@@ -5,7 +5,7 @@ use redlatch_change::command::{Git, GitFault};
 use redlatch_change::limits::Limits;
 use redlatch_change::objects::{self, FolderId, Objects};
 use redlatch_change::rules::{Judgement, Rules, Symlinks};
-use redlatch_client::answer::{Reason, ReasonCause};
+use redlatch_client::answer::{PredictionReason, ReasonCause};
 use redlatch_client::git::ObjectId;
 use redlatch_client::{Failure, environment};
 
@@ -13,7 +13,7 @@ use redlatch_client::{Failure, environment};
 const MEMORY_BYTES_MAX: u64 = 1 << 30;
 
 /// What verifiers would hold against `commit`. `repository` is the path of a git folder.
-pub(crate) async fn objections(repository: &str, base: &ObjectId, commit: &ObjectId) -> Result<Vec<Reason>, Failure> {
+pub(crate) async fn objections(repository: &str, base: &ObjectId, commit: &ObjectId) -> Result<Vec<PredictionReason>, Failure> {
     let failed = |error: String| Failure::new(ExitCode::Error, format!("cannot read the change: {error}"));
     let rules = Rules::new(&["**".to_owned()], &[], Symlinks::Inside, Limits::default());
     let rules = rules.map_err(|it| failed(it.to_string()))?;
@@ -23,7 +23,7 @@ pub(crate) async fn objections(repository: &str, base: &ObjectId, commit: &Objec
         Err(fault) => return Err(failed(fault.to_string())),
     };
     let cause = if is_only_too_large { ReasonCause::TooLarge } else { ReasonCause::Rejected };
-    Ok(against.into_iter().map(|text| Reason { cause, text, path: None }).collect())
+    Ok(against.into_iter().map(|text| PredictionReason { cause, text, path: None }).collect())
 }
 
 async fn judge(rules: &Rules, repository: &str, commits: [&ObjectId; 2]) -> Result<Judgement, GitFault> {

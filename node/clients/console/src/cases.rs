@@ -10,7 +10,7 @@ use std::time::Duration;
 use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
-use redlatch_client::answer::Autonomy;
+use redlatch_client::answer::AutonomyReport;
 use redlatch_journal::evidence::Ledger;
 use redlatch_terminal::Common;
 use tokio::sync::{Notify, watch};
@@ -23,7 +23,7 @@ const COUNT_PAUSE: Duration = Duration::from_millis(500);
 const COUNT_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// The result of counting once: all track records, or why they could not be read.
-pub(crate) type Count = Result<Autonomy, Failure>;
+pub(crate) type Count = Result<AutonomyReport, Failure>;
 
 /// The latest count, for all pages.
 #[derive(Default)]

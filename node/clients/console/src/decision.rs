@@ -21,10 +21,10 @@ use axum::routing::post;
 use axum::{Extension, Router};
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::Monotonic;
-use redlatch_client::approve::person::{Answer, Person, Question, Recorded};
+use redlatch_client::approve::person::{ApprovalAnswer, Person, ApprovalQuestion, ApprovalTally};
 use redlatch_client::approve::{decline, fetch_intent};
 use redlatch_client::intent::cause::check_approvable;
-use redlatch_client::request::Request;
+use redlatch_client::request::RequestIdentity;
 use redlatch_client::{Client, Failure};
 use redlatch_journal::development::authenticator::SoftAssertion;
 use redlatch_journal::summary::summary;
@@ -45,10 +45,10 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(20);
 /// Questions that a browser has not answered yet. They are kept between the two requests, because the leader must get
 /// an answer together with the exact question that was signed.
 #[derive(Default)]
-struct OpenQuestions(Mutex<BTreeMap<IntentDigest, Question>>);
+struct OpenQuestions(Mutex<BTreeMap<IntentDigest, ApprovalQuestion>>);
 
 impl OpenQuestions {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<IntentDigest, Question>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<IntentDigest, ApprovalQuestion>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -68,12 +68,12 @@ pub(super) struct Click {
 }
 
 impl Click {
-    fn answer(&self) -> Result<Answer, Failure> {
+    fn answer(&self) -> Result<ApprovalAnswer, Failure> {
         let usage = |text: String| Failure::new(ExitCode::Usage, text);
         match self.answer.as_str() {
-            "approve" => Ok(Answer::Approve),
+            "approve" => Ok(ApprovalAnswer::Approve),
             "decline" => decline::reason(&self.reason)
-                .map(Answer::Decline)
+                .map(ApprovalAnswer::Decline)
                 .map_err(|error| usage(format!("the reason cannot be recorded: {error}"))),
             _ => Err(usage("the answer must be `approve` or `decline`".into())),
         }
@@ -113,12 +113,12 @@ async fn open_question(
         // intent.
         let intent = fetch_intent(&client, digest).await?;
         click.check_text(summary(&intent, &digest).as_bytes())?;
-        if answer == Answer::Approve {
+        if answer == ApprovalAnswer::Approve {
             check_approvable(&client, digest, &intent).await?;
         }
         let keys = person.keys(intent.action);
         let (rp_id, keys) = passkey::usable(&person, &keys, &context.origin)?;
-        let question = match person.question(digest, &Request::unrepeatable()).await {
+        let question = match person.question(digest, &RequestIdentity::unrepeatable()).await {
             Ok(question) => question,
             Err(failure) => return Err(explain(&client, digest, failure).await),
         };
@@ -147,7 +147,7 @@ async fn send_answer(
         click.check_text(&question.challenge.canonical_summary.0)?;
         let client = context.current_client().await?;
         let person = Person::new(&client).await?;
-        if answer == Answer::Approve {
+        if answer == ApprovalAnswer::Approve {
             check_approvable(&client, digest, &question.intent).await?;
         }
         let keys = person.keys(question.intent.action);
@@ -165,14 +165,14 @@ async fn send_answer(
 
 /// What the page says after the journal has recorded the answer. `has_request` is set if the intent belongs to a
 /// request in the landing queue.
-fn outcome(answer: &Answer, recorded: Recorded, has_request: bool) -> Value {
-    let Recorded { persons, required, ended } = recorded;
+fn outcome(answer: &ApprovalAnswer, recorded: ApprovalTally, has_request: bool) -> Value {
+    let ApprovalTally { persons, required, ended } = recorded;
     let is_decided = ended || persons >= required;
     let text = match answer {
-        Answer::Approve if persons >= required => "approved: it has all the approvals that it needs".to_owned(),
-        Answer::Approve => format!("approved: it has {persons} of {required} approvals"),
-        Answer::Decline(_) if has_request && ended => "declined: the request goes back to its agent".to_owned(),
-        Answer::Decline(_) => format!("declined: {}", decline::what_follows(ended)),
+        ApprovalAnswer::Approve if persons >= required => "approved: it has all the approvals that it needs".to_owned(),
+        ApprovalAnswer::Approve => format!("approved: it has {persons} of {required} approvals"),
+        ApprovalAnswer::Decline(_) if has_request && ended => "declined: the request goes back to its agent".to_owned(),
+        ApprovalAnswer::Decline(_) => format!("declined: {}", decline::what_follows(ended)),
     };
     json!({ "outcome": text, "ended": is_decided })
 }
@@ -211,10 +211,10 @@ mod tests {
 
     #[test]
     fn a_decline_needs_a_reason_that_can_be_recorded() {
-        assert_eq!(click("approve", "").answer().ok(), Some(Answer::Approve));
+        assert_eq!(click("approve", "").answer().ok(), Some(ApprovalAnswer::Approve));
         let reason = Text::new("leaks a key").expect("a text");
         let declined = click("decline", " leaks a key ").answer();
-        assert_eq!(declined.ok(), Some(Answer::Decline(reason)));
+        assert_eq!(declined.ok(), Some(ApprovalAnswer::Decline(reason)));
         for (answer, reason) in [("decline", " "), ("decline", "a\u{7}b"), ("yes", "")] {
             let refused = click(answer, reason).answer();
             assert!(refused.is_err(), "{answer} {reason:?}");
@@ -231,12 +231,12 @@ mod tests {
 
     #[test]
     fn says_how_many_persons_have_approved() {
-        let recorded = |persons, ended| Recorded { persons, required: 2, ended };
-        let first = outcome(&Answer::Approve, recorded(1, false), false);
+        let recorded = |persons, ended| ApprovalTally { persons, required: 2, ended };
+        let first = outcome(&ApprovalAnswer::Approve, recorded(1, false), false);
         assert_eq!(first["outcome"], "approved: it has 1 of 2 approvals");
         assert_eq!(first["ended"], false);
-        assert_eq!(outcome(&Answer::Approve, recorded(2, false), false)["ended"], true);
-        let declined = Answer::Decline(Text::default());
+        assert_eq!(outcome(&ApprovalAnswer::Approve, recorded(2, false), false)["ended"], true);
+        let declined = ApprovalAnswer::Decline(Text::default());
         assert_eq!(outcome(&declined, recorded(0, true), false)["ended"], true);
         assert!(outcome(&declined, recorded(0, true), true).to_string().contains("back to its agent"));
     }

@@ -65,7 +65,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, FileError};
 use redlatch_base::routine::Routines;
 use redlatch_base::world;
-use redlatch_client::answer::Serving;
+use redlatch_client::answer::ListeningServer;
 use redlatch_client::{Client, Failure};
 use redlatch_terminal::output::{self, note};
 use redlatch_terminal::{Common, Done};
@@ -337,7 +337,7 @@ fn own_routes(context: Arc<ConsoleContext>) -> Router {
 }
 
 fn announce(common: &Common, url: String, about: &str) -> Result<(), Failure> {
-    let answer = Serving { url };
+    let answer = ListeningServer { url };
     output::print(common.output, &answer, |answer| {
         output::lines(&[("open", answer.url.clone()), ("note", about.to_owned()), ("end", "Ctrl-C".to_owned())])
     })?;

@@ -20,8 +20,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::answer::View;
-use redlatch_client::answer::{Blocks, Effect, Manifest, Problem, Queue, State, Status};
+use redlatch_client::answer::SourceReply;
+use redlatch_client::answer::{ListedBlocks, ProblemEffect, Manifest, Problem, Queue, OrganismState, OrganismStatus};
 use redlatch_client::approve::person::Person;
 use redlatch_client::health::{self, Observed};
 use redlatch_client::in_force::InForce;
@@ -58,7 +58,7 @@ const FETCHES_MAX: usize = 32;
 /// What the console knows about the organism. Empty before the first answer.
 #[derive(Clone, Default)]
 pub(crate) struct LiveView {
-    pub(crate) status: Status,
+    pub(crate) status: OrganismStatus,
     /// What the services have said, at most [`PARTY_INTERVAL`] ago.
     pub(crate) observed: Observed,
     /// The time of the backup on this machine, in milliseconds since 1970.
@@ -72,7 +72,7 @@ pub(crate) struct LiveView {
     /// The live missions. `None` if no node has listed them.
     pub(crate) missions: Option<Vec<ListedMission>>,
     /// The blocks with their receipts. `None` if no node has listed them.
-    pub(crate) blocks: Option<Blocks>,
+    pub(crate) blocks: Option<ListedBlocks>,
     /// The landing requests. `None` if no leader has listed them.
     pub(crate) queue: Option<Arc<Queue>>,
     /// The grants that need a renewal, each with its number of committed actions.
@@ -100,13 +100,13 @@ pub(crate) struct LiveView {
 pub(crate) enum Condition {
     /// The latest view is missing or old.
     Unknown,
-    /// [`State::Stopped`].
+    /// [`OrganismState::Stopped`].
     Stopped,
-    /// [`State::Unavailable`].
+    /// [`OrganismState::Unavailable`].
     Unavailable,
-    /// `State::Green`, but a party or a repository needs attention.
+    /// `OrganismState::Green`, but a party or a repository needs attention.
     Degraded,
-    /// `State::Green`, without any problem.
+    /// `OrganismState::Green`, without any problem.
     Running,
 }
 
@@ -121,17 +121,17 @@ impl LiveView {
     pub(crate) fn condition(&self) -> Condition {
         match self.status.state {
             _ if !self.is_current() => Condition::Unknown,
-            State::Stopped => Condition::Stopped,
-            State::Unavailable => Condition::Unavailable,
-            State::Green if self.status.problems.is_empty() => Condition::Running,
-            State::Green | State::Attention => Condition::Degraded,
+            OrganismState::Stopped => Condition::Stopped,
+            OrganismState::Unavailable => Condition::Unavailable,
+            OrganismState::Green if self.status.problems.is_empty() => Condition::Running,
+            OrganismState::Green | OrganismState::Attention => Condition::Degraded,
         }
     }
 
     /// Whether the sentinel or the actuator has a stop. Both answer while the nodes are down.
     pub(crate) fn has_stop_outside_journal(&self) -> bool {
-        self.observed.outbox.iter().filter_map(View::seen).any(|it| !it.open.is_empty())
-            || self.observed.hold.iter().filter_map(View::seen).any(|it| !it.held.is_empty())
+        self.observed.outbox.iter().filter_map(SourceReply::seen).any(|it| !it.open.is_empty())
+            || self.observed.hold.iter().filter_map(SourceReply::seen).any(|it| !it.held.is_empty())
     }
 
     /// The problems of the status. If the view is not current, returns a single outage that says why.
@@ -157,7 +157,7 @@ impl LiveView {
     /// The problems that need a person if they last: outages, and REDs whose stops are not complete.
     pub(crate) fn alarms(&self) -> Vec<Problem> {
         let mut problems = self.problems();
-        problems.retain(|it| matches!(it.effect, Effect::Unavailable | Effect::Attention) || it.is_open_red());
+        problems.retain(|it| matches!(it.effect, ProblemEffect::Unavailable | ProblemEffect::Attention) || it.is_open_red());
         problems
     }
 
@@ -421,7 +421,7 @@ pub(super) mod tests {
             missions: Some(Vec::new()),
             ..LiveView::default()
         };
-        view.status.state = State::Green;
+        view.status.state = OrganismState::Green;
         view.status.stop_path_proven = true;
         view
     }
@@ -448,7 +448,7 @@ pub(super) mod tests {
         view.problem = Some("no node answers".to_owned());
         assert_eq!(view.condition(), Condition::Unknown);
         let mut view = running();
-        view.status.state = State::Unavailable;
+        view.status.state = OrganismState::Unavailable;
         assert_eq!(view.condition(), Condition::Unavailable);
     }
 

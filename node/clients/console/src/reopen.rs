@@ -14,7 +14,7 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::Response;
 use axum::routing::post;
-use redlatch_client::answer::{Drift, MovedRef};
+use redlatch_client::answer::{RepositoryDrift, MovedRef};
 use redlatch_client::in_force::InForce;
 use redlatch_client::propose::propose_once;
 use redlatch_client::{ExitCode, Failure};
@@ -117,12 +117,12 @@ fn resolution(form: &Form, _: &InForce) -> Result<ActionPayload, Failure> {
 }
 
 /// The value by which a form names a move.
-pub(crate) fn name_of_move(drift: &Drift, moved: &MovedRef) -> String {
+pub(crate) fn name_of_move(drift: &RepositoryDrift, moved: &MovedRef) -> String {
     format!("{}:{}:{}:{}", drift.repository, moved.r#ref, moved.from, moved.to)
 }
 
 /// Each moved ref with its drift.
-pub(crate) fn moves(view: &LiveView) -> impl Iterator<Item = (&Drift, &MovedRef)> {
+pub(crate) fn moves(view: &LiveView) -> impl Iterator<Item = (&RepositoryDrift, &MovedRef)> {
     view.status.drifts.iter().filter_map(|it| Some((it, it.moved.as_ref()?)))
 }
 
@@ -240,7 +240,7 @@ mod tests {
     fn an_adoption_names_no_head_that_the_person_has_not_seen() {
         let mut view = LiveView::default();
         let moved = MovedRef { r#ref: "refs/heads/main".to_owned(), from: "0a".to_owned(), to: "0b".to_owned() };
-        view.status.drifts = vec![Drift {
+        view.status.drifts = vec![RepositoryDrift {
             repository: "demo".to_owned(),
             kind: "moved".to_owned(),
             text: String::new(),

@@ -12,7 +12,7 @@ use axum::extract::State;
 use axum::response::Response;
 use axum::routing::post;
 use redlatch_base::exit::ExitCode;
-use redlatch_client::answer::Raised;
+use redlatch_client::answer::RedConfirmation;
 use redlatch_client::{Failure, red};
 use redlatch_types::Digest;
 use serde::Deserialize;
@@ -44,8 +44,8 @@ async fn order_red(context: &ConsoleContext, body: &[u8]) -> Result<Value, Failu
 }
 
 /// Says what the RED stops, which can be more than the person has chosen.
-fn outcome(raised: &Raised) -> String {
-    let Raised { outbox_epoch, organism, stopped, note, open, .. } = raised;
+fn outcome(raised: &RedConfirmation) -> String {
+    let RedConfirmation { outbox_epoch, organism, stopped, note, open, .. } = raised;
     let open = String::from_iter(open.iter().map(|it| format!("{it}. ")));
     let why = note.as_ref().map(|it| format!("Note: {it}. ")).unwrap_or_default();
     format!(

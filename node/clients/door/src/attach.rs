@@ -15,7 +15,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use redlatch_base::Ignore;
 use redlatch_base::file::{self, Access, FileError};
-use redlatch_client::answer::Attached;
+use redlatch_client::answer::AttachedProject;
 use redlatch_client::git::Git;
 use redlatch_client::{ExitCode, Failure, environment};
 use redlatch_terminal::{Common, Done, output};
@@ -65,7 +65,7 @@ impl Attach {
         let mut edits = Edits { root, files: BTreeMap::new() };
         self.plan(&mut edits, command.as_deref())?;
         self.keep_out_of_commits(&mut edits)?;
-        let answer = Attached { host: self.host.layout().name.to_owned(), changed: edits.write()? };
+        let answer = AttachedProject { host: self.host.layout().name.to_owned(), changed: edits.write()? };
         common.print(&answer, |it| match it.changed.as_slice() {
             [] => "nothing to change\n".to_owned(),
             changed => output::lines(&Vec::from_iter(changed.iter().map(|it| ("changed", it.clone())))),

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use redlatch_base::world::Monotonic;
 use redlatch_client::Failure;
-use redlatch_client::answer::Called;
+use redlatch_client::answer::CallOutcomeView;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -39,7 +39,7 @@ pub(crate) struct Wait {
 pub(crate) enum Awaited {
     Landing(landing::Landing),
     Mission(Box<mission::Position>),
-    Call(Called),
+    Call(CallOutcomeView),
 }
 
 /// The operation `wait`. Waits for a limited time for the one landing, mission or guarded call that the arguments name.

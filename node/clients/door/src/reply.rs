@@ -4,7 +4,7 @@
 //! a suggested call can contain a name from the repository, such as a path. Free text that others may have written,
 //! such as a log or a comment, goes into the `untrusted_` members.
 
-use redlatch_client::answer::Failed;
+use redlatch_client::answer::FailureAnswer;
 use redlatch_client::{ExitCode, Failure, FailureCause};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -114,7 +114,7 @@ impl<D> From<Failure> for Reply<D> {
         let text = failure.text.clone() + &hint.unwrap_or_default();
         Reply {
             state,
-            code: Some(Failed::from(&failure).error.code),
+            code: Some(FailureAnswer::from(&failure).error.code),
             next: Next::say("Remove the cause that untrusted_text names."),
             untrusted_data: None,
             untrusted_text: Some(if is_declined { text } else { shortened(&text, TEXT_CHARS_MAX) }),

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use redlatch_base::world;
-use redlatch_client::answer::Serving;
+use redlatch_client::answer::ListeningServer;
 use redlatch_client::{ExitCode, Failure};
 use redlatch_terminal::serving::{self, READ_TIMEOUT, TlsFiles};
 use redlatch_terminal::{Common, Done, output};
@@ -74,7 +74,7 @@ impl Serve {
         })?;
         world::spawn(landing::resume(Arc::clone(&door)));
         let url = format!("{}://{address}", if tls.is_some() { "https" } else { "http" });
-        common.print(&Serving { url }, |it| {
+        common.print(&ListeningServer { url }, |it| {
             output::lines(&[
                 ("url", it.url.clone()),
                 ("token in", token_file.display().to_string()),

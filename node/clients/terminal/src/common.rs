@@ -14,10 +14,10 @@ use std::time::Duration;
 use clap::Args;
 use redlatch_base::config::{self, Sources};
 use redlatch_base::exit::{self, ExitCode};
-use redlatch_client::answer::{Answer, Failed};
+use redlatch_client::answer::{JsonAnswer, FailureAnswer};
 use redlatch_client::client::DEADLINE;
 use redlatch_client::recorded::{CloneRecord, is_configured_by_variable};
-use redlatch_client::{Answered, Client, ClientConfig, Failure, Unsuccessful, environment, escape};
+use redlatch_client::{WithFollowUp, Client, ClientConfig, Failure, FailureWithAnswer, environment, escape};
 
 use crate::command_line::CommandLine;
 use crate::output::{self, Format};
@@ -206,12 +206,12 @@ impl Common {
     }
 
     /// Prints an answer, and ends the command with success.
-    pub fn print<T: Answer>(&self, answer: &T, table: impl FnOnce(&T) -> String) -> Done {
+    pub fn print<T: JsonAnswer>(&self, answer: &T, table: impl FnOnce(&T) -> String) -> Done {
         output::print(self.output, answer, table).map(|_| 0)
     }
 
     /// Like [`Common::print`], and then names the next step on standard error.
-    pub fn print_answered<T: Answer>(&self, answered: &Answered<T>, table: impl FnOnce(&T) -> String) -> Done {
+    pub fn print_answered<T: JsonAnswer>(&self, answered: &WithFollowUp<T>, table: impl FnOnce(&T) -> String) -> Done {
         self.print(&answered.answer, table)?;
         if let Some(next) = &answered.next {
             output::note(&self.repeat_dir(&format!("next: {next}")));
@@ -223,14 +223,14 @@ impl Common {
     ///
     /// # Errors
     /// The failure of the call, or as [`Common::print`].
-    pub fn print_result<T: Answer>(
+    pub fn print_result<T: JsonAnswer>(
         &self,
-        result: Result<T, Unsuccessful<T>>,
+        result: Result<T, FailureWithAnswer<T>>,
         table: impl FnOnce(&T) -> String,
     ) -> Done {
         match result {
             Ok(answer) => self.print(&answer, table),
-            Err(Unsuccessful { failure, answer }) => {
+            Err(FailureWithAnswer { failure, answer }) => {
                 match (answer, self.output) {
                     (Some(answer), Format::Json) => output::print_failure(&self.with_dir(&failure), Some(&*answer)),
                     (Some(answer), Format::Table) => drop(self.print(&*answer, table)?),
@@ -245,7 +245,7 @@ impl Common {
     pub fn report(&self, failure: &Failure) -> process::ExitCode {
         let failure = self.with_dir(failure);
         if self.output == Format::Json {
-            output::print_failure(&failure, None::<&Failed>);
+            output::print_failure(&failure, None::<&FailureAnswer>);
         }
         let text = if self.verbose { failure.text } else { output::progress::without_position(&failure.text) };
         let shown = exit::Failure {

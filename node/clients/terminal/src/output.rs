@@ -22,7 +22,7 @@ use clap::ValueEnum;
 use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{Destination, FileError};
-use redlatch_client::answer::{Answer, Failed, json};
+use redlatch_client::answer::{JsonAnswer, FailureAnswer, json};
 use redlatch_client::{Failure, Reporter, escape};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
@@ -54,7 +54,7 @@ static IS_STDOUT_RESERVED: AtomicBool = AtomicBool::new(false);
 static HAS_PRINTED_FAILURE: AtomicBool = AtomicBool::new(false);
 
 /// Prints an answer as one line of JSON, or as the text that `table` returns.
-pub fn print<T: Answer>(format: Format, value: &T, table: impl FnOnce(&T) -> String) -> Result<Reader, Failure> {
+pub fn print<T: JsonAnswer>(format: Format, value: &T, table: impl FnOnce(&T) -> String) -> Result<Reader, Failure> {
     write_answer(&match format {
         Format::Json => json(value) + "\n",
         Format::Table => escape::lines(&table(value)),
@@ -63,12 +63,12 @@ pub fn print<T: Answer>(format: Format, value: &T, table: impl FnOnce(&T) -> Str
 
 /// Prints a failure as one line of JSON. Later calls do nothing. The members of `answer` go into the same object, so
 /// that a reader still gets only one object. Ignores write errors, because standard error also has the failure.
-pub fn print_failure(failure: &Failure, answer: Option<&impl Answer>) {
+pub fn print_failure(failure: &Failure, answer: Option<&impl JsonAnswer>) {
     if HAS_PRINTED_FAILURE.swap(true, Ordering::Relaxed) {
         return;
     }
     let mut members = Map::new();
-    for part in [to_value(answer), to_value(Failed::from(failure))] {
+    for part in [to_value(answer), to_value(FailureAnswer::from(failure))] {
         if let Ok(Value::Object(part)) = part {
             members.extend(part);
         }
@@ -84,7 +84,7 @@ pub fn refuse(error: &clap::Error) -> ! {
         // the message is the help text, which does not begin with "error: ".
         let cause = text.split("\n\n").next().and_then(|it| it.strip_prefix("error: "));
         let failure = Failure::new(ExitCode::Usage, cause.unwrap_or("a command is missing"));
-        print_failure(&failure.hint("run it with --help"), None::<&Failed>);
+        print_failure(&failure.hint("run it with --help"), None::<&FailureAnswer>);
     }
     error.exit()
 }

@@ -3,8 +3,8 @@
 //! This file also has the arguments that describe a subject, for proposals that enrol one or replace its key.
 
 use clap::{Args, FromArgMatches};
-use redlatch_client::answer::Proposed;
-use redlatch_client::propose::{Change, Terms, subject};
+use redlatch_client::answer::ProposedIntent;
+use redlatch_client::propose::{ProposedChange, ProposalOptions, subject};
 use redlatch_types::records::ActorKind;
 use redlatch_types::{EventId, Name, PublicKey, SubjectId};
 
@@ -14,7 +14,7 @@ use crate::{Common, Done, output, pasted};
 #[derive(Args)]
 pub struct Proposal {
     /// How long the proposal is valid, in seconds of state time.
-    #[arg(long, value_name = "SECONDS", default_value_t = Terms::default().ttl)]
+    #[arg(long, value_name = "SECONDS", default_value_t = ProposalOptions::default().ttl)]
     pub ttl: u64,
     /// Event id of an earlier attempt: get its outcome instead of proposing again.
     #[arg(long, value_name = "HEX")]
@@ -26,22 +26,22 @@ pub struct Proposal {
 
 impl Proposal {
     /// The terms that these options set.
-    pub fn terms(&self) -> Terms {
-        Terms { ttl: self.ttl, event_id: self.event_id, is_for_future: self.is_for_future }
+    pub fn terms(&self) -> ProposalOptions {
+        ProposalOptions { ttl: self.ttl, event_id: self.event_id, is_for_future: self.is_for_future }
     }
 
     /// Proposes a change, and prints who decides on it.
     ///
     /// # Errors
     /// [`Failure`](redlatch_client::Failure), also if the journal refuses the change.
-    pub async fn submit(&self, change: &Change, common: &Common) -> Done {
+    pub async fn submit(&self, change: &ProposedChange, common: &Common) -> Done {
         let client = common.client("operator")?;
         common.print_answered(&client.propose(change, self.terms()).await?, text)
     }
 }
 
 /// The answer to a proposal, for people.
-pub fn text(answer: &Proposed) -> String {
+pub fn text(answer: &ProposedIntent) -> String {
     output::outcome_lines(&[
         ("proposed", answer.intent.to_string()),
         ("decision", format!("up to {}", decider(&answer.decided_by))),

@@ -44,10 +44,10 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use redlatch_base::exit::ExitCode;
-use redlatch_client::answer::{GateIdentity, Installed, OpenClaims, count};
+use redlatch_client::answer::{GateIdentity, InstalledGate, OpenClaims, count};
 use redlatch_client::attest::OpenSandbox;
 use redlatch_client::audit::Publisher;
-use redlatch_client::{Failure, Unsuccessful};
+use redlatch_client::{Failure, FailureWithAnswer};
 use redlatch_executor::config::LoadedGate;
 use redlatch_relay::{self as relay, Connect, Disconnect, ForgeConfig, Rehearse};
 use redlatch_terminal::{Common, Done, check_not_copied, output};
@@ -135,7 +135,7 @@ pub async fn run(command: &GateCommand, common: &Common, open_sandbox: OpenSandb
             let pending = hooks::reconcile_now(&hook_config(common)?, repo).await?;
             let answer = OpenClaims { open: count(pending.claims), not_undone: count(pending.rollbacks) };
             let probe_failure = probe_repository(repo).await.err();
-            common.print_result(Unsuccessful::unless(probe_failure, answer), |it| {
+            common.print_result(FailureWithAnswer::unless(probe_failure, answer), |it| {
                 output::lines(&[("open claims", it.open.to_string()), ("not undone", it.not_undone.to_string())])
             })?;
         }
@@ -146,7 +146,7 @@ pub async fn run(command: &GateCommand, common: &Common, open_sandbox: OpenSandb
             let config = hook_config(common)?;
             LoadedGate::load(&config).await?;
             install::install(repo, &config).await?;
-            let answer = Installed { installed: repo.display().to_string() };
+            let answer = InstalledGate { installed: repo.display().to_string() };
             output::print(common.output, &answer, |it| format!("installed  {}\n", it.installed))?;
         }
         GateCommand::Rehearse(arguments) => return common.print_result(arguments.run().await, rehearsal::table),

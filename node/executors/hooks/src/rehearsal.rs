@@ -3,12 +3,12 @@
 //! A rehearsal tests the relay's assumptions about a forge on a scratch repository, with one *trial* for each
 //! assumption.
 
-use redlatch_client::answer::Rehearsed;
+use redlatch_client::answer::ForgeRehearsal;
 use redlatch_client::escape;
 use redlatch_terminal::output;
 
 /// One row for each assumption. The reasons follow the table, because they can be long.
-pub(crate) fn table(answer: &Rehearsed) -> String {
+pub(crate) fn table(answer: &ForgeRehearsal) -> String {
     let trials = &answer.assumptions;
     let rows = Vec::from_iter(trials.iter().map(|it| vec![it.name.clone(), it.result.clone(), it.text.clone()]));
     let reasons = trials.iter().filter_map(|it| Some(format!("{}: {}\n", it.name, escape::line(it.reason.as_ref()?))));

@@ -264,7 +264,7 @@ impl Repository {
             return Err(Refused::EvidenceName.into());
         }
         if self.format.id_of("blob", &bytes).as_deref() != Some(id.bytes()) {
-            return Err(GitError::NotItself(id.to_string()).into());
+            return Err(GitError::HashMismatch(id.to_string()).into());
         }
         if Digest::of(&bytes) != *digest {
             return Err(Refused::EvidenceName.into());

@@ -18,9 +18,9 @@ use clap::Args;
 use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world;
-use redlatch_client::client::{Signer, Stamp, random};
+use redlatch_client::client::{SubjectSigner, Stamp, random};
 use redlatch_client::in_force::InForce;
-use redlatch_client::request::Request;
+use redlatch_client::request::RequestIdentity;
 use redlatch_client::{Client, Failure, intent, refused, unexpected_answer};
 use redlatch_journal::registry::classify;
 use redlatch_link::nodes::{Nodes, Retry, SubmitOutcome};
@@ -85,7 +85,7 @@ pub(super) async fn command_bytes(common: &Common) -> Result<usize, Failure> {
     let client = common.current_client("agent").await?;
     let proposer = Proposer::new(&client).await?;
     let stamp = client.stamp(COMMAND_TTL_MS).await?;
-    let request = Request::unrepeatable();
+    let request = RequestIdentity::unrepeatable();
     let freeze = proposer.freeze(&stamp, &request);
     let withdraw = proposer.withdraw(&stamp, &request, IntentDigest(random()));
     Ok((freeze.len() + withdraw.len()) / 2)
@@ -102,7 +102,7 @@ pub(super) async fn withdrawn_intent(client: &Client) -> Result<IntentDigest, Fa
 
 /// Signs the commands of the benchmark: it proposes the same landing again and again, and withdraws it.
 struct Proposer {
-    signer: Signer,
+    signer: SubjectSigner,
     proposal: ActionProposal,
     /// Whether a policy clause decides the proposal, not the verifiers.
     is_decided_by_clause: bool,
@@ -123,14 +123,14 @@ impl Proposer {
     }
 
     async fn propose_and_withdraw(&self, client: &Client) -> Result<IntentDigest, Failure> {
-        let request = Request::unrepeatable();
+        let request = RequestIdentity::unrepeatable();
         let freeze =
             client.submit_stamped(&self.signer, &request, COMMAND_TTL_MS, |stamp| self.freeze(stamp, &request));
         let digest = match freeze.await?.accepted().map_err(refused)? {
             Accepted::Frozen(digest) => digest,
             other => return Err(unexpected_answer(&other)),
         };
-        let request = Request::unrepeatable();
+        let request = RequestIdentity::unrepeatable();
         let withdraw = client
             .submit_stamped(&self.signer, &request, COMMAND_TTL_MS, |stamp| self.withdraw(stamp, &request, digest));
         withdraw.await?.accepted().map_err(refused)?;
@@ -138,14 +138,14 @@ impl Proposer {
     }
 
     /// Returns the signed command that freezes the proposal.
-    fn freeze(&self, stamp: &Stamp, request: &Request) -> Vec<u8> {
+    fn freeze(&self, stamp: &Stamp, request: &RequestIdentity) -> Vec<u8> {
         let mut proposal = self.proposal.clone();
         proposal.expires_at = stamp.state_time + INTENT_TTL_MS;
         self.signer.freeze(stamp, request, &proposal)
     }
 
     /// Returns the signed command that withdraws an intent.
-    fn withdraw(&self, stamp: &Stamp, request: &Request, intent_digest: IntentDigest) -> Vec<u8> {
+    fn withdraw(&self, stamp: &Stamp, request: &RequestIdentity, intent_digest: IntentDigest) -> Vec<u8> {
         let withdrawal = Withdrawal { intent_digest, reason: Text::lossy("bench") };
         self.signer.withdraw(stamp, request, &withdrawal)
     }
@@ -232,7 +232,7 @@ impl AppendClient {
 
 impl Operation for AppendClient {
     async fn perform(&mut self) -> Result<(), String> {
-        let request = Request::unrepeatable();
+        let request = RequestIdentity::unrepeatable();
         let stamp = self.context.stamp();
         let proposer = &self.context.proposer;
         // If a withdrawal fails, the intent expires by itself.

@@ -32,7 +32,7 @@ use redlatch_base::file::Access;
 use redlatch_base::waiting::waiting_for;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
-use redlatch_client::answer::{ComparedRow, ComparedRun, Comparison};
+use redlatch_client::answer::{ComparedRow, ComparedRun, BenchComparison};
 use redlatch_terminal::{Common, Done, output};
 
 use super::etcd::{self, Etcd};
@@ -174,7 +174,7 @@ pub(super) async fn run(options: &Options, common: &Common) -> Done {
 }
 
 /// Returns a comparison that describes the date, the build and the machine, and has no rows yet.
-async fn empty_comparison(options: &Options) -> Result<Comparison, Failure> {
+async fn empty_comparison(options: &Options) -> Result<BenchComparison, Failure> {
     let machine = machine::describe(&std::env::current_dir().unwrap_or_default(), machine::load());
     let version = match etcd::version().await {
         Err(_) if !options.has(Part::Appends) => "(not needed)".to_owned(),
@@ -186,7 +186,7 @@ async fn empty_comparison(options: &Options) -> Result<Comparison, Failure> {
         "release" => "release",
         _ => "quick",
     };
-    Ok(Comparison {
+    Ok(BenchComparison {
         date: now.split('T').next().unwrap_or_default().to_owned(),
         build: format!("{} {}", env!("CARGO_PKG_VERSION"), build_id()),
         profile: profile.to_owned(),
@@ -202,7 +202,7 @@ async fn measure_parts(
     options: &Options,
     earlier: Option<&Path>,
     common: &Common,
-    comparison: &mut Comparison,
+    comparison: &mut BenchComparison,
 ) -> Done {
     let mut result = Ok(0);
     for &part in Part::value_variants().iter().filter(|it| options.has(**it)) {

@@ -24,8 +24,8 @@ use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::Monotonic;
 use redlatch_client::answer::DecisionTimes;
-use redlatch_client::client::{Signer, Stamp};
-use redlatch_client::request::Request;
+use redlatch_client::client::{SubjectSigner, Stamp};
+use redlatch_client::request::RequestIdentity;
 use redlatch_client::{Failure, intent};
 use redlatch_link::nodes::{Nodes, Retry, SubmitOutcome};
 use redlatch_terminal::output::{self, note};
@@ -129,7 +129,7 @@ fn text(answer: &DecisionTimes) -> String {
 
 /// What all clients share.
 struct Context {
-    signer: Signer,
+    signer: SubjectSigner,
     /// The template of all proposals. For each intent, a client changes only the branch.
     proposal: ActionProposal,
     candidate: Candidate,
@@ -210,7 +210,7 @@ impl DecideClient {
         let context = &self.context;
         let landing = context.candidate.landing(&new_branch());
         let proposal = ActionProposal { payload: ActionPayload::Land(landing), ..context.proposal.clone() };
-        let request = Request::unrepeatable();
+        let request = RequestIdentity::unrepeatable();
         let command = context.signer.freeze(&context.stamp, &request, &proposal);
         match self.submit(&command, &request).await? {
             Accepted::Frozen(intent) => Ok(intent),
@@ -218,7 +218,7 @@ impl DecideClient {
         }
     }
 
-    async fn submit(&self, command: &[u8], request: &Request) -> Result<Accepted, String> {
+    async fn submit(&self, command: &[u8], request: &RequestIdentity) -> Result<Accepted, String> {
         let context = &self.context;
         let subject = context.signer.subject.subject_id.clone();
         let retry = Retry::ByKey { subject, event: request.event };
@@ -248,7 +248,7 @@ impl DecideClient {
 
     /// Withdraws an intent, so that its ballot does not continue and slow down the ballots of later intents.
     async fn withdraw(&self, intent_digest: IntentDigest) {
-        let request = Request::unrepeatable();
+        let request = RequestIdentity::unrepeatable();
         let withdrawal = Withdrawal { intent_digest, reason: Text::lossy("bench") };
         let context = &self.context;
         let command = context.signer.withdraw(&context.stamp, &request, &withdrawal);

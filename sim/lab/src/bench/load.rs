@@ -22,7 +22,7 @@ use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, JoinHandle, Monotonic};
 use redlatch_client::Failure;
-use redlatch_client::answer::{Bench, Decimal};
+use redlatch_client::answer::{BenchRun, Decimal};
 use redlatch_terminal::{Common, Done, output};
 
 /// Longest latency that is measured, in microseconds.
@@ -140,11 +140,11 @@ pub(super) fn report(what: &'static str, load: &Load, measured: &Measured, commo
     Ok(u8::from(measured.latencies.is_empty()))
 }
 
-fn answer(what: &str, load: &Load, measured: &Measured) -> Bench {
+fn answer(what: &str, load: &Load, measured: &Measured) -> BenchRun {
     let operations = measured.latencies.len();
     let per_second = measured.per_second();
     let is_append = what == "append";
-    Bench {
+    BenchRun {
         operation: what.to_owned(),
         clients: load.clients,
         rate: load.rate,
@@ -163,7 +163,7 @@ fn answer(what: &str, load: &Load, measured: &Measured) -> Bench {
     }
 }
 
-fn text(report: &Bench) -> String {
+fn text(report: &BenchRun) -> String {
     let mut pairs = vec![("operation", report.operation.clone()), ("clients", report.clients.to_string())];
     if let Some(rate) = report.rate {
         pairs.push(("planned", format!("{} per second", super::number(rate))));

@@ -20,7 +20,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::{ComparedRow, ComparedRows};
 use redlatch_client::approve::Approve;
 use redlatch_client::git::Git;
-use redlatch_client::propose::{CHECK_SECONDS, Change, Check, Terms};
+use redlatch_client::propose::{CHECK_SECONDS, ProposedChange, Check, ProposalOptions};
 use redlatch_client::tail::{Next, Tail};
 use redlatch_client::{Client, Failure, Reporter};
 use redlatch_terminal::output::{self, note};
@@ -209,8 +209,8 @@ impl Team {
     }
 
     async fn let_persons_decide(&self) -> Result<(), Failure> {
-        let change = Change::Mode { mode: Mode::HumanGated, evidence: Vec::new(), rollback_plan: None };
-        let terms = Terms { ttl: STEP_TIMEOUT.as_secs(), ..Terms::default() };
+        let change = ProposedChange::Mode { mode: Mode::HumanGated, evidence: Vec::new(), rollback_plan: None };
+        let terms = ProposalOptions { ttl: STEP_TIMEOUT.as_secs(), ..ProposalOptions::default() };
         self.approve(self.operator.propose(&change, terms).await?.answer.intent).await
     }
 }

@@ -50,7 +50,7 @@ impl Files {
         let at = At::IndexKey(IndexKey::Frozen(intent).to_bytes());
         let receipt = client.ask(async |left| client.nodes.receipt(at, left).await);
         let receipt = receipt.await?;
-        client.verified(&receipt)?;
+        client.verify_receipt(&receipt)?;
         let configured = read_policy(client.policy_file())?;
         let policy = client.rosters().policy(&configured);
         let policy = policy.map_err(|error| Failure::new(ExitCode::Usage, error.to_string()))?;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use redlatch_base::Ignore;
 use redlatch_base::file::{self, Access};
 use redlatch_base::world;
-use redlatch_client::answer::{Failed, Landed};
+use redlatch_client::answer::{FailureAnswer, LandedCommit};
 use redlatch_client::client::random;
 use redlatch_client::git::Git;
 use redlatch_client::{Client, Failure};
@@ -103,10 +103,10 @@ impl Agent {
             land.arg("--evidence").arg(receipt);
         }
         let output = system::output(&mut land).await?;
-        if let Ok(Failed { error }) = serde_json::from_slice(&output.stdout) {
+        if let Ok(FailureAnswer { error }) = serde_json::from_slice(&output.stdout) {
             return Err(failed(error.cause));
         }
-        let landed: Landed = serde_json::from_slice(&output.stdout)
+        let landed: LandedCommit = serde_json::from_slice(&output.stdout)
             .map_err(|_| failed(format!("land has ended without an answer ({})", output.status)))?;
         Ok((landed.intent, landed.position.0))
     }

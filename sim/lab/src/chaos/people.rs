@@ -15,8 +15,8 @@ use redlatch_client::approve::Approve;
 use redlatch_client::in_force::InForce;
 use redlatch_client::mission::{self, Act};
 use redlatch_client::propose::grants::{Justification, Restoration};
-use redlatch_client::propose::{Change, Terms, propose_action};
-use redlatch_client::request::Content;
+use redlatch_client::propose::{ProposedChange, ProposalOptions, propose_action};
+use redlatch_client::request::RequestContent;
 use redlatch_client::{Client, Failure, Reporter};
 use redlatch_terminal::Common;
 use redlatch_types::event::Event;
@@ -34,7 +34,7 @@ use super::system::{self, failed};
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(90);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const APPROVAL_TIMEOUT: Duration = Duration::from_secs(10);
-const TERMS: Terms = Terms { ttl: 60, event_id: None, is_for_future: false };
+const TERMS: ProposalOptions = ProposalOptions { ttl: 60, event_id: None, is_for_future: false };
 
 pub(super) struct People {
     pub(super) operator: Client,
@@ -180,10 +180,10 @@ impl People {
         let proposed = if !in_force.grounds.is_empty() {
             let cause = "a drill of redlatch chaos".to_owned();
             let grounds = Vec::new();
-            operator.propose(&Change::Reset { cause, grounds }, TERMS).await?
+            operator.propose(&ProposedChange::Reset { cause, stops: grounds }, TERMS).await?
         } else if let Some(node) = learner {
             let payload = ActionPayload::RosterChange(Box::new(RosterPayload::Promote(node.node_id)));
-            let content = Content::of("node promote").text("node", &node.name);
+            let content = RequestContent::of("node promote").text("node", &node.name);
             propose_action(operator, content, async |_: &InForce| Ok((payload, None)), TERMS).await?
         } else if has_lowered_grant {
             operator.propose(&self.restoration(), TERMS).await?
@@ -193,10 +193,10 @@ impl People {
         Ok(Some(proposed.answer.intent))
     }
 
-    fn restoration(&self) -> Change {
+    fn restoration(&self) -> ProposedChange {
         let justification =
             Justification { dataset: Some(self.brief.clone()), rollback_plan: Some(self.brief.clone()) };
-        Change::RestoreGrants(Restoration { grants: Vec::new(), tier: None, justification })
+        ProposedChange::RestoreGrants(Restoration { grants: Vec::new(), tier: None, justification })
     }
 
     /// Advances the missioner's open mission until its next step is a landing, and then makes one attempt at that

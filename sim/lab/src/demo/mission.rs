@@ -14,7 +14,7 @@ use std::time::Duration;
 use redlatch_base::file::{self, Access};
 use redlatch_base::world::Monotonic;
 use redlatch_client::Failure;
-use redlatch_client::answer::{Approved, NextStep, Proposed};
+use redlatch_client::answer::{ApprovedIntent, MissionNextStep, ProposedIntent};
 use redlatch_types::event::Event;
 
 use super::cluster::DemoCluster;
@@ -146,9 +146,9 @@ impl Story<'_> {
 
         print_scene("a person resets the stop, and the runner proves the test")?;
         let reset = ["propose", "reset", "--cause", "the demo has tested the stop"];
-        let proposed: Proposed = self.cluster.ask(&reset).await?;
+        let proposed: ProposedIntent = self.cluster.ask(&reset).await?;
         let intent = proposed.intent.to_string();
-        let approved: Approved = self.cluster.ask(&["approve", &intent, "--yes"]).await?;
+        let approved: ApprovedIntent = self.cluster.ask(&["approve", &intent, "--yes"]).await?;
         let reset_at = approved.position.0;
         print_leaf(reset_at, "RESET", "approved by a person, and in force")?;
         self.cluster.restart("runner").await?;
@@ -191,7 +191,7 @@ impl Story<'_> {
     /// Expects that `mission next` answers with this mission, step and action. The command gets no arguments, so the
     /// answer comes from the nodes alone.
     async fn expect_next(&self, expected: &str) -> Result<(), Failure> {
-        let answer: NextStep = self.cluster.ask(&["mission", "next"]).await?;
+        let answer: MissionNextStep = self.cluster.ask(&["mission", "next"]).await?;
         let step = answer.contract.as_ref().and_then(|it| it.step);
         let step = step.map_or("no step".to_owned(), |it| format!("step {it}"));
         let mut position = format!("{}, {step}: {}", answer.mission, answer.next);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
-use redlatch_client::answer::{Status, Stop as Shown, View};
+use redlatch_client::answer::{OrganismStatus, StopReport as Shown, SourceReply};
 use redlatch_types::event::Event;
 
 use super::cluster::DemoCluster;
@@ -160,15 +160,15 @@ async fn wait_for_hold(cluster: &DemoCluster, scope: &str) -> Result<(), Failure
     let until = Monotonic::now().plus(STOP_TIMEOUT);
     loop {
         let answer: Shown = cluster.run_for_json(&["red", "show"], 0).await?;
-        if let View::Seen(hold) = &answer.hold
+        if let SourceReply::Seen(hold) = &answer.hold
             && hold.held.iter().any(|it| it == scope)
         {
             return print_detail("HOLD", &format!("the actuator blocks {} (signed answer)", hold.held.join(" ")));
         }
         let late = Monotonic::now() >= until;
         let actual = match answer.hold {
-            View::Seen(hold) => format!("it holds {}", hold.held.join(" ")),
-            View::Silent { error } => error,
+            SourceReply::Seen(hold) => format!("it holds {}", hold.held.join(" ")),
+            SourceReply::Silent { error } => error,
         };
         expect(!late, format!("the actuator to hold {scope}"), actual)?;
         world::sleep(POLL_INTERVAL).await;
@@ -189,7 +189,7 @@ async fn refused_landing(cluster: &DemoCluster, repository: &Repository) -> Resu
 /// Expects that `redlatch status` shows the stop.
 async fn expect_stop_in_status(cluster: &DemoCluster) -> Result<(), Failure> {
     typed("redlatch --dir organism status")?;
-    let status: Status = cluster.run_for_json(&["status"], EXIT_STOPPED).await?;
+    let status: OrganismStatus = cluster.run_for_json(&["status"], EXIT_STOPPED).await?;
     for stop in &status.stops {
         print_detail("stop", stop)?;
     }

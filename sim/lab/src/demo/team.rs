@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use redlatch_base::world::Monotonic;
 use redlatch_client::Failure;
-use redlatch_client::answer::{Approved, Proposed};
+use redlatch_client::answer::{ApprovedIntent, ProposedIntent};
 use redlatch_types::IntentDigest;
 use redlatch_types::event::Event;
 
@@ -64,9 +64,9 @@ async fn admit(cluster: &DemoCluster, agent: &str) -> Result<(), Failure> {
     cluster.type_command(&admit)?.end().await?.expect_exit_code(0)?;
     let promote = [&["propose", "grant", "promote", "--replaces", agent][..], &JUSTIFICATION[..]].concat();
     for tier in ["A2", "A3"] {
-        let proposed: Proposed = cluster.ask(&promote).await?;
+        let proposed: ProposedIntent = cluster.ask(&promote).await?;
         let intent = proposed.intent.to_string();
-        let approved: Approved = cluster.ask(&["approve", &intent, "--yes"]).await?;
+        let approved: ApprovedIntent = cluster.ask(&["approve", &intent, "--yes"]).await?;
         print_leaf(approved.position.0, "GRANT", &format!("{agent} has tier {tier}"))?;
     }
     Ok(())

@@ -8,7 +8,7 @@ use redlatch_admin::doctor::{self, Doctor};
 use redlatch_admin::firewall::{self, Firewall};
 use redlatch_admin::found::{self, Agree, Install, InstallOutcome, renew};
 use redlatch_client::answer::{Diagnosis, FoundingAnswer, InstalledCertificate, InstalledParty, IssuedCertificates};
-use redlatch_client::{ExitCode, Failure, Unsuccessful};
+use redlatch_client::{ExitCode, Failure, FailureWithAnswer};
 use redlatch_terminal::{Common, Done, output, screen};
 
 use super::found::founding_text;
@@ -35,7 +35,7 @@ pub(crate) async fn install(request: &Install, common: &Common) -> Done {
         }
     }
     let done =
-        common.print_result(Unsuccessful::unless(problem, party.answer), |it| installed_text(it) + &agreement_text);
+        common.print_result(FailureWithAnswer::unless(problem, party.answer), |it| installed_text(it) + &agreement_text);
     party.advice.iter().for_each(|it| output::note(it));
     done
 }
@@ -151,13 +151,13 @@ fn diagnosis_text(diagnosis: &Diagnosis) -> String {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_client::answer::{Severity, Trouble};
+    use redlatch_client::answer::{Severity, DoctorFinding};
 
     use super::*;
 
     #[test]
     fn shows_each_finding_with_its_next_step() {
-        let trouble = |severity, what: &str| Trouble {
+        let trouble = |severity, what: &str| DoctorFinding {
             severity,
             place: "node.toml".to_owned(),
             what: what.to_owned(),

@@ -4,7 +4,7 @@
 use redlatch_admin::dev;
 use redlatch_admin::found::InstallOutcome;
 use redlatch_admin::invite::{self, Invite, Join};
-use redlatch_client::Unsuccessful;
+use redlatch_client::FailureWithAnswer;
 use redlatch_door::Attach;
 use redlatch_terminal::{Common, Done, output};
 
@@ -16,7 +16,7 @@ pub(crate) fn invite(request: &Invite, common: &Common) -> Done {
 
 pub(crate) async fn join(request: &Join, common: &Common) -> Done {
     let InstallOutcome { party, problem } = invite::join(request, &output::reporter()).await?;
-    let done = common.print_result(Unsuccessful::unless(problem, party.answer), |it| {
+    let done = common.print_result(FailureWithAnswer::unless(problem, party.answer), |it| {
         output::lines(&[("joined", it.party.clone()), ("organism", it.organism.clone()), ("folder", it.folder.clone())])
     });
     party.advice.iter().for_each(|it| output::note(it));

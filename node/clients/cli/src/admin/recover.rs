@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use redlatch_admin::recover::{self, Collect, DraftRecovery};
 use redlatch_admin::restore;
 use redlatch_base::config::{self, ENV_FILE, Sources};
-use redlatch_client::answer::{Collected, RestoredStores};
+use redlatch_client::answer::{RecoveryInventory, RestoredStores};
 use redlatch_client::{ExitCode, Failure, environment};
 use redlatch_terminal::{Common, Done, RESERVED, output};
 
@@ -78,7 +78,7 @@ pub(crate) async fn restore(arguments: &Restore, common: &Common) -> Done {
     print(common, &restored, restored_text)
 }
 
-fn collected_text(answer: &Collected) -> String {
+fn collected_text(answer: &RecoveryInventory) -> String {
     let names = |names: &[String]| if names.is_empty() { "none".to_owned() } else { names.join(", ") };
     let last_red =
         answer.last_red.map_or_else(|| "unknown".to_owned(), |red| format!("{red}; {} not closed", answer.open_reds));

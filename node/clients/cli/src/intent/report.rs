@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_client::answer::{Decision, EventView, IntentLeaf, IntentReport, Vote};
+use redlatch_client::answer::{DecisionView, EventView, IntentLeaf, IntentReport, VoteView};
 use redlatch_client::describe;
 use redlatch_terminal::{output, proposal, screen};
 
@@ -85,7 +85,7 @@ fn head(report: &IntentReport, lists_votes: bool) -> Vec<(&'static str, String)>
 }
 
 /// Who decides (persons, policy or verifiers), with names or numbers.
-fn decided_by(decision: &Decision, lists_votes: bool) -> String {
+fn decided_by(decision: &DecisionView, lists_votes: bool) -> String {
     let names = [&decision.approvers, &decision.clauses].into_iter().flatten();
     let mut names: Vec<String> = names.cloned().collect();
     if !decision.signers.is_empty() {
@@ -101,16 +101,16 @@ fn decided_by(decision: &Decision, lists_votes: bool) -> String {
     if names.is_empty() { decider.to_owned() } else { format!("{decider}: {}", names.join(", ")) }
 }
 
-fn approving(decision: &Decision) -> impl Iterator<Item = &Vote> {
+fn approving(decision: &DecisionView) -> impl Iterator<Item = &VoteView> {
     let votes = decision.votes.iter();
     votes.filter(|it| it.verdict.as_deref() == Some("APPROVE"))
 }
 
 /// The headings and rows of the table of votes. If the verifiers have signed the decision jointly, a further column
 /// says who has taken part in that signature.
-fn votes(decision: &Decision) -> (Vec<&'static str>, Vec<Vec<String>>) {
+fn votes(decision: &DecisionView) -> (Vec<&'static str>, Vec<Vec<String>>) {
     let signed = !decision.signers.is_empty();
-    let row = |vote: &Vote| {
+    let row = |vote: &VoteView| {
         let vote_text = vote.verdict.clone().unwrap_or_else(|| vote.state.replace('_', " "));
         let mut row = vec![vote.verifier.clone(), vote.failure_domain.clone(), vote_text];
         let is_signer = decision.signers.contains(&vote.verifier);
@@ -129,7 +129,7 @@ fn votes(decision: &Decision) -> (Vec<&'static str>, Vec<Vec<String>>) {
 
 /// The table of findings, each with the verifiers that reported it. The findings that the fewest verifiers
 /// have reported come first, because they show where the verifiers differ.
-fn findings(decision: &Decision) -> Vec<Vec<String>> {
+fn findings(decision: &DecisionView) -> Vec<Vec<String>> {
     let mut found: Vec<(&str, &str, Vec<&str>)> = Vec::new();
     for vote in &decision.votes {
         let sentences = vote.findings.iter().flat_map(|it| {
@@ -178,27 +178,27 @@ fn step_name(event: &EventView) -> String {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_client::answer::{Advice, Finding, Sentinel};
+    use redlatch_client::answer::{VerifierAdvice, FindingsView, SentinelVerdictView};
 
     use super::*;
 
     fn report(state: &str, summary: &str, proven: bool) -> IntentReport {
-        let vote = Vote {
+        let vote = VoteView {
             verifier: "vd".to_owned(),
             failure_domain: "west".to_owned(),
             state: "opened".to_owned(),
             verdict: Some("REJECT".to_owned()),
             refusal: None,
-            findings: vec![Finding {
+            findings: vec![FindingsView {
                 evaluator: "rules".to_owned(),
                 verdict: "REJECT".to_owned(),
                 sentences: vec!["\u{1b}[2J".to_owned()],
             }],
         };
-        let decision = Decision {
+        let decision = DecisionView {
             decided_by: "HUMAN".to_owned(),
             proven,
-            sentinel: Sentinel { verdict: None, reason: String::new() },
+            sentinel: SentinelVerdictView { verdict: None, reason: String::new() },
             votes: vec![vote],
             signers: Vec::new(),
             approvers: vec!["alice".to_owned()],
@@ -262,7 +262,7 @@ mod tests {
 
     #[test]
     fn marks_and_escapes_what_only_a_node_reports() {
-        let advice = Advice {
+        let advice = VerifierAdvice {
             verifier: "vd".to_owned(),
             failure_domain: "west".to_owned(),
             verdict: "REJECT".to_owned(),

@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_client::answer::{Landed, Location};
+use redlatch_client::answer::{LandedCommit, Location};
 use redlatch_client::{Failure, Progress, Step, escape};
 use redlatch_terminal::output::progress::{short_id, short_line};
 use redlatch_types::Name;
@@ -120,7 +120,7 @@ impl Summary {
 
     /// The answer of a successful landing: which checks have passed, who has decided, what has landed where, and what
     /// comes next.
-    pub(super) fn answer(&mut self, landed: &Landed) -> String {
+    pub(super) fn answer(&mut self, landed: &LandedCommit) -> String {
         let Location { address, is_origin, push_command, pull_command } = &landed.location;
         let approval = self.decision.as_deref().unwrap_or("approved");
         let decision =

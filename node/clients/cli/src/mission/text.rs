@@ -4,7 +4,7 @@
 //! The *record* of an ended mission is the file for people that `mission export` writes.
 
 use redlatch_client::answer::{
-    ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionReport, MissionRun, MissionWait, NextStep,
+    ExportedMissions, LiveMission, LiveMissions, MissionChanged, MissionReport, MissionRun, MissionWait, MissionNextStep,
 };
 use redlatch_client::mission::show::{
     CONTRACT_HEADINGS, EVENT_HEADINGS, contract_rows, event_rows, position, proof, term_rows,
@@ -70,7 +70,7 @@ fn wait_pairs(wait: &MissionWait) -> Vec<(&'static str, String)> {
     [("now", wait.text.clone())].into_iter().chain(reasons).collect()
 }
 
-pub(super) fn next_text(answer: &NextStep) -> String {
+pub(super) fn next_text(answer: &MissionNextStep) -> String {
     let mut pairs = vec![("mission", answer.mission.clone()), ("goal", answer.goal.clone())];
     if let Some(contract) = &answer.contract {
         pairs.extend([("position", position(contract)), ("claim", contract.claim.clone()), ("proof", proof(contract))]);
@@ -191,7 +191,7 @@ mod tests {
             task: Some("repair it".to_owned()),
             terms: Vec::new(),
         };
-        let shown = next_text(&NextStep {
+        let shown = next_text(&MissionNextStep {
             mission: "m7".to_owned(),
             goal: "a parser".to_owned(),
             next: "verify".to_owned(),

@@ -4,7 +4,7 @@
 use clap::{Args, ValueEnum};
 use redlatch_admin::check::TrialChoice;
 use redlatch_client::Failure;
-use redlatch_client::propose::{self, Change, Check, CheckEdit};
+use redlatch_client::propose::{self, ProposedChange, Check, CheckEdit};
 use redlatch_types::Name;
 use redlatch_types::limits::CHECK_TRIES_MAX;
 
@@ -150,12 +150,12 @@ impl NamedCheck {
     }
 
     /// The change to propose.
-    pub(super) fn change(self) -> Result<Change, Failure> {
+    pub(super) fn change(self) -> Result<ProposedChange, Failure> {
         let repository = self.repository.map(|it| it.to_string()).unwrap_or_default();
         let name = self.name.to_string();
         if self.remove {
             // A check without a command removes the check of its name.
-            return Ok(Change::Check(Check { repository, name, ..Check::default() }));
+            return Ok(ProposedChange::Check(Check { repository, name, ..Check::default() }));
         }
         let switch =
             |is_set: bool, setting: Setting| match (is_set, self.unset.contains(&setting)) {
@@ -188,6 +188,6 @@ impl NamedCheck {
             overlay,
             cannot_fail: None,
         };
-        Ok(Change::EditCheck(edit))
+        Ok(ProposedChange::EditCheck(edit))
     }
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use redlatch_client::propose::parse::{duration, percent};
-use redlatch_client::propose::{Change, Evidence, Spec};
+use redlatch_client::propose::{ProposedChange, Evidence, Spec};
 use redlatch_types::records::CaseRole;
 use redlatch_types::{Name, SubjectId};
 
@@ -77,12 +77,12 @@ struct Rule {
     no_mode_release: bool,
 }
 
-impl From<EvidenceChange> for Change {
-    fn from(EvidenceChange { rule: it, remove }: EvidenceChange) -> Change {
+impl From<EvidenceChange> for ProposedChange {
+    fn from(EvidenceChange { rule: it, remove }: EvidenceChange) -> ProposedChange {
         if remove {
-            return Change::RemoveEvidence;
+            return ProposedChange::RemoveEvidence;
         }
-        Change::Evidence(Box::new(Evidence {
+        ProposedChange::Evidence(Box::new(Evidence {
             runners: it.runners,
             // `None` keeps the current reviewers, and an empty list removes them.
             reviewers: (it.no_reviewers || !it.reviewers.is_empty()).then_some(it.reviewers),

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
 use redlatch_client::Failure;
-use redlatch_client::propose::{Change, OwnersEdit, Ownership, find_codeowners};
+use redlatch_client::propose::{ProposedChange, OwnersEdit, Ownership, find_codeowners};
 use redlatch_types::records::{Owned, Text};
 use redlatch_types::{Name, SubjectId};
 
@@ -41,7 +41,7 @@ pub(super) struct OwnersChange {
 }
 
 impl OwnersChange {
-    pub(super) fn change(self) -> Result<Change, Failure> {
+    pub(super) fn change(self) -> Result<ProposedChange, Failure> {
         let owned = self.path.map(Owned::Paths).or(self.resource.map(Owned::Resources)).unwrap_or(Owned::Realm);
         let edit = if self.remove {
             OwnersEdit::Remove(owned)
@@ -53,7 +53,7 @@ impl OwnersChange {
         let mut ownership = Ownership::new(edit);
         ownership.realm = self.repository;
         ownership.approvals = self.approvals;
-        Ok(Change::Owners(ownership))
+        Ok(ProposedChange::Owners(ownership))
     }
 }
 

@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use redlatch_client::answer::Drilled;
+use redlatch_client::answer::DrillReport;
 use redlatch_client::{Progress, Reporter, drill};
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::{Name, SubjectId};
@@ -46,7 +46,7 @@ pub(super) async fn run(arguments: Drill, common: &Common) -> Done {
     common.print_answered(&answer, text)
 }
 
-fn text(it: &Drilled) -> String {
+fn text(it: &DrillReport) -> String {
     output::lines(&[
         ("undone", format!("{} on {} of {}", it.intent, it.r#ref, it.repository)),
         ("RED", format!("{}, which stops this operator until the reset", it.outbox_epoch)),

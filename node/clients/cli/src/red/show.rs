@@ -2,11 +2,11 @@
 //! journal's latches, and what the actuator holds (blocks). If a party does not answer, the other parts are still
 //! shown.
 
-use redlatch_client::answer::{Cause, Decimal, Hold, Latch, Outbox, Stop, View};
+use redlatch_client::answer::{RedCauseView, Decimal, HoldView, LatchView, OutboxReport, StopReport, SourceReply};
 use redlatch_client::escape;
 use redlatch_terminal::output;
 
-pub(super) fn text(stop: &Stop) -> String {
+pub(super) fn text(stop: &StopReport) -> String {
     let parts = [
         view_text(&stop.outbox, "sentinel", outbox_text),
         view_text(&stop.latches, "journal", |it| latches_text(it)),
@@ -16,14 +16,14 @@ pub(super) fn text(stop: &Stop) -> String {
     parts.join("\n") + &unsettled.collect::<String>()
 }
 
-fn view_text<T>(view: &View<T>, who: &str, text: impl FnOnce(&T) -> String) -> String {
+fn view_text<T>(view: &SourceReply<T>, who: &str, text: impl FnOnce(&T) -> String) -> String {
     match view {
-        View::Seen(part) => text(part),
-        View::Silent { error } => format!("the {who} did not answer: {error}\n"),
+        SourceReply::Seen(part) => text(part),
+        SourceReply::Silent { error } => format!("the {who} did not answer: {error}\n"),
     }
 }
 
-fn outbox_text(outbox: &Outbox) -> String {
+fn outbox_text(outbox: &OutboxReport) -> String {
     let head = format!(
         "outbox of the sentinel: REDs signed: {}, with {} open; {}\n",
         outbox.head,
@@ -52,7 +52,7 @@ fn outbox_text(outbox: &Outbox) -> String {
 }
 
 /// One line for each cause of a RED. A RED can have several causes, and people must check all of them before a reset.
-fn causes_text(causes: &[Cause]) -> String {
+fn causes_text(causes: &[RedCauseView]) -> String {
     let lines = causes.iter().map(|it| {
         let name = escape::value(&it.name);
         format!("RED {} was raised for {name}\n", it.outbox_epoch)
@@ -70,7 +70,7 @@ fn or_dash(number: Option<Decimal>) -> String {
     number.map_or_else(|| "-".to_owned(), |number| number.to_string())
 }
 
-fn latches_text(latches: &[Latch]) -> String {
+fn latches_text(latches: &[LatchView]) -> String {
     if latches.is_empty() {
         return "journal: no latches\n".to_owned();
     }
@@ -98,7 +98,7 @@ fn latches_text(latches: &[Latch]) -> String {
 }
 
 /// The table of ordered rollbacks and their outcomes.
-fn rollbacks_text(latches: &[Latch]) -> String {
+fn rollbacks_text(latches: &[LatchView]) -> String {
     let rows: Vec<Vec<String>> = latches
         .iter()
         .flat_map(|latch| latch.rollbacks.iter().map(|it| (latch.latch, it)))
@@ -115,7 +115,7 @@ fn rollbacks_text(latches: &[Latch]) -> String {
     format!("\n{}{reverts}", output::table(&headings, &rows))
 }
 
-fn hold_text(hold: &Hold) -> String {
+fn hold_text(hold: &HoldView) -> String {
     let held = if hold.held.is_empty() { "nothing".to_owned() } else { hold.held.join(" ") };
     let last_red = hold.seen_outbox_epoch;
     // The state of the actuator's connection to the sentinel.

@@ -16,7 +16,7 @@ use std::path::PathBuf;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file;
 use redlatch_journal::IndexKey;
-use redlatch_link::nodes::Submitted;
+use redlatch_link::nodes::SubmitOutcome;
 use redlatch_types::event::{Event, Origination};
 use redlatch_types::records::{CommandHeader, MissionBasis};
 use redlatch_types::{Canonical, Digest, EventId, Refusal};
@@ -153,7 +153,7 @@ impl Client {
         signer: &SubjectSigner,
         event_id: Option<EventId>,
         digest: Digest,
-    ) -> Result<(RequestIdentity, Option<Submitted>), Failure> {
+    ) -> Result<(RequestIdentity, Option<SubmitOutcome>), Failure> {
         let Some(event) = event_id else {
             let event = EventId(random());
             let request = RequestIdentity { event, content: digest, is_new: true };
@@ -172,7 +172,7 @@ impl Client {
         if stored_digest(&leaf)? != request.correlation() {
             return Err(refused(Refusal::IdempotencyConflict));
         }
-        let first = Submitted { reply, entry: None, leaves: 0..0, receipt: None };
+        let first = SubmitOutcome { reply, entry: None, leaves: 0..0, receipt: None };
         self.report(Progress::SentBefore(position));
         Ok((request, Some(first)))
     }

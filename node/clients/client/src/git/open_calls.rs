@@ -7,12 +7,12 @@ use std::process::{Command, Output, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use redlatch_base::routine::{Plan, Routines};
+use redlatch_base::routine::{RoutinePlan, Routines};
 use redlatch_base::world::Monotonic;
 
 use crate::environment::blocking;
 
-const PLAN: Plan = Plan { patience: Duration::ZERO, ..Plan::new("git", "") };
+const PLAN: RoutinePlan = RoutinePlan { patience: Duration::ZERO, ..RoutinePlan::new("git", "") };
 const USUAL_TIME_MAX: Duration = Duration::from_secs(60);
 const INTERVAL: Duration = Duration::from_secs(5);
 

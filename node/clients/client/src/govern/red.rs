@@ -37,7 +37,7 @@ use tonic::Status;
 
 pub use own::OwnStop;
 
-use crate::answer::Raised;
+use crate::answer::RedConfirmation;
 use crate::client::{Client, random};
 use crate::escape;
 use crate::failure::Failure;
@@ -82,7 +82,7 @@ pub struct Order {
 #[derive(Debug)]
 pub struct Stopped {
     /// What is stopped.
-    pub answer: Raised,
+    pub answer: RedConfirmation,
     verbs: Vec<NegativeVerb>,
     target: Result<Target, Doubt>,
 }
@@ -137,7 +137,7 @@ impl Client {
     ///     Ok(())
     /// }
     /// ```
-    pub async fn raise_red(&self, request: &Raise) -> Result<Raised, Failure> {
+    pub async fn raise_red(&self, request: &Raise) -> Result<RedConfirmation, Failure> {
         let Raise { scope, reason, verbs, order_id } = request.clone();
         Ok(self.stop(&Order { name: scope.to_string(), reason, verbs, order_id }).await?.answer)
     }
@@ -235,7 +235,7 @@ async fn stop(client: &Client, order: &Order, order_id: Digest) -> Result<Stoppe
     let intent =
         target.as_ref().ok().and_then(|it| it.intent.as_ref()).filter(|_| matches!(scope, RedScope::Intent(_)));
     let proposer = intent.map(|it| RedScope::Subject(it.proposer_subject_id.clone()));
-    let answer = Raised {
+    let answer = RedConfirmation {
         outbox_epoch: response.outbox_epoch.into(),
         order_id: order_id.to_string(),
         organism: client.genesis.organism_name.to_string(),

@@ -31,7 +31,7 @@ use redlatch_types::{Name, PublicKey};
 
 use crate::answer::AuditedBranch;
 use crate::config::read_policy;
-use crate::failure::{Failure, Unsuccessful};
+use crate::failure::{Failure, FailureWithAnswer};
 use crate::git::{Git, GitError, full_ref};
 use crate::receipt::Rejection;
 use compare::{Graph, Move};
@@ -74,9 +74,9 @@ impl Audit {
     /// Compares the branch with the receipts in the clone. Asks no node and no remote.
     ///
     /// # Errors
-    /// [`Unsuccessful`] if the branch is not proven; the error then carries the answer. If the clone cannot be audited
+    /// [`FailureWithAnswer`] if the branch is not proven; the error then carries the answer. If the clone cannot be audited
     /// at all, the error carries no answer.
-    pub async fn run(&self) -> Result<AuditedBranch, Unsuccessful<AuditedBranch>> {
+    pub async fn run(&self) -> Result<AuditedBranch, FailureWithAnswer<AuditedBranch>> {
         let answer = self.answer().await?;
         let failure = (!answer.proven).then(|| {
             let commits = answer.unproven.len();
@@ -85,7 +85,7 @@ impl Audit {
                 format!("{} is not proven (commits without proof: {commits}, problems: {problems})", answer.reference);
             Failure::new(ExitCode::Error, text).hint(next_step(&answer))
         });
-        Unsuccessful::unless(failure, answer)
+        FailureWithAnswer::unless(failure, answer)
     }
 
     async fn answer(&self) -> Result<AuditedBranch, Failure> {

@@ -8,20 +8,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use redlatch_types::Canonical;
 use redlatch_types::records::{BlockReceipt, Constitution, RepositoryBlock};
 
-use crate::answer::{BlockCheck, Blocks, ListedBlock};
+use crate::answer::{BlockCheck, ListedBlocks, ListedBlock};
 use crate::client::Client;
 use crate::failure::Failure;
 
 impl Client {
     /// The ratified blocks with their fresh receipts, as one node reports them.
-    pub async fn blocks(&self) -> Result<Blocks, Failure> {
+    pub async fn blocks(&self) -> Result<ListedBlocks, Failure> {
         let client = &self.for_call().await?;
         list(client, &client.in_force().await?.constitution).await
     }
 }
 
 /// Like [`Client::blocks`], for a caller that has the constitution. If there are no blocks, it asks no node.
-pub async fn list(client: &Client, constitution: &Constitution) -> Result<Blocks, Failure> {
+pub async fn list(client: &Client, constitution: &Constitution) -> Result<ListedBlocks, Failure> {
     let ratified = Vec::from_iter(constitution.blocks.iter().filter(|it| !it.is_archived()));
     let branches = BTreeSet::from_iter(ratified.iter().map(|it| it.branch.id()));
     let mut fresh = BTreeMap::new();
@@ -30,7 +30,7 @@ pub async fn list(client: &Client, constitution: &Constitution) -> Result<Blocks
         fresh.insert(branch, state.await?.block_receipts);
     }
     let blocks = ratified.iter().map(|it| listed(it, &fresh[&it.branch.id()])).collect();
-    Ok(Blocks { blocks })
+    Ok(ListedBlocks { blocks })
 }
 
 /// Describes one block. `fresh` has the encoded fresh receipts of all blocks on its branch.

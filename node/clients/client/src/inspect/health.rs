@@ -27,7 +27,7 @@ use redlatch_types::builds::BootPolicy;
 use redlatch_types::limits::GROUP_SIGNERS;
 use redlatch_types::records::{OutcomeKind, SentinelLine};
 
-use crate::answer::{Drift, Effect, Hold, Node, Outbox, Problem, State, Status, Unresolved, View};
+use crate::answer::{RepositoryDrift, ProblemEffect, HoldView, NodeStatusView, OutboxReport, Problem, OrganismState, OrganismStatus, UnresolvedAction, SourceReply};
 use crate::escape;
 use crate::in_force::InForce;
 use crate::reported;
@@ -60,14 +60,14 @@ pub struct Observed {
     /// faults that it sees in the landing queue.
     pub reports: BTreeMap<String, v1::PartyReport>,
     /// The sentinel's outbox. `None` if the caller may not ask.
-    pub outbox: Option<View<Outbox>>,
+    pub outbox: Option<SourceReply<OutboxReport>>,
     /// What the actuator blocks. `None` if the caller may not ask.
-    pub hold: Option<View<Hold>>,
+    pub hold: Option<SourceReply<HoldView>>,
     /// The agents' connections, from each node that has answered.
     pub present: Vec<Vec<v1::Present>>,
 }
 
-impl Status {
+impl OrganismStatus {
     /// Sets `problems` and `state`. If `rules` is `None`, the state is never green.
     pub fn judge(&mut self, rules: Option<&InForce>, observed: &Observed) {
         let mut problems = of_nodes(self);
@@ -94,14 +94,14 @@ impl Status {
             } else {
                 "Keep its store, and see docs/runbook/lost-majority.md".to_owned()
             };
-            Problem::new(Effect::Degraded, node.degraded.clone(), next).of(format!("node/{}", node.name))
+            Problem::new(ProblemEffect::Degraded, node.degraded.clone(), next).of(format!("node/{}", node.name))
         }));
         // Every faulty party that no problem names yet degrades the organism.
         let faulty = parties.iter().filter(|it| it.condition.is_faulty());
         let not_yet_named = faulty.filter(|party| problems.iter().all(|it| it.party != party.id()));
         let degraded = Vec::from_iter(not_yet_named.map(|party| {
             let text = format!("{} {}: {}", party.role, party.name, party.state);
-            Problem::new(Effect::Degraded, text, "Run redlatch doctor on its host").of(party.id())
+            Problem::new(ProblemEffect::Degraded, text, "Run redlatch doctor on its host").of(party.id())
         }));
         problems.extend(degraded);
         problems.extend(faults::of_routines(observed, &parties, &problems));
@@ -109,12 +109,12 @@ impl Status {
         problems.extend(faults::of_disks(observed, &parties));
         problems.extend(self.drifts.iter().filter(|it| it.is_known() && !it.is_open()).map(|drift| {
             let text = format!("drift in {}", drift.repository);
-            Problem::new(Effect::Degraded, text, "Examine the drift that redlatch status lists").at(&drift.repository)
+            Problem::new(ProblemEffect::Degraded, text, "Examine the drift that redlatch status lists").at(&drift.repository)
         }));
         self.conclude(problems);
     }
 
-    /// Like [`Status::judge`], but looks only at the journal and its nodes.
+    /// Like [`OrganismStatus::judge`], but looks only at the journal and its nodes.
     pub(crate) fn judge_nodes(&mut self) {
         self.conclude(of_nodes(self));
     }
@@ -123,10 +123,10 @@ impl Status {
     fn conclude(&mut self, mut problems: Vec<Problem>) {
         problems.sort_by_key(|it| it.effect);
         self.state = match problems.first().map(|it| it.effect) {
-            Some(Effect::Stopped) => State::Stopped,
-            Some(Effect::Unavailable) => State::Unavailable,
-            Some(Effect::Attention) => State::Attention,
-            Some(Effect::Degraded) | None => State::Green,
+            Some(ProblemEffect::Stopped) => OrganismState::Stopped,
+            Some(ProblemEffect::Unavailable) => OrganismState::Unavailable,
+            Some(ProblemEffect::Attention) => OrganismState::Attention,
+            Some(ProblemEffect::Degraded) | None => OrganismState::Green,
         };
         self.problems = problems;
     }
@@ -145,13 +145,13 @@ impl Status {
         open.collect()
     }
 
-    /// [`Status::open_repositories`] as lines for people.
+    /// [`OrganismStatus::open_repositories`] as lines for people.
     pub fn open_lines(&self) -> Vec<String> {
         self.open_repositories().iter().map(|it| escape::line(&format!("{}. {}", it.text, it.next))).collect()
     }
 
     /// The nodes that answer, without those that have missed a recovery.
-    pub fn answering(&self) -> impl Iterator<Item = &Node> + Clone {
+    pub fn answering(&self) -> impl Iterator<Item = &NodeStatusView> + Clone {
         let nodes = self.nodes.iter();
         nodes.filter(|it| it.unreachable.is_none() && !it.earlier_history)
     }
@@ -162,7 +162,7 @@ impl Status {
     }
 }
 
-impl Drift {
+impl RepositoryDrift {
     /// Whether the git gate has actually seen a drift. The kind `unknown` only means that the gate cannot tell: a relay
     /// on Gitea, for example, never sees the whole protection of a branch.
     pub fn is_known(&self) -> bool {
@@ -174,7 +174,7 @@ impl Drift {
     }
 }
 
-impl Unresolved {
+impl UnresolvedAction {
     /// The command that records the outcome.
     pub fn command(&self) -> String {
         let head = if self.moves_ref { " --head COMMIT" } else { "" };
@@ -183,13 +183,13 @@ impl Unresolved {
 }
 
 impl Problem {
-    fn new(effect: Effect, text: impl Into<String>, next: impl Into<String>) -> Problem {
+    fn new(effect: ProblemEffect, text: impl Into<String>, next: impl Into<String>) -> Problem {
         Problem { effect, party: String::new(), repository: String::new(), text: text.into(), next: next.into() }
     }
 
     /// A reason why nothing can land in any repository.
     pub fn unavailable(text: impl Into<String>, next: impl Into<String>) -> Problem {
-        Problem::new(Effect::Unavailable, text, next)
+        Problem::new(ProblemEffect::Unavailable, text, next)
     }
 
     /// Attributes the problem to the party `role/name`.
@@ -205,13 +205,13 @@ impl Problem {
 
     /// Whether this problem is a RED whose stop is not complete. Such a RED may not have reached any node yet.
     pub fn is_open_red(&self) -> bool {
-        self.effect == Effect::Stopped && self.party.starts_with("sentinel/")
+        self.effect == ProblemEffect::Stopped && self.party.starts_with("sentinel/")
     }
 }
 
 /// The number of problems with each effect, in the text format of Prometheus.
 pub fn metrics(problems: &[Problem]) -> String {
-    let series = [Effect::Attention, Effect::Degraded, Effect::Stopped, Effect::Unavailable].map(|effect| {
+    let series = [ProblemEffect::Attention, ProblemEffect::Degraded, ProblemEffect::Stopped, ProblemEffect::Unavailable].map(|effect| {
         let count = problems.iter().filter(|it| it.effect == effect).count();
         format!("{{effect=\"{}\"}} {count}", effect.word())
     });
@@ -245,7 +245,7 @@ fn of_old_defaults(rules: &InForce) -> Vec<Problem> {
         "Let the root sign redlatch root draft --boot-policy refuse --require-evidence-rule true, or an act that keeps them",
     );
     let due = [of_persons, of_root].into_iter().filter(|(is_due, ..)| *is_due);
-    due.map(|(_, text, next)| Problem::new(Effect::Attention, text, next)).collect()
+    due.map(|(_, text, next)| Problem::new(ProblemEffect::Attention, text, next)).collect()
 }
 
 /// The owner rules that no person can use or change any more.
@@ -253,18 +253,18 @@ fn of_owners(rules: &InForce) -> Vec<Problem> {
     let closed = rules.closed_owner_rules(None).into_iter().map(|rule| {
         let text = format!("{} is closed, because too few of its owners have a passkey: {}", rule.owned, rule.owners);
         let next = "Let the root sign an act from redlatch root draft --person-key NAME=FILE";
-        Problem::new(Effect::Attention, text, next).at(rule.realm.as_str())
+        Problem::new(ProblemEffect::Attention, text, next).at(rule.realm.as_str())
     });
     closed.collect()
 }
 
 fn stop(text: impl Into<String>) -> Problem {
-    Problem::new(Effect::Stopped, text, "See redlatch red show")
+    Problem::new(ProblemEffect::Stopped, text, "See redlatch red show")
 }
 
 /// The problems that the nodes' own status shows: stops, open rollbacks and repositories, the lack of a majority, and
 /// unknown outcomes.
-fn of_nodes(status: &Status) -> Vec<Problem> {
+fn of_nodes(status: &OrganismStatus) -> Vec<Problem> {
     let is_stopped = !status.stops.is_empty() || status.answering().any(|it| it.held_reds.0 > 0);
     let stopped = is_stopped.then(|| stop(NODES_HAVE_STOP));
     // A rollback that is not done keeps its resource closed, even if nothing else is frozen any more.
@@ -281,7 +281,7 @@ fn of_nodes(status: &Status) -> Vec<Problem> {
     let outage = (!status.has_majority()).then(|| Problem::unavailable(text, EXAMINE));
     let unresolved = status.unresolved.iter().map(|it| {
         let text = format!("the outcome of {} is unknown, so its resource is blocked", it.action);
-        Problem::new(Effect::Attention, text, format!("Look whether it has happened, and run {}", it.command()))
+        Problem::new(ProblemEffect::Attention, text, format!("Look whether it has happened, and run {}", it.command()))
     });
     stopped.into_iter().chain(rollbacks).chain(status.open_repositories()).chain(outage).chain(unresolved).collect()
 }
@@ -292,8 +292,8 @@ fn of_stop_path(rules: Option<&InForce>, observed: &Observed) -> Vec<Problem> {
     let roster = rules.map(|it| &it.roster);
     let sentinel = roster.map_or("sentinel", |it| it.sentinel.name.as_str());
     let actuator = roster.map_or("actuator", |it| it.actuator.name.as_str());
-    let hold = observed.hold.as_ref().and_then(View::seen);
-    let has_open_red = match observed.outbox.as_ref().and_then(View::seen) {
+    let hold = observed.hold.as_ref().and_then(SourceReply::seen);
+    let has_open_red = match observed.outbox.as_ref().and_then(SourceReply::seen) {
         Some(outbox) => outbox.open.iter().any(|it| it.progress != "closed"),
         // The caller has not seen the outbox, so rely on the parties' reports and on the actuator.
         None => {
@@ -312,7 +312,7 @@ fn of_stop_path(rules: Option<&InForce>, observed: &Observed) -> Vec<Problem> {
 
 /// One problem for each party whose build the boot policy refuses. It makes the organism unavailable if too few nodes
 /// or verifiers remain, and otherwise only degrades it.
-fn of_boot_policy(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Problem> {
+fn of_boot_policy(status: &OrganismStatus, rules: &InForce, parties: &[Party]) -> Vec<Problem> {
     let refuses_unlisted = BootPolicy::of(&rules.kernel) == BootPolicy::Refuse;
     let refused = status.unlisted_builds.iter().filter(|_| refuses_unlisted);
     let is_out = |role: &str, name: &str| {
@@ -325,7 +325,7 @@ fn of_boot_policy(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Pr
         let role = &build.role;
         let name = &build.name;
         let is_needed = if role == "node" { lacks_nodes } else { lacks_verifiers };
-        let effect = if is_needed { Effect::Unavailable } else { Effect::Degraded };
+        let effect = if is_needed { ProblemEffect::Unavailable } else { ProblemEffect::Degraded };
         let text = format!("the boot policy refuses the build of {role} {name}");
         let next = "Install a listed build, or list this one with redlatch propose builds";
         Problem::new(effect, text, next).of(format!("{role}/{name}"))
@@ -333,7 +333,7 @@ fn of_boot_policy(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Pr
 }
 
 /// The problems that prevent landings in every repository.
-fn of_organism(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Problem> {
+fn of_organism(status: &OrganismStatus, rules: &InForce, parties: &[Party]) -> Vec<Problem> {
     let is_needed = |it: &&Party| matches!(it.role, "sentinel" | "actuator");
     let down = parties.iter().filter(is_needed).filter(|it| it.is_down());
     let mut problems = Vec::from_iter(down.map(|party| {
@@ -352,7 +352,7 @@ fn of_organism(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Probl
     if problems.is_empty() {
         problems.extend(seen_by_nodes(status).map(|it| Problem::unavailable(it, EXAMINE)));
     }
-    let is_full = |it: &&Node| it.role == "leader" && reported::is_disk_full(&it.disk);
+    let is_full = |it: &&NodeStatusView| it.role == "leader" && reported::is_disk_full(&it.disk);
     problems.extend(status.answering().filter(is_full).map(|leader| {
         let text = format!("the disk of the leader {} is full, so nothing lands", leader.name);
         Problem::unavailable(text, "Give it space").of(format!("node/{}", leader.name))
@@ -371,7 +371,7 @@ fn of_organism(status: &Status, rules: &InForce, parties: &[Party]) -> Vec<Probl
 }
 
 /// Describes an outage that the nodes notice only by its symptoms, if there is such an outage.
-fn seen_by_nodes(status: &Status) -> Option<&'static str> {
+fn seen_by_nodes(status: &OrganismStatus) -> Option<&'static str> {
     let signing = status.answering().filter(|it| it.degraded.is_empty());
     if signing.count() <= status.nodes.len() / 2 {
         return Some("too few nodes sign the journal, so nothing lands");

@@ -18,9 +18,9 @@ use redlatch_types::records::{CheckRule, Ingress, Text};
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest};
 
-use crate::answer::{Decimal, Fact, Manifest, Node, Present, Status, json};
+use crate::answer::{Decimal, Fact, Manifest, NodeStatusView, ConnectedAgent, OrganismStatus, json};
 use crate::client::Client;
-use crate::clone::{self, Remote};
+use crate::clone::{self, GatedRemote};
 use crate::failure::Failure;
 use crate::git::Git;
 use crate::in_force::InForce;
@@ -129,11 +129,11 @@ impl Fact {
     }
 }
 
-/// Builds the manifest from a status on which `Status::judge` has been called.
+/// Builds the manifest from a status on which `OrganismStatus::judge` has been called.
 ///
 /// A node reports the `rules` only while it is in contact with a majority. So if `rules` is `None`, the facts from the
 /// nodes count as stale.
-pub fn assemble(status: &Status, rules: Option<&InForce>, observed: &Observed, now_ms: u64) -> Manifest {
+pub fn assemble(status: &OrganismStatus, rules: Option<&InForce>, observed: &Observed, now_ms: u64) -> Manifest {
     let is_fresh = rules.is_some() && status.has_majority();
     let mut facts = Vec::from(of_nodes(status, is_fresh, now_ms));
     facts.extend(of_rules(rules));
@@ -159,9 +159,9 @@ pub fn assemble(status: &Status, rules: Option<&InForce>, observed: &Observed, n
 
 /// The facts that a node can report without a majority. Their source is the most up-to-date node. Unless `is_fresh` is
 /// true, they are stale, and as old as that node's last entry.
-fn of_nodes(status: &Status, is_fresh: bool, now_ms: u64) -> [Fact; 4] {
+fn of_nodes(status: &OrganismStatus, is_fresh: bool, now_ms: u64) -> [Fact; 4] {
     let answering = || status.answering();
-    let newest: Option<&Node> = answering().max_by_key(|it| it.applied);
+    let newest: Option<&NodeStatusView> = answering().max_by_key(|it| it.applied);
     let fact = |name, value: String| {
         let Some(node) = newest else {
             return Fact::unknown(name, "nodes");
@@ -237,11 +237,11 @@ async fn of_clone(client: &Client, folder: &Path) -> [Fact; 3] {
     let unknown = sources.map(|(name, source)| Fact::unknown(name, source));
     let git = Git::in_folder(folder);
     let Ok((signer, rules)) = client.signer().await else { return unknown };
-    let Ok(Remote { name, address }) = Remote::find(client, (&signer, &rules), &git, None, "") else { return unknown };
+    let Ok(GatedRemote { name, address }) = GatedRemote::find(client, &signer, &rules, &git, None, "") else { return unknown };
     let git = git.within(GIT_TIMEOUT);
     let [mut branch, protected, checks] = unknown;
     let protection = rules.constitution.protection_of(&name);
-    if let Ok((default, _)) = world::blocking(move || clone::branch(&git, &address, |it| protection.covers(it))).await {
+    if let Ok(clone::RemoteBranch { name: default, .. }) = world::blocking(move || clone::branch(&git, &address, |it| protection.covers(it))).await {
         branch = branch.without_revision(default);
     }
     let refs = |prefixes: &[Text]| match prefixes {
@@ -262,10 +262,10 @@ async fn of_clone(client: &Client, folder: &Path) -> [Fact; 3] {
 }
 
 /// Merges the nodes' lists of connections. If several nodes list the same connection, keeps the most recent entry.
-fn merged(lists: &[Vec<v1::Present>]) -> Vec<Present> {
+fn merged(lists: &[Vec<v1::Present>]) -> Vec<ConnectedAgent> {
     let listed = lists.iter().flatten().filter_map(|entry| {
         let connection = entry.connection.as_ref()?;
-        Some(Present {
+        Some(ConnectedAgent {
             subject: entry.subject.clone(),
             instance: hex::encode(connection.instance.get(..6)?),
             ingress: connection.ingress.clone(),
@@ -274,7 +274,7 @@ fn merged(lists: &[Vec<v1::Present>]) -> Vec<Present> {
             time_to_live_ms: Decimal(entry.time_to_live_ms),
         })
     });
-    let mut present: Vec<Present> = listed.collect();
+    let mut present: Vec<ConnectedAgent> = listed.collect();
     present.sort_by_key(|it| (it.subject.clone(), it.instance.clone(), it.age_ms));
     present.dedup_by_key(|it| (it.subject.clone(), it.instance.clone()));
     present
@@ -286,14 +286,14 @@ mod tests {
 
     #[test]
     fn knows_nothing_without_answers() {
-        let facts = assemble(&Status::default(), None, &Observed::default(), 1).facts;
+        let facts = assemble(&OrganismStatus::default(), None, &Observed::default(), 1).facts;
         assert!(facts.iter().all(|it| *it == Fact::unknown(&it.name, &it.source)), "{facts:#?}");
     }
 
     #[test]
     fn the_word_of_a_lone_node_is_as_old_as_its_last_entry() {
-        let node = Node { state_time_ms: Decimal(1_000), ..Node::default() };
-        let status = Status { nodes: vec![node], ..Status::default() };
+        let node = NodeStatusView { state_time_ms: Decimal(1_000), ..NodeStatusView::default() };
+        let status = OrganismStatus { nodes: vec![node], ..OrganismStatus::default() };
         let manifest = assemble(&status, None, &Observed::default(), 61_000);
         let stops = &manifest.facts[1];
         assert_eq!((stops.value.as_deref(), stops.freshness.as_str()), (Some("none"), "stale"));

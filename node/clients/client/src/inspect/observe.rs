@@ -16,18 +16,18 @@ use redlatch_proto::v1::party_client::PartyClient;
 use redlatch_types::records::ActorKind;
 use tonic::Code;
 
-use crate::answer::{Status, View};
+use crate::answer::{OrganismStatus, SourceReply};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::govern::red::show;
 use crate::inspect::health::Observed;
 use crate::node_status::{self, NODE_TIMEOUT, Reported};
 
-/// Returns the status to judge, and everything else that [`Status::judge`] needs except the rules.
+/// Returns the status to judge, and everything else that [`OrganismStatus::judge`] needs except the rules.
 ///
 /// # Errors
 /// [`Failure`] if no node accepts the caller.
-pub async fn facts(client: &Client) -> Result<(Status, Observed), Failure> {
+pub async fn facts(client: &Client) -> Result<(OrganismStatus, Observed), Failure> {
     let (reported, observed) = futures::join!(node_status::with_reports(client), ask_services(client));
     Ok(merge(reported?, observed))
 }
@@ -36,7 +36,7 @@ pub async fn facts(client: &Client) -> Result<(Status, Observed), Failure> {
 ///
 /// If a party has just answered the caller itself, that newer report is kept, and only `unreached_ms` is taken from the
 /// leader.
-pub(super) fn merge((status, reports): Reported, mut observed: Observed) -> (Status, Observed) {
+pub(super) fn merge((status, reports): Reported, mut observed: Observed) -> (OrganismStatus, Observed) {
     observed.knows_all_calls = observed.present.len() >= status.answering().count().max(1);
     for report in reports {
         let unreached_ms = report.unreached_ms;
@@ -84,7 +84,7 @@ pub(super) async fn ask_services(client: &Client) -> Observed {
 
 /// Converts a party's answer or failure into a view. Returns `None` if the caller cannot ask that party at all: the
 /// party does not accept the caller's key, or the configuration has no address for it.
-fn view<T>(answer: Result<T, Failure>) -> Option<View<T>> {
+fn view<T>(answer: Result<T, Failure>) -> Option<SourceReply<T>> {
     match answer {
         Err(failure) if matches!(failure.code, ExitCode::Refused | ExitCode::Usage) => None,
         answer => Some(show::view(answer)),

@@ -24,7 +24,7 @@ use redlatch_proto::v1::{self, ClusterResponse};
 use redlatch_types::Name;
 use redlatch_types::records::{CheckRule, RosterNode};
 
-use crate::answer::{Effect, Node, Status};
+use crate::answer::{ProblemEffect, NodeStatusView, OrganismStatus};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::in_force::InForce;
@@ -43,11 +43,11 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if no node accepts the caller. An outage is no error: the answer describes it.
-    pub async fn status(&self) -> Result<Status, Failure> {
+    pub async fn status(&self) -> Result<OrganismStatus, Failure> {
         Ok(self.status_with_rules().await?.0)
     }
 
-    async fn status_with_rules(&self) -> Result<(Status, Option<InForce>), Failure> {
+    async fn status_with_rules(&self) -> Result<(OrganismStatus, Option<InForce>), Failure> {
         let client = &self.for_call().await?;
         let (answer, observed) = futures::join!(of_all(client), ask_services(client));
         let (reported, rules) = answer?;
@@ -64,7 +64,7 @@ impl Client {
         // boot policy refuses a service, that service reports a fault, which `judge` has seen.
         status.unlisted_builds.extend(rules.iter().flat_map(|it| builds::alarms(it, &observed)));
         let outages = status.problems.iter();
-        let outages = outages.filter(|it| it.effect == Effect::Unavailable);
+        let outages = outages.filter(|it| it.effect == ProblemEffect::Unavailable);
         let hints = outages.map(|it| format!("{}. {}", it.text, it.next));
         status.hints.extend(hints);
         status.hints.extend(flaky_hint(observed.reports.values()));
@@ -102,7 +102,7 @@ async fn of_all(client: &Client) -> Result<(Reported, Option<InForce>), Failure>
 }
 
 /// Returns a hint that names the answering nodes without the setting `quarantine`, if there are any.
-fn quarantine_hint(nodes: &[Node], answers: &[Result<ClusterResponse, CallError>]) -> Option<String> {
+fn quarantine_hint(nodes: &[NodeStatusView], answers: &[Result<ClusterResponse, CallError>]) -> Option<String> {
     let lacking = nodes.iter().zip(answers).filter(|(_, answer)| answer.as_ref().is_ok_and(|it| !it.allows_quarantine));
     let names = Vec::from_iter(lacking.map(|(node, _)| node.name.as_str())).join(", ");
     (!names.is_empty()).then(|| {
@@ -131,7 +131,7 @@ fn network_hint(member: &v1::CrewMember) -> Option<String> {
 }
 
 /// Adds the age of the last backup, and what operators should do next. Returns the rules, if a node shows them.
-async fn add_backup_and_hints(client: &Client, report: &mut Status) -> Option<InForce> {
+async fn add_backup_and_hints(client: &Client, report: &mut OrganismStatus) -> Option<InForce> {
     let backup = match client.backup() {
         Some(folder) => backup::last(folder, client.genesis.organism_id()),
         None => Ok(None),
@@ -197,7 +197,7 @@ mod tests {
 
     #[test]
     fn names_only_the_nodes_that_answer_without_the_quarantine_setting() {
-        let nodes = ["n1", "n2", "n3"].map(|name| Node { name: name.to_owned(), ..Node::default() });
+        let nodes = ["n1", "n2", "n3"].map(|name| NodeStatusView { name: name.to_owned(), ..NodeStatusView::default() });
         let [with, without] = [true, false].map(|it| ClusterResponse { allows_quarantine: it, ..Default::default() });
         let answers = [Ok(with), Err(CallError::Unavailable(String::new())), Ok(without)];
         assert_eq!(quarantine_hint(&nodes[..2], &answers[..2]), None);

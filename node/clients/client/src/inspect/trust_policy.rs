@@ -40,7 +40,7 @@ impl Client {
         let path = file.unwrap_or(self.policy_file());
         let old = read_policy(path)?;
         let mark = read_mark(path)?;
-        client.follow().await?;
+        client.update_rosters().await?;
         let update = prepare(&old, mark, client.rosters())?;
         if update.policy != old || mark != Some(update.epoch) {
             let text = format!("{MARK}{}\n{}", update.epoch, update.policy);

@@ -16,7 +16,7 @@ use crate::failure::Failure;
 /// [`Failure`] if no node proves it.
 pub async fn fetch_intent(client: &Client, digest: IntentDigest) -> Result<Intent, Failure> {
     let at = At::IndexKey(IndexKey::Frozen(digest).to_bytes());
-    match client.proven(at).await?.0 {
+    match client.proven_event(at).await?.0 {
         Event::Frozen(found, _, intent, _) if found == digest && intent.digest() == digest => Ok(*intent),
         other => Err(unexpected_answer(&other)),
     }

@@ -9,16 +9,16 @@ use redlatch_types::time::rfc3339;
 use crate::answer::{LiveIntent, LiveIntents};
 use crate::client::Client;
 use crate::failure::Failure;
-use crate::follow_up::{Answered, FollowUp};
+use crate::follow_up::{WithFollowUp, FollowUp};
 
 impl Client {
     /// The intents that are not over, the latest first.
-    pub async fn intents(&self) -> Result<Answered<LiveIntents>, Failure> {
+    pub async fn intents(&self) -> Result<WithFollowUp<LiveIntents>, Failure> {
         let client = &self.for_call().await?;
         let listed = client.ask(async |left| client.nodes.all_intents(left).await);
         let intents: Vec<_> = listed.await?.into_iter().map(live_intent).collect();
         let next = next_step(&intents, client.genesis.kind);
-        Ok(Answered { answer: LiveIntents { intents, is_cut: false }, next })
+        Ok(WithFollowUp { answer: LiveIntents { intents, is_cut: false }, next })
     }
 }
 

@@ -25,7 +25,7 @@ use redlatch_types::{Canonical, IntentDigest, Refusal};
 use super::cause::{Cause, NODE_TIMEOUT, Observation, Prospect, Surroundings, UNDECIDED_STAGE};
 use super::outcome::{self, IntentOutcome};
 use super::{stopped, votes};
-use crate::answer::{Advice, Decimal, Decision, IntentLeaf, IntentReport, Leaf, Sentinel};
+use crate::answer::{VerifierAdvice, Decimal, DecisionView, IntentLeaf, IntentReport, LeafView, SentinelVerdictView};
 use crate::client::Client;
 use crate::describe;
 use crate::escape;
@@ -80,7 +80,7 @@ impl Client {
 /// checks, and about how earlier intents for the same commit have ended.
 ///
 /// All of this is what a node reports, and is not verified.
-pub(crate) async fn fetch_advice(client: &Client, intent: IntentDigest) -> Vec<Advice> {
+pub(crate) async fn fetch_advice(client: &Client, intent: IntentDigest) -> Vec<VerifierAdvice> {
     let progress = fetch_progress(client, intent).await;
     for kind in [CHECK_NOTE, EARLIER_NOTE] {
         for note in notes(&progress, kind) {
@@ -154,7 +154,7 @@ async fn fetch_leaf(client: &Client, key: IndexKey) -> Result<Option<FetchedLeaf
         Err(other) => return Err(other.into()),
     };
     let receipt = client.nodes.receipt(At::Position(position), NODE_TIMEOUT).await;
-    let proof = receipt.ok().map(|it| client.verified(&it));
+    let proof = receipt.ok().map(|it| client.verify_receipt(&it));
     let (event, proven) = match proof {
         Some(Ok((event, _))) => (Some(event), true),
         Some(Err(failure)) if failure.code == ExitCode::Error => return Err(failure),
@@ -231,7 +231,7 @@ fn report(facts: &IntentFacts) -> IntentReport {
     let transaction = outcome::transaction(facts.steps.iter().map(|it| &it.event));
     let leaves = facts.steps.iter().map(|it| IntentLeaf {
         proven: it.proven,
-        leaf: Leaf { position: Decimal(it.position), event_view: describe::event_view(&it.event) },
+        leaf: LeafView { position: Decimal(it.position), event_view: describe::event_view(&it.event) },
     });
     let executor = intent.executor_subject_id.as_ref();
     IntentReport {
@@ -271,7 +271,7 @@ fn outcome_of(facts: &IntentFacts, cause: Option<&Cause>) -> IntentOutcome {
 }
 
 /// The decision in the journal, or else its progress as a node reports it.
-fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> Decision {
+fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> DecisionView {
     let decided = facts.steps.iter().find_map(|step| match &step.event {
         Event::Authorized(body) => Some((step.proven, &**body)),
         _ => None,
@@ -286,10 +286,10 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> Decision {
         NoteKind::TooLarge | NoteKind::NotRun => format!("persons decide: {it}"),
         _ => format!("persons decide: check {name}: {it}"),
     });
-    let reported = Decision {
+    let reported = DecisionView {
         decided_by: facts.intent.required_authority_variant.to_string(),
         proven: false,
-        sentinel: Sentinel {
+        sentinel: SentinelVerdictView {
             verdict: (!progress.verdict.is_empty()).then(|| progress.verdict.clone()),
             reason: progress.verdict_reason.clone(),
         },
@@ -307,12 +307,12 @@ fn decision(facts: &IntentFacts, refusal: Option<Refusal>) -> Decision {
 }
 
 /// The decision as recorded in its leaf. `reported` has the fields that the leaf does not contain.
-fn decision_of_leaf(body: &Authorized, proven: bool, votes: &[v1::ProgressVote], reported: Decision) -> Decision {
+fn decision_of_leaf(body: &Authorized, proven: bool, votes: &[v1::ProgressVote], reported: DecisionView) -> DecisionView {
     let green = SentinelVerdict::from_canonical(&body.green.body.0);
     let green = green.is_ok_and(|it| it.verdict == Verdict::Green);
-    let mut decision = Decision {
+    let mut decision = DecisionView {
         proven,
-        sentinel: Sentinel { verdict: green.then(|| Verdict::Green.to_string()), reason: String::new() },
+        sentinel: SentinelVerdictView { verdict: green.then(|| Verdict::Green.to_string()), reason: String::new() },
         ..reported
     };
     match &body.basis {

@@ -10,7 +10,7 @@ use redlatch_proto::v1;
 use redlatch_types::records::{CountedVote, EvaluatorFinding, EvaluatorFindings, QuorumDecision, Text, VoteVerdict};
 use redlatch_types::{FailureDomain, IntentDigest, VerifierId};
 
-use crate::answer::{Advice, Finding, Vote};
+use crate::answer::{VerifierAdvice, FindingsView, VoteView};
 
 /// State of a vote that neither a node nor the decision mentions.
 const ABSENT: &str = "absent";
@@ -18,7 +18,7 @@ const ABSENT: &str = "absent";
 const OPENED: &str = "opened";
 
 /// The votes in a journaled decision, and the state of the verifiers that are not in it.
-pub(super) fn of_decision(decision: &QuorumDecision, reported: &[v1::ProgressVote]) -> Vec<Vote> {
+pub(super) fn of_decision(decision: &QuorumDecision, reported: &[v1::ProgressVote]) -> Vec<VoteView> {
     let counted = &decision.signed_votes_dissents;
     let votes = decision.four_verifier_principals.iter().map(|verifier| {
         let reported = reported.iter().find(|it| it.verifier == verifier.as_str());
@@ -30,9 +30,9 @@ pub(super) fn of_decision(decision: &QuorumDecision, reported: &[v1::ProgressVot
     votes.collect()
 }
 
-fn of_counted(intent: &IntentDigest, vote: &CountedVote, reported: Option<&v1::ProgressVote>) -> Vote {
+fn of_counted(intent: &IntentDigest, vote: &CountedVote, reported: Option<&v1::ProgressVote>) -> VoteView {
     let findings = reported.filter(|it| are_findings_of(intent, vote, &it.findings));
-    Vote {
+    VoteView {
         verifier: vote.verifier_id.to_string(),
         failure_domain: vote.failure_domain.to_string(),
         state: OPENED.to_owned(),
@@ -60,8 +60,8 @@ fn are_findings_of(intent: &IntentDigest, vote: &CountedVote, reported: &[v1::Pr
     })
 }
 
-fn absent(verifier: &VerifierId) -> Vote {
-    Vote {
+fn absent(verifier: &VerifierId) -> VoteView {
+    VoteView {
         verifier: verifier.to_string(),
         failure_domain: String::new(),
         state: ABSENT.to_owned(),
@@ -72,9 +72,9 @@ fn absent(verifier: &VerifierId) -> Vote {
 }
 
 /// A vote as a node reports it.
-pub(super) fn of_node(reported: &v1::ProgressVote) -> Vote {
+pub(super) fn of_node(reported: &v1::ProgressVote) -> VoteView {
     let non_empty = |text: &String| (!text.is_empty()).then(|| text.clone());
-    Vote {
+    VoteView {
         verifier: reported.verifier.clone(),
         failure_domain: reported.failure_domain.clone(),
         state: reported.state.clone(),
@@ -85,8 +85,8 @@ pub(super) fn of_node(reported: &v1::ProgressVote) -> Vote {
 }
 
 /// Findings as a node reports them.
-pub(super) fn findings_of_node(reported: &[v1::ProgressFinding]) -> Vec<Finding> {
-    let finding = |it: &v1::ProgressFinding| Finding {
+pub(super) fn findings_of_node(reported: &[v1::ProgressFinding]) -> Vec<FindingsView> {
+    let finding = |it: &v1::ProgressFinding| FindingsView {
         evaluator: it.evaluator.clone(),
         verdict: it.verdict.clone(),
         sentences: it.sentences.clone(),
@@ -96,7 +96,7 @@ pub(super) fn findings_of_node(reported: &[v1::ProgressFinding]) -> Vec<Finding>
 
 /// Says what the quorum's decision still needs: first the count of approvals so far, then a phrase for each verifier
 /// that does not approve. Empty if no node reports a ballot.
-pub(super) fn missing(floors: Option<Floors>, votes: &[Vote]) -> Vec<String> {
+pub(super) fn missing(floors: Option<Floors>, votes: &[VoteView]) -> Vec<String> {
     let not_approving = votes.iter().filter(|it| !approves(it));
     let not_approving = not_approving.map(|it| format!("{} {}", it.verifier, reason(it)));
     let approvals = floors.filter(|_| !votes.is_empty());
@@ -105,7 +105,7 @@ pub(super) fn missing(floors: Option<Floors>, votes: &[Vote]) -> Vec<String> {
 }
 
 /// The approvals and failure domains so far, compared with what is needed.
-fn approvals_of(floors: Floors, votes: &[Vote]) -> String {
+fn approvals_of(floors: Floors, votes: &[VoteView]) -> String {
     let approving: Vec<(VerifierId, FailureDomain)> = votes
         .iter()
         .filter(|it| approves(it))
@@ -123,7 +123,7 @@ fn approvals_of(floors: Floors, votes: &[Vote]) -> String {
 }
 
 /// Offline verifiers that could still complete the quorum. Empty if rejections already rule it out.
-pub(super) fn needed_back(floors: Option<Floors>, votes: &[Vote]) -> Vec<&str> {
+pub(super) fn needed_back(floors: Option<Floors>, votes: &[VoteView]) -> Vec<&str> {
     let rejections = votes.iter().filter(|it| it.verdict.is_some() && !approves(it));
     let possible_approvals = votes.len().saturating_sub(rejections.count()) as u64;
     let is_quorum_possible = floors.is_some_and(|floors| possible_approvals >= floors.threshold);
@@ -134,12 +134,12 @@ pub(super) fn needed_back(floors: Option<Floors>, votes: &[Vote]) -> Vec<&str> {
     offline.map(|it| it.verifier.as_str()).collect()
 }
 
-fn approves(vote: &Vote) -> bool {
+fn approves(vote: &VoteView) -> bool {
     vote.verdict.as_deref() == Some(VoteVerdict::Approve.word())
 }
 
 /// Why a verifier does not approve, as a phrase that follows its name.
-fn reason(vote: &Vote) -> String {
+fn reason(vote: &VoteView) -> String {
     let phrase = match (vote.state.as_str(), &vote.refusal) {
         _ if vote.verdict.is_some() => "rejects",
         (_, Some(code)) => return format!("refused to vote: {code}"),
@@ -154,8 +154,8 @@ fn reason(vote: &Vote) -> String {
 }
 
 /// The advice as a node reports it.
-pub(super) fn advice_of_node(reported: &[v1::Advice]) -> Vec<Advice> {
-    let advice = reported.iter().map(|it| Advice {
+pub(super) fn advice_of_node(reported: &[v1::Advice]) -> Vec<VerifierAdvice> {
+    let advice = reported.iter().map(|it| VerifierAdvice {
         verifier: it.verifier.clone(),
         failure_domain: it.failure_domain.clone(),
         verdict: it.verdict.clone(),

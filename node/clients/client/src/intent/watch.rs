@@ -20,8 +20,8 @@ use redlatch_types::records::{
 use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, IntentDigest, MarkerNumber, Refusal, SubjectId, TransactionId};
 
-use crate::client::request::Request;
-use crate::client::{Client, Signer, Stamp};
+use crate::client::request::RequestIdentity;
+use crate::client::{Client, SubjectSigner, Stamp};
 use crate::failure::{Failure, FailureCause, refused};
 use crate::intent::cause::{Cause, Observation, Prospect, Surroundings};
 use crate::intent::objections::Objections;
@@ -490,11 +490,11 @@ pub(crate) fn declined_by(person: &SubjectId, reason: &Text) -> String {
 ///
 /// # Errors
 /// [`ExitCode::Indeterminate`] if the outcome is unknown, or if the intent was committed first.
-pub(crate) async fn withdraw(client: &Client, signer: &Signer, watch: &Watch<'_>, reason: &str) -> Result<(), Failure> {
+pub(crate) async fn withdraw(client: &Client, signer: &SubjectSigner, watch: &Watch<'_>, reason: &str) -> Result<(), Failure> {
     let intent = watch.intent();
     // Earlier slow answers must not prevent the withdrawal.
     client.restart_deadline();
-    let request = Request::unrepeatable();
+    let request = RequestIdentity::unrepeatable();
     let withdrawal = Withdrawal { intent_digest: intent, reason: Text::lossy(reason) };
     let withdraw = |stamp: &Stamp| signer.withdraw(stamp, &request, &withdrawal);
     let submitted = client.submit_stamped(signer, &request, WITHDRAWAL_TTL_MS, withdraw);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use redlatch_gate::Refused;
 
 use crate::client::random;
-use crate::git::{self, Git, GitError, ObjectFormat, Obstacle};
+use crate::git::{self, Git, GitError, ObjectFormat, ConnectionObstacle};
 
 /// How long the repository may take for each answer.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -25,7 +25,7 @@ pub fn probe(url: &str) -> Result<(), String> {
     let remote = Git::in_folder(folder.path()).for_remote().within(TIMEOUT);
     let listed = remote.run(&["ls-remote", "--heads", "--end-of-options", url]).map_err(|error| match error {
         GitError::Unreached { obstacle, .. } => format!("cannot fetch: {obstacle}"),
-        GitError::TimeLimit { .. } => format!("cannot fetch: {}", Obstacle::Silence),
+        GitError::TimeLimit { .. } => format!("cannot fetch: {}", ConnectionObstacle::Silence),
         _ => "cannot fetch".to_owned(),
     })?;
     let has_sha256_ids = git::listed_refs(&listed).values().any(|it| it.len() == 32);
@@ -50,7 +50,7 @@ pub fn probe_push(remote: Git, url: &str) -> Result<(), String> {
 
 /// Finds in the output of a failed test push the obstacle that would also stop a real push. `None` if the repository
 /// objects only to this deletion.
-fn push_obstacle(messages: &str) -> Option<Obstacle> {
+fn push_obstacle(messages: &str) -> Option<ConnectionObstacle> {
     // Two failures are harmless. A git gate refuses every deletion. And a repository without branches does not reveal
     // its hash algorithm, so `probe` may have guessed the wrong one.
     if messages.contains(Refused::Delete.code()) || messages.contains("hash algorithm") {
@@ -59,9 +59,9 @@ fn push_obstacle(messages: &str) -> Option<Obstacle> {
     let is_from_server = |line: &&str| line.starts_with("remote:") || line.contains("[remote rejected]");
     let answer = String::from_iter(messages.lines().filter(is_from_server)).to_lowercase();
     if DENIALS.iter().any(|it| answer.contains(it)) {
-        return Some(Obstacle::Credentials);
+        return Some(ConnectionObstacle::Credentials);
     }
-    (!messages.contains("[remote rejected]")).then(|| git::obstacle(messages).unwrap_or(Obstacle::Silence))
+    (!messages.contains("[remote rejected]")).then(|| git::obstacle(messages).unwrap_or(ConnectionObstacle::Silence))
 }
 
 #[cfg(test)]
@@ -73,11 +73,11 @@ mod tests {
         let rejected =
             |line| format!("remote: {line}\nTo /srv/permissions.git\n ! [remote rejected] a (hook declined)");
         for (messages, expected) in [
-            (rejected("error: User permission denied for writing."), Some(Obstacle::Credentials)),
+            (rejected("error: User permission denied for writing."), Some(ConnectionObstacle::Credentials)),
             (rejected("error: refused delete_refused: Protected refs are not deleted"), None),
             (rejected("error: cannot lock ref"), None),
-            ("fatal: unable to access 'a': The requested URL returned error: 403".into(), Some(Obstacle::Credentials)),
-            (String::new(), Some(Obstacle::Silence)),
+            ("fatal: unable to access 'a': The requested URL returned error: 403".into(), Some(ConnectionObstacle::Credentials)),
+            (String::new(), Some(ConnectionObstacle::Silence)),
         ] {
             assert_eq!(push_obstacle(&messages), expected, "{messages}");
         }

@@ -34,10 +34,10 @@ use redlatch_base::{build_id, world};
 use redlatch_types::records::{ActorKind, GateFindings, GateReceipt, GateVerdict, Text, candidate_digest};
 use redlatch_types::{Bytes, Canonical, Digest, Name};
 
-use crate::answer::Attested;
+use crate::answer::AttestedCommand;
 use crate::checkout::{self, source};
-use crate::client::{Client, Signer, random};
-use crate::failure::{Failure, Unsuccessful, failed};
+use crate::client::{Client, SubjectSigner, random};
+use crate::failure::{Failure, FailureWithAnswer, failed};
 use crate::git::{Git, ObjectId};
 use crate::in_force::repository_at;
 use crate::limits::bounded;
@@ -209,16 +209,16 @@ impl Client {
     /// Runs a check as a runner, in the sandbox of `open`, and writes its log and its signed receipt.
     ///
     /// # Errors
-    /// The command could not run, or it did not pass. If it did not pass, the error also contains the `Attested`
+    /// The command could not run, or it did not pass. If it did not pass, the error also contains the `AttestedCommand`
     /// answer.
     pub async fn attest(
         &self,
         request: &Attest,
         open: OpenSandbox,
         _: DedicatedProcess,
-    ) -> Result<Attested, Unsuccessful<Attested>> {
+    ) -> Result<AttestedCommand, FailureWithAnswer<AttestedCommand>> {
         let (answer, failure) = attest(self, request, open).await?;
-        Unsuccessful::unless(failure, answer)
+        FailureWithAnswer::unless(failure, answer)
     }
 }
 
@@ -228,7 +228,7 @@ async fn attest(
     client: &Client,
     arguments: &Attest,
     open: OpenSandbox,
-) -> Result<(Attested, Option<Failure>), Failure> {
+) -> Result<(AttestedCommand, Option<Failure>), Failure> {
     let command: Text = bounded("--command", &arguments.command)?;
     if command.as_str().trim().is_empty() {
         return Err(Failure::usage("--command is empty"));
@@ -239,12 +239,12 @@ async fn attest(
     let client = client.for_call().await?;
     let signer = client.signer_by_genesis().await?;
     let checked = check(&client, arguments, command, None, &signer, &outputs.log, open).await?;
-    let envelope = signer.seal(client.rosters().scope(), &checked.receipt);
+    let envelope = signer.sign(client.rosters().scope(), &checked.receipt);
     let bytes = envelope.to_canonical();
     outputs.receipt.write(&bytes, Access::Public)?;
     let findings = &checked.receipt.verdict_and_findings;
     let exit_code = findings.exit_code;
-    let answer = Attested {
+    let answer = AttestedCommand {
         verdict: findings.verdict.word().to_owned(),
         findings: findings.findings.iter().map(Text::to_string).collect(),
         // Exit codes have only 8 bits.
@@ -294,7 +294,7 @@ pub(crate) async fn check(
     arguments: &Attest,
     command: Text,
     landed: Option<&Bytes>,
-    signer: &Signer,
+    signer: &SubjectSigner,
     log_destination: &Destination,
     open: OpenSandbox,
 ) -> Result<Checked, Failure> {
@@ -308,7 +308,7 @@ pub(crate) async fn check(
     let run = async {
         // The sandbox prepares the line again. This script only names a command that fails inside a pipe.
         let script = Script::new(&arguments.command, Path::new(""))?;
-        let git = checkout::fetched(work, &arguments.repo, &id, format, None, reporter)?;
+        let git = checkout::clone_commit(work, &arguments.repo, &id, format, None, reporter)?;
         if let Some(reason) = lacks(&git, &id, landed) {
             return Ok(Run::prevented(reason));
         }
@@ -342,7 +342,7 @@ pub(crate) async fn check(
 }
 
 /// The repository for the receipt. The runner must be enrolled for it.
-fn repository(arguments: &Attest, signer: &Signer) -> Result<Name, Failure> {
+fn repository(arguments: &Attest, signer: &SubjectSigner) -> Result<Name, Failure> {
     let subject = &signer.subject;
     if subject.actor_kind != ActorKind::Runner {
         let text = format!("{} is enrolled as {}, not as runner", subject.subject_id, subject.actor_kind);

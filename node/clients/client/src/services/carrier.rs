@@ -39,7 +39,7 @@ use redlatch_types::records::{
 use redlatch_types::{Bytes, Digest, IntentDigest, Name, Refusal};
 
 use crate::checks::receipt_in;
-use crate::client::{Client, Signer};
+use crate::client::{Client, SubjectSigner};
 use crate::failure::{Failure, FailureCause, refused};
 use crate::git::{Git, GitError, ObjectId, listed_refs};
 use crate::in_force::InForce;
@@ -330,7 +330,7 @@ async fn send_heartbeats(client: Client, repository: Name, is_asking: Arc<Atomic
 /// One request of this gate, with everything that is needed to perform its step.
 struct Carried<'a> {
     client: &'a Client,
-    signer: &'a Signer,
+    signer: &'a SubjectSigner,
     rules: &'a InForce,
     gated: &'a GatedRepository,
     lines: &'a LastLines,

@@ -35,9 +35,9 @@ pub(crate) use checkout::{compare, object_id};
 pub use packet::{Packet, Remark, SeatOrders};
 
 use crate::checkout::source;
-use crate::client::request::Request;
-use crate::client::{Client, Signer};
-use crate::clone::Remote;
+use crate::client::request::RequestIdentity;
+use crate::client::{Client, SubjectSigner};
+use crate::clone::GatedRemote;
 use crate::failure::{Failure, refused, unexpected_answer};
 use crate::git::ObjectId;
 use crate::in_force::InForce;
@@ -61,7 +61,7 @@ pub struct Assignment {
     /// Its mission, as one node shows it.
     pub facts: MissionFacts,
     client: Client,
-    signer: Signer,
+    signer: SubjectSigner,
     rules: InForce,
     budget_question_head: u64,
 }
@@ -180,7 +180,7 @@ impl Assignment {
     /// # Errors
     /// [`Failure`] if the journal refuses the report, or after a long outage.
     pub async fn report(&self, act: RunAct) -> Result<(), Failure> {
-        self.submit(act, &Request::unrepeatable()).await.map(drop)
+        self.submit(act, &RequestIdentity::unrepeatable()).await.map(drop)
     }
 
     /// The number of the last proven event that asks a founder what to do after a program has run out of budget or
@@ -205,7 +205,7 @@ impl Assignment {
     /// # Errors
     /// [`Failure`] unless a receipt proves that the journal has accepted it.
     pub async fn report_proven(&self, act: RunAct) -> Result<(), Failure> {
-        let head = self.submit(act.clone(), &Request::unrepeatable()).await?;
+        let head = self.submit(act.clone(), &RequestIdentity::unrepeatable()).await?;
         let event = self.proven(self.facts.number, head).await?;
         if run_act(&event) != Some(act) {
             return Err(unproven("the report"));
@@ -215,7 +215,7 @@ impl Assignment {
 
     /// Submits a report, and returns the number of the mission's event that records it. All retries use the same event
     /// id, so a retry gets the outcome of the first submission.
-    async fn submit(&self, act: RunAct, request: &Request) -> Result<u64, Failure> {
+    async fn submit(&self, act: RunAct, request: &RequestIdentity) -> Result<u64, Failure> {
         let command =
             &MissionCommand { mission: self.facts.number, head: 0, act: MissionAct::Run(self.id, Box::new(act)) };
         let submit = move || async move {
@@ -233,7 +233,7 @@ impl Assignment {
     /// # Errors
     /// [`Failure`] unless a receipt proves that this very call has started the run.
     pub async fn start(&self, contract: &Contract, checkout: &Checkout<'_>) -> Result<Packet, Failure> {
-        let request = Request::unrepeatable();
+        let request = RequestIdentity::unrepeatable();
         let head = self.submit(RunAct::Start(checkout.base()), &request).await?;
         let event = self.proven(self.facts.number, head).await?;
         match (&event.basis, &event.change) {
@@ -250,7 +250,7 @@ impl Assignment {
     async fn proven(&self, mission: MissionNumber, head: u64) -> Result<MissionEventRecord, Failure> {
         let read = move || async move {
             let at = At::IndexKey(IndexKey::Mission(mission, head).to_bytes());
-            self.client.for_call().await?.proven(at).await
+            self.client.for_call().await?.proven_event(at).await
         };
         match through_outage(read).await?.0 {
             Event::Mission(event) if (event.mission, event.head) == (mission, head) => Ok(*event),
@@ -273,8 +273,8 @@ impl Assignment {
         selected_in(&event).ok_or_else(|| unproven("the duty"))
     }
 
-    fn remote(&self, name: &Name) -> Result<Remote, Failure> {
-        Ok(Remote { name: name.clone(), address: self.client.address_for_service(&self.rules, name)? })
+    fn remote(&self, name: &Name) -> Result<GatedRemote, Failure> {
+        Ok(GatedRemote { name: name.clone(), address: self.client.address_for_service(&self.rules, name)? })
     }
 
     /// Checks out the tip of a branch below `folder`. The branch is the one on which the contract lands, or else the

@@ -38,8 +38,8 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Canonical, Digest, Envelope, IntentDigest, MarkerNumber, NodeId, Refusal, TransactionId};
 
-use crate::answer::{Claimed, Reported};
-use crate::client::{Client, Signer, random};
+use crate::answer::{EffectClaimView, EffectReportView};
+use crate::client::{Client, SubjectSigner, random};
 use crate::failure::{Failure, refused, unexpected_answer};
 
 /// Timeout for a node to confirm that nothing stops the effect.
@@ -79,7 +79,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the effect is not committed, if a stop covers it, or if that is not known.
-    pub async fn claim_fenced_effect(&self, intent: IntentDigest) -> Result<Claimed, Failure> {
+    pub async fn claim_fenced_effect(&self, intent: IntentDigest) -> Result<EffectClaimView, Failure> {
         self.claim_with(intent, None).await
     }
 
@@ -88,11 +88,11 @@ impl Client {
     ///
     /// # Errors
     /// As [`Client::claim_fenced_effect`], and `already_spent` after any other claim.
-    pub async fn claim_effect_once(&self, intent: IntentDigest) -> Result<Claimed, Failure> {
+    pub async fn claim_effect_once(&self, intent: IntentDigest) -> Result<EffectClaimView, Failure> {
         self.claim_with(intent, Some(random())).await
     }
 
-    async fn claim_with(&self, intent: IntentDigest, key: Option<Digest>) -> Result<Claimed, Failure> {
+    async fn claim_with(&self, intent: IntentDigest, key: Option<Digest>) -> Result<EffectClaimView, Failure> {
         let client = &self.for_call().await?;
         let (signer, _) = client.signer().await?;
         // Fail early if the configuration lacks the address of a voter or of the actuator. Without the actuator, a RED
@@ -107,7 +107,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the journal refuses it, or if no node answers.
-    pub async fn report_effect(&self, request: &Report) -> Result<Reported, Failure> {
+    pub async fn report_effect(&self, request: &Report) -> Result<EffectReportView, Failure> {
         let client = &self.for_call().await?;
         let (signer, _) = client.signer().await?;
         let target = if request.rollback {
@@ -131,7 +131,7 @@ impl Committed {
     /// Fetches the intent and the marker, with their proofs.
     async fn fetch(client: &Client, digest: IntentDigest) -> Result<Committed, Failure> {
         let at = |key: IndexKey| At::IndexKey(key.to_bytes());
-        let (frozen, _) = client.proven(at(IndexKey::Frozen(digest))).await?;
+        let (frozen, _) = client.proven_event(at(IndexKey::Frozen(digest))).await?;
         let capability = match fetch_event(client, IndexKey::Authorized(digest)).await? {
             Event::Authorized(body) => body.capability_id,
             _ => return Err(not_committed()),
@@ -139,7 +139,7 @@ impl Committed {
         let id = PositiveTransaction::id_of(&capability);
         // Check that the marker exists before waiting for its proof.
         fetch_event(client, IndexKey::Committed(id)).await?;
-        let (committed, origin) = client.proven(at(IndexKey::Committed(id))).await?;
+        let (committed, origin) = client.proven_event(at(IndexKey::Committed(id))).await?;
         match (frozen, committed) {
             (Event::Frozen(found, _, intent, _), Event::Committed(marker))
                 if found == digest && intent.digest() == digest && marker.intent_digest == digest =>
@@ -203,11 +203,11 @@ fn not_committed() -> Failure {
 /// random effect key of a claim that cannot be repeated.
 async fn claim(
     client: &Client,
-    signer: &Signer,
+    signer: &SubjectSigner,
     intent: IntentDigest,
     committed: &Committed,
     key: Option<Digest>,
-) -> Result<Claimed, Failure> {
+) -> Result<EffectClaimView, Failure> {
     let (old, new) = committed.swap()?;
     let claim = committed.claim(key);
     let first_number = client.rosters().first_number();
@@ -225,7 +225,7 @@ async fn claim(
         });
     }
     let scope = *client.signed_status().await?.scope();
-    let command = RawCommand::ClaimEffect(signer.seal(scope, &claim));
+    let command = RawCommand::ClaimEffect(signer.sign(scope, &claim));
     let token = Token { history: committed.history, marker: claim.marker };
     match submit(client, &command).await {
         Ok(Accepted::EffectClaimed(marker)) if marker == claim.marker => {}
@@ -244,7 +244,7 @@ async fn claim(
         }
         other => other?,
     }
-    Ok(Claimed {
+    Ok(EffectClaimView {
         intent: intent.to_string(),
         history: token.history.into(),
         marker: token.marker.0.into(),
@@ -275,7 +275,7 @@ fn not_claimed(failure: Failure, intent: IntentDigest, key: Option<Digest>) -> F
 /// key, which no later call can repeat. The effect has not begun.
 async fn give_up(
     client: &Client,
-    signer: &Signer,
+    signer: &SubjectSigner,
     committed: &Committed,
     claim: &EffectClaim,
     failure: Failure,
@@ -368,7 +368,7 @@ impl ReportTarget {
     }
 
     /// Finds the rollback order for an intent. A majority must list it as open, and its receipt must be valid.
-    async fn of_rollback(client: &Client, signer: &Signer, intent: IntentDigest) -> Result<ReportTarget, Failure> {
+    async fn of_rollback(client: &Client, signer: &SubjectSigner, intent: IntentDigest) -> Result<ReportTarget, Failure> {
         let voters = client.voters()?;
         let majority = client.rosters().roster().majority();
         let executor = &signer.subject.subject_id;
@@ -385,7 +385,7 @@ impl ReportTarget {
                 .hint("redlatch red show lists all rollbacks")
         })?;
         let key = IndexKey::Committed(order.transaction_id);
-        let (event, _) = client.proven(At::IndexKey(key.to_bytes())).await?;
+        let (event, _) = client.proven_event(At::IndexKey(key.to_bytes())).await?;
         if !matches!(event, Event::RollbackOrdered(found) if *found == order) {
             let text = "the nodes show a rollback order that is not in the journal";
             return Err(Failure::new(ExitCode::Error, text));
@@ -425,11 +425,11 @@ impl ReportTarget {
     }
 }
 
-async fn report(client: &Client, signer: &Signer, record: &EffectOutcome) -> Result<Reported, Failure> {
+async fn report(client: &Client, signer: &SubjectSigner, record: &EffectOutcome) -> Result<EffectReportView, Failure> {
     let scope = *client.signed_status().await?.scope();
-    let envelope: Envelope = signer.seal(scope, record);
+    let envelope: Envelope = signer.sign(scope, record);
     submit(client, &RawCommand::ReportOutcome(envelope)).await?;
-    Ok(Reported { transaction: record.transaction_id.to_string(), outcome: record.outcome.to_string() })
+    Ok(EffectReportView { transaction: record.transaction_id.to_string(), outcome: record.outcome.to_string() })
 }
 
 async fn submit(client: &Client, command: &RawCommand) -> Result<Accepted, Failure> {

@@ -387,7 +387,7 @@ impl Client {
     /// [`Failure`] if no receipt proves the request, or if this runner does not know where its repository is.
     pub async fn proven_job(&self, key: Vec<u8>) -> Result<ProvenJob, Failure> {
         let client = self.for_call().await?;
-        let (event, _) = client.proven(At::IndexKey(key)).await?;
+        let (event, _) = client.proven_event(At::IndexKey(key)).await?;
         let Event::CheckRequested(job, origin) = event else {
             return Err(Failure::new(ExitCode::Error, format!("unexpected leaf from a node: {}", event.word())));
         };
@@ -515,7 +515,7 @@ impl Client {
             let client = self.for_call().await?;
             let (signer, _) = client.signer().await?;
             let scope = *client.signed_status().await?.scope();
-            let envelope = signer.seal(scope, &receipt);
+            let envelope = signer.sign(scope, &receipt);
             let passed = (verdict == GateVerdict::Passed).then_some(&envelope);
             workspace.push_all(&Vec::from_iter(logs.iter().map(Vec::as_slice)), passed, (&signer, scope))?;
             match client.submit(&RawCommand::ReportCheck(envelope)).await?.accepted() {

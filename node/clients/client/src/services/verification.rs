@@ -20,7 +20,7 @@ use redlatch_types::{Bytes, Digest, Envelope, MissionNumber, Name, Record, Refus
 
 use crate::answer::MissionChanged;
 use crate::checkout::source;
-use crate::client::{Client, Signer};
+use crate::client::{Client, SubjectSigner};
 use crate::escape;
 use crate::failure::{Failure, FailureCause, refused};
 use crate::progress::{Progress, Reporter};
@@ -117,7 +117,7 @@ impl Client {
 struct Verification<'a> {
     client: &'a Client,
     arguments: &'a Verify,
-    signer: Signer,
+    signer: SubjectSigner,
     facts: MissionFacts,
     contract: Contract,
     /// The digest that the agent has claimed: that of a commit, or of the content of a target.
@@ -165,7 +165,7 @@ impl Verification<'_> {
     }
 
     fn seal(&self, record: &impl Record) -> Envelope {
-        self.signer.seal(self.client.rosters().scope(), record)
+        self.signer.sign(self.client.rosters().scope(), record)
     }
 
     /// Describes the run of the contract's command. `gate_id` explains the name under which it runs.
@@ -282,7 +282,7 @@ impl Verification<'_> {
 
 /// Returns the current contract and the claimed value. Fails early if there is no claim that this runner may verify,
 /// because the journal would refuse the result after all the work.
-fn to_verify(facts: &MissionFacts, contract: Option<Contract>, signer: &Signer) -> Result<(Contract, Digest), Failure> {
+fn to_verify(facts: &MissionFacts, contract: Option<Contract>, signer: &SubjectSigner) -> Result<(Contract, Digest), Failure> {
     let hint = hints::position(&facts.summary, &facts.state);
     let position = facts.state.path.last().filter(|it| it.proof.is_none());
     let Some((contract, position)) = contract.zip(position) else {

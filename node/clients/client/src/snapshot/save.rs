@@ -311,7 +311,7 @@ async fn rosters(
         }
         world::sleep(ROSTER_RETRY_PAUSE).await;
         client.restart_deadline();
-        client.follow().await?;
+        client.update_rosters().await?;
     }
 }
 

@@ -26,7 +26,7 @@ use tokio::process::{Child, Command};
 
 pub use redlatch_brain_model as model;
 
-use crate::answer::Failed;
+use crate::answer::FailureAnswer;
 use crate::environment;
 use crate::failure::Failure;
 use crate::git::read_at_most;
@@ -161,7 +161,7 @@ fn answer_of(output: &Output) -> Result<Answer, Failure> {
         return serde_json::from_slice(&output.stdout)
             .map_err(|why| error(format!("cannot read the answer of {PROGRAM}: {why}")).hint(SAME_VERSION));
     }
-    let Ok(Failed { error: view }) = serde_json::from_slice(&output.stdout) else {
+    let Ok(FailureAnswer { error: view }) = serde_json::from_slice(&output.stdout) else {
         let messages = String::from_utf8_lossy(&output.stderr);
         let lines: Vec<&str> = messages.lines().filter(|it| !it.is_empty()).collect();
         let last = lines[lines.len().saturating_sub(MESSAGE_LINES)..].join(" ");
@@ -201,7 +201,7 @@ mod tests {
     #[tokio::test]
     async fn keeps_the_code_cause_and_hint_of_a_failure() {
         let failure = Failure::usage("no such commit").hint("fetch it");
-        let printed = serde_json::to_string(&Failed::from(&failure)).unwrap();
+        let printed = serde_json::to_string(&FailureAnswer::from(&failure)).unwrap();
         let script = format!("echo '{printed}'; exit 2");
         assert_eq!(ask(&script, LONG).await, Err(failure));
     }

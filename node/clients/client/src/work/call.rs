@@ -33,12 +33,12 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Canonical, Digest, EventId, IntentDigest, Name, Refusal};
 
-use crate::answer::{Actions, Called, DefinedAction, EventView, IntentReport};
-use crate::client::request::Content;
-use crate::client::{Client, Signer, TIME_LIMIT_MAX};
-use crate::failure::{Failure, Unsuccessful, refused, unexpected_answer};
+use crate::answer::{Actions, CallOutcomeView, DefinedAction, EventView, IntentReport};
+use crate::client::request::RequestContent;
+use crate::client::{Client, SubjectSigner, TIME_LIMIT_MAX};
+use crate::failure::{Failure, FailureWithAnswer, refused, unexpected_answer};
 use crate::follow_up::FollowUp;
-use crate::govern::propose::{Terms, waiting_intent};
+use crate::govern::propose::{ProposalOptions, waiting_intent};
 use crate::in_force::InForce;
 use crate::intent;
 use crate::intent::frozen::fetch_intent;
@@ -84,7 +84,7 @@ pub enum Run {
     Again,
 }
 
-impl Called {
+impl CallOutcomeView {
     /// Whether the call has not ended yet.
     pub fn is_open(&self) -> bool {
         OPEN_STATES.contains(&self.state.as_str())
@@ -107,12 +107,12 @@ impl Client {
     /// Gives the effector the inputs, and freezes the call. Returns its intent, and the event id that finds it again.
     ///
     /// # Errors
-    /// [`Unsuccessful`] if the effector or the journal refuses the call. If the refusal is [`Refusal::RepeatedCall`],
+    /// [`FailureWithAnswer`] if the effector or the journal refuses the call. If the refusal is [`Refusal::RepeatedCall`],
     /// the error's answer describes the earlier call, with its output if this subject may read that.
-    pub async fn propose_call(&self, call: &Call) -> Result<(IntentDigest, EventId), Unsuccessful<Called>> {
+    pub async fn propose_call(&self, call: &Call) -> Result<(IntentDigest, EventId), FailureWithAnswer<CallOutcomeView>> {
         let client = &self.for_call().await?;
         let proposed = propose(client, call).await;
-        proposed.map_err(|it| Unsuccessful { failure: client.with_event_id(it.failure), answer: it.answer })
+        proposed.map_err(|it| FailureWithAnswer { failure: client.with_event_id(it.failure), answer: it.answer })
     }
 
     /// The proposer's last earlier call with the same resource, action, arguments and inputs. This is only advice: it
@@ -139,7 +139,7 @@ impl Client {
     }
 
     /// Proposes a call, and waits for its end. [`Client::propose_call`] describes a refused repeat.
-    pub async fn call(&self, call: &Call, wait: Duration) -> Result<Called, Unsuccessful<Called>> {
+    pub async fn call(&self, call: &Call, wait: Duration) -> Result<CallOutcomeView, FailureWithAnswer<CallOutcomeView>> {
         let (intent, event_id) = self.propose_call(call).await?;
         self.reporter().notice(format!("intent {intent}"));
         let repeats = self.repeated_call(intent).await.map(|it| it.to_string());
@@ -147,7 +147,7 @@ impl Client {
             self.reporter()
                 .notice(format!("this is a second call: the same call has ended before, as intent {earlier}"));
         }
-        let with_repeats = |called| Called { repeats: repeats.clone(), ..called };
+        let with_repeats = |called| CallOutcomeView { repeats: repeats.clone(), ..called };
         self.await_call(intent, wait).await.map(with_repeats).map_err(|mut it| {
             it.answer = it.answer.map(|called| Box::new(with_repeats(*called)));
             // Give the caller the event id. Repeating the command without it could run the call a second time.
@@ -161,8 +161,8 @@ impl Client {
     /// has its current state.
     ///
     /// # Errors
-    /// [`Unsuccessful`] unless the call is done.
-    pub async fn await_call(&self, intent: IntentDigest, wait: Duration) -> Result<Called, Unsuccessful<Called>> {
+    /// [`FailureWithAnswer`] unless the call is done.
+    pub async fn await_call(&self, intent: IntentDigest, wait: Duration) -> Result<CallOutcomeView, FailureWithAnswer<CallOutcomeView>> {
         let until = Monotonic::now().plus(wait.min(TIME_LIMIT_MAX));
         let mut pause = POLL_INTERVALS[0];
         let mut shown_state = String::new();
@@ -185,7 +185,7 @@ impl Client {
             if Monotonic::now() >= until {
                 let failure =
                     Failure::new(ExitCode::Unavailable, format!("the call has not ended yet: {}", called.detail));
-                return Unsuccessful::unless(Some(failure.hint(format!("it goes on: {wait_command}"))), called);
+                return FailureWithAnswer::unless(Some(failure.hint(format!("it goes on: {wait_command}"))), called);
             }
             if shown_state != called.state {
                 shown_state.clone_from(&called.state);
@@ -203,7 +203,7 @@ impl Client {
 }
 
 /// The realms in the subject's scopes that have an effector.
-fn realms(signer: &Signer, rules: &InForce) -> Vec<Name> {
+fn realms(signer: &SubjectSigner, rules: &InForce) -> Vec<Name> {
     let scopes = signer.subject.scopes.iter();
     scopes.filter(|it| rules.effector_address(it).is_some()).cloned().collect()
 }
@@ -235,7 +235,7 @@ async fn actions(client: &Client, rules: &InForce, realms: &[Name]) -> Actions {
 
 /// The realm for a call: the one that the caller has named, or else the only realm that can have the action. A realm
 /// whose effector does not answer is not ruled out, because it may have the action too.
-async fn realm_of(client: &Client, (signer, rules): (&Signer, &InForce), call: &Call) -> Result<Name, Failure> {
+async fn realm_of(client: &Client, (signer, rules): (&SubjectSigner, &InForce), call: &Call) -> Result<Name, Failure> {
     let mut realms = realms(signer, rules);
     if let Some(named) = &call.realm {
         realms.retain(|it| it == named);
@@ -271,12 +271,12 @@ fn read_inputs(call: &Call) -> Result<v1::StageRequest, Failure> {
 }
 
 /// What the caller asks for, in a fixed order. Its digest shows whether a reused event id belongs to the same request.
-fn content(call: &Call, staged: &v1::StageRequest) -> Content {
+fn content(call: &Call, staged: &v1::StageRequest) -> RequestContent {
     let mut arguments = Vec::from_iter(call.arguments.iter().map(|(name, value)| format!("{name}={value}")));
     let mut inputs = Vec::from_iter(staged.inputs.iter().map(|it| format!("{}={}", it.name, Digest::of(&it.content))));
     arguments.sort();
     inputs.sort();
-    Content::of("effect call")
+    RequestContent::of("effect call")
         .text("action", &call.action)
         .texts("realm", &call.realm)
         .texts("arguments", arguments)
@@ -284,7 +284,7 @@ fn content(call: &Call, staged: &v1::StageRequest) -> Content {
         .unless("again", call.run == Run::Again, "false")
 }
 
-async fn propose(client: &Client, call: &Call) -> Result<(IntentDigest, EventId), Unsuccessful<Called>> {
+async fn propose(client: &Client, call: &Call) -> Result<(IntentDigest, EventId), FailureWithAnswer<CallOutcomeView>> {
     let (signer, rules) = client.signer().await?;
     let staged = read_inputs(call)?;
     let (request, earlier_outcome) = client.request(&signer, call.event_id, content(call, &staged).digest()?).await?;
@@ -297,12 +297,12 @@ async fn propose(client: &Client, call: &Call) -> Result<(IntentDigest, EventId)
             let staged = GuardedCall { is_again: call.run == Run::Again, ..staged };
             let asked = on_current_head(client, resource, staged).await?;
             let payload = ActionPayload::Call(Box::new(asked.clone()));
-            if let Some(open) = waiting_intent(client, (&signer, &rules), &payload).await? {
+            if let Some(open) = waiting_intent(client, &signer, &rules, &payload).await? {
                 return Ok(continued(client, call, open)?);
             }
             let now = client.signed_status().await.map_err(Failure::from)?.record().state_time;
             let proposal = intent::proposal(&signer, &rules, payload, None, now)?;
-            let reply = intent::submit(client, &signer, proposal, &request, Terms::default().ttl).await?.accepted();
+            let reply = intent::submit(client, &signer, proposal, &request, ProposalOptions::default().ttl).await?.accepted();
             if reply == Err(Refusal::RepeatedCall) {
                 let open = repeats::own_open_call(client, &signer.subject.subject_id, &asked).await?;
                 return Ok(continued(client, call, open)?);
@@ -371,8 +371,8 @@ pub(crate) async fn current_report(client: &Client, intent: IntentDigest) -> Res
 
 /// Extracts the state of a call from the report on its intent. If a node shows an outcome without a proof, the call is
 /// treated as still claimed.
-pub(crate) fn called(report: &IntentReport) -> Called {
-    let mut called = Called {
+pub(crate) fn called(report: &IntentReport) -> CallOutcomeView {
+    let mut called = CallOutcomeView {
         intent: report.intent.clone(),
         state: report.state.clone(),
         decided_by: report.decision.decided_by.clone(),
@@ -409,8 +409,8 @@ async fn finish(
     client: &Client,
     intent: IntentDigest,
     report: &IntentReport,
-    mut called: Called,
-) -> Result<Called, Unsuccessful<Called>> {
+    mut called: CallOutcomeView,
+) -> Result<CallOutcomeView, FailureWithAnswer<CallOutcomeView>> {
     let client = &client.for_call().await?;
     let frozen = fetch_intent(client, intent).await?;
     let realm = &call_of(&frozen)
@@ -446,5 +446,5 @@ async fn finish(
             .await
             .ignore("the journal refuses it if the intent has ended or is not ours");
     }
-    Unsuccessful::unless(Some(Failure { hint: report.next.clone(), ..failure }), called)
+    FailureWithAnswer::unless(Some(Failure { hint: report.next.clone(), ..failure }), called)
 }

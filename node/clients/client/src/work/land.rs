@@ -48,9 +48,9 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_types::records::LandingMethod;
 use redlatch_types::{EventId, IntentDigest, MissionNumber, Name, SubjectId};
 
-use crate::answer::{Landed, QueueEntry};
+use crate::answer::{LandedCommit, QueueEntry};
 use crate::client::Client;
-use crate::failure::{Failure, Unsuccessful};
+use crate::failure::{Failure, FailureWithAnswer};
 use crate::intent::cause::Circumstances;
 use crate::progress::Progress;
 use answer::Ending;
@@ -187,7 +187,7 @@ impl Client {
     ///     }
     /// }
     /// ```
-    pub async fn land(&self, request: &Land) -> Result<Landed, Unsuccessful<Landed>> {
+    pub async fn land(&self, request: &Land) -> Result<LandedCommit, FailureWithAnswer<LandedCommit>> {
         let mut attempt = Attempt::begin(self.for_call().await?).await?;
         let target = Target::resolve(&attempt.caller, request)?;
         let mut retries = Retries::new(request);
@@ -198,7 +198,7 @@ impl Client {
             retries.spend(attempt.started.elapsed());
             let client = match ending {
                 Ok(Ending::Committed(answer, failure)) => {
-                    return Unsuccessful::unless(failure.map(|it| attempt.caller.client.with_event_id(it)), *answer);
+                    return FailureWithAnswer::unless(failure.map(|it| attempt.caller.client.with_event_id(it)), *answer);
                 }
                 Ok(Ending::ServiceStopped) => {
                     retries.after_service_stop();

@@ -26,8 +26,8 @@ pub use redlatch_journal::queue::{Entry, Step};
 
 use crate::answer::{Queue, QueueEntry};
 use crate::checks::{candidate_of, running_time};
-use crate::client::request::Request;
-use crate::client::{Client, Signer};
+use crate::client::request::RequestIdentity;
+use crate::client::{Client, SubjectSigner};
 use crate::escape;
 use crate::failure::{Failure, refused};
 
@@ -352,10 +352,10 @@ impl Client {
     /// Signs and submits an act on the queue. The inner result is the journal's reply.
     pub(crate) async fn act_on_queue(
         &self,
-        signer: &Signer,
+        signer: &SubjectSigner,
         act: &QueueAct,
     ) -> Result<Result<Accepted, Refusal>, Failure> {
-        let request = Request::unrepeatable();
+        let request = RequestIdentity::unrepeatable();
         self.restart_deadline();
         Ok(self.submit_stamped(signer, &request, ACT_TTL_MS, |it| signer.queue(it, &request, act)).await?.accepted())
     }

@@ -35,7 +35,7 @@ use redlatch_types::{MissionNumber, Name};
 
 use crate::answer::ReleaseReport;
 use crate::client::Client;
-use crate::failure::{Failure, Unsuccessful};
+use crate::failure::{Failure, FailureWithAnswer};
 use crate::git::{Git, ObjectId};
 use crate::services::attest::OpenSandbox;
 use crate::work::call::transfer::Store;
@@ -81,12 +81,12 @@ impl Client {
     /// it is due. Ends the mission of a candidate that has failed.
     ///
     /// # Errors
-    /// [`Unsuccessful`] unless the candidate has been promoted to the requested channel.
-    pub async fn new_release(&self, request: &NewRelease) -> Result<ReleaseReport, Unsuccessful<ReleaseReport>> {
+    /// [`FailureWithAnswer`] unless the candidate has been promoted to the requested channel.
+    pub async fn new_release(&self, request: &NewRelease) -> Result<ReleaseReport, FailureWithAnswer<ReleaseReport>> {
         let mission = begin(self, request).await?;
         let failure = drive::drive(self, mission, request).await.err();
         match self.release(Some(mission)).await {
-            Ok(report) => Unsuccessful::unless(failure, report),
+            Ok(report) => FailureWithAnswer::unless(failure, report),
             Err(unread) => Err(failure.unwrap_or(unread).into()),
         }
     }

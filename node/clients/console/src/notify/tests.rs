@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_client::answer::Status;
+use redlatch_client::answer::OrganismStatus;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -64,10 +64,10 @@ fn header(head: &str, name: &str) -> String {
 
 /// A view with these live intents and stops.
 fn view(intents: Vec<v1::LiveIntent>, stops: &[&str]) -> LiveView {
-    let status = Status {
+    let status = OrganismStatus {
         organism: "0a1b".to_owned(),
         stops: stops.iter().map(|it| (*it).to_owned()).collect(),
-        ..Status::default()
+        ..OrganismStatus::default()
     };
     LiveView { status, intents, ..LiveView::default() }
 }
@@ -215,7 +215,7 @@ fn tells_once_of_a_grant_that_runs_out() {
 
 #[test]
 fn tells_once_of_a_drift_and_not_of_what_is_unknown() {
-    let drift = |kind: &str| redlatch_client::answer::Drift {
+    let drift = |kind: &str| redlatch_client::answer::RepositoryDrift {
         repository: "demo".to_owned(),
         kind: kind.to_owned(),
         text: format!("<{kind}>"),

@@ -4,7 +4,7 @@
 use axum::extract::State;
 use axum::response::Response;
 use maud::{Html, html};
-use redlatch_client::answer::{Autonomy, EvidenceRule, MetricSpec, Standing};
+use redlatch_client::answer::{AutonomyReport, EvidenceRuleView, MetricSpec, AutonomyRow};
 use redlatch_client::propose::parse::duration_text;
 use redlatch_journal::evidence::percent;
 use redlatch_types::records::CaseRole;
@@ -48,14 +48,14 @@ fn parts(count: Option<&Count>) -> Html {
             }
         }
         p.quiet #counted {
-            @if let Some(Ok(Autonomy { rule: Some(_), leaves, .. })) = count {
+            @if let Some(Ok(AutonomyReport { rule: Some(_), leaves, .. })) = count {
                 "Counted by this console from " (leaves) " leaves of the journal. " code { "redlatch autonomy" } " does the same."
             }
         }
     }
 }
 
-fn standings(report: &Autonomy) -> Html {
+fn standings(report: &AutonomyReport) -> Html {
     let Some(rule) = &report.rule else {
         return html! {
             p.empty {
@@ -87,7 +87,7 @@ fn standings(report: &Autonomy) -> Html {
 }
 
 /// The card of one agent or reviewer.
-fn card(it: &Standing, rule: &EvidenceRule) -> Html {
+fn card(it: &AutonomyRow, rule: &EvidenceRuleView) -> Html {
     let is_agent = it.role == CaseRole::Agent.word();
     // Not meeting the rule is worse if the subject already acts alone.
     let (tone, verdict) = match (it.proven, it.acts_alone) {
@@ -114,7 +114,7 @@ fn card(it: &Standing, rule: &EvidenceRule) -> Html {
 }
 
 /// The counts of one agent or reviewer, each with what the rule's `spec` requires.
-fn numbers(it: &Standing, spec: &MetricSpec) -> Html {
+fn numbers(it: &AutonomyRow, spec: &MetricSpec) -> Html {
     let number = |name: &str, value: String, note: String| html! { div { dt { (name) } dd { strong { (plain(value)) } span.about { (note) } } } };
     let needs = |least| format!("needs {least}");
     html! {
@@ -151,7 +151,7 @@ mod tests {
         for (count, part) in [
             (None, "is counting"),
             (Some(Err(Failure::new(ExitCode::Unavailable, "no node"))), "No node"),
-            (Some(Ok(Autonomy { rule: None, ..report })), "Not measured"),
+            (Some(Ok(AutonomyReport { rule: None, ..report })), "Not measured"),
         ] {
             let page = parts(count.as_ref()).into_string();
             assert!(page.contains(part) && !page.contains("Cases"), "{page}");

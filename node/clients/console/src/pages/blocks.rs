@@ -4,7 +4,7 @@
 use axum::extract::State;
 use axum::response::Response;
 use maud::{Html, html};
-use redlatch_client::answer::{Blocks, ListedBlock};
+use redlatch_client::answer::{ListedBlocks, ListedBlock};
 
 use crate::ConsoleContext;
 use crate::brain::drift;
@@ -30,7 +30,7 @@ fn parts(context: &ConsoleContext) -> Html {
 }
 
 /// A card for each block, or a warning if the console has no current list of the blocks.
-fn map(answer: Option<&Blocks>) -> Html {
+fn map(answer: Option<&ListedBlocks>) -> Html {
     html! {
         div #live {
             @if let Some(answer) = answer {

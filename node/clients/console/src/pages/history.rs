@@ -90,7 +90,7 @@ pub(super) async fn receipt(State(context): Context, Path(position): Path<String
         let position = parse(&position, "position")?;
         let client = context.common.current_client("approver").await?;
         let receipt = client.receipt(LeafOf::Position(position), client.deadline()).await?.receipt;
-        client.verified(&receipt)?;
+        client.verify_receipt(&receipt)?;
         if !Receipt::parse(receipt.as_bytes()).is_ok_and(|it| it.proof.index == position) {
             return Err(
                 Failure::new(ExitCode::Error, "a node has sent the receipt of another leaf").hint("tell the operators")

@@ -11,7 +11,7 @@ use axum::extract::{Path, State};
 use axum::response::Response;
 use http::Uri;
 use maud::{Html, html};
-use redlatch_client::answer::{MissionReport, NextStep, ReleaseReport};
+use redlatch_client::answer::{MissionReport, MissionNextStep, ReleaseReport};
 use redlatch_client::mission::facts::{MissionFacts, fetch_state};
 use redlatch_client::mission::question::current_branch;
 use redlatch_client::mission::runs::{self, AFTER_CLOSE};
@@ -171,7 +171,7 @@ fn byline(report: &MissionReport) -> Html {
 }
 
 /// The concerns from the mission's own course: refuted claims, a person's no, a stop, and unfinished branches.
-fn setbacks(timeline: &Timeline, next: Option<&NextStep>) -> Vec<Html> {
+fn setbacks(timeline: &Timeline, next: Option<&MissionNextStep>) -> Vec<Html> {
     let failures = timeline.entries.iter().filter(|it| matches!(it.change, MissionChange::Failed(_))).count();
     let unproven = timeline.report.branches.iter().filter(|it| matches!(&*it.state, "open" | "parked"));
     let unproven = unproven.map(|it| html! { "A branch is " (it.state) ": " (quoted(&it.claim)) });
@@ -190,7 +190,7 @@ fn setbacks(timeline: &Timeline, next: Option<&NextStep>) -> Vec<Html> {
 }
 
 /// The claim that a person is asked to judge, with the findings and the agent's note.
-fn question(next: &NextStep) -> Html {
+fn question(next: &MissionNextStep) -> Html {
     html! {
         dl #question {
             @if let Some(it) = &next.contract { (row("Is this true?", quoted(&it.claim))) (row("Judge by", quoted(&it.target))) }
@@ -245,7 +245,7 @@ async fn delivery(
 
 /// The text in the decision bar: what a yes does, and for a stalled mission also what the other answers do. `amount` is
 /// what a yes adds to the budget, or 0 if the question is not about the budget.
-fn prospect(next: &NextStep, amount: u64, stall: Option<Stall>, is_release: bool) -> Html {
+fn prospect(next: &MissionNextStep, amount: u64, stall: Option<Stall>, is_release: bool) -> Html {
     html! {
         div #prospect {
             @match &*next.next {

@@ -5,7 +5,7 @@
 //! covers, and then the return of those grants.
 
 use maud::{Html, html};
-use redlatch_client::answer::View;
+use redlatch_client::answer::SourceReply;
 use redlatch_client::in_force::InForce;
 use redlatch_types::SubjectId;
 use redlatch_types::event::GroundCause;
@@ -92,7 +92,7 @@ fn progress(view: &LiveView) -> Html {
 /// What the sentinel and the actuator know. They answer while the nodes are down.
 fn of_stop_path(view: &LiveView) -> Html {
     html! {
-        @if let Some(View::Seen(outbox)) = &view.observed.outbox {
+        @if let Some(SourceReply::Seen(outbox)) = &view.observed.outbox {
             @for red in outbox.open.iter().filter(|it| it.latch.is_none()) {
                 p.alarm {
                     "The sentinel has a RED on " (sentence(&red.scope)) " that is not in the journal yet"
@@ -101,7 +101,7 @@ fn of_stop_path(view: &LiveView) -> Html {
                 }
             }
         }
-        @if let Some(View::Seen(hold)) = &view.observed.hold {
+        @if let Some(SourceReply::Seen(hold)) = &view.observed.hold {
             @for scope in &hold.held { p.alarm { "The actuator blocks " (sentence(scope)) "." } }
         }
     }

@@ -1,14 +1,14 @@
 //! Asks persons how an action has ended if its executor does not know. Its resource stays blocked until they say.
 
 use maud::{Html, html};
-use redlatch_client::answer::Unresolved;
+use redlatch_client::answer::UnresolvedAction;
 
 use crate::ConsoleContext;
 use crate::html::plain;
 use crate::page::console_link;
 
 /// The row of the inbox.
-pub(super) fn row(context: &ConsoleContext, it: &Unresolved) -> Html {
+pub(super) fn row(context: &ConsoleContext, it: &UnresolvedAction) -> Html {
     html! {
         li {
             div {
@@ -20,7 +20,7 @@ pub(super) fn row(context: &ConsoleContext, it: &Unresolved) -> Html {
 }
 
 /// The form on the action's own page.
-pub(super) fn form(context: &ConsoleContext, it: &Unresolved) -> Html {
+pub(super) fn form(context: &ConsoleContext, it: &UnresolvedAction) -> Html {
     let choice = |outcome: &str, text: &str| {
         html! { label.tick { input id={ "choice-" (outcome) } type="radio" name="outcome" required value={ (it.transaction) " " (outcome) }; span { (text) } } }
     };

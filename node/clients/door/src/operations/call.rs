@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use redlatch_base::file::FileError;
 use redlatch_base::world::Monotonic;
-use redlatch_client::answer::{Actions, Called};
-use redlatch_client::{Failure, Refusal, Unsuccessful, call};
+use redlatch_client::answer::{Actions, CallOutcomeView};
+use redlatch_client::{Failure, Refusal, FailureWithAnswer, call};
 use redlatch_types::IntentDigest;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -60,7 +60,7 @@ pub(crate) async fn actions(door: Arc<Door>, _: NoArguments) -> Result<Reply<Act
 }
 
 /// The operation `call`. Proposes a guarded call, and waits for a limited time for its end.
-pub(crate) async fn call(door: Arc<Door>, request: Call) -> Result<Reply<Called>, Failure> {
+pub(crate) async fn call(door: Arc<Door>, request: Call) -> Result<Reply<CallOutcomeView>, Failure> {
     let begun = Monotonic::now();
     let without_nulls =
         |all: BTreeMap<String, Option<String>>| all.into_iter().filter_map(|(name, it)| Some((name, it?)));
@@ -77,7 +77,7 @@ pub(crate) async fn call(door: Arc<Door>, request: Call) -> Result<Reply<Called>
     };
     let intent = match door.client.propose_call(&request).await {
         Ok((intent, _)) => intent,
-        Err(Unsuccessful { failure, answer }) if failure.refusal == Some(Refusal::RepeatedCall) => {
+        Err(FailureWithAnswer { failure, answer }) if failure.refusal == Some(Refusal::RepeatedCall) => {
             return Ok(refused_repeat(failure, answer.map(|it| *it)));
         }
         Err(other) => return Err(other.failure),
@@ -85,14 +85,14 @@ pub(crate) async fn call(door: Arc<Door>, request: Call) -> Result<Reply<Called>
     let (mut reply, earlier) = futures::join!(wait(&door, intent, begun), door.client.repeated_call(intent));
     if let Some(earlier) = earlier {
         reply.next.text = format!("This is a second call: the same call has ended before. {}", reply.next.text);
-        reply = reply.map(|it| Called { repeats: Some(earlier.to_string()), ..it });
+        reply = reply.map(|it| CallOutcomeView { repeats: Some(earlier.to_string()), ..it });
     }
     Ok(reply)
 }
 
 /// Returns the reply to a call that was refused because it repeats an earlier call. `earlier` is as much of that call
 /// as this agent may read.
-fn refused_repeat(failure: Failure, earlier: Option<Called>) -> Reply<Called> {
+fn refused_repeat(failure: Failure, earlier: Option<CallOutcomeView>) -> Reply<CallOutcomeView> {
     let next = match &earlier {
         Some(it) if it.is_open() => {
             Next::call("The same call is still open. Wait for that one.", "wait", json!({ "call": it.intent }))
@@ -106,9 +106,9 @@ fn refused_repeat(failure: Failure, earlier: Option<Called>) -> Reply<Called> {
 }
 
 /// Removes colour codes from the call's output, and shortens the output.
-fn readable(called: Called) -> Called {
+fn readable(called: CallOutcomeView) -> CallOutcomeView {
     let shown = |output: &str| shortened(&redlatch_client::logs::without_colours(output), OUTPUT_CHARS_MAX);
-    Called { output: called.output.as_deref().map(shown), ..called }
+    CallOutcomeView { output: called.output.as_deref().map(shown), ..called }
 }
 
 /// Returns the real path of an input file. Refuses a file outside the clone or inside `.git`. Otherwise a REST caller
@@ -123,12 +123,12 @@ fn file_in(clone: &Path, path: &str) -> Result<PathBuf, Failure> {
 }
 
 /// Waits for the end of a guarded call. Answers `waiting` once `door.wait` has passed since `begun`.
-pub(super) async fn wait(door: &Door, intent: IntentDigest, begun: Monotonic) -> Reply<Called> {
+pub(super) async fn wait(door: &Door, intent: IntentDigest, begun: Monotonic) -> Reply<CallOutcomeView> {
     let wait_again = |text| Next::call(text, "wait", json!({ "call": intent.to_string() }));
     let ended = door.client.await_call(intent, door.wait.saturating_sub(begun.elapsed())).await;
     let reply = match ended {
         Ok(called) => Reply::new(State::Done, called, Next::say("The call is done.")),
-        Err(Unsuccessful { answer: Some(called), .. }) if called.is_open() => {
+        Err(FailureWithAnswer { answer: Some(called), .. }) if called.is_open() => {
             let text = if called.waits_for_persons() {
                 "Persons decide, and have a day. Tell your user. The call goes on while you do other work."
             } else {
@@ -137,7 +137,7 @@ pub(super) async fn wait(door: &Door, intent: IntentDigest, begun: Monotonic) ->
             let next = wait_again(text);
             Reply::new(State::Waiting, *called, next)
         }
-        Err(Unsuccessful { failure, answer }) => {
+        Err(FailureWithAnswer { failure, answer }) => {
             let is_stopped = matches!(failure.refusal, Some(Refusal::Frozen | Refusal::RedLatched));
             let mut reply = Reply { untrusted_data: answer.map(|it| *it), ..failure.into() };
             match (&reply.untrusted_data, reply.state) {

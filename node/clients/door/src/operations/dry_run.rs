@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::{Output, Stdio};
 
 use redlatch_base::platform::running_executable;
-use redlatch_client::answer::{Failed, Fate, Prediction};
+use redlatch_client::answer::{FailureAnswer, PredictedOutcome, Prediction};
 use redlatch_client::land::{Basis, Land};
 use redlatch_client::logs::without_colours;
 use redlatch_client::{Client, ExitCode, Failure, Refusal, refused};
@@ -30,7 +30,7 @@ const LOG_CHARS_MAX: usize = 8_000;
 pub(crate) struct Predicted {
     /// `alone`, `ask` (persons would decide) or `fails`.
     #[schemars(with = "String")]
-    pub(super) verdict: Fate,
+    pub(super) verdict: PredictedOutcome,
     /// The head of the branch.
     base: String,
     /// The first reasons why the commit would not land alone.
@@ -86,7 +86,7 @@ fn read(output: &Output) -> Result<Prediction, Failure> {
     if let Ok(prediction) = serde_json::from_slice::<Prediction>(&output.stdout) {
         return Ok(prediction);
     }
-    let Ok(Failed { error }) = serde_json::from_slice::<Failed>(&output.stdout) else {
+    let Ok(FailureAnswer { error }) = serde_json::from_slice::<FailureAnswer>(&output.stdout) else {
         let messages = String::from_utf8_lossy(&output.stderr);
         return Err(Failure::new(
             ExitCode::Error,

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use redlatch_client::answer::{Effect, Manifest, Problem, Queue};
+use redlatch_client::answer::{ProblemEffect, Manifest, Problem, Queue};
 use redlatch_client::checks::CheckedCommit;
 use redlatch_client::receipt::LeafOf;
 use redlatch_client::red::OwnStop;
@@ -92,7 +92,7 @@ pub(crate) async fn status(door: Arc<Door>, _: Nothing) -> Result<Reply<Overview
     let concerns_agent =
         |it: &Problem| it.repository.is_empty() || scopes.iter().any(|scope| scope.as_str() == it.repository);
     let has_open_red = manifest.problems.iter().any(Problem::is_open_red);
-    let has_outage = manifest.problems.iter().any(|it| it.effect == Effect::Unavailable && concerns_agent(it));
+    let has_outage = manifest.problems.iter().any(|it| it.effect == ProblemEffect::Unavailable && concerns_agent(it));
     let (state, next) = match (stop, mission) {
         (Ok(Some(OwnStop::Covers(_))), _) => (State::Stopped, Next::stopped()),
         (Ok(Some(OwnStop::Pending)), _) => (State::Waiting, Next::pending()),

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::answer::{Fate, Landed, Location, Queue};
+use redlatch_client::answer::{PredictedOutcome, LandedCommit, Location, Queue};
 use redlatch_client::git::Git;
 use redlatch_client::intent::NOT_WANTED;
 use redlatch_client::{ExitCode, Failure, FailureCause, Progress, Refusal, Reporter, Step, land, refused};
@@ -124,7 +124,7 @@ struct Record {
 
 /// How a task has succeeded.
 enum Ending {
-    Landed(Box<Landed>),
+    Landed(Box<LandedCommit>),
     /// The result of a dry run on this branch.
     Predicted(String, Box<Predicted>),
 }
@@ -422,7 +422,7 @@ impl Record {
         Reply::new(State::Waiting, self.landing.clone(), next)
     }
 
-    fn landed(&self, answer: &Landed) -> Reply<Landing> {
+    fn landed(&self, answer: &LandedCommit) -> Reply<Landing> {
         let location = &answer.location;
         let sentences = [
             (true, "The commit has landed."),
@@ -462,17 +462,17 @@ impl Record {
             ..self.request.clone()
         });
         let next = match predicted.verdict {
-            Fate::Alone => Next::call(
+            PredictedOutcome::Alone => Next::call(
                 "Nothing has landed. The checks would ask no person, but permissions and owners are not predicted. This call lands the commit.",
                 "land",
                 real,
             ),
-            Fate::Ask => Next::call(
+            PredictedOutcome::Ask => Next::call(
                 "Nothing has landed. Persons would decide, and `dry_run.reasons` says why. If the task needs these changes, this call lands the commit.",
                 "land",
                 real,
             ),
-            Fate::Fails => Next::say("The landing would fail, and `dry_run` says why. Repair the code, and commit."),
+            PredictedOutcome::Fails => Next::say("The landing would fail, and `dry_run` says why. Repair the code, and commit."),
         };
         Reply::new(State::Done, landing, next)
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use redlatch_base::file::{self, Access, FileError};
 use redlatch_base::world::{self, Monotonic};
-use redlatch_client::answer::{MissionChanged, MissionRun, NextStep};
+use redlatch_client::answer::{MissionChanged, MissionRun, MissionNextStep};
 use redlatch_client::mission::{self, Act, Branch, Claim, ContractOptions, Delegation};
 use redlatch_client::{Client, ExitCode, Failure};
 use schemars::JsonSchema;
@@ -168,7 +168,7 @@ async fn position(client: &Client, name: &Mission) -> Result<Reply<Position>, Fa
 ///
 /// `step.command` is the command line that `redlatch mission next` suggests, such as `redlatch mission watch m7`. This
 /// function translates that command line into the call of a tool that does the same.
-fn advice(step: &NextStep) -> (State, Next) {
+fn advice(step: &MissionNextStep) -> (State, Next) {
     let words: Vec<&str> = step.command.iter().flat_map(|it| it.split(' ')).collect();
     let subcommand = words.get(2);
     // Returns the word that follows the option `name`.

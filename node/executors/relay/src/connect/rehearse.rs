@@ -20,8 +20,8 @@ use clap::Args;
 use redlatch_base::Ignore;
 use redlatch_base::exit::{ExitCode, Failure};
 use redlatch_base::file::{self, FileError};
-use redlatch_client::answer::Rehearsed;
-use redlatch_client::{Unsuccessful, environment};
+use redlatch_client::answer::ForgeRehearsal;
+use redlatch_client::{FailureWithAnswer, environment};
 use redlatch_gate::GateError;
 use redlatch_gate::survey::Refs;
 use redlatch_terminal::output::note;
@@ -48,19 +48,19 @@ impl Rehearse {
     /// Runs all trials, and then removes what they have added.
     ///
     /// # Errors
-    /// [`Unsuccessful`] without an answer if no trial has run. It has the answer if an assumption fails or stays unknown,
+    /// [`FailureWithAnswer`] without an answer if no trial has run. It has the answer if an assumption fails or stays unknown,
     /// or if the cleanup fails.
-    pub async fn run(&self) -> Result<Rehearsed, Unsuccessful<Rehearsed>> {
+    pub async fn run(&self) -> Result<ForgeRehearsal, FailureWithAnswer<ForgeRehearsal>> {
         let mut rehearsal = self.begin().await?;
         let findings = rehearsal.try_all().await;
         let cleaned = rehearsal.clean_up().await;
-        let answer = Rehearsed {
+        let answer = ForgeRehearsal {
             url: rehearsal.config.url.clone(),
             forge: format!("{:?}", rehearsal.config.kind).to_lowercase(),
             assumptions: trials::answers(&findings),
             cleaned_up: cleaned.is_ok(),
         };
-        Unsuccessful::unless(cleaned.err().or_else(|| failure_of(&findings)).map(Into::into), answer)
+        FailureWithAnswer::unless(cleaned.err().or_else(|| failure_of(&findings)).map(Into::into), answer)
     }
 
     /// Prepares a rehearsal: cleans up after a killed run, and checks that the repository is a scratch one. Asks the

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use redlatch_client::answer::Machine;
+use redlatch_client::answer::BenchMachine;
 
 /// Describes this machine, and the disk that contains `folder`. `load_before` is the machine's load average before
 /// the benchmark.
-pub(super) fn describe(folder: &Path, load_before: f64) -> Machine {
+pub(super) fn describe(folder: &Path, load_before: f64) -> BenchMachine {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let processors = read("/proc/cpuinfo");
     let model = value(&processors, "model name").unwrap_or("unknown");
@@ -15,7 +15,7 @@ pub(super) fn describe(folder: &Path, load_before: f64) -> Machine {
     let gibibytes = kibibytes.unwrap_or(0.0) / f64::from(1 << 20);
     let kernel = read("/proc/sys/kernel/ostype");
     let release = read("/proc/sys/kernel/osrelease");
-    Machine {
+    BenchMachine {
         processor: format!("{cores} cores, {model}"),
         memory: format!("{gibibytes:.1} GiB"),
         system: format!("{} {} {}", kernel.trim(), release.trim(), std::env::consts::ARCH),

@@ -4,7 +4,7 @@
 //! ratio. The rows about appends are computed from the *turns* (`ComparedRun`), the short measurements in which
 //! redlatch and etcd alternate. In a turn with `all_awake`, all of redlatch's processes run, and not only the nodes.
 
-use redlatch_client::answer::{ComparedRow, ComparedRun, Comparison};
+use redlatch_client::answer::{ComparedRow, ComparedRun, BenchComparison};
 use redlatch_terminal::output;
 
 use super::{CLIENTS, ETCD, REDLATCH};
@@ -106,7 +106,7 @@ fn median(mut rows: Vec<ComparedRow>) -> Option<ComparedRow> {
 }
 
 /// Draws throughput against latency: the values of the table as lines, and each turn as a dot.
-pub(super) fn chart(comparison: &Comparison) -> String {
+pub(super) fn chart(comparison: &BenchComparison) -> String {
     let marks = CLIENTS.map(number_of_clients);
     let series = |name: &'static str, value: fn(&ComparedRow) -> Option<f64>| {
         let cell = |measure: String| comparison.rows.iter().find(|it| it.measure == measure).and_then(value);
@@ -189,7 +189,7 @@ pub(in crate::bench) fn table(rows: &[ComparedRow]) -> String {
 }
 
 /// Formats the whole comparison as text: the table, the build and machine, and the errors of the turns.
-pub(super) fn text(comparison: &Comparison) -> String {
+pub(super) fn text(comparison: &BenchComparison) -> String {
     let machine = &comparison.machine;
     let mut text = table(&comparison.rows);
     text.push('\n');

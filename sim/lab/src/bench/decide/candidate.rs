@@ -15,7 +15,7 @@ use std::process::{Output, Stdio};
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::file::{self, Access};
-use redlatch_client::client::{Signer, random};
+use redlatch_client::client::{SubjectSigner, random};
 use redlatch_client::git::{Git, ObjectId};
 use redlatch_client::{Client, Failure};
 use redlatch_terminal::Common;
@@ -47,7 +47,7 @@ impl Candidate {
     pub(in crate::bench) async fn create(
         common: &Common,
         client: &Client,
-        signer: &Signer,
+        signer: &SubjectSigner,
     ) -> Result<Candidate, Failure> {
         let organism = development_folder(common, client)?;
         let repository = signer.subject.scopes.first().cloned();

@@ -14,7 +14,7 @@ use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::answer::ComparedRow;
 use redlatch_client::approve::Approve;
-use redlatch_client::propose::{Change, Terms};
+use redlatch_client::propose::{ProposedChange, ProposalOptions};
 use redlatch_terminal::Common;
 use redlatch_terminal::output::note;
 
@@ -62,8 +62,8 @@ impl Measuring {
     /// Proposes and approves the default evidence rule. Without an evidence rule, neither `redlatch autonomy` nor the
     /// runner reads a leaf.
     async fn set_evidence_rule(&self) -> Result<(), Failure> {
-        let change = Change::Evidence(Default::default());
-        let terms = Terms { ttl: STEP_TIMEOUT.as_secs(), ..Terms::default() };
+        let change = ProposedChange::Evidence(Default::default());
+        let terms = ProposalOptions { ttl: STEP_TIMEOUT.as_secs(), ..ProposalOptions::default() };
         let client = |name| self.common.client(name).map(|it| it.with_reporter(Default::default()));
         let intent = client("operator")?.propose(&change, terms).await?.answer.intent;
         let request = Approve { intent, wait: STEP_TIMEOUT, event_id: None };

@@ -17,7 +17,7 @@ use redlatch_base::world::Monotonic;
 use redlatch_journal::development::authenticator::SoftAssertion;
 use redlatch_journal::summary::summary;
 use redlatch_journal::{IndexKey, webauthn};
-use redlatch_link::nodes::Submitted;
+use redlatch_link::nodes::SubmitOutcome;
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_proto::v1::support_request::Support;
@@ -149,7 +149,7 @@ impl<'a> Person<'a> {
         &self,
         event_id: Option<EventId>,
         digest: Digest,
-    ) -> Result<(RequestIdentity, Option<Submitted>), Failure> {
+    ) -> Result<(RequestIdentity, Option<SubmitOutcome>), Failure> {
         self.client.request(&self.signer, event_id, digest).await
     }
 

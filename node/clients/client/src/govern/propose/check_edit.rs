@@ -7,7 +7,7 @@ use redlatch_types::records::{CheckRule, ForgeCi};
 
 use super::check::{CHECK_SECONDS, Check, Protects, amended, lacks_setup_hosts, runners};
 use super::{Ci, dependency_paths};
-use crate::client::request::Content;
+use crate::client::request::RequestContent;
 use crate::failure::Failure;
 use crate::in_force::InForce;
 use crate::trial_result::Trial;
@@ -196,8 +196,8 @@ impl CheckEdit {
     }
 
     /// Has only the named settings. So a repeat has the same digest, even if the check in force has changed since.
-    pub(super) fn content(&self) -> Content {
-        Content::of("propose check")
+    pub(super) fn content(&self) -> RequestContent {
+        RequestContent::of("propose check")
             .unless("repository", &self.repository, "")
             .text("name", &self.name)
             .texts("command", &self.command)

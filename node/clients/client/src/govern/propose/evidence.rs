@@ -15,7 +15,7 @@ use redlatch_types::records::{
 use redlatch_types::{Name, Refusal, SubjectId};
 
 use crate::client::Client;
-use crate::client::request::Content;
+use crate::client::request::RequestContent;
 use crate::evidence::lack_of_runners;
 use crate::failure::Failure;
 use crate::in_force::InForce;
@@ -67,10 +67,10 @@ pub struct Spec {
 }
 
 impl Evidence {
-    pub(super) fn content(&self) -> Content {
+    pub(super) fn content(&self) -> RequestContent {
         let spec = &self.spec;
         let reviewers = self.reviewers.as_ref().map(|it| Vec::from_iter(it.iter().map(SubjectId::as_str)).join(" "));
-        Content::of("propose evidence")
+        RequestContent::of("propose evidence")
             .texts("runners", &self.runners)
             .texts("reviewers", reviewers)
             .texts("hide_verdicts", self.hide_verdicts)

@@ -10,7 +10,7 @@ use redlatch_types::records::{ActorKind, Constitution, PullRequestRules};
 use redlatch_types::{Digest, Name, SubjectId};
 use serde::{Deserialize, Serialize};
 
-use crate::client::request::Content;
+use crate::client::request::RequestContent;
 use crate::failure::Failure;
 use crate::in_force::InForce;
 
@@ -40,8 +40,8 @@ impl ForgeRules {
         }
     }
 
-    pub(super) fn content(&self) -> Content {
-        Content::of("propose forge")
+    pub(super) fn content(&self) -> RequestContent {
+        RequestContent::of("propose forge")
             .text("repository", &self.repository)
             .texts("accounts", &self.accounts)
             .texts("others", &self.others)

@@ -11,7 +11,7 @@ use redlatch_base::short_id::{LookupError, ShortId};
 use redlatch_types::records::{AutonomyGrant, RenewalPayload, RestorationPayload, RestoredGrant, Tier};
 use redlatch_types::{Digest, GrantId};
 
-use crate::client::request::Content;
+use crate::client::request::RequestContent;
 use crate::failure::Failure;
 use crate::in_force::InForce;
 
@@ -61,7 +61,7 @@ pub struct Restoration {
 }
 
 impl Justification {
-    pub(super) fn add_to(&self, content: Content) -> Content {
+    pub(super) fn add_to(&self, content: RequestContent) -> RequestContent {
         content.files("dataset", &self.dataset).files("rollback_plan", &self.rollback_plan)
     }
 
@@ -89,8 +89,8 @@ pub(super) fn justifying(option: &str, path: Option<&PathBuf>, default: Option<&
 }
 
 impl Renewal {
-    pub(super) fn content(&self) -> Content {
-        let content = Content::of("propose grant renew")
+    pub(super) fn content(&self) -> RequestContent {
+        let content = RequestContent::of("propose grant renew")
             .text("grant", &self.grant)
             .text("budget", self.budget)
             .texts("daily_budget", self.daily_budget)
@@ -114,8 +114,8 @@ impl Renewal {
 }
 
 impl Restoration {
-    pub(super) fn content(&self) -> Content {
-        let content = Content::of("propose grant restore").texts("grants", &self.grants).texts("tier", self.tier);
+    pub(super) fn content(&self) -> RequestContent {
+        let content = RequestContent::of("propose grant restore").texts("grants", &self.grants).texts("tier", self.tier);
         self.justification.add_to(content)
     }
 

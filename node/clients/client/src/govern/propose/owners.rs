@@ -15,7 +15,7 @@ use redlatch_types::records::{ActorKind, CALLS, Constitution, Owned, OwnerRule, 
 use redlatch_types::{Digest, Name, SubjectId};
 
 use super::parse;
-use crate::client::request::Content;
+use crate::client::request::RequestContent;
 use crate::clone::is_clone_of;
 use crate::failure::Failure;
 use crate::git::Git;
@@ -75,8 +75,8 @@ impl Ownership {
         Ownership { realm: None, approvals: 1, edit }
     }
 
-    pub(super) fn content(&self) -> Content {
-        let content = Content::of("propose owners").texts("realm", &self.realm).text("approvals", self.approvals);
+    pub(super) fn content(&self) -> RequestContent {
+        let content = RequestContent::of("propose owners").texts("realm", &self.realm).text("approvals", self.approvals);
         match &self.edit {
             OwnersEdit::Import(path, mappings) => content.files("file", [path]).texts("map", mappings),
             OwnersEdit::Set(owned, persons) => content.text("owned", owned).texts("persons", persons),

@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 
 use super::parse;
 use crate::client::Client;
-use crate::client::request::Content;
-use crate::clone::{self, Remote};
+use crate::client::request::RequestContent;
+use crate::clone::{self, GatedRemote};
 use crate::failure::Failure;
 use crate::git::{Git, ObjectId, full_ref};
 use crate::in_force::InForce;
@@ -70,8 +70,8 @@ impl Protection {
         self
     }
 
-    pub(super) fn content(&self, free: &[String]) -> Content {
-        Content::of("propose protect")
+    pub(super) fn content(&self, free: &[String]) -> RequestContent {
+        RequestContent::of("propose protect")
             .text("repository", &self.repository)
             .texts("refs", &self.refs)
             .text("submodules", self.submodules)
@@ -180,9 +180,9 @@ impl Adoption {
         let git = Git::in_folder(&self.source);
         let format =
             git.format().map_err(|it| Failure::from(it).hint("run this command in a clone of the repository"))?;
-        let remote = Remote::find(client, (&signer, &in_force), &git, self.repository.as_ref(), &self.repo)?;
+        let remote = GatedRemote::find(client, &signer, &in_force, &git, self.repository.as_ref(), &self.repo)?;
         let reference = match self.reference.as_str() {
-            "" => clone::branch(&git, &remote.address, |_| false)?.0,
+            "" => clone::branch(&git, &remote.address, |_| false)?.name,
             typed => full_ref(typed),
         };
         let resource = GitRef {

@@ -7,7 +7,7 @@ use redlatch_types::records::{Constitution, ServedFiles, Text};
 use serde::{Deserialize, Serialize};
 
 use super::parse;
-use crate::client::request::Content;
+use crate::client::request::RequestContent;
 use crate::failure::Failure;
 use crate::in_force::InForce;
 
@@ -26,8 +26,8 @@ impl ServedPaths {
         ServedPaths { repository: it.repository.to_string(), paths: it.paths.iter().map(Text::to_string).collect() }
     }
 
-    pub(super) fn content(&self) -> Content {
-        Content::of("propose brain").text("repository", &self.repository).texts("paths", &self.paths)
+    pub(super) fn content(&self) -> RequestContent {
+        RequestContent::of("propose brain").text("repository", &self.repository).texts("paths", &self.paths)
     }
 
     /// Replaces the served paths of all repositories in `next` with `all`. A repository without paths gets no record.

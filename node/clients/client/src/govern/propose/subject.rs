@@ -3,7 +3,7 @@
 use redlatch_types::records::{ActorKind, ClientIdentity, Text};
 use redlatch_types::{Digest, Name, PublicKey, SubjectId};
 
-use crate::client::request::Content;
+use crate::client::request::RequestContent;
 
 /// A subject with its key.
 #[derive(Clone, Debug)]
@@ -22,8 +22,8 @@ pub struct Subject {
 }
 
 impl Subject {
-    pub(super) fn content(&self, command: &'static str) -> Content {
-        Content::of(command)
+    pub(super) fn content(&self, command: &'static str) -> RequestContent {
+        RequestContent::of(command)
             .text("subject", &self.subject)
             .text("key", self.key)
             .unless("kind", self.kind, "agent")

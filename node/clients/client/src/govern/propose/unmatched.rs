@@ -6,7 +6,7 @@
 use redlatch_types::Name;
 use redlatch_types::records::{ActionPayload, Constitution, Text};
 
-use super::change::Change;
+use super::change::ProposedChange;
 use super::check::Check;
 use crate::client::Client;
 use crate::in_force::InForce;
@@ -14,10 +14,10 @@ use crate::unmatched::Definition;
 
 /// Returns a sentence for each new guard that matches nothing today. A permission that matches nothing does no harm, so
 /// the user is only told of it. `payload` is the action that was built from `change`.
-pub(super) fn guards(client: &Client, change: &Change, payload: &ActionPayload, in_force: &InForce) -> Vec<String> {
+pub(super) fn guards(client: &Client, change: &ProposedChange, payload: &ActionPayload, in_force: &InForce) -> Vec<String> {
     let definitions = match (change, payload) {
-        (Change::Owners(it), _) => return it.unmatched(in_force),
-        (Change::RatifyBlock(block), _) => {
+        (ProposedChange::Owners(it), _) => return it.unmatched(in_force),
+        (ProposedChange::RatifyBlock(block), _) => {
             let of_block = Definition {
                 repository: block.repository.as_ref().map(ToString::to_string).unwrap_or_default(),
                 name: format!("block {}", block.name),
@@ -31,7 +31,7 @@ pub(super) fn guards(client: &Client, change: &Change, payload: &ActionPayload, 
                 block.checks.iter().map(|it| Definition { repository: of_block.repository.clone(), ..it.definition() });
             checks.chain([of_block.clone()]).collect()
         }
-        (Change::PromoteGrant(it), _) if it.replaces.is_none() => {
+        (ProposedChange::PromoteGrant(it), _) if it.replaces.is_none() => {
             let scopes = it.resources.iter();
             scopes.filter_map(|it| Definition::of_scope("--resource", it)).collect()
         }

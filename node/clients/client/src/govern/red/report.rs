@@ -10,7 +10,7 @@ use redlatch_proto::v1;
 use redlatch_types::Name;
 
 use super::{call_current_sentinel, failure_of_status, sentinel};
-use crate::answer::Readings;
+use crate::answer::SignalReds;
 use crate::client::Client;
 use crate::failure::Failure;
 
@@ -48,7 +48,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the sentinel refuses them or does not answer.
-    pub async fn report_readings(&self, readings: &[Reading]) -> Result<Readings, Failure> {
+    pub async fn report_readings(&self, readings: &[Reading]) -> Result<SignalReds, Failure> {
         let readings = readings.iter().map(|it| v1::Reading {
             name: it.name.to_string(),
             lowest: it.lowest,
@@ -58,19 +58,19 @@ impl Client {
         self.send_readings(readings.collect()).await
     }
 
-    pub(crate) async fn send_readings(&self, readings: Vec<v1::Reading>) -> Result<Readings, Failure> {
+    pub(crate) async fn send_readings(&self, readings: Vec<v1::Reading>) -> Result<SignalReds, Failure> {
         call_current_sentinel(self, |it| send(it, readings.clone())).await
     }
 }
 
-async fn send(client: Client, readings: Vec<v1::Reading>) -> Result<Readings, Failure> {
+async fn send(client: Client, readings: Vec<v1::Reading>) -> Result<SignalReds, Failure> {
     let request = v1::ReportRequest { readings };
     let answer = world::timeout(client.deadline(), sentinel(&client)?.report(request)).await;
     let answer = answer
         .map_err(|late| Failure::new(ExitCode::Unavailable, format!("no answer from the sentinel: {late}")))?
         .map_err(|status| failure_of_status(&status))?;
     let reds = answer.into_inner().reds.into_iter();
-    Ok(Readings { reds: reds.map(Into::into).collect() })
+    Ok(SignalReds { reds: reds.map(Into::into).collect() })
 }
 
 #[cfg(test)]

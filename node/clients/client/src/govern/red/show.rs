@@ -21,7 +21,7 @@ use redlatch_types::{Canonical, Envelope, IntentDigest, LatchNumber, SubjectId, 
 use tonic::Status;
 
 use super::{failure_of_status, sentinel};
-use crate::answer::{Cause, Decimal, Hold, Latch, Outbox, OutboxEntry, Rollback, Stop, View};
+use crate::answer::{RedCauseView, Decimal, HoldView, LatchView, OutboxReport, OutboxEntry, RollbackView, StopReport, SourceReply};
 use crate::client::{Client, random};
 use crate::failure::Failure;
 use crate::in_force::InForce;
@@ -35,7 +35,7 @@ impl Client {
     /// # Errors
     /// [`Failure`] if no party accepts the caller. If a party does not answer, that is no error: the result says so in
     /// that party's part.
-    pub async fn stops(&self) -> Result<Stop, Failure> {
+    pub async fn stops(&self) -> Result<StopReport, Failure> {
         let client = &self.for_call().await?;
         // Each part gets the full deadline, so a party that does not answer does not hide the answers of the others.
         let (outbox, latches, hold, status) =
@@ -48,11 +48,11 @@ impl Client {
         {
             return Err(failure.clone());
         }
-        Ok(Stop {
+        Ok(StopReport {
             outbox: view(outbox),
             latches: view(latches),
             hold: view(hold),
-            open: status.as_ref().map(crate::answer::Status::open_lines).unwrap_or_default(),
+            open: status.as_ref().map(crate::answer::OrganismStatus::open_lines).unwrap_or_default(),
             unsettled: status.map(|it| it.unsettled).unwrap_or_default(),
         })
     }
@@ -80,10 +80,10 @@ pub(crate) async fn until_complete(client: &Client, in_force: &InForce, reset: &
 }
 
 /// Converts the result of one part into a view, which has either the party's answer or the text of the failure.
-pub fn view<T>(part: Result<T, Failure>) -> View<T> {
+pub fn view<T>(part: Result<T, Failure>) -> SourceReply<T> {
     match part {
-        Ok(part) => View::Seen(part),
-        Err(failure) => View::Silent { error: failure.text },
+        Ok(part) => SourceReply::Seen(part),
+        Err(failure) => SourceReply::Silent { error: failure.text },
     }
 }
 
@@ -91,7 +91,7 @@ pub fn view<T>(part: Result<T, Failure>) -> View<T> {
 ///
 /// # Errors
 /// [`Failure`] if the sentinel does not answer, or does not accept the caller.
-pub async fn outbox(client: &Client) -> Result<Outbox, Failure> {
+pub async fn outbox(client: &Client) -> Result<OutboxReport, Failure> {
     let mut sentinel = sentinel(client)?;
     let call = sentinel.outbox(v1::OutboxRequest {});
     let answer = match world::timeout(client.deadline(), call).await {
@@ -99,7 +99,7 @@ pub async fn outbox(client: &Client) -> Result<Outbox, Failure> {
         Ok(Err(status)) => return Err(failure_of_answer(&status)),
         Err(late) => return Err(late_failure(&late)),
     };
-    Ok(Outbox {
+    Ok(OutboxReport {
         head: answer.head.into(),
         health: answer.health,
         open: answer.entries.iter().map(entry).collect(),
@@ -107,8 +107,8 @@ pub async fn outbox(client: &Client) -> Result<Outbox, Failure> {
     })
 }
 
-fn cause(cause: v1::Cause) -> Cause {
-    Cause { name: cause.name, outbox_epoch: cause.outbox_epoch.into() }
+fn cause(cause: v1::Cause) -> RedCauseView {
+    RedCauseView { name: cause.name, outbox_epoch: cause.outbox_epoch.into() }
 }
 
 /// Converts a gRPC status from the sentinel or the actuator into a failure.
@@ -155,7 +155,7 @@ fn entry(entry: &v1::OutboxEntry) -> OutboxEntry {
 struct Latches {
     /// All subjects so far. The officer who has ordered a RED is looked up among them.
     subjects: BTreeSet<SubjectId>,
-    latches: BTreeMap<LatchNumber, Latch>,
+    latches: BTreeMap<LatchNumber, LatchView>,
     /// For each rollback: the number of its latch, and its index in that latch's list of rollbacks.
     rollbacks: BTreeMap<TransactionId, (LatchNumber, usize)>,
     /// The rollbacks of landings that have moved an existing branch. If such a rollback fails, `redlatch land --revert`
@@ -172,7 +172,7 @@ struct Latches {
 ///
 /// # Errors
 /// [`Failure`] if no node answers.
-pub async fn latches(client: &Client) -> Result<Vec<Latch>, Failure> {
+pub async fn latches(client: &Client) -> Result<Vec<LatchView>, Failure> {
     let mut journal = Latches::default();
     let mut leaves = Tail::until_end(&client.nodes, 0);
     loop {
@@ -202,7 +202,7 @@ impl Latches {
                 let verdict = verdict_of(envelope);
                 let officer =
                     verdict.as_ref().and_then(|(_, red)| self.subjects.iter().find(|it| red.is_ordered_by(it)));
-                let latch = Latch {
+                let latch = LatchView {
                     ordered_by: officer.map(ToString::to_string),
                     ordered_at: officer.and(verdict.as_ref()).map(|(_, it)| rfc3339(it.issued_at)),
                     latch: receipt.latch_epoch.0.into(),
@@ -257,7 +257,7 @@ impl Latches {
         if order.resource.git_ref().is_some() && !order.old.0.is_empty() {
             self.revertible.insert(order.transaction_id);
         }
-        latch.rollbacks.push(Rollback {
+        latch.rollbacks.push(RollbackView {
             transaction: order.transaction_id.to_string(),
             intent: order.intent_digest.to_string(),
             resource: order.resource.to_string(),
@@ -294,7 +294,7 @@ impl Latches {
 ///
 /// # Errors
 /// [`Failure`] if the actuator does not answer, does not accept the caller, or signs something else.
-pub async fn hold(client: &Client) -> Result<Hold, Failure> {
+pub async fn hold(client: &Client) -> Result<HoldView, Failure> {
     let link = client.hold_line()?;
     let mut line = HoldLineClient::with_interceptor(link.channel(), link.interceptor());
     let nonce = random();
@@ -312,7 +312,7 @@ pub async fn hold(client: &Client) -> Result<Hold, Failure> {
         let text = "the answer was not signed by the pinned actuator for this request";
         Failure::new(ExitCode::Error, text)
     })?;
-    Ok(Hold {
+    Ok(HoldView {
         held: beat.held.iter().map(ToString::to_string).collect(),
         sentinel: beat.sentinel.word().to_owned(),
         seen_outbox_epoch: beat.seen_outbox_epoch.0.into(),

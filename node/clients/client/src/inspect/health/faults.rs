@@ -7,7 +7,7 @@ use redlatch_proto::v1;
 
 use super::Observed;
 use super::parties::{Party, SILENCE_MS_MAX, span};
-use crate::answer::{Effect, Problem};
+use crate::answer::{ProblemEffect, Problem};
 
 /// The faults of the party `role/name` in a repository. A fault that names no repository applies to all of them.
 fn of_party<'a>(observed: &'a Observed, party: &str, repository: &str) -> Vec<&'a v1::Fault> {
@@ -36,10 +36,10 @@ pub(super) fn problems(observed: &Observed, parties: &[Party], repository: &str)
         for v1::Fault { text, next, is_blocking, .. } in faults {
             let problem = match party.role {
                 "node" if *is_blocking => Problem::unavailable(format!("in {repository}, {text}"), next),
-                "node" => Problem::new(Effect::Degraded, format!("in {repository}, {text}"), next),
+                "node" => Problem::new(ProblemEffect::Degraded, format!("in {repository}, {text}"), next),
                 role => {
                     let text = format!("in {repository}, the {role} {} {text}", party.name);
-                    Problem::new(Effect::Degraded, text, next).of(party.id())
+                    Problem::new(ProblemEffect::Degraded, text, next).of(party.id())
                 }
             };
             problems.push(problem.at(repository));
@@ -55,12 +55,12 @@ pub(super) fn of_routines(observed: &Observed, parties: &[Party], known: &[Probl
     let mut problems = Vec::new();
     let is_down = |id: &str| parties.iter().any(|it| it.id() == id && it.is_down());
     for (party, report) in observed.reports.iter().filter(|(it, _)| !is_down(it)) {
-        let is_explained = known.iter().any(|it| it.party == *party || it.effect == Effect::Unavailable);
+        let is_explained = known.iter().any(|it| it.party == *party || it.effect == ProblemEffect::Unavailable);
         for fault in report.faults.iter().filter(|it| is_of_routine(it) && !(it.is_condition && is_explained)) {
             let place = if fault.repository.is_empty() { String::new() } else { format!("in {}, ", fault.repository) };
             let service = party.replacen('/', " ", 1);
             let text = format!("{place}the {service} {} (no success for {})", fault.text, span(fault.idle_ms));
-            let effect = if fault.is_condition { Effect::Degraded } else { Effect::Attention };
+            let effect = if fault.is_condition { ProblemEffect::Degraded } else { ProblemEffect::Attention };
             problems.push(Problem::new(effect, text, &fault.next).of(party.clone()).at(&fault.repository));
         }
     }
@@ -77,7 +77,7 @@ pub(super) fn of_silence(observed: &Observed, gates: &[&str], repository: &str) 
         gates.join(" and "),
         span(silent_ms)
     );
-    let problem = Problem::new(Effect::Attention, text, "Start redlatch gate watch on the repository's host");
+    let problem = Problem::new(ProblemEffect::Attention, text, "Start redlatch gate watch on the repository's host");
     Some(problem.of(format!("gate/{}", gates.first()?)).at(repository))
 }
 
@@ -86,7 +86,7 @@ pub(super) fn of_backups(observed: &Observed) -> Vec<Problem> {
     let failed = observed.reports.iter().filter(|(_, it)| !it.backup_error.is_empty());
     let problems = failed.map(|(party, report)| {
         let text = format!("the last backup of {party} has failed: {}", report.backup_error);
-        Problem::new(Effect::Attention, text, "Remove the cause, and save the backup again").of(party.clone())
+        Problem::new(ProblemEffect::Attention, text, "Remove the cause, and save the backup again").of(party.clone())
     });
     problems.collect()
 }
@@ -96,7 +96,7 @@ pub(super) fn of_disks(observed: &Observed, parties: &[Party]) -> Vec<Problem> {
     let problems = parties.iter().filter_map(|party| {
         let report = observed.reports.get(&party.id()).filter(|it| !it.disk.is_empty())?;
         let text = format!("{} {}: {}", party.role, party.name, report.disk);
-        Some(Problem::new(Effect::Degraded, text, "See docs/runbook/full-disk.md").of(party.id()))
+        Some(Problem::new(ProblemEffect::Degraded, text, "See docs/runbook/full-disk.md").of(party.id()))
     });
     problems.collect()
 }

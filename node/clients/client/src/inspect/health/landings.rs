@@ -11,7 +11,7 @@ use redlatch_types::records::{ActorKind, ClientIdentity, Mode};
 
 use super::parties::{Party, is_down};
 use super::{Observed, START, faults};
-use crate::answer::{Drift, Effect, Problem, Status};
+use crate::answer::{RepositoryDrift, ProblemEffect, Problem, OrganismStatus};
 use crate::in_force::InForce;
 
 /// What a relay reports while it cannot reach its forge. The text never varies, because each new text would add a leaf
@@ -20,7 +20,7 @@ pub const RELAY_UNREACHED: &str =
     "the relay cannot read the repository: check the forge, the URL and the relay's token; its log says more";
 
 /// The problems of every repository that has a gate or a check. A repository that has neither counts as retired.
-pub(super) fn problems(status: &Status, rules: &InForce, observed: &Observed, parties: &[Party]) -> Vec<Problem> {
+pub(super) fn problems(status: &OrganismStatus, rules: &InForce, observed: &Observed, parties: &[Party]) -> Vec<Problem> {
     let checks = &rules.constitution.checks;
     let mut repositories = BTreeSet::from_iter(rules.gated_repositories());
     repositories.extend(checks.iter().map(|it| &it.repository));
@@ -47,7 +47,7 @@ pub(super) fn problems(status: &Status, rules: &InForce, observed: &Observed, pa
             lacks.push(Problem::unavailable("the relay cannot read it", next));
         }
         // Only a moved branch blocks landings. A moved tag does not.
-        let is_moved = |it: &&Drift| it.kind == "moved" && it.text.starts_with(BRANCHES);
+        let is_moved = |it: &&RepositoryDrift| it.kind == "moved" && it.text.starts_with(BRANCHES);
         let moved = status.drifts.iter().filter(is_moved).find(|it| it.repository == repository.as_str());
         problems.extend(moved.map(|it| {
             let next = "Adopt it in the console's inbox, or run redlatch propose adopt in a clone";
@@ -65,7 +65,7 @@ pub(super) fn problems(status: &Status, rules: &InForce, observed: &Observed, pa
         reported.retain(|it| it.party.is_empty() || lacks.iter().all(|named| named.party != it.party));
         for mut problem in lacks {
             problem.text = match problem.effect {
-                Effect::Degraded => format!("only persons can decide in {repository}: {}", problem.text),
+                ProblemEffect::Degraded => format!("only persons can decide in {repository}: {}", problem.text),
                 _ => format!("nothing lands in {repository}: {}", problem.text),
             };
             problems.push(problem.at(repository.as_str()));
@@ -106,7 +106,7 @@ fn missing(
 ///
 /// In the mode HUMAN_GATED this only degrades the organism, because persons decide all landings anyway.
 fn unjudged(
-    status: &Status,
+    status: &OrganismStatus,
     rules: &InForce,
     observed: &Observed,
     parties: &[Party],
@@ -141,8 +141,8 @@ fn unjudged(
         (format!("too few verifiers can fetch it without {names}"), super::EXAMINE)
     };
     let effect = match rules.epoch.active_mode {
-        Mode::HumanGated => Effect::Degraded,
-        Mode::PolicyAutonomous | Mode::FullAutonomy => Effect::Unavailable,
+        Mode::HumanGated => ProblemEffect::Degraded,
+        Mode::PolicyAutonomous | Mode::FullAutonomy => ProblemEffect::Unavailable,
     };
     Some(Problem::new(effect, text, next))
 }

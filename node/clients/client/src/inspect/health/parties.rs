@@ -7,7 +7,7 @@
 use redlatch_types::records::{ActorKind, ClientIdentity, SentinelLine};
 
 use super::Observed;
-use crate::answer::{Node, Status, View};
+use crate::answer::{NodeStatusView, OrganismStatus, SourceReply};
 use crate::in_force::InForce;
 
 /// After this long, a service counts as silent. A running service calls a node, and answers the leader, more often.
@@ -77,7 +77,7 @@ pub(super) fn is_down(parties: &[Party], role: &str, name: &str) -> bool {
 
 /// Lists the nodes, verifiers, sentinel, actuator, gates and runners, each with its condition. If `rules` is `None`,
 /// lists only the nodes.
-pub fn parties(status: &Status, rules: Option<&InForce>, observed: &Observed) -> Vec<Party> {
+pub fn parties(status: &OrganismStatus, rules: Option<&InForce>, observed: &Observed) -> Vec<Party> {
     let mut parties = Vec::from_iter(status.nodes.iter().map(node));
     if let Some(rules) = rules {
         parties.extend(rules.roster.verifiers.iter().map(|it| {
@@ -112,7 +112,7 @@ pub fn parties(status: &Status, rules: Option<&InForce>, observed: &Observed) ->
 }
 
 /// The sentinel and the actuator.
-fn stop_path(status: &Status, rules: &InForce, observed: &Observed) -> [Party; 2] {
+fn stop_path(status: &OrganismStatus, rules: &InForce, observed: &Observed) -> [Party; 2] {
     let age = status.stop_path_age_ms;
     let tested = age.map(|it| format!("stop path tested {} ago", span(it.0)));
     let pinned = |role, name: &str, error: Option<&str>| {
@@ -127,16 +127,16 @@ fn stop_path(status: &Status, rules: &InForce, observed: &Observed) -> [Party; 2
     let roster = &rules.roster;
     let outbox = &observed.outbox;
     let hold = &observed.hold;
-    let error = outbox.as_ref().and_then(View::error);
+    let error = outbox.as_ref().and_then(SourceReply::error);
     let mut sentinel = pinned("sentinel", roster.sentinel.name.as_str(), error);
     // The actuator reports the state of its line from the sentinel. If that line is broken, the sentinel counts as
     // down.
-    let line = hold.as_ref().and_then(View::seen).map(|it| &*it.sentinel);
+    let line = hold.as_ref().and_then(SourceReply::seen).map(|it| &*it.sentinel);
     let broken_states = [SentinelLine::Silent.word(), SentinelLine::Behind.word()];
     if let Some(line) = line.filter(|it| broken_states.contains(it)) {
         sentinel.fault(Condition::Down, &format!("{line} for the actuator"), "");
     }
-    let error = hold.as_ref().and_then(View::error);
+    let error = hold.as_ref().and_then(SourceReply::error);
     [sentinel, pinned("actuator", roster.actuator.name.as_str(), error)]
 }
 
@@ -183,7 +183,7 @@ fn service(observed: &Observed, role: &'static str, name: &str, must_call: bool,
     Party { role, name: name.to_owned(), condition, state, note }
 }
 
-fn node(node: &Node) -> Party {
+fn node(node: &NodeStatusView) -> Party {
     use Condition::{Down, Impaired, Running};
     let leaves = format!("{} leaves", node.tree_size);
     let (condition, state, note) = match &node.unreachable {

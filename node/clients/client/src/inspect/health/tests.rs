@@ -11,7 +11,7 @@ use crate::answer::{OutboxEntry, PendingRollback, UnlistedBuild};
 
 /// The facts about an organism.
 struct Facts {
-    status: Status,
+    status: OrganismStatus,
     rules: InForce,
     observed: Observed,
 }
@@ -33,12 +33,12 @@ impl Facts {
             terms: redlatch_types::records::CheckTerms::default(),
         });
         let node =
-            |role: &str| Node { name: role.to_owned(), role: role.to_owned(), clock_fit: true, ..Node::default() };
-        let status = Status {
+            |role: &str| NodeStatusView { name: role.to_owned(), role: role.to_owned(), clock_fit: true, ..NodeStatusView::default() };
+        let status = OrganismStatus {
             nodes: ["leader", "follower", "follower"].map(node).into(),
             quorum_key_epoch: 1.into(),
             stop_path_proven: true,
-            ..Status::default()
+            ..OrganismStatus::default()
         };
         let all = parties(&status, Some(&rules), &Observed::default());
         let observed = Observed {
@@ -70,7 +70,7 @@ impl Facts {
     }
 
     fn drift(&mut self, kind: &str, text: &str) {
-        self.status.drifts.push(Drift {
+        self.status.drifts.push(RepositoryDrift {
             repository: "demo".to_owned(),
             kind: kind.to_owned(),
             text: text.to_owned(),
@@ -79,7 +79,7 @@ impl Facts {
     }
 
     fn hold(&mut self, held: &[&str], sentinel: &str) {
-        self.observed.hold = Some(View::Seen(Hold {
+        self.observed.hold = Some(SourceReply::Seen(HoldView {
             held: held.iter().map(ToString::to_string).collect(),
             sentinel: sentinel.to_owned(),
             seen_outbox_epoch: 0.into(),
@@ -95,7 +95,7 @@ impl Facts {
 
 /// Checks the state after a change, and that the worst problem contains `words`. Empty words mean no problem.
 #[track_caller]
-fn expect(state: State, words: &str, change: impl FnOnce(&mut Facts)) {
+fn expect(state: OrganismState, words: &str, change: impl FnOnce(&mut Facts)) {
     let mut facts = Facts::healthy();
     change(&mut facts);
     facts.status.judge(Some(&facts.rules), &facts.observed);
@@ -108,7 +108,7 @@ fn expect(state: State, words: &str, change: impl FnOnce(&mut Facts)) {
 
 #[track_caller]
 fn unavailable(words: &str, change: impl FnOnce(&mut Facts)) {
-    expect(State::Unavailable, words, change);
+    expect(OrganismState::Unavailable, words, change);
 }
 
 #[test]
@@ -122,14 +122,14 @@ fn a_held_organism_is_not_green_and_names_the_next_step() {
     let steps = Vec::from_iter(facts.status.problems.iter().map(|it| it.next.as_str()));
     assert_eq!(
         (facts.status.state, steps),
-        (State::Stopped, vec!["See redlatch red show", "Run redlatch upgrade check"])
+        (OrganismState::Stopped, vec!["See redlatch red show", "Run redlatch upgrade check"])
     );
 }
 
 #[test]
 fn any_overdue_routine_of_any_service_needs_attention() {
     for party in ["gate/gate", "verifier/v1", "runner/runner", "operator/console"] {
-        expect(State::Attention, "cannot do a new task", |it| {
+        expect(OrganismState::Attention, "cannot do a new task", |it| {
             let fault = v1::Fault { routine: "new".into(), text: "cannot do a new task".into(), ..Default::default() };
             it.report(party).faults.push(fault);
         });
@@ -138,8 +138,8 @@ fn any_overdue_routine_of_any_service_needs_attention() {
 
 #[test]
 fn a_failed_backup_and_a_silent_gate_service_need_attention() {
-    expect(State::Attention, "has failed: no space", |it| it.report("agent/watcher").backup_error = "no space".into());
-    expect(State::Attention, "no drift is noticed", |it| {
+    expect(OrganismState::Attention, "has failed: no space", |it| it.report("agent/watcher").backup_error = "no space".into());
+    expect(OrganismState::Attention, "no drift is noticed", |it| {
         it.rules.relayed.clear();
         it.report("gate/gate").silent_ms = 180_000;
     });
@@ -147,7 +147,7 @@ fn a_failed_backup_and_a_silent_gate_service_need_attention() {
 
 #[test]
 fn an_open_red_is_a_stop_before_any_node_knows_it() {
-    let stopped = |change: fn(&mut Facts)| expect(State::Stopped, "has signed a RED", change);
+    let stopped = |change: fn(&mut Facts)| expect(OrganismState::Stopped, "has signed a RED", change);
     stopped(|it| it.report("sentinel/sentinel").open_reds = 1);
     stopped(|it| it.hold(&[], "red_outstanding"));
     stopped(|it| {
@@ -161,10 +161,10 @@ fn an_open_red_is_a_stop_before_any_node_knows_it() {
             latch: None,
         };
         it.observed.outbox =
-            Some(View::Seen(Outbox { head: 1.into(), health: String::new(), open: vec![red], raised_for: Vec::new() }));
+            Some(SourceReply::Seen(OutboxReport { head: 1.into(), health: String::new(), open: vec![red], raised_for: Vec::new() }));
         it.status.nodes.clear();
     });
-    expect(State::Stopped, "blocks everything", |it| {
+    expect(OrganismState::Stopped, "blocks everything", |it| {
         it.hold(&["everything"], "beating");
     });
 }
@@ -177,10 +177,10 @@ fn an_open_rollback_is_a_stop_that_names_its_resource() {
         resource: "demo:main".to_owned(),
         state: state.to_owned(),
     };
-    expect(State::Stopped, "rollback of demo:main", |it| {
+    expect(OrganismState::Stopped, "rollback of demo:main", |it| {
         it.status.rollbacks.push(rollback("ordered"));
     });
-    expect(State::Green, "", |it| {
+    expect(OrganismState::Green, "", |it| {
         it.status.rollbacks.push(rollback("done"));
     });
 }
@@ -197,7 +197,7 @@ fn a_sentinel_or_actuator_that_anyone_misses_is_an_outage() {
     unavailable("actuator/actuator is down", |it| {
         it.observed.down.insert("actuator/actuator".to_owned());
     });
-    expect(State::Green, "", |it| it.report(sentinel).unreached_ms = 2_000);
+    expect(OrganismState::Green, "", |it| it.report(sentinel).unreached_ms = 2_000);
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn a_repository_needs_its_gate_and_a_runner_for_each_check() {
     unavailable(runner, |it| it.silence("runner/runner"));
     unavailable("no runner is enrolled", |it| it.revoke("runner"));
     // Hooks and other runners call only when they are used.
-    expect(State::Green, "", |it| {
+    expect(OrganismState::Green, "", |it| {
         it.rules.relayed.clear();
         it.rules.constitution.checks.clear();
         it.silence("gate/gate");
@@ -224,8 +224,8 @@ fn a_repository_needs_its_gate_and_a_runner_for_each_check() {
 
 #[test]
 fn verifiers_of_three_domains_must_run_vote_and_judge() {
-    expect(State::Green, "verifier vb: silent", |it| it.silence("verifier/vb"));
-    expect(State::Green, "", |it| it.judge_nothing(&["va"]));
+    expect(OrganismState::Green, "verifier vb: silent", |it| it.silence("verifier/vb"));
+    expect(OrganismState::Green, "", |it| it.judge_nothing(&["va"]));
     unavailable("too few verifiers run", |it| {
         let verifiers = &mut it.rules.roster.verifiers;
         verifiers[0].failure_domain = verifiers[1].failure_domain.clone();
@@ -237,7 +237,7 @@ fn verifiers_of_three_domains_must_run_vote_and_judge() {
     });
     unavailable("no quorum key", |it| it.status.quorum_key_epoch.0 = 0);
     unavailable("judge it without va, vd", |it| it.judge_nothing(&["va", "vd"]));
-    expect(State::Green, "only persons can decide in demo", |it| {
+    expect(OrganismState::Green, "only persons can decide in demo", |it| {
         it.rules.epoch.active_mode = Mode::HumanGated;
         it.judge_nothing(&["va", "vd"]);
     });
@@ -250,7 +250,7 @@ fn any_three_verifiers_suffice_on_one_server() {
         facts.rules.roster.verifiers.iter_mut().for_each(|it| it.failure_domain = id("one-server"));
         facts.silence("verifier/vb");
     };
-    expect(State::Green, "verifier vb: silent", on_one_server);
+    expect(OrganismState::Green, "verifier vb: silent", on_one_server);
     unavailable("too few verifiers run: 3 are needed", |it| {
         on_one_server(it);
         it.silence("verifier/vc");
@@ -265,26 +265,26 @@ fn believes_the_nodes_about_what_keeps_landings_back() {
     unavailable("constitution has expired", |it| {
         it.rules.constitution.expires_at = Some(0);
     });
-    let all = |facts: &mut Facts, change: fn(&mut Node)| facts.status.nodes.iter_mut().for_each(change);
+    let all = |facts: &mut Facts, change: fn(&mut NodeStatusView)| facts.status.nodes.iter_mut().for_each(change);
     unavailable("witness", |it| all(it, |node| node.witnesses_missing = true));
     unavailable("sign", |it| all(it, |node| node.degraded = "fork".into()));
-    expect(State::Green, "too few witnesses", |it| {
+    expect(OrganismState::Green, "too few witnesses", |it| {
         it.status.nodes[0].witnesses_missing = true;
     });
-    expect(State::Green, "wrong clock", |it| {
+    expect(OrganismState::Green, "wrong clock", |it| {
         it.status.nodes[0].clock_fit = false;
         (it.status.stop_path_age_ms, it.status.stop_path_proven) = (Some(400_000.into()), false);
     });
     let Facts { mut status, observed, .. } = Facts::healthy();
     status.judge(None, &observed);
-    assert_eq!(status.state, State::Unavailable, "without the rules");
+    assert_eq!(status.state, OrganismState::Unavailable, "without the rules");
 }
 
 #[test]
 fn what_is_unknown_of_a_protection_or_a_party_is_no_problem() {
-    expect(State::Green, "", |it| it.drift("unknown", "may not read the rules"));
-    expect(State::Green, "drift in demo", |it| it.drift("moved", ""));
-    expect(State::Green, "", |it| it.observed = Observed::default());
+    expect(OrganismState::Green, "", |it| it.drift("unknown", "may not read the rules"));
+    expect(OrganismState::Green, "drift in demo", |it| it.drift("moved", ""));
+    expect(OrganismState::Green, "", |it| it.observed = Observed::default());
 }
 
 #[test]
@@ -302,7 +302,7 @@ fn a_build_is_a_problem_only_if_it_is_certainly_unlisted() {
         let own = (governance.roster.nodes[0].node_id, "unknown");
         let found = redlatch_model::builds::unlisted(authority, own, &reported);
         assert_eq!(found.first().map(|it| it.is_certain), expected);
-        expect(State::Green, words, |it| {
+        expect(OrganismState::Green, words, |it| {
             it.status.unlisted_builds = found.into_iter().map(Into::into).collect();
         });
     }
@@ -311,10 +311,10 @@ fn a_build_is_a_problem_only_if_it_is_certainly_unlisted() {
 #[test]
 fn refused_builds_are_an_outage_only_if_too_few_parties_remain() {
     for (state, role, names) in [
-        (State::Green, "node", "n1"),
-        (State::Unavailable, "node", "n1 n2"),
-        (State::Green, "verifier", "va"),
-        (State::Unavailable, "verifier", "va vb"),
+        (OrganismState::Green, "node", "n1"),
+        (OrganismState::Unavailable, "node", "n1 n2"),
+        (OrganismState::Green, "verifier", "va"),
+        (OrganismState::Unavailable, "verifier", "va vb"),
     ] {
         expect(state, "the boot policy refuses", |it| {
             it.rules.kernel.verified_boot_policy_digest = BootPolicy::Refuse.digest();
@@ -341,7 +341,7 @@ fn counts_the_problems_of_each_effect_for_alerts() {
 fn a_fault_is_an_outage_only_if_no_other_service_can_do_the_work() {
     unavailable("nothing lands in demo: the gate gate fails", |it| it.fault("gate/gate", "demo", true));
     unavailable("the runner runner for the check test fails", |it| it.fault("runner/runner", "demo", true));
-    expect(State::Green, "in demo, the runner runner fails", |it| {
+    expect(OrganismState::Green, "in demo, the runner runner fails", |it| {
         let mut spare = it.rules.subjects.iter().find(|it| it.subject_id == id("runner")).unwrap().clone();
         spare.subject_id = id("spare");
         it.rules.subjects.push(spare);
@@ -349,23 +349,23 @@ fn a_fault_is_an_outage_only_if_no_other_service_can_do_the_work() {
         it.observed.last_calls.insert("runner/spare".to_owned(), 0);
         it.fault("runner/runner", "demo", true);
     });
-    expect(State::Green, "the verifier va fails", |it| it.fault("verifier/va", "demo", true));
+    expect(OrganismState::Green, "the verifier va fails", |it| it.fault("verifier/va", "demo", true));
     unavailable("can fetch it without va, vb", |it| {
         it.fault("verifier/va", "", true);
         it.silence("verifier/vb");
     });
-    expect(State::Green, "", |it| it.fault("runner/runner", "retired", true));
-    expect(State::Green, "", |it| it.fault("client/agent", "demo", true));
+    expect(OrganismState::Green, "", |it| it.fault("runner/runner", "retired", true));
+    expect(OrganismState::Green, "", |it| it.fault("client/agent", "demo", true));
 }
 
 #[test]
 fn a_stalled_or_moved_branch_is_an_outage_and_a_warning_is_none() {
     unavailable("in demo, fails", |it| it.fault("node/leader", "demo", true));
     unavailable("in demo, refs/heads/main has moved", |it| it.drift("moved", "refs/heads/main has moved"));
-    expect(State::Green, "drift in demo", |it| it.drift("moved", "refs/tags/v1 has moved"));
-    expect(State::Green, "in demo, fails", |it| it.fault("node/leader", "demo", false));
-    expect(State::Green, "the gate gate fails", |it| it.fault("gate/gate", "demo", false));
-    expect(State::Green, "actuator: nearly full", |it| it.report("actuator/actuator").disk = "nearly full".into());
+    expect(OrganismState::Green, "drift in demo", |it| it.drift("moved", "refs/tags/v1 has moved"));
+    expect(OrganismState::Green, "in demo, fails", |it| it.fault("node/leader", "demo", false));
+    expect(OrganismState::Green, "the gate gate fails", |it| it.fault("gate/gate", "demo", false));
+    expect(OrganismState::Green, "actuator: nearly full", |it| it.report("actuator/actuator").disk = "nearly full".into());
 }
 
 #[test]

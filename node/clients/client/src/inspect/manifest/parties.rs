@@ -2,14 +2,14 @@
 
 use redlatch_proto::v1;
 
-use crate::answer::{Fact, Status};
+use crate::answer::{Fact, OrganismStatus};
 use crate::escape;
 use crate::in_force::InForce;
 use crate::inspect::health::{Condition, Observed, Party, parties};
 
 /// The facts `live` and `not_live`, and the binary of each party. If `rules` is `None`, the first two are unknown, and
 /// only the nodes' binaries are listed.
-pub(super) fn facts(status: &Status, rules: Option<&InForce>, observed: &Observed) -> Vec<Fact> {
+pub(super) fn facts(status: &OrganismStatus, rules: Option<&InForce>, observed: &Observed) -> Vec<Fact> {
     let all = parties(status, rules, observed);
     let lists = [("live", true), ("not_live", false)].map(|(name, are_live)| {
         let unknown = Fact::unknown(name, "nodes");
@@ -39,7 +39,7 @@ fn describe(party: &Party) -> String {
 ///
 /// The report of a service counts only if it is live, because the leader keeps the last report even of a party that has
 /// died.
-fn binary(party: &Party, status: &Status, observed: &Observed) -> Fact {
+fn binary(party: &Party, status: &OrganismStatus, observed: &Observed) -> Fact {
     let id = party.id();
     let unknown = Fact::unknown(&format!("binary:{id}"), &id);
     let reported = if party.role == "node" {
@@ -57,15 +57,15 @@ fn binary(party: &Party, status: &Status, observed: &Observed) -> Fact {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::answer::Node;
+    use crate::answer::NodeStatusView;
     use crate::inspect::manifest::assemble;
 
     #[test]
     fn only_an_observed_party_is_live_and_shows_its_binary() {
         let rules = InForce::of_genesis(redlatch_kit::genesis_of_init()).unwrap();
         let build_id = "ab".repeat(32);
-        let node = Node { name: "n1".to_owned(), build_id: build_id.clone(), clock_fit: true, ..Node::default() };
-        let status = Status { nodes: vec![node], ..Status::default() };
+        let node = NodeStatusView { name: "n1".to_owned(), build_id: build_id.clone(), clock_fit: true, ..NodeStatusView::default() };
+        let status = OrganismStatus { nodes: vec![node], ..OrganismStatus::default() };
         let [running, dead] = [0, 1].map(|it| format!("verifier/{}", rules.roster.verifiers[it].verifier_id));
         let binary = Some(v1::Binary { version: "2.0.0".to_owned(), build_id: build_id.clone() });
         let report = v1::PartyReport { binary, ..Default::default() };

@@ -215,7 +215,7 @@ mod tests {
     use redlatch_brain_model::Limit;
 
     use super::*;
-    use crate::answer::{Status, json};
+    use crate::answer::{OrganismStatus, json};
     use crate::inspect::health::Observed;
     use crate::inspect::manifest::assemble;
 
@@ -226,7 +226,7 @@ mod tests {
 
     fn manifest(answer: Result<Answer, Failure>) -> Manifest {
         let (_, facts) = of_repository("app", answer, Some(("main".to_owned(), "c0".to_owned())));
-        assemble(&Status::default(), None, &Observed::default(), 1).with_work(&Work { facts, ..Work::default() })
+        assemble(&OrganismStatus::default(), None, &Observed::default(), 1).with_work(&Work { facts, ..Work::default() })
     }
 
     #[test]

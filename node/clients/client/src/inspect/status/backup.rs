@@ -12,7 +12,7 @@ use redlatch_tiles::TileFolder;
 use redlatch_types::OrganismId;
 use redlatch_types::limits::DAY_MS;
 
-use crate::answer::{Decimal, Status};
+use crate::answer::{Decimal, OrganismStatus};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::inspect::health::Observed;
@@ -40,7 +40,7 @@ pub(super) fn reported(observed: &Observed, now_ms: u64) -> BTreeMap<String, Dec
 }
 
 /// The warning, if no recent backup is known.
-pub(super) fn hint(status: &Status) -> Option<String> {
+pub(super) fn hint(status: &OrganismStatus) -> Option<String> {
     let mut ages = status.reported_backups.values().chain(&status.backup_age_ms);
     let text = if status.one_server {
         "no backup has left this server in the last two days: run redlatch server found --backup-command COMMAND"
@@ -80,9 +80,9 @@ mod tests {
         for (day, warns) in [(0, true), (7, true), (9, false), (99, true)] {
             let report = PartyReport { backup_at_ms: day * DAY_MS, ..PartyReport::default() };
             let observed = Observed { reports: [("client/watcher".to_owned(), report)].into(), ..Observed::default() };
-            let status = Status { reported_backups: reported(&observed, 10 * DAY_MS), ..Status::default() };
+            let status = OrganismStatus { reported_backups: reported(&observed, 10 * DAY_MS), ..OrganismStatus::default() };
             assert_eq!(hint(&status).is_some(), warns, "day {day}");
-            assert_eq!(hint(&Status { backup_age_ms: Some(Decimal(0)), ..status }), None);
+            assert_eq!(hint(&OrganismStatus { backup_age_ms: Some(Decimal(0)), ..status }), None);
         }
     }
 

@@ -6,7 +6,7 @@ use redlatch_base::Role;
 use redlatch_base::validity::{CertificateHealth, Validity};
 use redlatch_proto::v1::ClusterResponse;
 
-use crate::answer::Certificate;
+use crate::answer::CertificateExpiry;
 use crate::inspect::health::Observed;
 
 /// Holder and validity of a node's certificate.
@@ -17,7 +17,7 @@ pub(super) fn of_node(shown: &ClusterResponse) -> Option<(String, Validity)> {
 
 /// Adds to `known` the certificates from the parties' reports whose holders it does not list yet. These are mostly
 /// certificates that only the leader has seen.
-pub(super) fn add_reported(known: &mut Vec<Certificate>, observed: &Observed, now_ms: u64) {
+pub(super) fn add_reported(known: &mut Vec<CertificateExpiry>, observed: &Observed, now_ms: u64) {
     let others = observed.reports.iter().filter(|(holder, _)| known.iter().all(|it| it.holder != **holder));
     let others = others.filter_map(|(holder, it)| Some((holder.clone(), Validity::from(it.certificate.clone()?))));
     let judged = judge(others, now_ms);
@@ -26,8 +26,8 @@ pub(super) fn add_reported(known: &mut Vec<Certificate>, observed: &Observed, no
 
 /// Describes each certificate, given as its holder and its validity. The description has a note if the certificate
 /// needs attention at `now_ms`, in milliseconds since 1970.
-pub(super) fn judge(certificates: impl Iterator<Item = (String, Validity)>, now_ms: u64) -> Vec<Certificate> {
-    let judged = certificates.map(|(holder, validity)| Certificate {
+pub(super) fn judge(certificates: impl Iterator<Item = (String, Validity)>, now_ms: u64) -> Vec<CertificateExpiry> {
+    let judged = certificates.map(|(holder, validity)| CertificateExpiry {
         holder,
         expires_at_ms: validity.expires_at_ms.into(),
         note: match validity.health(now_ms) {

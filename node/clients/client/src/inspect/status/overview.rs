@@ -18,7 +18,7 @@ use redlatch_types::event::{Event, Ground, GroundCause};
 use redlatch_types::records::{ActionClass, Mode, OrganismKind, RedScope};
 use redlatch_types::{Canonical, MissionNumber, Name};
 
-use crate::answer::{Effect, LiveIntent, LiveIntents, Problem, QueueEntry, State, Status};
+use crate::answer::{ProblemEffect, LiveIntent, LiveIntents, Problem, QueueEntry, OrganismState, OrganismStatus};
 use crate::authenticator::command_for_person;
 use crate::client::Client;
 use crate::escape;
@@ -42,7 +42,7 @@ const TOO_FEW_NODES: &str = "unknown: too few nodes answer";
 #[derive(Clone, Debug)]
 pub struct Overview {
     /// The status behind the answers.
-    pub status: Status,
+    pub status: OrganismStatus,
     /// Where changes can land. Names every problem that makes the organism unavailable.
     pub landing: Vec<String>,
     /// The decisions and landing requests that wait.
@@ -143,11 +143,11 @@ fn with_next(problem: &Problem) -> String {
 }
 
 /// Answers "can we land?". Repositories with the same answer share a line, and the causes of outages follow.
-fn landing(status: &Status, repositories: Option<Repositories>) -> Vec<String> {
+fn landing(status: &OrganismStatus, repositories: Option<Repositories>) -> Vec<String> {
     // Work can land in an open repository. The status names such a repository above these lines.
     let open = status.open_repositories();
     let outages =
-        Vec::from_iter(status.problems.iter().filter(|it| it.effect == Effect::Unavailable && !open.contains(it)));
+        Vec::from_iter(status.problems.iter().filter(|it| it.effect == ProblemEffect::Unavailable && !open.contains(it)));
     let causes = outages.iter().copied().map(with_next);
     // The answer is a plain "no" if the rules are unknown, or if an outage is not limited to one repository.
     let Some(repositories) = repositories.filter(|_| outages.iter().all(|it| !it.repository.is_empty())) else {
@@ -162,7 +162,7 @@ fn landing(status: &Status, repositories: Option<Repositories>) -> Vec<String> {
             ("no, a stop blocks landings", " in")
         } else if outages.iter().any(|it| it.repository == name) {
             ("no", ", not in")
-        } else if status.state == State::Stopped || !repositories.stopped.is_empty() {
+        } else if status.state == OrganismState::Stopped || !repositories.stopped.is_empty() {
             ("only what no stop below covers", ", in")
         } else if !repositories.needs_persons && repositories.without_grant.contains(name) {
             ("only with a person's approval (land --ask), because no agent may land alone", ", in")
@@ -194,7 +194,7 @@ async fn in_time<T, E>(call: impl Future<Output = Result<T, E>>) -> Option<T> {
 /// command that approves it.
 async fn fetch_waiting(
     client: &Client,
-    status: &Status,
+    status: &OrganismStatus,
     rules: Option<&InForce>,
     only: Option<&str>,
 ) -> (Vec<String>, Option<String>) {
@@ -390,10 +390,10 @@ async fn fetch_cause(client: &Client, rules: &InForce, ground: &Ground) -> Optio
 
 /// Answers "what is stopped?". `grounds` is `None` if the rules are unknown. `reset` is the command that approves a
 /// waiting proposal to end all stops, if there is such a proposal.
-fn stops(status: &Status, grounds: Option<Grounds>, reset: Option<String>) -> Vec<String> {
+fn stops(status: &OrganismStatus, grounds: Option<Grounds>, reset: Option<String>) -> Vec<String> {
     let has_rules = grounds.is_some();
     let grounds = grounds.unwrap_or_default();
-    let others = status.problems.iter().filter(|it| it.effect == Effect::Stopped && !grounds.explain(it));
+    let others = status.problems.iter().filter(|it| it.effect == ProblemEffect::Stopped && !grounds.explain(it));
     let mut lines = grounds.lines.clone();
     lines.extend(cut_list(others.map(|it| escape::line(&it.text)), LINES_MAX));
     if !grounds.lines.is_empty() {
@@ -402,7 +402,7 @@ fn stops(status: &Status, grounds: Option<Grounds>, reset: Option<String>) -> Ve
             None => "to go on, run redlatch propose reset --cause TEXT, and let persons approve it".to_owned(),
         });
     }
-    let misses_sentinel = |it: &Problem| it.effect == Effect::Unavailable && it.party.starts_with("sentinel/");
+    let misses_sentinel = |it: &Problem| it.effect == ProblemEffect::Unavailable && it.party.starts_with("sentinel/");
     let last = if !lines.is_empty() {
         Overview::STOP_DETAILS
     } else if !status.has_majority() {
@@ -419,13 +419,13 @@ fn stops(status: &Status, grounds: Option<Grounds>, reset: Option<String>) -> Ve
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::answer::Node;
+    use crate::answer::NodeStatusView;
 
     const KIND: OrganismKind = OrganismKind::Development;
 
-    fn status(state: State, problems: Vec<Problem>) -> Status {
-        let nodes = vec![Node { role: "leader".to_owned(), ..Node::default() }];
-        Status { state, problems, nodes, ..Status::default() }
+    fn status(state: OrganismState, problems: Vec<Problem>) -> OrganismStatus {
+        let nodes = vec![NodeStatusView { role: "leader".to_owned(), ..NodeStatusView::default() }];
+        OrganismStatus { state, problems, nodes, ..OrganismStatus::default() }
     }
 
     fn repositories(stopped: &[&str]) -> Option<Repositories> {
@@ -453,24 +453,24 @@ mod tests {
 
     #[test]
     fn says_yes_only_for_a_repository_without_an_outage_or_a_stop() {
-        assert_eq!(landing(&status(State::Green, Vec::new()), repositories(&[])), ["yes, in app, lib"]);
-        assert_eq!(landing(&status(State::Unavailable, Vec::new()), None), ["no"]);
+        assert_eq!(landing(&status(OrganismState::Green, Vec::new()), repositories(&[])), ["yes, in app, lib"]);
+        assert_eq!(landing(&status(OrganismState::Unavailable, Vec::new()), None), ["no"]);
 
         let general = Problem::unavailable("no runner", "Start it");
         let local = Problem { repository: "app".to_owned(), ..general.clone() };
-        let during = |problem| landing(&status(State::Unavailable, vec![problem]), repositories(&[]));
+        let during = |problem| landing(&status(OrganismState::Unavailable, vec![problem]), repositories(&[]));
         assert_eq!(during(general), ["no", "no runner. Start it"]);
         assert_eq!(during(local), ["no, not in app", "yes, in lib", "no runner. Start it"]);
 
-        let stopped = landing(&status(State::Stopped, Vec::new()), repositories(&["repository:app"]));
+        let stopped = landing(&status(OrganismState::Stopped, Vec::new()), repositories(&["repository:app"]));
         assert_eq!(stopped, ["no, a stop blocks landings in app", "only what no stop below covers, in lib"]);
         // The rules can be newer than the state.
-        let newer = landing(&status(State::Green, Vec::new()), repositories(&["subject:robin"]));
+        let newer = landing(&status(OrganismState::Green, Vec::new()), repositories(&["subject:robin"]));
         assert_eq!(newer, ["only what no stop below covers, in app, lib"]);
 
         let lowered = repositories(&[]).map(|it| Repositories { without_grant: ["app".to_owned()].into(), ..it });
         let only_asked = "only with a person's approval (land --ask), because no agent may land alone, in app";
-        assert_eq!(landing(&status(State::Green, Vec::new()), lowered), [only_asked, "yes, in lib"]);
+        assert_eq!(landing(&status(OrganismState::Green, Vec::new()), lowered), [only_asked, "yes, in lib"]);
     }
 
     #[test]
@@ -488,7 +488,7 @@ mod tests {
 
     #[test]
     fn leaves_out_the_only_repository_and_says_no_yes_after_a_failed_trial() {
-        let green = status(State::Green, Vec::new());
+        let green = status(OrganismState::Green, Vec::new());
         let one = |failing| Some(Repositories { names: ["app".to_owned()].into(), failing, ..Repositories::default() });
         assert_eq!(landing(&green, one(None)), ["yes"]);
         assert!(landing(&green, one(Some("app".to_owned())))[0].starts_with("only if the check passes"));
@@ -498,11 +498,11 @@ mod tests {
     #[test]
     fn names_a_stop_once_and_asks_for_no_second_reset() {
         let blocked = Problem {
-            effect: Effect::Stopped,
+            effect: ProblemEffect::Stopped,
             party: "actuator/a".to_owned(),
             ..Problem::unavailable("blocks subject:robin", "")
         };
-        let stopped = status(State::Stopped, vec![blocked]);
+        let stopped = status(OrganismState::Stopped, vec![blocked]);
         let grounds = |scope: &str| Some(Grounds { lines: vec!["stopped".to_owned()], scopes: vec![scope.to_owned()] });
         let next = "to go on, persons must approve the proposal to end the stop: command";
         let lines = stops(&stopped, grounds("everything"), Some("command".to_owned()));
@@ -521,12 +521,12 @@ mod tests {
     fn a_missing_answer_reads_as_unknown() {
         let lines = waiting(None, None, None, KIND, None);
         assert!(lines.len() == 3 && lines.iter().all(|it| it.starts_with("unknown")), "{lines:?}");
-        assert_eq!(stops(&Status::default(), None, None), [TOO_FEW_NODES]);
+        assert_eq!(stops(&OrganismStatus::default(), None, None), [TOO_FEW_NODES]);
         let silent = Problem { party: "sentinel/s".to_owned(), ..Problem::unavailable("down", "Start it") };
         assert!(
-            stops(&status(State::Unavailable, vec![silent]), Some(Grounds::default()), None)[0].starts_with("unknown")
+            stops(&status(OrganismState::Unavailable, vec![silent]), Some(Grounds::default()), None)[0].starts_with("unknown")
         );
-        assert!(stops(&status(State::Unavailable, Vec::new()), None, None)[0].starts_with("unknown"));
-        assert_eq!(stops(&status(State::Green, Vec::new()), Some(Grounds::default()), None), ["none"]);
+        assert!(stops(&status(OrganismState::Unavailable, Vec::new()), None, None)[0].starts_with("unknown"));
+        assert_eq!(stops(&status(OrganismState::Green, Vec::new()), Some(Grounds::default()), None), ["none"]);
     }
 }

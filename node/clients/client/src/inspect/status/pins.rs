@@ -8,13 +8,13 @@ use redlatch_base::transport::Link;
 use redlatch_base::validity::Validity;
 use redlatch_types::records::PinnedParty;
 
-use crate::answer::{Pinned, Pins};
+use crate::answer::{PinnedPartyReport, RosterPins};
 use crate::client::Client;
 use crate::failure::Failure;
 
 /// Asks the sentinel and the actuator at the same time, each for at most `within`. Returns how each compares with its
 /// pins, and their certificates with the holders' names.
-pub(super) async fn ask(client: &Client, within: Duration) -> (Vec<Pinned>, Vec<(String, Validity)>) {
+pub(super) async fn ask(client: &Client, within: Duration) -> (Vec<PinnedPartyReport>, Vec<(String, Validity)>) {
     let roster = client.rosters().roster();
     let (sentinel, actuator) = futures::join!(
         ask_party(client, &roster.sentinel, client.sentinel(), within),
@@ -29,9 +29,9 @@ async fn ask_party(
     party: &PinnedParty,
     link: Result<Link, Failure>,
     within: Duration,
-) -> (Pinned, Option<(String, Validity)>) {
+) -> (PinnedPartyReport, Option<(String, Validity)>) {
     let name = party.name.to_string();
-    let pins = Pins {
+    let pins = RosterPins {
         key: party.key.to_string(),
         builds: party.latest_builds().to_string(),
         policy: party.latest_policy().to_string(),
@@ -42,13 +42,13 @@ async fn ask_party(
     };
     match answer {
         Err(why) => {
-            let silent = Pinned { name, pins, build_id: None, policy: None, as_pinned: None, note: why };
+            let silent = PinnedPartyReport { name, pins, build_id: None, policy: None, as_pinned: None, note: why };
             (silent, None)
         }
         Ok(met) => {
             let mismatch = met.runs_as.check(party, client.genesis.kind).err();
             let holder = link.map_or_else(|_| name.clone(), |it| it.peer().short());
-            let pinned = Pinned {
+            let pinned = PinnedPartyReport {
                 name,
                 pins,
                 build_id: Some(met.runs_as.build.to_string()),

@@ -29,12 +29,12 @@ use super::ci::{self, CiReader};
 use super::observe::{Observer, Seen};
 use super::setup::{Setup, SetupEnd, Setups};
 use super::{Attest, CommandEnd, Hosts, Run, failed, findings, lacks, receipt};
-use crate::checkout::history::History;
-use crate::checkout::kept::{Entries, KeptFiles};
+use crate::checkout::history::HistoryCache;
+use crate::checkout::kept::{CheckoutEntries, KeptFiles};
 use crate::checkout::lfs::LfsFiles;
 use crate::checkout::{self, source, tags};
 use crate::checks::cause::{SETUP_CUT_OFF, setup_outage};
-use crate::clone::Remote;
+use crate::clone::GatedRemote;
 use crate::environment::together;
 use crate::failure::{Culprit, Failure};
 use crate::git::{Git, ObjectFormat, ObjectId};
@@ -167,7 +167,7 @@ impl Ran {
 pub(crate) struct Workspace<'a> {
     sandbox: &'a dyn Sandbox,
     attest: &'a Attest,
-    remote: Remote,
+    remote: GatedRemote,
     git: Git,
     commit: (ObjectId, ObjectFormat),
     /// Why the commit could not be fetched, although the repository answers. `None` if the fetch has succeeded.
@@ -232,12 +232,12 @@ impl<'a> Workspace<'a> {
         let name = attest.repository.clone().ok_or_else(|| Failure::usage("the repository has no name"))?;
         let (id, format) = source::commit(&attest.commit, &attest.repo, &Reporter::default())?;
         let folder = tempfile::tempdir_in(sandbox.folder()).map_err(|error| failed("make a folder", &error))?;
-        let unfetched = checkout::fetched(
+        let unfetched = checkout::clone_commit(
             folder.path(),
             &attest.repo,
             &id,
             format,
-            Some(&History::of(sandbox.folder(), &attest.repo, format).linked(has_overlay)),
+            Some(&HistoryCache::of(sandbox.folder(), &attest.repo, format).linked(has_overlay)),
             &Reporter::default(),
         )
         .err();
@@ -251,7 +251,7 @@ impl<'a> Workspace<'a> {
         Ok(Workspace {
             sandbox,
             attest,
-            remote: Remote { name, address: attest.repo.clone() },
+            remote: GatedRemote { name, address: attest.repo.clone() },
             git: Git::in_folder(&folder.path().join("tree")),
             commit: (id, format),
             unfetched: unfetched.map(|it| it.text),
@@ -387,7 +387,7 @@ impl<'a> Workspace<'a> {
     /// For a release, git's attributes are applied and LFS files are downloaded. That holds for its build and for its
     /// release gates, so that both see the same files.
     async fn check_out(&self, id: &ObjectId, landed: Option<&Bytes>) -> Result<Option<String>, Failure> {
-        let entries = Entries::parse(&self.list_bytes(&["ls-tree", "-r", "-z", "-l", &id.to_string()]).await?)?;
+        let entries = CheckoutEntries::parse(&self.list_bytes(&["ls-tree", "-r", "-z", "-l", &id.to_string()]).await?)?;
         if let Some(reason) = lacks(&self.git, id, landed) {
             return Err(Failure::usage(reason));
         }

@@ -18,7 +18,7 @@ use redlatch_proto::v1::support_request::Support;
 use redlatch_types::{Bytes, Canonical, Digest, Name, Scope};
 use tokio::io::AsyncWriteExt;
 
-use crate::client::{Client, Signer};
+use crate::client::{Client, SubjectSigner};
 use crate::git::{Git, ObjectId, read_at_most};
 
 /// Time limit for each call of git, and for the leader's answer. The request waits meanwhile.
@@ -56,14 +56,14 @@ struct Sent {
 impl PackSender {
     /// Sends a pack, unless the same contents were just sent or sending is paused. Waits for the leader's answer, so
     /// that the pack reaches the verifiers before the ballot.
-    pub(super) async fn send(&self, client: &Client, signer: &Signer, git: &Git, contents: PackContents) {
+    pub(super) async fn send(&self, client: &Client, signer: &SubjectSigner, git: &Git, contents: PackContents) {
         if !self.is_due(&contents) {
             return;
         }
         let (statement, pack) = make(git, &contents, TIMEOUT).await;
         // The statement does not depend on the organism's rules, so its epoch is always 0.
         let scope = Scope { organism_id: client.rosters().origin().organism, organism_epoch: 0 };
-        let pack = v1::CandidatePack { statement: signer.seal(scope, &statement).to_canonical(), ..pack };
+        let pack = v1::CandidatePack { statement: signer.sign(scope, &statement).to_canonical(), ..pack };
         let answer = client.nodes.support(Support::Pack(pack), TIMEOUT).await;
         let mut sent = self.sent();
         // Do not pause for the first failure after a success. One late answer does not mean an outage.

@@ -12,10 +12,10 @@ use redlatch_types::{Bytes, Digest, Name};
 use tempfile::TempDir;
 
 use super::{Assignment, bytes, through_outage};
-use crate::checkout::history::History;
+use crate::checkout::history::HistoryCache;
 use crate::checkout::lfs::{LfsError, LfsFiles};
 use crate::checkout::{self, tags};
-use crate::clone::Remote;
+use crate::clone::GatedRemote;
 use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
 use crate::progress::Reporter;
@@ -29,7 +29,7 @@ const DIFF_TIMEOUT: Duration = Duration::from_secs(60);
 /// A new clone. The name of its folder begins with the id of the run or panel, and dropping it removes the folder.
 pub struct Checkout<'a> {
     assignment: &'a Assignment,
-    pub(super) remote: Remote,
+    pub(super) remote: GatedRemote,
     git: Git,
     base: ObjectId,
     format: ObjectFormat,
@@ -60,16 +60,16 @@ impl<'a> Checkout<'a> {
         let (base, format) = object_id(commit)?;
         let folder =
             TempDir::with_prefix_in(assignment.id.to_string(), parent).map_err(FileError::io("write", parent))?;
-        let history = History::of(parent, &remote.address, format);
+        let history = HistoryCache::of(parent, &remote.address, format);
         let git =
-            checkout::fetched(folder.path(), &remote.address, &base, format, Some(&history), &Reporter::default())?;
+            checkout::clone_commit(folder.path(), &remote.address, &base, format, Some(&history), &Reporter::default())?;
         Ok(Checkout { assignment, remote, git, base, format, _folder: folder })
     }
 
     /// Adds what `git clone` would provide: the files with their attributes, the content of Git LFS, and tags.
     pub(super) fn with_files(self) -> Result<Checkout<'a>, Failure> {
         let git = &self.git;
-        let Remote { name, address } = &self.remote;
+        let GatedRemote { name, address } = &self.remote;
         let protection = self.assignment.rules.constitution.protection_of(name);
         tags::add(git, address, &self.base, |it| protection.covers(it))?;
         checkout::check_out(git, &self.base, self.format)?;

@@ -15,7 +15,7 @@ use redlatch_types::records::{
 use redlatch_types::{Bytes, Digest, EventId};
 
 use super::{Examined, ProvenJob, RecentResults, coverage};
-use crate::answer::{Reason, ReasonCause};
+use crate::answer::{PredictionReason, ReasonCause};
 use crate::checks::cause::{BASE_FAILS, has_finding, likely_cause, setup_outage};
 use crate::checks::log_end;
 use crate::failure::Failure;
@@ -52,7 +52,7 @@ pub struct DryRunEnd {
     /// What the run has shown.
     pub findings: Vec<String>,
     /// Why the commit would not land alone.
-    pub reasons: Vec<Reason>,
+    pub reasons: Vec<PredictionReason>,
     /// The output of the check. Empty unless the check has failed.
     pub log: String,
 }
@@ -92,7 +92,7 @@ impl DryRun<'_> {
             findings.push(format!("the setup may reach only {}", as_typed(&workspace.terms.setup_hosts).join(", ")));
         }
         if !ran.has_passed() {
-            let reasons = vec![Reason::naming(ReasonCause::CheckFailed, failure_text(&ran), &[])];
+            let reasons = vec![PredictionReason::naming(ReasonCause::CheckFailed, failure_text(&ran), &[])];
             return Ok(DryRunEnd { findings, reasons, log: String::from_utf8_lossy(&ran.log).into_owned() });
         }
         if ran.seen.report.as_ref().is_ok_and(|it| it.count(TestOutcome::Passed) == 0) {
@@ -103,7 +103,7 @@ impl DryRun<'_> {
             let untested = Box::pin(self.untested_after_a_trial(&workspace, &ran.seen)).await?;
             reasons.extend(untested.map(|it| (ReasonCause::Untested, it)));
         }
-        let reasons = reasons.into_iter().map(|(cause, text)| Reason::naming(cause, text, &paths));
+        let reasons = reasons.into_iter().map(|(cause, text)| PredictionReason::naming(cause, text, &paths));
         Ok(DryRunEnd { findings, reasons: reasons.collect(), log: String::new() })
     }
 
@@ -187,9 +187,9 @@ fn failure_text(ran: &Ran) -> String {
     }
 }
 
-impl Reason {
+impl PredictionReason {
     /// A reason with the longest of the `changed` paths that its text names.
-    fn naming(cause: ReasonCause, text: String, changed: &[String]) -> Reason {
+    fn naming(cause: ReasonCause, text: String, changed: &[String]) -> PredictionReason {
         let is_named = |path: &&String| {
             let mut places = text.match_indices(path.as_str());
             places.any(|(at, _)| {
@@ -198,7 +198,7 @@ impl Reason {
             })
         };
         let path = changed.iter().filter(is_named).max_by_key(|it| it.len()).cloned();
-        Reason { cause, text, path }
+        PredictionReason { cause, text, path }
     }
 }
 
@@ -209,7 +209,7 @@ mod tests {
     #[test]
     fn a_reason_has_the_changed_path_that_it_names_as_a_whole_word() {
         let changed = ["a", "shop.py", "test shop.py", "tests/shop.py"].map(str::to_owned);
-        let path = |text: &str| Reason::naming(ReasonCause::TestChanged, text.to_owned(), &changed).path;
+        let path = |text: &str| PredictionReason::naming(ReasonCause::TestChanged, text.to_owned(), &changed).path;
         assert_eq!(path("tests/shop.py removes test_a of line 8").as_deref(), Some("tests/shop.py"));
         assert_eq!(path("test shop.py is removed").as_deref(), Some("test shop.py"));
         assert_eq!(path("no longer runs: test_a in workshop.py"), None);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::checkout::{self, history::History};
+use crate::checkout::{self, history::HistoryCache};
 use crate::clone::default_branch;
 use crate::environment::blocking;
 use crate::failure::{Failure, failed};
@@ -23,8 +23,8 @@ pub fn fetch_history(sandbox: &dyn Sandbox, address: &str) -> Result<(), Failure
     let head = head.and_then(|(_, id)| ObjectId::of_bytes(&id));
     let (id, format) = head.ok_or_else(|| Failure::usage("the repository has no default branch yet"))?;
     let work = tempfile::tempdir_in(sandbox.folder()).map_err(|error| failed("make a folder", &error))?;
-    let history = History::of(sandbox.folder(), address, format);
-    checkout::fetched(work.path(), address, &id, format, Some(&history), &Reporter::default())?;
+    let history = HistoryCache::of(sandbox.folder(), address, format);
+    checkout::clone_commit(work.path(), address, &id, format, Some(&history), &Reporter::default())?;
     blocking(|| drop(work));
     Ok(())
 }

@@ -62,7 +62,7 @@ impl Measurer {
                 return Ok(false);
             }
         }
-        self.leaves_read += client.count(&mut self.ledger).await?;
+        self.leaves_read += client.update_ledger(&mut self.ledger).await?;
         Ok(self.is_listed_in(self.ledger.state.authority.evidence_rule()))
     }
 

@@ -25,7 +25,7 @@ use redlatch_types::{MissionNumber, Name, Refusal};
 use super::review::{DOCUMENT_BYTES_MAX, document};
 use super::{Material, RETRY_PAUSE};
 use crate::checks::{log_end, read_log};
-use crate::client::{Client, Signer};
+use crate::client::{Client, SubjectSigner};
 use crate::failure::Failure;
 use crate::git::Git;
 use crate::landed::not_landed;
@@ -49,7 +49,7 @@ pub struct ProvenRelease {
     address: String,
     protection: RefProtection,
     client: Client,
-    signer: Signer,
+    signer: SubjectSigner,
 }
 
 impl Client {
@@ -71,7 +71,7 @@ impl Client {
         let unconfirmed = || unproven("that persons have confirmed the release");
         let opened = facts.events.iter().find(|it| it.change == MissionChange::Opened);
         let key = IndexKey::Mission(mission, opened.ok_or_else(unconfirmed)?.head);
-        match client.proven(At::IndexKey(key.to_bytes())).await?.0 {
+        match client.proven_event(At::IndexKey(key.to_bytes())).await?.0 {
             Event::Mission(it) if it.mission == mission && it.change == MissionChange::Opened => Ok(ProvenRelease {
                 address: client.address_for_service(&rules, &manifest.terms.branch.repository)?,
                 protection: rules.constitution.protection_of(&manifest.terms.branch.repository),
@@ -197,7 +197,7 @@ impl ProvenRelease {
     async fn passed_gate(&self, gate: &Name) -> Result<Remark, Failure> {
         let client = self.client.for_call().await?;
         let key = IndexKey::ReleaseGate(self.mission, gate.clone());
-        if let Event::Evidence(act, origin) = client.proven(At::IndexKey(key.to_bytes())).await?.0
+        if let Event::Evidence(act, origin) = client.proven_event(At::IndexKey(key.to_bytes())).await?.0
             && let EvidenceAct::Gate(_, receipt) = *act
             && receipt.gate_id == *gate
             && receipt.check(&self.manifest.digest()).is_ok()

@@ -16,7 +16,7 @@ use redlatch_types::records::{AuthorityVariant, Intent, RefProtection};
 use redlatch_types::{Bytes, Digest, IntentDigest, SubjectId};
 use tempfile::TempDir;
 
-use crate::checkout::history::History;
+use crate::checkout::history::HistoryCache;
 use crate::checkout::{self, tags};
 use crate::client::Client;
 use crate::failure::Failure;
@@ -60,8 +60,8 @@ impl Material {
         let (id, format) = object_id(commit)?;
         let reporter = Reporter::default();
         let folder = tempfile::tempdir_in(parent).map_err(FileError::io("write", parent))?;
-        let history = History::of(parent, address, format);
-        let git = checkout::fetched(folder.path(), address, &id, format, Some(&history), &reporter)?;
+        let history = HistoryCache::of(parent, address, format);
+        let git = checkout::clone_commit(folder.path(), address, &id, format, Some(&history), &reporter)?;
         if !base.0.is_empty() {
             let (base, _) = object_id(base)?;
             checkout::fetch_beside(&git, &id, address, &base)?;
@@ -174,7 +174,7 @@ impl ProvenLanding {
         }
         let prove = move |key: IndexKey| {
             Box::pin(async move {
-                let (event, _) = self.client.for_call().await?.proven(At::IndexKey(key.to_bytes())).await?;
+                let (event, _) = self.client.for_call().await?.proven_event(At::IndexKey(key.to_bytes())).await?;
                 if IndexKey::of(&event).contains(&key) { Ok(()) } else { Err(unproven("the decision")) }
             })
         };

@@ -45,12 +45,12 @@ pub(super) async fn check(client: &Client, place: &Name, repo: &str, commit: &st
     })?;
     let work = tempfile::tempdir().map_err(GitError::Start)?;
     let (id, format) = source::commit(commit, repo, &Reporter::default())?;
-    checkout::fetched(work.path(), repo, &id, format, None, &Reporter::default())?;
+    checkout::clone_commit(work.path(), repo, &id, format, None, &Reporter::default())?;
     objection(work.path(), commit, &address, &protection)?.map_or(Ok(()), Err)
 }
 
 /// Returns the reason why a commit does not belong to the repository at `address`, or `None` if there is no objection.
-/// `work` is the folder in which [`checkout::fetched`] has made a clone.
+/// `work` is the folder in which [`checkout::clone_commit`] has made a clone.
 ///
 /// A repository without a protected branch has no history yet, so any commit is accepted: it may be the first one.
 pub(super) fn objection(
@@ -155,7 +155,7 @@ mod tests {
         let refusal = |commit: &str| {
             let (work, reporter) = (tempfile::tempdir().expect("a folder"), Reporter::default());
             let (id, format) = source::commit(commit, &address, &reporter).expect("an id");
-            checkout::fetched(work.path(), &address, &id, format, None, &reporter).expect("fetched");
+            checkout::clone_commit(work.path(), &address, &id, format, None, &reporter).expect("fetched");
             objection(work.path(), commit, &address, &protection).expect("git runs").and_then(|it| it.refusal)
         };
         let foreign = commit("refs/heads/free", None);

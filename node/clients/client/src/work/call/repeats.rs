@@ -7,9 +7,9 @@ use redlatch_types::records::{CallPayload, GuardedCall, Intent, RepeatRule};
 use redlatch_types::{EventId, IntentDigest, Refusal, SubjectId};
 
 use super::{called, current_report, finish};
-use crate::answer::{Called, IntentReport};
+use crate::answer::{CallOutcomeView, IntentReport};
 use crate::client::Client;
-use crate::failure::{Failure, Unsuccessful, refused};
+use crate::failure::{Failure, FailureWithAnswer, refused};
 use crate::intent::frozen::fetch_intent;
 
 /// Handles a call, `asked`, that the journal has refused as a repeat. Returns the intent and event id of the earlier
@@ -19,11 +19,11 @@ pub(super) async fn own_open_call(
     client: &Client,
     caller: &SubjectId,
     asked: &CallPayload,
-) -> Result<(IntentDigest, EventId), Unsuccessful<Called>> {
+) -> Result<(IntentDigest, EventId), FailureWithAnswer<CallOutcomeView>> {
     // If the earlier call cannot be found, return the plain refusal.
     let (digest, intent, report) = earlier(client, asked).await.ok_or_else(|| refused(Refusal::RepeatedCall))?;
     let mut answer = Some(called(&report));
-    let is_open = answer.as_ref().is_some_and(Called::is_open);
+    let is_open = answer.as_ref().is_some_and(CallOutcomeView::is_open);
     let plain = |call: &GuardedCall| call.with_repeats(&RepeatRule::Unstated, false);
     let is_exact = intent.payload.call().is_some_and(|it| plain(&it.call) == plain(&asked.call));
     if is_open && is_exact && intent.proposer_subject_id == *caller {
@@ -43,7 +43,7 @@ pub(super) async fn own_open_call(
     }
     let code = Refusal::RepeatedCall.code();
     let text = format!("refused: {code}: the same call {stage}, as intent {digest} of {}", intent.proposer_subject_id);
-    Err(Unsuccessful {
+    Err(FailureWithAnswer {
         failure: Failure::of_refusal(Refusal::RepeatedCall, text).hint(hint),
         answer: answer.map(Box::new),
     })

@@ -8,7 +8,7 @@ use redlatch_types::records::{GitRef, OutcomeKind};
 use redlatch_types::{Bytes, IntentDigest};
 
 use super::plan::Plan;
-use crate::answer::{Decimal, Landed, Location};
+use crate::answer::{Decimal, LandedCommit, Location};
 use crate::audit::RECEIPTS;
 use crate::clone::{self, without_login};
 use crate::escape::shell_word;
@@ -77,7 +77,7 @@ fn project(url: &str) -> String {
 /// How an attempt has ended that has not failed.
 pub(super) enum Ending {
     /// The answer, and the failure that the gate reports after the push.
-    Committed(Box<Landed>, Option<Failure>),
+    Committed(Box<LandedCommit>, Option<Failure>),
     /// The gate's service has stopped before the first intent, and the request is withdrawn.
     ServiceStopped,
 }
@@ -101,7 +101,7 @@ pub(super) fn committed(plan: &Plan<'_>, moved: RefMove<'_>, addresses: &Address
     let reference = plan.land.resource.reference.as_str();
     let proven_leaf = plan.carrier.as_ref().map(|_| commit_leaf.position);
 
-    let answer = Landed {
+    let answer = LandedCommit {
         intent,
         transaction: commit_leaf.transaction.to_string(),
         marker: commit_leaf.marker.0.into(),

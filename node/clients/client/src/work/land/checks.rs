@@ -22,8 +22,8 @@ use super::COMMAND_TTL_MS;
 use super::evidence::Evidence;
 use super::plan::{Caller, Plan};
 use crate::checks::cause::{BASE_FAILS, ENDED_EARLY, FLAKY, has_finding, likely_cause, setup_outage};
-use crate::checks::{later_pass, log_end, read_log, reasons_for_persons, receipt_in, running_time};
-use crate::client::request::Request;
+use crate::checks::{later_pass_hint, log_end, read_log, reasons_for_persons, receipt_in, running_time};
+use crate::client::request::RequestIdentity;
 use crate::failure::{Failure, FailureCause, refused};
 use crate::intent::cause::Cause;
 use crate::progress::Progress;
@@ -248,7 +248,7 @@ impl<'a> Collector<'a> {
     }
 
     async fn request(&self, check: &CheckRequest) -> Result<(), Failure> {
-        let request = Request::unrepeatable();
+        let request = RequestIdentity::unrepeatable();
         let command = |stamp: &_| self.caller.signer.request_check(stamp, &request, check);
         let submitted = self.caller.client.submit_stamped(&self.caller.signer, &request, COMMAND_TTL_MS, command);
         submitted.await?.accepted().map(drop).map_err(refused_request)
@@ -385,7 +385,7 @@ impl<'a> Collector<'a> {
                 "the runner is at fault, so let persons decide: redlatch land --waive {}; the whole log: redlatch check log {log}",
                 receipt.gate_id
             ),
-            _ => format!("{advice}{}; the whole log: redlatch check log {log}", later_pass(receipt)),
+            _ => format!("{advice}{}; the whole log: redlatch check log {log}", later_pass_hint(receipt)),
         })
     }
 }
@@ -444,14 +444,14 @@ fn refused_request(refusal: Refusal) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::answer::Failed;
+    use crate::answer::FailureAnswer;
 
     #[test]
     fn a_failed_check_is_check_missing_only_in_the_json_code() {
         let failure = check_failed(&"test".parse().expect("a name"), "on runner after 2 s");
         assert_eq!(failure.to_string(), "error: refused: check test has failed on runner after 2 s");
         assert_eq!(failure.cause, Some(FailureCause::CheckFailed));
-        let error = Failed::from(&failure).error;
+        let error = FailureAnswer::from(&failure).error;
         assert_eq!((error.code.as_str(), error.exit_code), ("check_missing", 3));
     }
 }

@@ -19,7 +19,7 @@ use super::plan::{Caller, Plan};
 use super::send::{announce_new_ref, push_candidate, send_candidate};
 use super::{branch, relayed};
 use crate::client::Client;
-use crate::client::request::Request;
+use crate::client::request::RequestIdentity;
 use crate::failure::Failure;
 use crate::progress::Progress;
 use decision::Proposer;
@@ -33,7 +33,7 @@ const REPORT_WAIT: Duration = Duration::from_secs(10);
 pub(super) enum Start {
     /// With a new intent, on this version of the branch in the journal. If the version changes before COMMIT, the
     /// landing is refused.
-    Freeze(Request, u64),
+    Freeze(RequestIdentity, u64),
     /// With the intent of an earlier command, which the caller has named.
     Resume(IntentDigest),
     /// With an open intent for the same landing, which the command with this event id has frozen.

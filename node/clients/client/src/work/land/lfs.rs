@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use redlatch_base::exit::ExitCode;
 
 use super::plan::Plan;
-use crate::checkout::lfs::{Pointer, next_blob};
+use crate::checkout::lfs::{LfsPointer, next_blob};
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::git::{Git, GitError};
@@ -145,7 +145,7 @@ fn blobs_among(git: &Git, objects: &[u8]) -> Result<Vec<u8>, GitError> {
 fn ids_in(mut blobs: &[u8]) -> Option<BTreeSet<String>> {
     let mut ids = BTreeSet::new();
     while !blobs.is_empty() {
-        ids.extend(Pointer::parse(next_blob(&mut blobs)?).map(|it| it.id.to_string()));
+        ids.extend(LfsPointer::parse(next_blob(&mut blobs)?).map(|it| it.id.to_string()));
     }
     Some(ids)
 }

@@ -13,8 +13,8 @@ use redlatch_types::{Digest, IntentDigest, Name, SubjectId};
 
 use super::Land;
 use super::evidence::Evidence;
-use crate::client::request::Request;
-use crate::client::{Client, Signer};
+use crate::client::request::RequestIdentity;
+use crate::client::{Client, SubjectSigner};
 use crate::failure::Failure;
 use crate::git::{Git, ObjectFormat, ObjectId};
 use crate::in_force::InForce;
@@ -22,7 +22,7 @@ use crate::in_force::InForce;
 /// The subject that lands, with its client and the rules in force.
 pub(super) struct Caller {
     pub(super) client: Client,
-    pub(super) signer: Signer,
+    pub(super) signer: SubjectSigner,
     pub(super) rules: InForce,
 }
 
@@ -109,7 +109,7 @@ impl Plan<'_> {
 #[derive(Clone, Copy)]
 pub(super) enum Origin {
     /// The journal does not have the command yet. `store_version` is the journal's version of the branch.
-    New { command: Request, store_version: u64 },
+    New { command: RequestIdentity, store_version: u64 },
     /// The earlier command has frozen this intent.
     Intent(IntentDigest),
     /// The earlier command has queued this landing request.

@@ -18,7 +18,7 @@ use super::plan::{Caller, Plan};
 use super::send::{announce_new_ref, send_candidate};
 use super::{COMMAND_TTL_MS, REVIEW_TIME, branch, checks, rebase};
 use crate::client::Client;
-use crate::client::request::Request;
+use crate::client::request::RequestIdentity;
 use crate::failure::{Failure, refused, unexpected_answer};
 use crate::git::ObjectId;
 use crate::in_force::InForce;
@@ -35,7 +35,7 @@ pub(super) const CARRIER_WAIT: Duration = Duration::from_secs(5);
 /// Where a queued landing starts.
 pub(super) enum Start {
     /// With a new request for this gate.
-    Submit(Request, SubjectId),
+    Submit(RequestIdentity, SubjectId),
     /// With the request of an earlier command.
     Resume(Digest),
 }

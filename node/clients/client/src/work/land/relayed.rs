@@ -17,7 +17,7 @@ use redlatch_types::{Bytes, Canonical, Refusal, TransactionId};
 use super::plan::Plan;
 use super::rebase;
 use crate::client::Client;
-use crate::clone::Remote;
+use crate::clone::GatedRemote;
 use crate::failure::{Failure, refused};
 use crate::git::{Git, GitError, ObjectId};
 use crate::in_force::InForce;
@@ -41,7 +41,7 @@ const TROUBLE_INTERVAL: Duration = Duration::from_secs(5);
 /// [`Failure`] if the forge has no such request, or if it conflicts with the branch.
 pub(super) fn candidate(
     git: &Git,
-    remote: &Remote,
+    remote: &GatedRemote,
     in_force: &InForce,
     number: u64,
     branch: &Text,

@@ -10,7 +10,7 @@ use redlatch_types::{Canonical, IntentDigest};
 use super::target::no_source;
 use super::{Land, rebase};
 use crate::client::Client;
-use crate::clone::Remote;
+use crate::clone::GatedRemote;
 use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
 use crate::intent::request_end::already_contained;
@@ -47,7 +47,7 @@ impl Client {
         let git = Git::in_folder(&request.source).with_lazy_fetch();
         git.named_commit("HEAD").map_err(no_source)?;
         let repository = Some(&landing.resource.repository);
-        let remote = Remote::find(client, (&signer, &in_force), &git, repository, &request.repo)?;
+        let remote = GatedRemote::find(client, &signer, &in_force, &git, repository, &request.repo)?;
         let not_on_branch = || {
             Failure::usage(format!("{reference} does not have the commit of intent {intent}"))
                 .hint("redlatch red show names the landings whose rollback has failed")

@@ -7,7 +7,7 @@ use redlatch_gate::push::EVIDENCE;
 use super::plan::{Caller, Plan};
 use super::{branch, lfs};
 use crate::client::Client;
-use crate::clone::Remote;
+use crate::clone::GatedRemote;
 use crate::environment::together;
 use crate::failure::Failure;
 use crate::progress::Progress;
@@ -48,7 +48,7 @@ pub(super) fn send_candidate(caller: &Caller, plan: &Plan<'_>, is_new: bool) -> 
 
 /// Pushes the candidate and its evidence to the gate, signed by this subject. Returns the candidate's ref.
 pub(super) fn push_candidate(plan: &Plan<'_>, seal: Seal<'_>) -> Result<String, Failure> {
-    let remote = Remote { name: plan.land.resource.repository.clone(), address: plan.remote.to_owned() };
+    let remote = GatedRemote { name: plan.land.resource.repository.clone(), address: plan.remote.to_owned() };
     let mut refs = vec![Stored::candidate(&plan.commit)];
     for evidence in &plan.evidence {
         refs.push(Stored::blob(&plan.git, EVIDENCE, &evidence.bytes)?);

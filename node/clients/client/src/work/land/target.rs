@@ -14,7 +14,7 @@ use super::retries::AttemptOptions;
 use super::route::{self, AllowedRoutes};
 use super::{Land, branch, evidence, rebase, relayed, resume};
 use crate::client::TIME_LIMIT_MAX;
-use crate::clone::{self, Remote};
+use crate::clone::{self, GatedRemote};
 use crate::environment::together;
 use crate::failure::Failure;
 use crate::git::{Git, GitError, ObjectFormat, ObjectId};
@@ -29,7 +29,7 @@ pub(super) struct Target<'a> {
     git: Git,
     format: ObjectFormat,
     was_shallow: bool,
-    remote: Remote,
+    remote: GatedRemote,
     branch: GitRef,
     /// The head of the branch, if the caller named no branch and `git ls-remote` listed the head during the search.
     listed_head: Option<Vec<u8>>,
@@ -59,7 +59,7 @@ impl<'a> Target<'a> {
         let git = Git::in_folder(&arguments.source).with_lazy_fetch();
         let find_branch = || -> Result<_, Failure> {
             let (remote, mut own) = together(
-                || Remote::find(client, (signer, rules), &git, arguments.repository.as_ref(), &arguments.repo),
+                || GatedRemote::find(client, signer, rules, &git, arguments.repository.as_ref(), &arguments.repo),
                 || if arguments.reference.is_empty() { clone::own_refs(&git) } else { Vec::new() },
             );
             let remote = remote?;
@@ -69,7 +69,7 @@ impl<'a> Target<'a> {
             let protection = rules.constitution.protection_of(&remote.name);
             // Use a ref of the current branch only if it is protected, and never for a pull request.
             own.retain(|it| arguments.pull_request.is_none() && protection.covers(it));
-            let (reference, listed_head) = clone::branch_or_default(&git, &remote.address, own)?;
+            let clone::RemoteBranch { name: reference, tip: listed_head } = clone::branch_or_default(&git, &remote.address, own)?;
             Ok((remote, reference, listed_head))
         };
         let lands_head = arguments.commit == "HEAD" && arguments.pull_request.is_none() && arguments.intent.is_none();

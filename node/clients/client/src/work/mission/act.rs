@@ -10,7 +10,7 @@ use redlatch_types::records::BranchKind;
 use redlatch_types::{MissionNumber, Name, SubjectId};
 
 use super::brief::ContractOptions;
-use crate::client::request::Content;
+use crate::client::request::RequestContent;
 
 /// An act of the mission's agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,8 +108,8 @@ impl Act {
 
     /// The command and arguments of the act. Their digest shows whether a repeat with the same event id asks for the
     /// same thing. `unless` leaves out a value that equals its last argument, the default.
-    pub fn content(&self, mission: MissionNumber) -> Content {
-        let of = |command| Content::of(command).text("mission", mission.id());
+    pub fn content(&self, mission: MissionNumber) -> RequestContent {
+        let of = |command| RequestContent::of(command).text("mission", mission.id());
         match self {
             Act::Claim(it) => of("mission claim")
                 .texts("commit", &it.commit)

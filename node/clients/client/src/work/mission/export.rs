@@ -21,8 +21,8 @@ use super::Attempt;
 use super::facts::{brief_in, fetch_ended, fetch_live, fetch_received};
 use super::show::report;
 use crate::answer::{self, ExportedMissions, MissionReport};
-use crate::client::request::Request;
-use crate::client::{Client, Signer};
+use crate::client::request::RequestIdentity;
+use crate::client::{Client, SubjectSigner};
 use crate::failure::{Failure, refused, unexpected_answer};
 use folder::RecordFolder;
 
@@ -65,9 +65,9 @@ async fn fetch_record(client: &Client, end_number: u64) -> Result<MissionReport,
 
 /// Tells the journal that this many missions have a record, unless the journal's count is already as high. Only an
 /// operator may raise the count. Returns the journal's count afterwards.
-async fn confirm(client: &Client, signer: Signer, records: u64) -> Result<u64, Failure> {
+async fn confirm(client: &Client, signer: SubjectSigner, records: u64) -> Result<u64, Failure> {
     let is_operator = signer.subject.actor_kind == ActorKind::Operator;
-    let attempt = Attempt { client, signer, request: Request::unrepeatable(), first: None };
+    let attempt = Attempt { client, signer, request: RequestIdentity::unrepeatable(), first: None };
     loop {
         let recorded = fetch_live(client, None).await?.recorded;
         if recorded >= records {

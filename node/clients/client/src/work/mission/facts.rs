@@ -346,7 +346,7 @@ pub(crate) async fn fetch_proven(
     head: u64,
 ) -> Result<MissionEventRecord, Failure> {
     let at = At::IndexKey(IndexKey::Mission(number, head).to_bytes());
-    of_mission(client.proven(at).await?.0, number, head)
+    of_mission(client.proven_event(at).await?.0, number, head)
 }
 
 /// The notes that a mission has received from an earlier mission, in the form `m7: notes`. For a live mission, `state`
@@ -425,7 +425,7 @@ pub(super) async fn fetch_events_after(
 /// [`Failure`] if no node proves them.
 pub(super) async fn fetch_ended(client: &Client, end_number: u64) -> Result<Vec<MissionEventRecord>, Failure> {
     let at = |key: IndexKey| At::IndexKey(key.to_bytes());
-    let (last, _) = client.proven(at(IndexKey::MissionEnd(end_number))).await?;
+    let (last, _) = client.proven_event(at(IndexKey::MissionEnd(end_number))).await?;
     let last = match last {
         Event::Mission(event) if ends_as(&event, end_number) => *event,
         other => return Err(unexpected_leaf(&other)),
@@ -438,7 +438,7 @@ pub(super) async fn fetch_ended(client: &Client, end_number: u64) -> Result<Vec<
             join_all(keys.map(|key| client.nodes.receipt(at(key), time_left))).await
         });
         for (receipt, head) in receipts.await.into_iter().zip(heads) {
-            let (event, _) = client.verified(&receipt?)?;
+            let (event, _) = client.verify_receipt(&receipt?)?;
             events.push(of_mission(event, last.mission, head)?);
         }
     }

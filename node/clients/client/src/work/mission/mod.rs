@@ -59,9 +59,9 @@ use redlatch_types::{Bytes, Canonical, Digest, EventId, MissionNumber, Name, Ref
 
 use crate::answer::MissionChanged;
 use crate::checkout::source;
-use crate::client::request::{Content, Request};
-use crate::client::{Client, Signer, Stamp};
-use crate::clone::Remote;
+use crate::client::request::{RequestContent, RequestIdentity};
+use crate::client::{Client, SubjectSigner, Stamp};
+use crate::clone::GatedRemote;
 use crate::failure::{Failure, refused, unexpected_answer};
 use crate::git::Git;
 use crate::in_force::InForce;
@@ -96,14 +96,14 @@ pub fn parse_number(text: &str) -> Result<MissionNumber, String> {
 /// One attempt to send an agent's command.
 struct Attempt<'a> {
     client: &'a Client,
-    signer: Signer,
-    request: Request,
+    signer: SubjectSigner,
+    request: RequestIdentity,
     /// The journal's reply to an earlier attempt with the same event id, if there was one.
     first: Option<SubmitOutcome>,
 }
 
 impl<'a> Attempt<'a> {
-    async fn new(client: &'a Client, event_id: Option<EventId>, content: Content) -> Result<Attempt<'a>, Failure> {
+    async fn new(client: &'a Client, event_id: Option<EventId>, content: RequestContent) -> Result<Attempt<'a>, Failure> {
         let (signer, _) = client.signer().await?;
         let digest = content.digest()?;
         let (request, first) = client.request(&signer, event_id, digest).await?;
@@ -113,7 +113,7 @@ impl<'a> Attempt<'a> {
     /// Sends the act that `build` returns for a state time.
     async fn send(
         &self,
-        request: &Request,
+        request: &RequestIdentity,
         mission: MissionNumber,
         head: u64,
         build: impl Fn(u64) -> MissionAct,
@@ -203,7 +203,7 @@ async fn build_act(
     client: &Client,
     mission: MissionNumber,
     act: &Act,
-    signer: &Signer,
+    signer: &SubjectSigner,
 ) -> Result<(MissionAct, u64), Failure> {
     let act = match act {
         Act::Claim(it) => {
@@ -264,7 +264,7 @@ fn requested_branch(
     mission: MissionNumber,
     state: &Mission,
     asked: &Branch,
-    signer: &Signer,
+    signer: &SubjectSigner,
     rules: &InForce,
 ) -> Result<MissionBranch, Failure> {
     if asked.kind.is_of_runs() {
@@ -298,14 +298,14 @@ fn requested_branch(
 
 /// Pushes a claimed commit of the current folder to the gate, from which a runner service fetches it. A failed push is
 /// only reported, because a runner that a person starts by hand can get the commit from elsewhere.
-async fn push_claimed_commit(client: &Client, signer: &Signer, repository: &Name, commit: &str) -> Result<(), Failure> {
+async fn push_claimed_commit(client: &Client, signer: &SubjectSigner, repository: &Name, commit: &str) -> Result<(), Failure> {
     let git = Git::in_folder(Path::new("."));
     let in_force = client.in_force().await?;
     let local = git.format().and_then(|format| Ok((git.resolve(commit, format)?, format)));
     // Push only if the repository has checks or a configured address. Otherwise the clone's remote may have no gate.
     let has_checks = in_force.constitution.checks.iter().any(|it| it.repository == *repository);
     let is_gated = has_checks || client.config().address_of(repository.as_str()).is_some();
-    let remote = Remote::find(client, (signer, &in_force), &git, Some(repository), "");
+    let remote = GatedRemote::find(client, signer, &in_force, &git, Some(repository), "");
     if let (Ok((commit, _)), Ok(remote)) = (local, remote)
         && is_gated
     {

@@ -13,7 +13,7 @@ use super::question::{self, Reading};
 use crate::answer::MissionChanged;
 use crate::client::Client;
 use crate::failure::Failure;
-use crate::govern::approve::Decider;
+use crate::govern::approve::SoftwareApprover;
 
 /// A person's answer about a mission.
 #[derive(Clone, Debug)]
@@ -49,7 +49,7 @@ impl Client {
     ) -> Result<MissionChanged, Failure> {
         let client = &self.for_call().await?;
         let reason = text("--reason", &request.reason)?;
-        let decider = Decider::new(client).await?;
+        let decider = SoftwareApprover::new(client).await?;
         let facts = MissionFacts::fetch(client, request.mission).await?;
         let mut answer = question::unsigned_answer(&facts, request.decision.clone(), reason)?;
         let prompt =

@@ -25,9 +25,9 @@ use super::terms::{self, Defaults, person_of};
 use super::{Attempt, accepted, changed, limits};
 use crate::answer::MissionChanged;
 use crate::client::Client;
-use crate::client::request::Content;
+use crate::client::request::RequestContent;
 use crate::failure::Failure;
-use crate::follow_up::{Answered, FollowUp};
+use crate::follow_up::{WithFollowUp, FollowUp};
 use crate::in_force::InForce;
 use crate::progress::Reporter;
 use crate::unmatched::Definition;
@@ -45,9 +45,9 @@ pub struct New {
 
 impl New {
     /// The command and arguments of the request. A repeat with the same event id must have the same content.
-    pub fn content(&self) -> Content {
+    pub fn content(&self) -> RequestContent {
         let renew = self.renew.map(|it| it.id());
-        Content::of("mission new").files("file", [&self.file]).texts("renew", renew)
+        RequestContent::of("mission new").files("file", [&self.file]).texts("renew", renew)
     }
 }
 
@@ -56,7 +56,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the brief is not valid, if the journal refuses it, or if no node answers.
-    pub async fn propose_mission(&self, request: &New) -> Result<Answered<MissionChanged>, Failure> {
+    pub async fn propose_mission(&self, request: &New) -> Result<WithFollowUp<MissionChanged>, Failure> {
         let client = &self.for_call().await?;
         let answer = propose(client, request).await;
         answer.map_err(|it| client.with_event_id(it))
@@ -70,7 +70,7 @@ impl Client {
         budget: u64,
     ) -> Result<MissionNumber, Failure> {
         let client = &self.with_reporter(Reporter::default()).for_call().await?;
-        let attempt = Attempt::new(client, None, Content::of("release new")).await?;
+        let attempt = Attempt::new(client, None, RequestContent::of("release new")).await?;
         let brief =
             MissionBrief { budget, ..manifest.brief(attempt.signer.subject.subject_id.clone(), deadline_seconds) };
         // A repeated `release new` finds the mission by the release's version, so the hint needs no event id.
@@ -85,21 +85,21 @@ impl Client {
     /// Stores the default readiness record for the mission of a release. `head` is the number of the mission's last
     /// event.
     pub(crate) async fn ready_release(&self, mission: MissionNumber, head: u64) -> Result<(), Failure> {
-        let attempt = Attempt::new(self, None, Content::of("release new")).await?;
+        let attempt = Attempt::new(self, None, RequestContent::of("release new")).await?;
         let readiness = BriefFile::default().readiness()?;
         let submitted = attempt.send(&attempt.request, mission, head, |now| ready(&readiness, now));
         accepted(submitted.await?).map(drop)
     }
 }
 
-async fn propose(client: &Client, arguments: &New) -> Result<Answered<MissionChanged>, Failure> {
+async fn propose(client: &Client, arguments: &New) -> Result<WithFollowUp<MissionChanged>, Failure> {
     let file = brief::read(&arguments.file)?;
     let readiness = file.readiness()?;
     let attempt = Attempt::new(client, arguments.event_id, arguments.content()).await?;
     let rules = client.in_force().await?;
     rules.check_not_held()?;
     let brief = completed(&file, &attempt, arguments.renew, &rules).await?;
-    let answered = |mission, head, result, next| Answered {
+    let answered = |mission, head, result, next| WithFollowUp {
         answer: changed(mission, head, result, Some(attempt.request.event)),
         next: Some(next),
     };
@@ -127,7 +127,7 @@ async fn propose(client: &Client, arguments: &New) -> Result<Answered<MissionCha
     let id = mission.id();
     // Only the mission's agent can store the readiness record, so a proposal for another agent ends here.
     if brief.agent != attempt.signer.subject.subject_id {
-        let next = FollowUp::StoreReadiness(mission, brief.agent.clone());
+        let next = FollowUp::StoreReadiness { mission, agent: brief.agent.clone() };
         return Ok(answered(mission, head, "drafted", next));
     }
     // The second command has an event id of its own, which a repeated call finds again.
@@ -204,7 +204,7 @@ fn after_readiness(client: &Client, brief: &MissionBrief, mission: MissionNumber
     if brief.steps.iter().any(|it| it.phase == StepPhase::Readiness) {
         FollowUp::ProveReadiness(mission)
     } else {
-        FollowUp::Confirm(mission, client.genesis.kind)
+        FollowUp::Confirm { mission, kind: client.genesis.kind }
     }
 }
 

@@ -28,7 +28,7 @@ use super::question::current_branch;
 use super::terms::person_of;
 use super::{hints, measured, runs, waiting};
 use crate::answer::{
-    Decimal, LiveMission, LiveMissions, MissionContract, MissionEvent, MissionReport, MissionTerm, NextStep,
+    Decimal, LiveMission, LiveMissions, MissionContract, MissionEvent, MissionReport, MissionTerm, MissionNextStep,
 };
 use crate::authenticator;
 use crate::client::Client;
@@ -63,7 +63,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the mission is not live, or if no node answers.
-    pub async fn next_step(&self, mission: Option<MissionNumber>) -> Result<NextStep, Failure> {
+    pub async fn next_step(&self, mission: Option<MissionNumber>) -> Result<MissionNextStep, Failure> {
         let client = &self.for_call().await?;
         next(client, mission).await
     }
@@ -118,7 +118,7 @@ pub(super) async fn given_or_current(client: &Client, given: Option<MissionNumbe
     })
 }
 
-async fn next(client: &Client, given: Option<MissionNumber>) -> Result<NextStep, Failure> {
+async fn next(client: &Client, given: Option<MissionNumber>) -> Result<MissionNextStep, Failure> {
     let number = given_or_current(client, given).await?;
     let facts = MissionFacts::fetch(client, number).await?;
     let rules = client.in_force().await?;
@@ -141,10 +141,10 @@ async fn next(client: &Client, given: Option<MissionNumber>) -> Result<NextStep,
 ///
 /// # Errors
 /// [`Failure`] if a text does not have the digest in the state.
-pub fn next_step(facts: &MissionFacts, rules: &InForce) -> Result<NextStep, Failure> {
+pub fn next_step(facts: &MissionFacts, rules: &InForce) -> Result<MissionNextStep, Failure> {
     let contract = facts.contract()?;
     let next = facts.summary.next.as_str();
-    Ok(NextStep {
+    Ok(MissionNextStep {
         mission: facts.number.id().to_string(),
         goal: facts.brief.goal.to_string(),
         next: next.to_owned(),

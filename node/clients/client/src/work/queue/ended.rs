@@ -15,7 +15,7 @@ use redlatch_types::{Canonical, Digest, Refusal};
 
 use super::{describe_end, described};
 use crate::answer::QueueEntry;
-use crate::checks::{later_pass, receipt_in};
+use crate::checks::{later_pass_hint, receipt_in};
 use crate::client::Client;
 use crate::failure::{Failure, FailureCause};
 use crate::intent::cause::NODE_TIMEOUT;
@@ -60,7 +60,7 @@ impl Client {
                 let receipt = end.receipt.as_ref().and_then(|it| receipt_in(&it.to_canonical()));
                 Some(format!(
                     "repair it, commit, and run redlatch land again{}",
-                    receipt.as_ref().map_or("", later_pass)
+                    receipt.as_ref().map_or("", later_pass_hint)
                 ))
             }
             (RequestEnd::Conflict, _) => {

@@ -23,9 +23,9 @@ use serde_json::{Value, json};
 use super::brief::Brief;
 use super::{NewRelease, order, packed};
 use crate::checkout;
-use crate::checkout::lfs::{POINTER_BYTES_LIMIT, Pointer};
+use crate::checkout::lfs::{POINTER_BYTES_LIMIT, LfsPointer};
 use crate::client::Client;
-use crate::clone::{self, Remote};
+use crate::clone::{self, GatedRemote};
 use crate::environment::blocking;
 use crate::escape;
 use crate::failure::Failure;
@@ -73,7 +73,7 @@ pub(super) async fn candidate(
 
     let clone = Git::in_folder(source);
     let repository = Some(&terms.branch.repository);
-    let remote = Remote::find(client, (&signer, &rules), &clone, repository, "")?;
+    let remote = GatedRemote::find(client, &signer, &rules, &clone, repository, "")?;
     let work = tempfile::tempdir().map_err(GitError::Start)?;
     let url = clone::url(&clone, &remote.address);
     // The head is not needed. The call fails if the branch is not protected.
@@ -243,7 +243,7 @@ fn described(path: PathBuf) -> Result<Found, Failure> {
     if bytes == 0 {
         return Err(Failure::usage(format!("the file {name} is empty")));
     }
-    if bytes < POINTER_BYTES_LIMIT && Pointer::parse(&file::read_at_most(&path, bytes)?).is_some() {
+    if bytes < POINTER_BYTES_LIMIT && LfsPointer::parse(&file::read_at_most(&path, bytes)?).is_some() {
         return Err(Failure::usage(format!("the file {name} is a pointer of Git LFS, and not its content"))
             .hint("give it the attribute filter=lfs in the commit; without `build`, run git lfs pull"));
     }

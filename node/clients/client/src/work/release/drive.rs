@@ -16,10 +16,10 @@ use redlatch_types::{Bytes, IntentDigest, MissionNumber, Refusal};
 use super::stage::{Stage, Unpromoted};
 use super::{NewRelease, candidates, record};
 use crate::checks::{CheckedCommit, log_end};
-use crate::client::request::Request;
+use crate::client::request::RequestIdentity;
 use crate::client::{Client, TIME_LIMIT_MAX};
 use crate::failure::{Failure, refused, unexpected_answer};
-use crate::govern::propose::Terms;
+use crate::govern::propose::ProposalOptions;
 use crate::intent;
 use crate::progress::Reporter;
 use crate::work::mission::Act;
@@ -190,7 +190,7 @@ impl Driver<'_> {
         let is_autonomous = proposal.applicable_grant_id.is_some() && rules.epoch.active_mode == Mode::FullAutonomy;
         client.measure_for(&proposal.payload, !is_autonomous).await?;
         let submitted =
-            intent::submit(client, &signer, proposal, &Request::unrepeatable(), Terms::default().ttl).await?;
+            intent::submit(client, &signer, proposal, &RequestIdentity::unrepeatable(), ProposalOptions::default().ttl).await?;
         match submitted.accepted() {
             Ok(Accepted::Frozen(intent)) => Ok(intent),
             Ok(other) => Err(unexpected_answer(&other)),

@@ -85,7 +85,7 @@ impl Client {
         for (position, kind) in record.leaves {
             client.restart_deadline();
             let proof = client.ask(async |left| client.nodes.receipt(At::Position(position), left).await).await?;
-            client.verified(&proof)?;
+            client.verify_receipt(&proof)?;
             proofs.insert(folder.join(RECEIPTS).join(format!("{position}-{kind}.{RECEIPT_ENDING}")), proof);
         }
         let create = |path: &Path| fs::create_dir_all(path).map_err(FileError::io("create", path));

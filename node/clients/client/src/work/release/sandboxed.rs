@@ -67,7 +67,7 @@ impl Client {
             acts.push((key, EvidenceAct::Build(Box::new(first.clone()))));
         }
         for (key, act) in acts {
-            let (event, _) = client.proven(At::IndexKey(key.to_bytes())).await?;
+            let (event, _) = client.proven_event(At::IndexKey(key.to_bytes())).await?;
             if !matches!(event, Event::Evidence(it, _) if *it == act) {
                 return Err(unproven("the order to build, or its first build"));
             }

@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Html, html};
-use redlatch_client::answer::{EventView, Finding, IntentReport};
+use redlatch_client::answer::{EventView, FindingsView, IntentReport};
 use redlatch_client::approve::fetch_intent;
 use redlatch_client::{Client, Failure, describe};
 use redlatch_proto::v1;
@@ -56,7 +56,7 @@ pub(super) struct Standing<'a> {
 struct Opinion<'a> {
     verifier: &'a str,
     verdict: Verdict<'a>,
-    findings: &'a [Finding],
+    findings: &'a [FindingsView],
 }
 
 #[derive(Clone, Copy)]
@@ -411,7 +411,7 @@ fn examined(opinions: &[Opinion<'_>]) -> Html {
 /// each group's verifiers with the rendered findings.
 fn grouped<'a>(
     opinions: impl IntoIterator<Item = &'a Opinion<'a>>,
-    is_chosen: fn(&&Finding) -> bool,
+    is_chosen: fn(&&FindingsView) -> bool,
 ) -> Vec<(Vec<&'a str>, Html)> {
     let mut groups: Vec<(Vec<&str>, Html)> = Vec::new();
     for opinion in opinions {
@@ -440,7 +440,7 @@ mod tests {
     fn says_what_the_verifiers_have_examined_and_whether_that_is_a_review() {
         let shown = |second: &[&str]| {
             let finding =
-                |name: &&str| Finding { evaluator: name.to_string(), verdict: APPROVE.into(), sentences: Vec::new() };
+                |name: &&str| FindingsView { evaluator: name.to_string(), verdict: APPROVE.into(), sentences: Vec::new() };
             let findings = [&["git"][..], second].map(|it| Vec::from_iter(it.iter().map(finding)));
             let opinion = |verifier, findings| Opinion { verifier, verdict: Verdict::Approves, findings };
             examined(&[opinion("v1", &findings[0][..]), opinion("v2", &findings[1][..])]).into_string()
@@ -452,7 +452,7 @@ mod tests {
             let text = shown(second);
             assert!(text.contains(part) && !text.contains("code review"), "{text}");
         }
-        let findings = [Finding { evaluator: "git".into(), verdict: APPROVE.into(), sentences: Vec::new() }];
+        let findings = [FindingsView { evaluator: "git".into(), verdict: APPROVE.into(), sentences: Vec::new() }];
         let text =
             examined(&[Opinion { verifier: "v1", verdict: Verdict::Rejects, findings: &findings }]).into_string();
         assert!(text.contains("Despite the rejection, these parts passed: paths"), "{text}");

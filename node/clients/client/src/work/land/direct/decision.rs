@@ -15,7 +15,7 @@ use redlatch_types::{IntentDigest, MissionNumber, Refusal};
 
 use super::{Start, resume_hint};
 use crate::client::Client;
-use crate::client::request::Request;
+use crate::client::request::RequestIdentity;
 use crate::failure::{Failure, FailureCause, refused, unexpected_answer};
 use crate::git::ObjectId;
 use crate::intent;
@@ -249,7 +249,7 @@ impl<'a> Proposer<'a> {
     }
 
     /// Builds the proposal, and submits it to the journal. Returns the digest of the frozen intent.
-    async fn freeze(&self, request: &Request, store_version: u64) -> Result<IntentDigest, Failure> {
+    async fn freeze(&self, request: &RequestIdentity, store_version: u64) -> Result<IntentDigest, Failure> {
         let Caller { client, signer, rules } = self.caller;
         let plan = self.plan;
         let payload = ActionPayload::Land(plan.land.clone());
