@@ -1,12 +1,8 @@
-//! Admission of a command: decodes its bytes and checks every signature in it. This is the first of the journal's three
-//! pure functions, before `decide` and `evolve`. It is unrelated to the admission of a newcomer.
+//! Decodes a command's bytes and checks every signature in it. This is the first of the journal's three pure functions,
+//! before `decide` and `evolve`.
 //!
-//! Admission reads no state, so any thread may run it and the caller may remember the result.
-//! `decide` checks later, against the state at the command's position, whether a key may sign what
-//! it signed.
-//!
-//! To *open* an envelope means to verify its signature and decode its record. An *assertion* is the signed answer of a
-//! person's passkey.
+//! `admit` reads no state, so any thread may run it and the caller may remember the result. `decide` checks later,
+//! against the state at the command's position, whether a key may sign what it signed.
 
 use redlatch_types::command::{self, RawCommand};
 use redlatch_types::limits::{
@@ -34,19 +30,34 @@ pub enum Command {
     /// Starts the organism.
     Bootstrap(Box<Signed<Genesis>>),
     /// Advances state time, from signed clock readings.
-    Tick(TickNumber, Vec<Signed<ClockReading>>),
+    Tick {
+        /// The number of this tick.
+        number: TickNumber,
+        /// The voters' clocks.
+        readings: Vec<Signed<ClockReading>>,
+    },
     /// Activates a key of the quorum.
     ActivateQuorumKey(Vec<Signed<KeyConfirmation>>),
     /// Freezes an intent.
     FreezeIntent(Box<ClientCommand<ActionProposal>>),
     /// Decides an intent by its quorum and issues the capability.
-    Authorize(Box<Authorization>),
+    Authorize(Box<QuorumAuthorization>),
     /// Spends the capability and prepares the transaction.
-    Prepare(IntentDigest, CapabilityId),
+    Prepare {
+        /// The decided intent.
+        intent: IntentDigest,
+        /// The capability that the decision has issued.
+        capability: CapabilityId,
+    },
     /// Writes the commit marker.
     Commit(TransactionId),
     /// Ends a prepared transaction.
-    Abort(TransactionId, AbortReason),
+    Abort {
+        /// The transaction.
+        transaction: TransactionId,
+        /// Why it can no longer commit.
+        reason: AbortReason,
+    },
     /// Withdraws an intent.
     Withdraw(Box<ClientCommand<Withdrawal>>),
     /// An executor announces that it is about to carry out an effect.
@@ -82,7 +93,12 @@ pub enum Command {
     /// Turns a node that has lost its disk into a learner.
     Rejoin(Signed<Rejoin>),
     /// Records that a test pulse passed the stop path.
-    ProveStopPath(Signed<TestPulse>, Signed<PulseHeard>),
+    ProveStopPath {
+        /// The sentinel's pulse.
+        pulse: Signed<TestPulse>,
+        /// The actuator's confirmation of that pulse.
+        heard: Signed<PulseHeard>,
+    },
     /// Records a verifier's boot, so that a repeated boot number can be detected.
     CountBoot(Signed<BootClaim>),
     /// Moves a joining node to its next step, with the roster that results.
@@ -94,7 +110,7 @@ pub enum Command {
     /// Acts on a mission.
     Mission(Box<ClientCommand<MissionCommand>>),
     /// Proves the current contract of a mission.
-    VerifyMission(Box<MissionReading>),
+    VerifyMission(Box<SignedMissionEvidence>),
     /// Records a person's answer about a mission.
     AnswerMission(Box<SignedMissionAnswer>),
     /// Asks the runners for a named check.
@@ -122,15 +138,15 @@ pub struct ClientCommand<T> {
 
 /// The contents of an `Authorize` command. Every signature in it is checked.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Authorization {
+pub struct QuorumAuthorization {
     /// The intent.
     pub intent_digest: IntentDigest,
     /// The sentinel's GREEN.
     pub green: Signed<SentinelVerdict>,
-    /// The opened votes.
+    /// The revealed votes.
     pub votes: Vec<Signed<VerifierVote>>,
-    /// The list of sealed votes, which fixed the votes before they were opened.
-    pub sheet: SealList,
+    /// The hashes that fixed the votes before they were revealed.
+    pub seal_list: SealList,
     /// The decision, signed with the group key.
     pub decision: Signed<QuorumDecision>,
 }
@@ -159,8 +175,8 @@ pub struct PolicyAuthorization {
     pub receipts: Vec<Signed<GateReceipt>>,
 }
 
-/// An approval with a valid signature of the key that it names. `decide` checks later what the
-/// approval claims, and whether this key may claim it.
+/// A person's approval whose WebAuthn assertion is validly signed by the passkey that it names. `decide` checks later
+/// what the approval claims, and whether this passkey may claim it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct SignedApproval {
     record: HumanApproval,
@@ -222,7 +238,7 @@ impl SignedDecline {
 
 /// A runner's evidence about a mission. Its signature is checked.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct MissionReading {
+pub struct SignedMissionEvidence {
     /// The evidence as it was sent.
     pub record: ContractEvidence,
     /// The statement in it.
@@ -232,9 +248,9 @@ pub struct MissionReading {
 /// What a runner signed.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum RunnerStatement {
-    /// A gate receipt.
+    /// The result of a command.
     Receipt(Box<Signed<GateReceipt>>),
-    /// A readback: the runner's signed statement of what a file, ref or URL contains.
+    /// What the runner has read from a file, ref or URL.
     Readback(Box<Signed<Readback>>),
 }
 
@@ -304,23 +320,23 @@ impl Command {
         &authorization.approvals
     }
 
-    /// Whether the command is positive, which means that it permits something. `decide` passes every positive command
-    /// through `fence()`, which refuses it if a stop covers it.
+    /// Whether the command permits something. `decide` passes every such command through `fence()`, which refuses it if
+    /// a stop covers it.
     pub fn is_positive(&self) -> bool {
         match self {
             Command::ActivateQuorumKey(..)
             | Command::Authorize(..)
             | Command::AuthorizeHuman(..)
             | Command::AuthorizePolicy(..)
-            | Command::Prepare(..)
+            | Command::Prepare { .. }
             | Command::Commit(..)
             | Command::ClaimEffect(..)
             | Command::Activate(..)
             | Command::RaiseFeatureLevel(..) => true,
             Command::Bootstrap(..)
-            | Command::Tick(..)
+            | Command::Tick { .. }
             | Command::FreezeIntent(..)
-            | Command::Abort(..)
+            | Command::Abort { .. }
             | Command::Withdraw(..)
             | Command::ReportOutcome(..)
             | Command::LatchRed(..)
@@ -333,7 +349,7 @@ impl Command {
             | Command::OpenChallenge(..)
             | Command::RootAct(..)
             | Command::Rejoin(..)
-            | Command::ProveStopPath(..)
+            | Command::ProveStopPath { .. }
             | Command::CountBoot(..)
             | Command::AdvanceRoster(..)
             | Command::RecordApproval(..)
@@ -349,7 +365,7 @@ impl Command {
         }
     }
 
-    /// The client's envelope, if a client signed the command. If the command is refused, the audit line
+    /// The client's envelope, if a client signed the command. If the command is refused, the `Refused` event
     /// names this client.
     pub(crate) fn client(&self) -> Option<&Signed<CommandHeader>> {
         match self {
@@ -361,12 +377,12 @@ impl Command {
             Command::Queue(c) => Some(&c.envelope),
             Command::Evidence(c) => Some(&c.envelope),
             Command::Bootstrap(..)
-            | Command::Tick(..)
+            | Command::Tick { .. }
             | Command::ActivateQuorumKey(..)
             | Command::Authorize(..)
-            | Command::Prepare(..)
+            | Command::Prepare { .. }
             | Command::Commit(..)
-            | Command::Abort(..)
+            | Command::Abort { .. }
             | Command::ClaimEffect(..)
             | Command::ReportOutcome(..)
             | Command::LatchRed(..)
@@ -382,7 +398,7 @@ impl Command {
             | Command::RootAct(..)
             | Command::RaiseFeatureLevel(..)
             | Command::Rejoin(..)
-            | Command::ProveStopPath(..)
+            | Command::ProveStopPath { .. }
             | Command::CountBoot(..)
             | Command::AdvanceRoster(..)
             | Command::RecordApproval(..)
@@ -418,15 +434,15 @@ pub fn admit(bytes: &[u8]) -> Result<Command, Refusal> {
 pub(crate) fn open_command(raw: RawCommand) -> Result<Command, Refusal> {
     Ok(match raw {
         RawCommand::Bootstrap(genesis) => Command::Bootstrap(Box::new(open(&genesis)?)),
-        RawCommand::Tick(number, readings) => Command::Tick(number, open_all(&readings)?),
+        RawCommand::Tick(number, readings) => Command::Tick { number, readings: open_all(&readings)? },
         RawCommand::ActivateQuorumKey(c) => Command::ActivateQuorumKey(open_all(&c)?),
         RawCommand::FreezeIntent(envelope, payload) => {
             Command::FreezeIntent(Box::new(open_client_command(&envelope, payload)?))
         }
         RawCommand::Authorize(raw) => Command::Authorize(Box::new(open_authorization(*raw)?)),
-        RawCommand::Prepare(intent, capability) => Command::Prepare(intent, capability),
+        RawCommand::Prepare(intent, capability) => Command::Prepare { intent, capability },
         RawCommand::Commit(transaction) => Command::Commit(transaction),
-        RawCommand::Abort(transaction, reason) => Command::Abort(transaction, reason),
+        RawCommand::Abort(transaction, reason) => Command::Abort { transaction, reason },
         RawCommand::Withdraw(envelope, payload) => {
             Command::Withdraw(Box::new(open_client_command(&envelope, payload)?))
         }
@@ -434,7 +450,7 @@ pub(crate) fn open_command(raw: RawCommand) -> Result<Command, Refusal> {
         RawCommand::ReportOutcome(outcome) => Command::ReportOutcome(open(&outcome)?),
         RawCommand::LatchRed(segment) => Command::LatchRed(open_red_segment(&segment)?),
         RawCommand::StoreSafetyIntent(attempt) => Command::StoreSafetyIntent(attempt),
-        RawCommand::PrepareSafety(it) => Command::PrepareSafety(Box::new(open(&it)?)),
+        RawCommand::PrepareSafety(capability) => Command::PrepareSafety(Box::new(open(&capability)?)),
         RawCommand::ClaimSafety(transaction) => Command::ClaimSafety(transaction),
         RawCommand::FinishSafety(transaction) => Command::FinishSafety(transaction),
         RawCommand::AcknowledgeOutbox(ack) => Command::AcknowledgeOutbox(open(&ack)?),
@@ -452,30 +468,32 @@ pub(crate) fn open_command(raw: RawCommand) -> Result<Command, Refusal> {
         RawCommand::RootAct(act) => Command::RootAct(Box::new(open(&act)?)),
         RawCommand::RaiseFeatureLevel(supports) => Command::RaiseFeatureLevel(open_all(&supports)?),
         RawCommand::Rejoin(rejoin) => Command::Rejoin(open(&rejoin)?),
-        RawCommand::ProveStopPath(pulse, heard) => Command::ProveStopPath(open(&pulse)?, open(&heard)?),
+        RawCommand::ProveStopPath(pulse, heard) => {
+            Command::ProveStopPath { pulse: open(&pulse)?, heard: open(&heard)? }
+        }
         RawCommand::AdvanceRoster(roster) => Command::AdvanceRoster(roster),
         RawCommand::CountBoot(claim) => Command::CountBoot(open(&claim)?),
         RawCommand::RecordApproval(approval) => Command::RecordApproval(Box::new(SignedApproval::check(*approval)?)),
         RawCommand::RecordDecline(decline) => Command::RecordDecline(Box::new(SignedDecline::check(*decline)?)),
-        RawCommand::Mission(it, act) => Command::Mission(open_client_command(&it, act)?.into()),
+        RawCommand::Mission(envelope, act) => Command::Mission(open_client_command(&envelope, act)?.into()),
         RawCommand::RequestCheck(envelope, payload) => {
             Command::RequestCheck(Box::new(open_client_command(&envelope, payload)?))
         }
-        RawCommand::Evidence(it, act) => Command::Evidence(open_client_command(&it, act)?.into()),
-        RawCommand::Queue(it, act) => Command::Queue(open_client_command(&it, act)?.into()),
+        RawCommand::Evidence(envelope, act) => Command::Evidence(open_client_command(&envelope, act)?.into()),
+        RawCommand::Queue(envelope, act) => Command::Queue(open_client_command(&envelope, act)?.into()),
         RawCommand::ReportCheck(receipt) => Command::ReportCheck(Box::new(open(&receipt)?)),
         RawCommand::ReportGate(report) => Command::ReportGate(Box::new(open(&report)?)),
-        RawCommand::VerifyMission(it) => Command::VerifyMission(Box::new(open_reading(*it)?)),
+        RawCommand::VerifyMission(record) => Command::VerifyMission(Box::new(open_mission_evidence(*record)?)),
         RawCommand::AnswerMission(answer) => Command::AnswerMission(Box::new(SignedMissionAnswer::check(*answer)?)),
     })
 }
 
-fn open_authorization(raw: command::Authorization) -> Result<Authorization, Refusal> {
-    Ok(Authorization {
+fn open_authorization(raw: command::Authorization) -> Result<QuorumAuthorization, Refusal> {
+    Ok(QuorumAuthorization {
         intent_digest: raw.intent_digest,
         green: open(&raw.green)?,
         votes: open_all(&raw.votes)?,
-        sheet: raw.sheet,
+        seal_list: raw.sheet,
         decision: open(&raw.decision)?,
     })
 }
@@ -489,12 +507,12 @@ fn open_human_authorization(raw: command::HumanAuthorization) -> Result<HumanAut
     })
 }
 
-fn open_reading(record: ContractEvidence) -> Result<MissionReading, Refusal> {
+fn open_mission_evidence(record: ContractEvidence) -> Result<SignedMissionEvidence, Refusal> {
     let statement = match &record.evidence {
         RunnerEvidence::Receipt(it) | RunnerEvidence::Failure(it) => RunnerStatement::Receipt(Box::new(open(it)?)),
         RunnerEvidence::Readback(it) => RunnerStatement::Readback(Box::new(open(it)?)),
     };
-    Ok(MissionReading { record, statement })
+    Ok(SignedMissionEvidence { record, statement })
 }
 
 fn check_approvals(approvals: Vec<HumanApproval>) -> Result<Vec<SignedApproval>, Refusal> {
@@ -511,6 +529,7 @@ fn open_receipts(envelopes: &[Envelope]) -> Result<Vec<Signed<GateReceipt>>, Ref
     open_all(envelopes)
 }
 
+/// Verifies the signature, and decodes the record.
 fn open<T: Record>(envelope: &Envelope) -> Result<Signed<T>, Refusal> {
     envelope.open().map_err(|e| match e {
         OpenError::NotCanonical(_) => Refusal::NotCanonical,

@@ -1,15 +1,9 @@
-//! `Authority`: the replicated state that the journal's decisions depend on. [`crate::decide`] reads it to make the
-//! decisions, and `evolve` changes it.
+//! `Authority`: the replicated state that the journal's decisions depend on. [`crate::decide`] reads it, and `evolve`
+//! changes it. The submodules hold the governance, and the part of the state that each feature keeps.
 //!
 //! The state contains the journal's own counters, but no positions in the Raft log. So two sequences of commands that
 //! have the same effect lead to equal states. Its size is bounded: finished records are removed, and a missing record
-//! counts as spent or void. A record is *live* while it is in the state.
-//!
-//! A *positive transaction* takes one permitted action from PREPARE through COMMIT to its effect. A *ground* is one
-//! stop that is in force: the scopes that it freezes, and its cause. The sentinel's *chain* is the numbered,
-//! hash-linked sequence of REDs in its outbox.
-//!
-//! The submodules hold the governance, and the part of the state that each feature keeps and exports.
+//! counts as spent or void.
 
 pub(crate) mod calls;
 pub(crate) mod canary;
@@ -44,12 +38,12 @@ pub use governance::{Governance, Grant, HumanKey, QuorumKey};
 use crate::planted::Bug;
 
 use calls::CallMemory;
-use checks::{CheckJob, KeptReceipt, TriedTree};
-use declined::Declined;
-use evidence::Evidence;
+use checks::{CheckJob, LatestBlockReceipt, TriedTree};
+use declined::RefusedWork;
+use evidence::EvidenceState;
 use intent_index::{IntentIndex, is_open};
 use missions::Missions;
-use queue::{Entry, RequestFacts, Rewritten};
+use queue::{QueuedRequest, RequestFacts, RewrittenLanding};
 use revocations::WaitingRevocation;
 
 /// The replicated state that decisions depend on.
@@ -61,36 +55,35 @@ pub struct Authority {
     pub governance: Option<Governance>,
     /// State time.
     #[n(1)]
-    pub clock: Clock,
-    /// Live intents: actions whose bytes are frozen, so that parties can decide about them.
+    pub clock: StateClock,
+    /// The frozen intents, each with the step that it has reached.
     #[n(2)]
     pub intents: BTreeMap<IntentDigest, TrackedIntent>,
-    /// Live positive transactions.
+    /// The transactions of permitted actions.
     #[n(3)]
     pub transactions: BTreeMap<TransactionId, Transaction>,
-    /// Latches: REDs that the journal has accepted and the sentinel has not acknowledged yet.
+    /// The REDs that the journal has accepted and the sentinel has not acknowledged yet.
     #[n(4)]
     pub latches: BTreeMap<LatchNumber, Latch>,
-    /// Grounds: the stops in force, each with what it freezes, and why.
+    /// The stops in force, each with its scopes and its cause.
     #[n(5)]
-    pub grounds: BTreeMap<GroundNumber, Ground>,
+    pub stops: BTreeMap<GroundNumber, Ground>,
     /// How far the journal has latched the sentinel's chain of REDs.
     #[n(6)]
     pub outbox: OutboxWatermark,
     /// Resources that an effect has changed or that a transaction reserves.
     #[n(7)]
-    pub resources: BTreeMap<ResourceId, Resource>,
+    pub resources: BTreeMap<ResourceId, TrackedResource>,
     /// The first outcome of each client command, by client and event id, so that a repeated command gets the same
-    /// answer.
-    /// An outcome is kept until its command expires.
+    /// answer. An outcome is kept until its command expires.
     #[n(8)]
     pub idempotency: BTreeMap<SubjectId, BTreeMap<EventId, FirstOutcome>>,
-    /// Number of audit lines (records of refused commands) of each subject since the last tick.
+    /// How many refused commands of each subject the journal has recorded since the last tick.
     #[n(9)]
     pub audits: BTreeMap<SubjectId, u64>,
     /// The last number issued of each kind.
     #[n(10)]
-    pub issued: Issued,
+    pub issued: IssuedNumbers,
     /// Intents and missions that made a positive step in the entry that is being applied. A second
     /// step in the same entry is refused.
     #[n(11)]
@@ -101,13 +94,12 @@ pub struct Authority {
     /// The state time of the last proof that the stop path works. 0 if there is none.
     #[n(13)]
     pub stop_path_proven_at: u64,
-    /// Ordered rollbacks. Each stays until its executor has answered and the ground of its latch is
-    /// reset.
+    /// Ordered rollbacks. Each stays until its executor has answered and the stop of its latch is reset.
     #[n(14)]
-    pub rollbacks: BTreeMap<TransactionId, Rollback>,
+    pub rollbacks: BTreeMap<TransactionId, OrderedRollback>,
     /// The latest boot of each verifier, by vote key. There is at most one for each verifier in the roster.
     #[n(15)]
-    pub boots: BTreeMap<PublicKey, Boot>,
+    pub boots: BTreeMap<PublicKey, LatestBoot>,
     /// Persons' last answers about undecided intents. Not encoded if empty, so that the state then has the same
     /// bytes as in builds below [`APPROVAL_LEVEL`].
     #[n(16)]
@@ -127,11 +119,11 @@ pub struct Authority {
     /// The last receipt of each block, by repository and name. Not encoded if empty.
     #[n(20)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
-    pub block_receipts: BTreeMap<(Name, Name), KeptReceipt>,
+    pub block_receipts: BTreeMap<(Name, Name), LatestBlockReceipt>,
     /// Measurements of track records, reviewers' sealed verdicts, and release candidates. Not encoded if empty.
     #[n(21)]
-    #[cbor(skip_if = "Evidence::is_empty")]
-    pub evidence: Evidence,
+    #[cbor(skip_if = "EvidenceState::is_empty")]
+    pub evidence: EvidenceState,
     /// The branch and the commit of each landing that a stop has undone, the oldest first. Not encoded if empty.
     #[n(22)]
     #[cbor(skip_if = "Vec::is_empty")]
@@ -143,12 +135,12 @@ pub struct Authority {
     pub trusted_since: BTreeMap<SubjectId, u64>,
     /// The work that persons have refused. Not encoded if empty. It is always empty below feature level 10.
     #[n(24)]
-    #[cbor(skip_if = "Declined::is_empty")]
-    pub declined: Declined,
+    #[cbor(skip_if = "RefusedWork::is_empty")]
+    pub declined: RefusedWork,
     /// The open landing requests, in their order. Not encoded if empty.
     #[n(25)]
     #[cbor(skip_if = "Vec::is_empty")]
-    pub queue: Vec<Entry>,
+    pub queue: Vec<QueuedRequest>,
     /// Further facts about the open requests, by id. Not encoded if empty. It is always empty below feature level 11.
     #[n(26)]
     #[cbor(skip_if = "BTreeMap::is_empty")]
@@ -156,13 +148,13 @@ pub struct Authority {
     /// The latest requests that have landed as a rebase or a squash, the oldest first. Not encoded if empty.
     #[n(27)]
     #[cbor(skip_if = "Vec::is_empty")]
-    pub rewritten: Vec<Rewritten>,
+    pub rewritten: Vec<RewrittenLanding>,
     /// The landings whose rollback has failed, each with its branch, the oldest first. Not encoded if empty.
     #[n(28)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub not_undone: Vec<(GitRef, IntentDigest)>,
     /// The git trees on which a check has failed, or has passed with a warning, the oldest first. Kept only for checks
-    /// that have a number of tries (allowed runs on the same tree). Not encoded if empty.
+    /// that have a number of tries. Not encoded if empty.
     #[n(29)]
     #[cbor(skip_if = "Vec::is_empty")]
     pub tried_trees: Vec<TriedTree>,
@@ -204,7 +196,7 @@ pub struct RecordedAnswer {
 /// State time and the tick that set it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Encode, Decode)]
 #[cbor(map)]
-pub struct Clock {
+pub struct StateClock {
     /// Number of the last tick.
     #[n(0)]
     pub tick: TickNumber,
@@ -244,7 +236,7 @@ pub enum IntentStage {
     Frozen,
     /// The intent is decided, and its capability is unspent.
     #[n(2)]
-    Authorized(#[n(0)] Box<Permit>),
+    Authorized(#[n(0)] Box<UnspentPermit>),
     /// This transaction has spent the capability.
     #[n(3)]
     InTransaction(#[n(0)] TransactionId),
@@ -253,7 +245,7 @@ pub enum IntentStage {
 /// A decision with its unspent capability.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Permit {
+pub struct UnspentPermit {
     /// The decision.
     #[n(0)]
     pub decision: AuthorityDecision,
@@ -265,7 +257,7 @@ pub struct Permit {
     pub verdict_expires_at: u64,
 }
 
-/// A live positive transaction.
+/// One permitted action, from PREPARE through COMMIT to its effect.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct Transaction {
@@ -286,9 +278,16 @@ pub enum TransactionStage {
     /// Prepared. Nothing is visible outside yet.
     #[n(1)]
     Prepared,
-    /// Committed, with the commit marker and the state of the effect.
+    /// Committed. The executor may now make the effect.
     #[n(2)]
-    Committed(#[n(0)] Box<CommitMarker>, #[n(1)] EffectStage),
+    Committed {
+        /// The marker that COMMIT has written.
+        #[n(0)]
+        marker: Box<CommitMarker>,
+        /// How far the effect has come.
+        #[n(1)]
+        effect: EffectStage,
+    },
 }
 
 /// The state of a committed effect.
@@ -297,10 +296,16 @@ pub enum EffectStage {
     /// The executor has not claimed the effect.
     #[n(1)]
     Unclaimed,
-    /// The executor has claimed the effect. The fields are the claim's digest and the effect key. The effect
-    /// may be visible outside.
+    /// The executor has claimed the effect. The effect may be visible outside.
     #[n(2)]
-    Claimed(#[n(0)] Digest, #[n(1)] Digest),
+    Claimed {
+        /// Digest of the signed claim, which the report of the outcome must name.
+        #[n(0)]
+        claim_digest: Digest,
+        /// A claim with the same key is a repeat.
+        #[n(1)]
+        effect_key: Digest,
+    },
     /// The executor reported at this state time that it made the effect.
     #[n(3)]
     Done(#[n(0)] u64),
@@ -310,7 +315,7 @@ pub enum EffectStage {
     /// The outcome is unknown. The resource stays reserved until the executor or a person reports.
     #[n(5)]
     Unknown,
-    /// A latch or freeze withheld the effect at this state time, before the claim.
+    /// A stop withheld the effect at this state time, before the claim.
     #[n(6)]
     Withheld(#[n(0)] u64),
     /// The effect was made, and a rollback undid it at this state time.
@@ -321,7 +326,7 @@ pub enum EffectStage {
 /// An ordered rollback and its executor's last answer.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Rollback {
+pub struct OrderedRollback {
     /// The order.
     #[n(0)]
     pub order: RollbackOrder,
@@ -330,7 +335,7 @@ pub struct Rollback {
     pub answer: Option<OutcomeKind>,
 }
 
-impl Rollback {
+impl OrderedRollback {
     /// Whether the effect is undone. Until then the journal permits no new effect on the resource.
     pub fn is_done(&self) -> bool {
         self.answer == Some(OutcomeKind::Done)
@@ -354,7 +359,7 @@ pub struct Latch {
     pub state: LatchState,
     /// The last attempt. Earlier attempts are void.
     #[n(2)]
-    pub attempt: Option<Attempt>,
+    pub attempt: Option<StopAttempt>,
 }
 
 /// The states of a latch: PENDING, COMMITTING, TERMINAL.
@@ -371,10 +376,10 @@ pub enum LatchState {
     Terminal(#[n(0)] TransactionId),
 }
 
-/// An attempt at a stop.
+/// An attempt of the actuator to complete a stop.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Attempt {
+pub struct StopAttempt {
     /// The attempt as it was stored, before the actuator signed it.
     #[n(0)]
     pub intent: SafetyActionIntent,
@@ -389,7 +394,7 @@ pub struct Attempt {
 /// The latest boot of a verifier that the journal knows.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Boot {
+pub struct LatestBoot {
     /// The boot's number.
     #[n(0)]
     pub generation: u64,
@@ -401,7 +406,7 @@ pub struct Boot {
     pub tick: TickNumber,
 }
 
-/// How far the journal has latched the sentinel's chain without a gap, and which REDs it has latched out of order.
+/// How far the journal has latched the sentinel's hash chain of REDs without a gap, and which REDs came out of order.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Encode, Decode)]
 #[cbor(map)]
 pub struct OutboxWatermark {
@@ -426,7 +431,7 @@ pub struct OutboxWatermark {
 /// A resource that effects change.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Resource {
+pub struct TrackedResource {
     /// What it is.
     #[n(0)]
     pub resource: ResourceRef,
@@ -459,16 +464,27 @@ pub struct FirstOutcome {
 /// Last numbers issued, by kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Encode, Decode)]
 #[cbor(map)]
-pub struct Issued {
+pub struct IssuedNumbers {
     /// Commit markers, positive ones and those of stops.
     #[n(0)]
     pub marker: MarkerNumber,
     /// Latches.
     #[n(1)]
     pub latch: LatchNumber,
-    /// Grounds.
+    /// Stops.
     #[n(2)]
-    pub ground: GroundNumber,
+    pub stop: GroundNumber,
+}
+
+/// A transaction that is prepared and not committed yet.
+#[derive(Debug, Clone, Copy)]
+pub struct PreparedTransaction<'a> {
+    /// The transaction's id.
+    pub id: &'a TransactionId,
+    /// The transaction as PREPARE stored it.
+    pub transaction: &'a PositiveTransaction,
+    /// The intent whose capability the transaction has spent.
+    pub intent: &'a Intent,
 }
 
 impl Authority {
@@ -516,23 +532,26 @@ impl Authority {
 
     /// Number of open intents that a subject has proposed.
     pub fn open_intents_of(&self, subject: &SubjectId) -> usize {
-        let indexed = self.intent_index.open_of(self.intents.len(), subject);
+        let indexed = self.intent_index.open_count_of(self.intents.len(), subject);
         indexed.unwrap_or_else(|| {
-            let open =
-                self.intents.values().filter(|it| it.intent.caller_subject_id == *subject && is_open(self, &it.stage));
+            let open = self
+                .intents
+                .values()
+                .filter(|tracked| tracked.intent.caller_subject_id == *subject && is_open(self, &tracked.stage));
             open.count()
         })
     }
 
-    /// The prepared transactions, each with its intent.
-    pub fn prepared_transactions(&self) -> impl Iterator<Item = (&TransactionId, &Transaction, &TrackedIntent)> {
+    /// The transactions that are prepared and not committed yet.
+    pub fn prepared_transactions(&self) -> impl Iterator<Item = PreparedTransaction<'_>> {
         let transactions = &self.transactions;
-        self.unfinished_intents().filter_map(move |(_, intent)| {
-            let IntentStage::InTransaction(id) = &intent.stage else {
+        self.unfinished_intents().filter_map(move |(_, tracked)| {
+            let IntentStage::InTransaction(id) = &tracked.stage else {
                 return None;
             };
-            let transaction = transactions.get(id)?;
-            (transaction.stage == TransactionStage::Prepared).then_some((id, transaction, intent))
+            let Transaction { transaction, stage, .. } = transactions.get(id)?;
+            let prepared = PreparedTransaction { id, transaction, intent: &tracked.intent };
+            (*stage == TransactionStage::Prepared).then_some(prepared)
         })
     }
 
@@ -544,7 +563,7 @@ impl Authority {
             governance: self.governance.clone(),
             clock: self.clock,
             latches: self.latches.clone(),
-            grounds: self.grounds.clone(),
+            stops: self.stops.clone(),
             outbox: self.outbox.clone(),
             issued: self.issued,
             ..Authority::default()
@@ -552,7 +571,7 @@ impl Authority {
     }
 
     /// The open landing request with this id.
-    pub fn request(&self, id: &Digest) -> Option<&Entry> {
+    pub fn request(&self, id: &Digest) -> Option<&QueuedRequest> {
         self.queue.iter().find(|it| it.id == *id)
     }
 
@@ -588,21 +607,20 @@ impl Authority {
     }
 
     /// Whether `resource` has an ordered rollback that is not done. No party may change the resource until the
-    /// rollback is done, or until persons have reset the ground of its latch.
+    /// rollback is done, or until persons have reset the stop of its latch.
     pub fn has_open_rollback(&self, resource: &ResourceRef) -> bool {
         let mut open = self.rollbacks.values().filter(|it| !it.is_done());
         open.any(|it| it.order.resource == *resource)
     }
 
-    /// Whether the ground of `latch` still freezes anything.
-    pub fn is_frozen_by(&self, latch: LatchNumber) -> bool {
-        let mut grounds = self.grounds.values();
-        grounds.any(|ground| ground.cause == GroundCause::Latch(latch))
+    /// Whether the stop that `latch` has caused is still in force.
+    pub fn is_stopped_by_latch(&self, latch: LatchNumber) -> bool {
+        self.stops.values().any(|stop| stop.cause == GroundCause::Latch(latch))
     }
 
     /// Whether a transaction is committed, and its effect can still happen or has no known outcome.
     pub(crate) fn has_pending_effect(&self, id: &TransactionId) -> bool {
-        let Some(Transaction { transaction, stage: TransactionStage::Committed(marker, effect), .. }) =
+        let Some(Transaction { transaction, stage: TransactionStage::Committed { marker, effect }, .. }) =
             self.transactions.get(id)
         else {
             return false;
@@ -615,7 +633,7 @@ impl Authority {
                 let is_current = self.governance.as_ref().is_some_and(|it| it.epoch.autonomy_epoch == epoch);
                 self.clock.state_time < marker.effect_deadline && is_current
             }
-            EffectStage::Claimed(..) | EffectStage::Unknown => true,
+            EffectStage::Claimed { .. } | EffectStage::Unknown => true,
             EffectStage::Done(_) | EffectStage::Failed(_) | EffectStage::Withheld(_) | EffectStage::RolledBack(_) => {
                 false
             }
@@ -624,10 +642,13 @@ impl Authority {
 
     /// Committed transactions whose effect may be visible outside.
     pub fn effects_in_world(&self) -> impl Iterator<Item = (&TransactionId, &Transaction)> {
-        self.transactions.iter().filter(|(_, t)| {
+        self.transactions.iter().filter(|(_, transaction)| {
             matches!(
-                t.stage,
-                TransactionStage::Committed(_, EffectStage::Claimed(..) | EffectStage::Done(_) | EffectStage::Unknown)
+                transaction.stage,
+                TransactionStage::Committed {
+                    effect: EffectStage::Claimed { .. } | EffectStage::Done(_) | EffectStage::Unknown,
+                    ..
+                }
             )
         })
     }

@@ -1,8 +1,7 @@
 //! The checks that are common to all client commands. Each handler of such a command calls `check_client` first.
 //!
-//! A client command has a *payload*, which says what to do, and a signed *envelope*, which names the caller, an event
-//! id, an expiry and the payload's digest. A command with a known event id and the same payload is a *repeat*. It gets
-//! the outcome of its first run, and changes nothing.
+//! The signed envelope of a command names the caller, an event id, an expiry and the payload's digest. A command that
+//! repeats a known event id with the same payload gets the first outcome, and changes nothing.
 
 use redlatch_types::event::{Accepted, Origination};
 use redlatch_types::limits::{COMMAND_EXPIRY_AHEAD_MS_MAX, IDEMPOTENCY_PER_SUBJECT_MAX};
@@ -137,7 +136,7 @@ pub(crate) fn check_client<'a, T: EnvelopeFields>(
     Ok(ClientCheck::New(subject))
 }
 
-/// Returns the record of who has sent the command, with its signed bytes. The command's event carries this record.
+/// Returns the record of who has sent the command, with its signed bytes. The command's event contains this record.
 pub(crate) fn origination<T>(command: &ClientCommand<T>, subject: &SubjectId) -> Box<Origination> {
     let envelope = command.envelope.record();
     Box::new(Origination {

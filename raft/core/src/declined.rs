@@ -4,13 +4,13 @@
 //! the landing belongs to a mission, the mission's step is marked as declined too. The state forgets no decline: older
 //! ones move into a Bloom filter of a fixed size. A false match in that filter only sends other work to persons too.
 //!
-//! A landing lists its *contents*: the ids of its commits and trees, and fingerprints of its changed lines. FREEZE
-//! compares them with the refused work. If they match, the intent gets a *warning*, and persons decide it.
+//! A landing lists the ids of its commits and trees, and hashes of its changed lines. FREEZE compares these contents
+//! with the refused work. If they match, the intent gets a warning, and persons decide it.
 //!
 //! From [`TEAM_LEVEL`] on, a person's removal from the queue and a stop's rollback are such a "no" too. The state also
 //! keeps the changed lines, so it recognises the work under other ids. After a failed rollback, persons decide every
-//! landing on the branch, until a landing that they have approved takes effect. That landing *closes* the rollback: it
-//! is either the revert, or another landing with which persons choose to keep the work.
+//! landing on the branch, until a landing that they have approved takes effect. That landing is either the revert, or
+//! another landing with which persons choose to keep the work.
 //!
 //! Functions return `Option<()>` only to leave early with `?`. There, `None` is not an error.
 
@@ -25,8 +25,8 @@ use redlatch_types::records::{
 use redlatch_types::{Bytes, Canonical, Digest, IntentDigest, MissionId, Refusal, SubjectId};
 
 use crate::authority::Authority;
-use crate::authority::declined::DeclinedLanding;
-pub use crate::authority::declined::{Declined, LINES_MAX, RECENT_MAX};
+use crate::authority::declined::RefusedLanding;
+pub use crate::authority::declined::{LINES_MAX, RECENT_MAX, RefusedWork};
 use crate::guard::{ensure, require};
 use crate::planted::Bug;
 
@@ -41,27 +41,27 @@ fn earlier_decline(
     contents: Option<&LandingContents>,
     mission: Option<&MissionId>,
 ) -> Option<EarlierDecline> {
-    let of_step = || {
+    let by_declined_step = || {
         let decliner = state.mission(mission?.number()?)?.decline_at_step()?;
         (!Bug::DeclinedStepLands.planted())
             .then(|| EarlierDecline { relation: DeclineRelation::Step, decliner: Some(decliner.clone()) })
     };
-    let of_work = || {
+    let by_refused_work = || {
         if state.feature_level() >= TEAM_LEVEL {
-            state.declined.of_work(land, contents)
+            state.declined.match_by_ids_and_lines(land, contents)
         } else {
-            state.declined.of_landing(land, contents)
+            state.declined.match_by_ids(land, contents)
         }
     };
     // These only say that a match cannot be ruled out, so a failed rollback takes precedence.
     let doubts = [DeclineRelation::Unlisted, DeclineRelation::Forgotten, DeclineRelation::Unread];
-    match of_step().or_else(of_work) {
-        Some(it) if !doubts.contains(&it.relation) => Some(it),
+    match by_declined_step().or_else(by_refused_work) {
+        Some(warning) if !doubts.contains(&warning.relation) => Some(warning),
         no_certain_match => failed_rollback(state, land, contents).or(no_certain_match),
     }
 }
 
-/// Returns the warning about the failed rollback that this landing would close. That is the rollback whose work the
+/// Returns the warning about the failed rollback that this landing would settle. That is the rollback whose work the
 /// landing reverts, or else the oldest failed rollback on its branch. `None` if the branch has no failed rollback.
 fn failed_rollback(
     state: &Authority,
@@ -72,7 +72,7 @@ fn failed_rollback(
     let first = open.clone().next()?;
     let reverted = contents
         .and_then(LandingContents::lines)
-        .map(|it| state.declined.taken_back_by(it.clone()))
+        .map(|lines| state.declined.reverted_by(lines.clone()))
         .unwrap_or_default();
     let intent = open.find(|it| reverted.contains(it)).unwrap_or(first);
     let decliner = LandingDecline { person: SENTINEL_NAME.parse().ok()?, intent_digest: *intent };
@@ -95,7 +95,7 @@ pub(crate) fn check_proposal(state: &Authority, proposal: &ActionProposal) -> Re
 /// Checks that the contents of `commit` list few enough ancestors, and that all ids have the length of `commit`.
 pub(crate) fn check_contents(state: &Authority, contents: &LandingContents, commit: &Bytes) -> Result<(), Refusal> {
     let listed = contents.listing.iter();
-    let ancestors = Vec::from_iter(listed.flat_map(|it| it.elements_checked_as_ids(state.feature_level())));
+    let ancestors = Vec::from_iter(listed.flat_map(|listing| listing.elements_checked_as_ids(state.feature_level())));
     // Each ancestor has two ids: its commit and its tree.
     ensure(ancestors.len() <= 2 * LandingContents::ANCESTORS_MAX, Refusal::LimitExceeded)?;
     let mut ids = ancestors.iter().chain([&contents.tree]).chain(&contents.rebased_from);
@@ -121,9 +121,9 @@ pub(crate) fn check_intent(state: &Authority, intent: &Intent) -> Result<(), Ref
     let contents = intent.contents.as_deref();
     let mission = intent.mission_id.as_ref();
     let land = intent.payload.land().filter(|_| is_without_persons || intent.approved_review().is_some());
-    let earlier = land.and_then(|it| earlier_decline(state, it, contents, mission));
+    let earlier = land.and_then(|land| earlier_decline(state, land, contents, mission));
     require(
-        earlier.is_none_or(|it| intent.declined.as_deref() == Some(&it)),
+        earlier.is_none_or(|warning| intent.declined.as_deref() == Some(&warning)),
         Refusal::WrongVariant,
         Bug::DeclineComesTooLate,
     )
@@ -134,21 +134,21 @@ pub(crate) fn remember(state: &mut Authority, digest: IntentDigest, person: &Sub
     if state.feature_level() < SCOPE_LEVEL {
         return None;
     }
-    let live = state.intents.get(&digest)?;
-    let intent = &live.intent;
+    let tracked = state.intents.get(&digest)?;
+    let intent = &tracked.intent;
     let land = intent.payload.land()?;
     let decliner = LandingDecline { person: person.clone(), intent_digest: digest };
     let contents = intent.contents.iter();
-    let listed = contents.flat_map(|it| [&it.tree].into_iter().chain(&it.rebased_from));
-    // Remember the requested head too. The candidate of a pull request is a merge commit that changes with the base.
+    let listed = contents.flat_map(|contents| [&contents.tree].into_iter().chain(&contents.rebased_from));
+    // Remember the requested commit too. The candidate of a pull request is a merge commit that changes with the base.
     let requested = intent.pull_request.iter().map(|it| &it.head);
     let requested = requested.chain(intent.request.iter().map(|it| &it.head));
-    let refused = DeclinedLanding {
+    let refused = RefusedLanding {
         repository: land.resource.repository.clone(),
         objects: [&land.new].into_iter().chain(listed).chain(requested).cloned().collect(),
         decliner: decliner.clone(),
         cause: None,
-        lines: live.lines.clone(),
+        lines: tracked.lines.clone(),
         common_files: BTreeSet::new(),
     };
     let mission = intent.mission_id.as_ref().and_then(MissionId::number);
@@ -159,9 +159,9 @@ pub(crate) fn remember(state: &mut Authority, digest: IntentDigest, person: &Sub
 
 /// Remembers refused work. No copy can be compared with work whose lines are unknown, so from [`STOP_LEVEL`] on persons
 /// then decide the repository's landings, until one has landed. A tag changes no lines.
-fn insert(state: &mut Authority, target: &GitRef, refused: DeclinedLanding) {
+fn insert(state: &mut Authority, target: &GitRef, refused: RefusedLanding) {
     if refused.lines.is_none() && !target.is_tag() && state.feature_level() >= STOP_LEVEL {
-        state.declined.unread.insert(refused.repository.clone());
+        state.declined.with_unknown_lines.insert(refused.repository.clone());
     }
     state.declined.insert(refused);
 }
@@ -172,7 +172,7 @@ pub(crate) fn lines_of_intent(state: &Authority, intent: &Intent, origin: &Origi
         return None;
     }
     match &intent.request {
-        Some(it) => state.request(&it.request_id)?.contents()?.lines().cloned(),
+        Some(requested) => state.request(&requested.request_id)?.contents()?.lines().cloned(),
         None => ActionProposal::from_canonical(&origin.payload.0).ok()?.contents?.lines().cloned(),
     }
 }
@@ -185,7 +185,7 @@ pub(crate) fn remember_removal(state: &mut Authority, id: Digest, person: &Subje
     let entry = state.request(&id)?;
     let listed_contents = state.request_facts.get(&id).and_then(|it| it.own.as_ref());
     let built = entry.landing().map(|it| it.new).filter(|it| *it != entry.request.land.new);
-    let refused = DeclinedLanding {
+    let refused = RefusedLanding {
         repository: entry.request.land.resource.repository.clone(),
         objects: [entry.request.land.new.clone()].into_iter().chain(built).collect(),
         decliner: LandingDecline { person: person.clone(), intent_digest: IntentDigest(id) },
@@ -202,15 +202,15 @@ pub(crate) fn remember_rollback(state: &mut Authority, digest: IntentDigest) -> 
     if state.feature_level() < TEAM_LEVEL || state.is_drill(&digest) || Bug::UndoneWorkLands.planted() {
         return None;
     }
-    let live = state.intents.get(&digest)?;
-    let land = live.intent.payload.land()?;
-    let requested = live.intent.request.iter().map(|it| &it.head).filter(|it| **it != land.new);
-    let refused = DeclinedLanding {
+    let tracked = state.intents.get(&digest)?;
+    let land = tracked.intent.payload.land()?;
+    let requested = tracked.intent.request.iter().map(|it| &it.head).filter(|it| **it != land.new);
+    let refused = RefusedLanding {
         repository: land.resource.repository.clone(),
         objects: [&land.new].into_iter().chain(requested).cloned().collect(),
         decliner: LandingDecline { person: SENTINEL_NAME.parse().ok()?, intent_digest: digest },
         cause: Some(DeclineRelation::Undone),
-        lines: live.lines.clone(),
+        lines: tracked.lines.clone(),
         common_files: BTreeSet::new(),
     };
     insert(state, &land.resource.clone(), refused);
@@ -218,9 +218,9 @@ pub(crate) fn remember_rollback(state: &mut Authority, digest: IntentDigest) -> 
 }
 
 /// Records whether the rollback of a landing has failed. Skips tags, because a tag gets no later landing that could
-/// close its failed rollback.
+/// settle its failed rollback.
 pub(crate) fn rollback_answered(state: &mut Authority, order: &RollbackOrder, outcome: OutcomeKind) -> Option<()> {
-    let branch = order.resource.git_ref().filter(|it| !it.is_tag() && state.feature_level() >= TEAM_LEVEL)?;
+    let branch = order.resource.git_ref().filter(|branch| !branch.is_tag() && state.feature_level() >= TEAM_LEVEL)?;
     state.not_undone.retain(|(_, it)| *it != order.intent_digest);
     if outcome != OutcomeKind::Done && !Bug::FailedRollbackIsForgotten.planted() {
         state.not_undone.push((branch.clone(), order.intent_digest));
@@ -232,20 +232,20 @@ pub(crate) fn rollback_answered(state: &mut Authority, order: &RollbackOrder, ou
 /// lines, or with a warning about a failed rollback, later landings no longer get that warning. From [`STOP_LEVEL`]
 /// on, a tiny refused change that it has brought no longer holds up other files.
 pub(crate) fn landed(state: &mut Authority, digest: &IntentDigest) -> Option<()> {
-    let is_lenient = state.feature_level() >= STOP_LEVEL;
-    let live = state.intents.get(digest)?;
-    let intent = &live.intent;
+    let tracks_common_files = state.feature_level() >= STOP_LEVEL;
+    let tracked = state.intents.get(digest)?;
+    let intent = &tracked.intent;
     let warning = intent.declined.as_ref()?;
     // Outside the queue the proposer lists the lines, and no party checks them if persons decide.
-    let read_by_gate = live.lines.as_ref().filter(|_| is_lenient && intent.request.is_some());
+    let read_by_gate = tracked.lines.as_ref().filter(|_| tracks_common_files && intent.request.is_some());
     if let Some((decliner, lines)) = warning.decliner.as_ref().zip(read_by_gate) {
         state.declined.approved_despite(decliner, lines);
     }
     if warning.relation == DeclineRelation::Forgotten {
-        state.declined.forgotten.remove(&intent.payload.land()?.resource.repository);
+        state.declined.with_dropped_lines.remove(&intent.payload.land()?.resource.repository);
     } else if warning.relation == DeclineRelation::Unread {
-        state.declined.unread.remove(&intent.payload.land()?.resource.repository);
+        state.declined.with_unknown_lines.remove(&intent.payload.land()?.resource.repository);
     }
-    state.not_undone.retain(|(_, it)| Some(*it) != warning.closed_rollback());
+    state.not_undone.retain(|(_, intent)| Some(*intent) != warning.closed_rollback());
     Some(())
 }

@@ -1,7 +1,7 @@
 //! The genesis of a development organism.
 //!
-//! A development organism starts in POLICY_AUTONOMOUS at epoch 2 with one grant per agent. So its first landing (a
-//! change of a Git reference) needs no approval by persons. Mode, grant, tier and epoch are checked as in production.
+//! A development organism starts in POLICY_AUTONOMOUS at epoch 2 with one grant per agent. So its first landing
+//! needs no approval by persons. Mode, grant, tier and epoch are checked as in production.
 //! Its checkpoints have the origin `redlatch-dev`, which gates and auditors of production refuse.
 //! `redlatch init --dev`, the simulator and the tests use this module.
 
@@ -22,7 +22,7 @@ use crate::founding::{self, Terms};
 
 /// The parties of a development organism.
 #[derive(Debug, Clone)]
-pub struct Parties {
+pub struct DevParties {
     /// Name for people.
     pub organism_name: Name,
     /// Creation time, milliseconds since the Unix epoch.
@@ -40,7 +40,7 @@ pub struct Parties {
     /// The actuator.
     pub actuator: PinnedParty,
     /// Enrolled subjects.
-    pub subjects: Vec<Subject>,
+    pub subjects: Vec<DevSubject>,
     /// Repository that the grants cover, with all refs below `refs/heads/`.
     pub repository: Name,
     /// Passkeys of the persons among the subjects. If the list is empty, no person can decide.
@@ -49,7 +49,7 @@ pub struct Parties {
 
 /// An enrolled subject of a development organism.
 #[derive(Debug, Clone)]
-pub struct Subject {
+pub struct DevSubject {
     /// Name.
     pub subject_id: SubjectId,
     /// Kind.
@@ -70,17 +70,17 @@ pub const GRANT_BUDGET: u64 = 1_000_000;
 pub const GRANT_TTL_MS: u64 = 365 * 24 * redlatch_types::limits::HOUR_MS;
 
 /// Builds the genesis. Every agent gets one grant: A3, `land`, the repository's branches.
-pub fn genesis(parties: Parties) -> Genesis {
+pub fn genesis(parties: DevParties) -> Genesis {
     genesis_at(parties, LATEST_LEVEL)
 }
 
 /// Like [`genesis`], for an organism whose landings must pass these checks, and in which these refs are protected.
-pub fn genesis_with(parties: Parties, checks: Vec<CheckRule>, protections: Vec<RefProtection>) -> Genesis {
+pub fn genesis_with(parties: DevParties, checks: Vec<CheckRule>, protections: Vec<RefProtection>) -> Genesis {
     founding::genesis(Terms { checks, protections, ..terms(parties, LATEST_LEVEL) })
 }
 
 /// Builds the genesis of an organism that starts at this feature level.
-pub fn genesis_at(parties: Parties, feature_level: u64) -> Genesis {
+pub fn genesis_at(parties: DevParties, feature_level: u64) -> Genesis {
     founding::genesis(terms(parties, feature_level))
 }
 
@@ -90,7 +90,7 @@ pub const BENCH_REFS: &str = "refs/bench/";
 /// Builds the genesis of an organism for benchmarks. In addition to [`genesis`], a policy decides every landing below
 /// [`BENCH_REFS`]. Such an intent starts no ballot. It waits for a runner's receipt for the command named `bench`, so a
 /// benchmark can measure the journal without the verifiers.
-pub fn genesis_for_benchmarks(parties: Parties) -> Genesis {
+pub fn genesis_for_benchmarks(parties: DevParties) -> Genesis {
     let bench_refs = ResourceScope { repository: parties.repository.clone(), ref_prefix: text(BENCH_REFS) };
     let mut terms = terms(parties, LATEST_LEVEL);
     for grant in &mut terms.grants {
@@ -109,7 +109,7 @@ pub fn genesis_for_benchmarks(parties: Parties) -> Genesis {
     founding::genesis(terms)
 }
 
-fn terms(parties: Parties, feature_level: u64) -> Terms {
+fn terms(parties: DevParties, feature_level: u64) -> Terms {
     let agents = parties.subjects.iter();
     let agents = agents.filter(|s| s.actor_kind == ActorKind::Agent);
     let grants = agents.map(|s| grant(&parties, s)).collect();
@@ -176,7 +176,7 @@ fn relying_parties(feature_level: u64) -> Vec<PasskeySite> {
     }
 }
 
-fn identity(parties: &Parties, subject: &Subject) -> ClientIdentity {
+fn identity(parties: &DevParties, subject: &DevSubject) -> ClientIdentity {
     ClientIdentity {
         subject_id: subject.subject_id.clone(),
         actor_kind: subject.actor_kind,
@@ -193,7 +193,7 @@ fn identity(parties: &Parties, subject: &Subject) -> ClientIdentity {
 }
 
 /// All subjects act on the repository. People and operators also act on the organism.
-fn scopes(parties: &Parties, kind: ActorKind) -> Vec<Name> {
+fn scopes(parties: &DevParties, kind: ActorKind) -> Vec<Name> {
     let mut scopes = vec![parties.repository.clone()];
     if matches!(kind, ActorKind::Human | ActorKind::Operator) {
         scopes.push(name(ORGANISM_REALM));
@@ -201,7 +201,7 @@ fn scopes(parties: &Parties, kind: ActorKind) -> Vec<Name> {
     scopes
 }
 
-fn grant(parties: &Parties, subject: &Subject) -> AutonomyGrant {
+fn grant(parties: &DevParties, subject: &DevSubject) -> AutonomyGrant {
     AutonomyGrant {
         subject_id: subject.subject_id.clone(),
         role_id: name("developer"),

@@ -68,7 +68,7 @@ fn an_act_that_only_adds_builds_freezes_nothing() {
     assert_eq!(after.epoch, before.epoch);
     assert_eq!(after.grants, before.grants);
     assert_eq!(after.constitution, before.constitution);
-    assert!(world.state.authority.grounds.is_empty());
+    assert!(world.state.authority.stops.is_empty());
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn an_act_that_only_adds_repositories_freezes_nothing() {
     assert_eq!(after.roster.sentinel.pin_digest(), before.roster.sentinel.pin_digest());
     assert_eq!(after.organism_epoch, before.organism_epoch);
     assert_eq!(after.epoch, before.epoch);
-    assert!(world.state.authority.grounds.is_empty());
+    assert!(world.state.authority.stops.is_empty());
     world.ok(RawCommand::Commit(prepared));
 }
 

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use redlatch_journal::{Outcome, admit, decide};
+use redlatch_journal::{CommandOutcome, admit, decide};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::*;
@@ -75,7 +75,7 @@ fn events(recorded: &RecordedCommand, bytes: &[u8]) -> Vec<Event> {
     admit(bytes).map_or_else(
         |_| Vec::new(),
         |command| match decide(&recorded.state.authority, &command) {
-            Outcome { reply: Ok(_), events } => events,
+            CommandOutcome { reply: Ok(_), events } => events,
             _ => Vec::new(),
         },
     )

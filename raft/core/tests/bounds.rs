@@ -1,7 +1,7 @@
 //! Every list in the state and in a command has a limit. Most tests reach a limit and then exceed it
 //! by one. The last tests check what counts against a limit, and what frees a place.
 
-use redlatch_journal::authority::{FirstOutcome, IntentStage, Resource, TrackedIntent, TransactionStage};
+use redlatch_journal::authority::{FirstOutcome, IntentStage, TrackedIntent, TrackedResource, TransactionStage};
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::{Accepted, ChainPlace, Event};
 use redlatch_types::records::*;
@@ -53,7 +53,7 @@ fn limits_the_open_intents_of_each_subject() {
     // Only here intents share a transaction, so a copy of the state has to count them anew.
     world.state = world.state.clone();
     let stored = &world.state.authority.transactions[&id].stage;
-    assert!(matches!(stored, TransactionStage::Committed(..)));
+    assert!(matches!(stored, TransactionStage::Committed { .. }));
     assert!(try_freeze(&mut world, AGENT, "agent").is_ok());
 }
 
@@ -87,7 +87,7 @@ fn bounds_the_resources_with_a_head() {
     let digest = world.freeze_landing(MAIN, NO_COMMIT, 7);
     let resource = world.intent(digest).payload.resource();
     for n in 0..limits::RESOURCES_MAX {
-        let stored = Resource { resource: resource.clone(), head: None, store_version: 0, reserved_by: None };
+        let stored = TrackedResource { resource: resource.clone(), head: None, store_version: 0, reserved_by: None };
         let resources = &mut world.state.authority.resources;
         resources.insert(ResourceId(numbered_digest(n)), stored);
     }

@@ -148,7 +148,7 @@ fn a_growth_keeps_the_track_record() {
     world.land_cases(1..=2);
     let act = growth_act(&world, |_| {});
     world.leaves.extend(world.state.begin_history(&act).expect("the act must follow").leaves);
-    let standings = world.ledger().cases.standings(&world.state.authority);
+    let standings = world.ledger().cases.track_records(&world.state.authority);
     let standing = standings.iter().find(|it| it.subject.as_str() == "agent").expect("measured");
     assert_eq!(standing.counts.cases, 2);
 }

@@ -239,7 +239,7 @@ fn m1_l13_persons_can_reset_under_an_expired_constitution() {
     world.stop(latch);
     world.tick(end);
     world.make_change(reset(&[1]));
-    assert!(world.state.authority.grounds.is_empty());
+    assert!(world.state.authority.stops.is_empty());
 }
 
 /// A quorum may amend the constitution only before it expires.

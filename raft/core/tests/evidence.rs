@@ -16,7 +16,7 @@ pub(super) mod reviewers;
 pub(super) mod rule;
 mod runner_builds;
 
-use redlatch_journal::evidence::{EvidenceJob, Missing, Shortfall, Standing};
+use redlatch_journal::evidence::{EvidenceJob, MissingEvidence, Shortfall, TrackRecord};
 use redlatch_journal::summary::summary;
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::*;
@@ -56,8 +56,8 @@ fn earned_at(level: u64) -> (World, Vec<IntentDigest>) {
     (world, cases)
 }
 
-fn standing(world: &World, subject: &str) -> Standing {
-    let all = world.ledger().cases.standings(&world.state.authority);
+fn standing(world: &World, subject: &str) -> TrackRecord {
+    let all = world.ledger().cases.track_records(&world.state.authority);
     all.into_iter().find(|it| it.subject == id(subject)).unwrap()
 }
 
@@ -81,19 +81,23 @@ fn propose(world: &mut World, change: impl FnOnce(&World) -> ActionPayload) -> R
 
 /// The evidence for whose lack the journal refuses a change.
 #[track_caller]
-fn missing(world: &mut World, change: impl FnOnce(&World) -> ActionPayload) -> Missing {
+fn missing(world: &mut World, change: impl FnOnce(&World) -> ActionPayload) -> MissingEvidence {
     let change = change(world);
     let missing = world.state.authority.evidence_for(&change, true).unwrap_err();
     assert_eq!(world.refused_change(change), missing.refusal());
     missing
 }
 
-fn no_measurement() -> Missing {
-    Missing::Measurement(id("agent"))
+fn no_measurement() -> MissingEvidence {
+    MissingEvidence::Measurement(id("agent"))
 }
 
-fn more_cases(count: u64) -> Missing {
-    Missing::Cases(id("agent"), "land on repo:refs/heads/".to_owned(), Shortfall::Cases(count))
+fn more_cases(count: u64) -> MissingEvidence {
+    MissingEvidence::Cases {
+        subject: id("agent"),
+        part: "land on repo:refs/heads/".to_owned(),
+        shortfall: Shortfall::Cases(count),
+    }
 }
 
 fn to_a2(world: &World) -> ActionPayload {
@@ -143,7 +147,7 @@ fn stop_subject(world: &mut World, subject: &str, verbs: &[NegativeVerb]) {
 
 fn reset_all(world: &mut World) {
     world.pass_seconds(1);
-    world.make_change(reset(&Vec::from_iter(world.state.authority.grounds.keys().map(|it| it.0))));
+    world.make_change(reset(&Vec::from_iter(world.state.authority.stops.keys().map(|it| it.0))));
 }
 
 fn withdraw(world: &mut World, intent_digest: IntentDigest) {

@@ -1,5 +1,4 @@
-//! What the journal remembers of guarded calls, so that it can refuse their repeats. Two calls are the same call if
-//! they have the same *identity*, which is a digest. `crate::repeats` has the rules.
+//! What the journal remembers of guarded calls, so that it can refuse their repeats. `crate::repeats` has the rules.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +9,7 @@ use redlatch_types::{Digest, IntentDigest};
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Encode, Decode)]
 #[cbor(map)]
 pub struct CallMemory {
-    /// For each identity, the last call that has ended with the outcome `done`.
+    /// The last call that has ended with the outcome `done`, by the digest that a call shares with its repeats.
     #[n(0)]
     pub done: BTreeMap<Digest, DoneCall>,
     /// Set after a recovery that has lost leaves: calls from before this state time may be missing from `done`. It is

@@ -29,15 +29,15 @@ impl Canary {
     /// tier A3, and without an evidence rule.
     pub(crate) fn of(governance: &Governance, old: Option<&Grant>, new: &AutonomyGrant) -> Option<Canary> {
         let rule = governance.evidence_rule().filter(|_| new.max_tier >= Tier::A3 && !Bug::CanarySkipped.planted())?;
-        let (old_tier, old_canary) = old.map_or((Tier::A0, None), |it| (it.grant.max_tier, it.canary));
+        let (old_tier, old_canary) = old.map_or((Tier::A0, None), |stored| (stored.grant.max_tier, stored.canary));
         let is_raised = old_tier < new.max_tier;
         let is_renewed_after_error = old_tier == new.max_tier && old_canary.is_some_and(|it| it.has_failed());
-        let fresh = Canary {
+        let new_canary = Canary {
             actions_left: rule.canary_actions,
             wait_ms: rule.canary_seconds.saturating_mul(1_000),
             ends_at: None,
         };
-        if is_raised || is_renewed_after_error { Some(fresh) } else { old_canary }
+        if is_raised || is_renewed_after_error { Some(new_canary) } else { old_canary }
     }
 
     /// Whether the trial period is over, so that the canary does not limit its grant.

@@ -1,7 +1,4 @@
 //! What the state keeps about named checks and blocks. [`crate::checks`] has their rules.
-//!
-//! A *job* is one check of one commit on one base. Persons can allow a check several *tries*, which are runs on the
-//! same git tree. The journal counts the failed tries for each tree.
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::{
@@ -74,11 +71,11 @@ pub struct CheckResult {
     pub untested: Option<UntestedFiles>,
 }
 
-fn is_false(it: &bool) -> bool {
-    !it
+fn is_false(value: &bool) -> bool {
+    !value
 }
 
-/// What the journal remembers about the tries of one check on one tree.
+/// What the journal remembers about the tries of one check on one git tree.
 ///
 /// A tree can have two kinds of record. One counts the failed tries. The other holds a runner's warning that the commit
 /// weakens the tests. A warning compares the tree with a base commit, so there is one such record for each base.
@@ -108,11 +105,11 @@ pub struct TriedTree {
 /// The last receipt of a block on its branch.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct KeptReceipt {
+pub struct LatestBlockReceipt {
     /// The receipt.
     #[n(0)]
     pub receipt: BlockReceipt,
-    /// The last head at which the block is known to have the same files.
+    /// The last tip of the branch at which the block is known to have the same files.
     #[n(1)]
-    pub head: Bytes,
+    pub tip: Bytes,
 }

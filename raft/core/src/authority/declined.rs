@@ -1,10 +1,9 @@
-//! What the state keeps about refused work: the latest refusals in full, and the ids of older ones in a Bloom filter.
-//! [`crate::declined`] has their rules.
+//! What the state keeps about landings that a person has declined or removed from the queue, or that a stop has undone.
+//! [`crate::declined`] has the rules.
 //!
-//! Work is *refused* if a person has declined its landing or removed it from the queue, or if a stop has undone it. The
-//! journal compares each new landing with this memory, and persons decide a landing that matches. The *ids* of a
-//! landing are the git object ids of its commits and trees. The filter cannot hold changed lines, so a refusal that
-//! moves into the filter loses its lines.
+//! The latest refused landings are kept in full. Of older ones, a Bloom filter keeps only the git ids of their commits
+//! and trees, so their changed lines are lost. The journal compares each new landing with both, and persons decide a
+//! landing that matches.
 
 mod lines;
 
@@ -19,7 +18,7 @@ use redlatch_types::{Bytes, Digest, IntentDigest, Name};
 use crate::planted::Bug;
 use lines::LineIndex;
 
-/// How many declined landings the state keeps with their person and intent.
+/// How many refused landings the state keeps with their person and intent.
 pub const RECENT_MAX: usize = 256;
 /// How many changed lines the state keeps of these landings together.
 pub const LINES_MAX: usize = 32_768;
@@ -29,31 +28,31 @@ const FILTER_BYTES: usize = 32 * 1_024;
 /// The landings that persons have declined or removed, or that a stop has undone.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Declined {
+pub struct RefusedWork {
     /// The latest refused landings, the oldest first.
     #[n(0)]
-    recent: Vec<DeclinedLanding>,
+    recent: Vec<RefusedLanding>,
     /// A Bloom filter with the commits and trees of all older refused landings. Empty until the first landing moves
     /// here.
     #[n(1)]
     filter: Bytes,
-    /// The repositories of all declined landings.
+    /// The repositories of all refused landings.
     #[n(2)]
     pub(crate) repositories: BTreeSet<Name>,
     /// The repositories whose oldest refusals have lost their lines. A repository stays here until persons accept that
     /// loss, by approving a landing in it. Not encoded if empty.
     #[n(3)]
     #[cbor(skip_if = "BTreeSet::is_empty")]
-    pub(crate) forgotten: BTreeSet<Name>,
+    pub(crate) with_dropped_lines: BTreeSet<Name>,
     /// The same for repositories with a refusal whose lines were never known.
     #[n(4)]
     #[cbor(skip_if = "BTreeSet::is_empty")]
-    pub(crate) unread: BTreeSet<Name>,
+    pub(crate) with_unknown_lines: BTreeSet<Name>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub(crate) struct DeclinedLanding {
+pub(crate) struct RefusedLanding {
     #[n(0)]
     pub(crate) repository: Name,
     /// The commit, its tree if the proposal has listed it, and the commit from which it was made.
@@ -73,7 +72,7 @@ pub(crate) struct DeclinedLanding {
     pub(crate) common_files: BTreeSet<u32>,
 }
 
-impl DeclinedLanding {
+impl RefusedLanding {
     /// Returns how a new landing matches this refused one, or `None` if it does not match. If this landing was removed
     /// or undone, the result names that cause in place of the kind of match.
     fn relation_to(
@@ -98,16 +97,21 @@ impl DeclinedLanding {
     }
 }
 
-/// The ten bits of the filter that represent a commit or tree. Each bit is given as the index of a byte, and a mask.
-fn bits(repository: &Name, object: &Bytes) -> [(usize, u8); 10] {
+struct FilterBit {
+    byte_index: usize,
+    mask: u8,
+}
+
+/// The ten bits of the Bloom filter that represent a commit or tree.
+fn filter_bits(repository: &Name, object: &Bytes) -> [FilterBit; 10] {
     let Digest(hash) = candidate_digest(repository, object);
     std::array::from_fn(|n| {
         let index = u16::from_be_bytes([hash[3 * n], hash[3 * n + 1]]);
-        (usize::from(index) % FILTER_BYTES, 1 << (hash[3 * n + 2] % 8))
+        FilterBit { byte_index: usize::from(index) % FILTER_BYTES, mask: 1 << (hash[3 * n + 2] % 8) }
     })
 }
 
-impl Declined {
+impl RefusedWork {
     pub(crate) fn is_empty(&self) -> bool {
         self.repositories.is_empty()
     }
@@ -115,22 +119,22 @@ impl Declined {
     /// The candidate digests of the latest refused commits in a repository. Its git gate keeps these commits.
     pub fn candidates<'a>(&'a self, repository: &'a Name) -> impl Iterator<Item = Digest> + 'a {
         let in_repository = self.recent.iter().filter(move |it| it.repository == *repository);
-        in_repository.filter_map(move |it| Some(candidate_digest(repository, it.objects.first()?)))
+        in_repository.filter_map(move |refused| Some(candidate_digest(repository, refused.objects.first()?)))
     }
 
     /// Remembers a refused landing. If the memory is then too full, moves the oldest landings into the filter.
-    pub(crate) fn insert(&mut self, landing: DeclinedLanding) {
+    pub(crate) fn insert(&mut self, landing: RefusedLanding) {
         self.repositories.insert(landing.repository.clone());
-        self.recent.retain(|it| it.repository != landing.repository || it.objects != landing.objects);
+        self.recent.retain(|older| older.repository != landing.repository || older.objects != landing.objects);
         self.recent.push(landing);
         if !self.is_fuller_than(RECENT_MAX, LINES_MAX) {
             return;
         }
         // Persons must accept each loss of lines. So once lines must be dropped, free a quarter of the memory in one
         // step. Then persons are rarely asked.
-        let has_lost_lines = self.forget_oldest() || self.is_fuller_than(RECENT_MAX, LINES_MAX);
+        let has_lost_lines = self.move_oldest_to_filter() || self.is_fuller_than(RECENT_MAX, LINES_MAX);
         while has_lost_lines && self.is_fuller_than(RECENT_MAX * 3 / 4, LINES_MAX * 3 / 4) {
-            self.forget_oldest();
+            self.move_oldest_to_filter();
         }
     }
 
@@ -139,7 +143,7 @@ impl Declined {
         let approved = LineIndex::of(approved);
         for refused in self.recent.iter_mut().filter(|it| it.decliner == *decliner) {
             let files = refused.lines.iter().flat_map(|it| &it.files);
-            refused.common_files.extend(files.filter(|it| approved.has_tiny(it)).map(|it| it.path));
+            refused.common_files.extend(files.filter(|it| approved.contains_tiny_change(it)).map(|it| it.path));
         }
     }
 
@@ -149,14 +153,14 @@ impl Declined {
     }
 
     /// Moves the ids of the oldest landing into the filter. Returns whether its lines are lost.
-    fn forget_oldest(&mut self) -> bool {
+    fn move_oldest_to_filter(&mut self) -> bool {
         let oldest = self.recent.remove(0);
         self.filter.0.resize(FILTER_BYTES, 0);
-        for (index, mask) in oldest.objects.iter().flat_map(|it| bits(&oldest.repository, it)) {
-            self.filter.0[index] |= mask;
+        for bit in oldest.objects.iter().flat_map(|object| filter_bits(&oldest.repository, object)) {
+            self.filter.0[bit.byte_index] |= bit.mask;
         }
         if oldest.lines.is_some() {
-            self.forgotten.insert(oldest.repository);
+            self.with_dropped_lines.insert(oldest.repository);
         }
         oldest.lines.is_some()
     }
@@ -164,12 +168,11 @@ impl Declined {
     /// Returns a match with the given `relation` if one of these objects belongs to refused work. The match names who
     /// refused it last, unless only the filter remembers the object.
     fn find(&self, repository: &Name, objects: &[Bytes], relation: DeclineRelation) -> Option<EarlierDecline> {
-        let recent = self
-            .recent
-            .iter()
-            .rfind(|it| it.repository == *repository && it.objects.iter().any(|id| objects.contains(id)));
-        let is_set = |(index, mask): (usize, u8)| self.filter.0.get(index).is_some_and(|it| it & mask != 0);
-        let is_in_filter = |object| bits(repository, object).into_iter().all(is_set);
+        let recent = self.recent.iter().rfind(|refused| {
+            refused.repository == *repository && refused.objects.iter().any(|id| objects.contains(id))
+        });
+        let is_set = |bit: FilterBit| self.filter.0.get(bit.byte_index).is_some_and(|byte| byte & bit.mask != 0);
+        let is_in_filter = |object| filter_bits(repository, object).into_iter().all(is_set);
         (recent.is_some() || objects.iter().any(is_in_filter))
             .then(|| EarlierDecline { relation, decliner: recent.map(|it| it.decliner.clone()) })
     }
@@ -177,10 +180,14 @@ impl Declined {
     /// Compares a landing with refused work by ids only: first its commit, then its tree, then its ancestors. Returns
     /// the first match. In a repository with refused work, a landing that does not list its ancestors might contain
     /// that work, so it matches with the relation `Unknown`.
-    pub(crate) fn of_landing(&self, land: &LandPayload, contents: Option<&LandingContents>) -> Option<EarlierDecline> {
+    pub(crate) fn match_by_ids(
+        &self,
+        land: &LandPayload,
+        contents: Option<&LandingContents>,
+    ) -> Option<EarlierDecline> {
         let repository = self.repositories.get(&land.resource.repository)?;
         let find = |object, relation| self.find(repository, std::slice::from_ref(object), relation);
-        let of_ancestors = || match contents.and_then(LandingContents::ancestors) {
+        let find_in_ancestors = || match contents.and_then(LandingContents::ancestors) {
             Some(ancestors) => self.find(repository, ancestors, DeclineRelation::Ancestor),
             None => {
                 let latest = self.recent.iter().rfind(|it| it.repository == *repository);
@@ -192,42 +199,48 @@ impl Declined {
         };
         find(&land.new, DeclineRelation::Commit)
             .or_else(|| find(&contents?.tree, DeclineRelation::Tree))
-            .or_else(of_ancestors)
+            .or_else(find_in_ancestors)
             .filter(|_| !Bug::DeclinedWorkLands.planted())
     }
 
     /// Returns the refused intents that a landing with these changed `lines` reverts. A landing reverts an intent if
     /// the inverse of the landing's change repeats that intent's change.
-    pub(crate) fn taken_back_by(&self, mut lines: ChangedLines) -> Vec<IntentDigest> {
-        lines.files.iter_mut().for_each(|it| std::mem::swap(&mut it.added, &mut it.removed));
+    pub(crate) fn reverted_by(&self, mut lines: ChangedLines) -> Vec<IntentDigest> {
+        lines.files.iter_mut().for_each(|file| std::mem::swap(&mut file.added, &mut file.removed));
         let inverse = LineIndex::of(&lines);
         let matching = self
             .recent
             .iter()
-            .filter(|it| it.lines.as_ref().is_some_and(|refused| inverse.repeats(refused, &BTreeSet::new())));
+            .filter(|landing| landing.lines.as_ref().is_some_and(|refused| inverse.repeats(refused, &BTreeSet::new())));
         matching.map(|it| it.decliner.intent_digest).collect()
     }
 
-    /// Like [`Declined::of_landing`], by the rules of feature level 11: changed lines are compared too, and the result
-    /// is the latest refusal that matches. A landing also matches if it cannot be compared, because it does not list
-    /// its commits or lines, or because the memory has dropped lines.
-    pub(crate) fn of_work(&self, land: &LandPayload, contents: Option<&LandingContents>) -> Option<EarlierDecline> {
+    /// Like [`Self::match_by_ids`], by the rules of feature level 11: changed lines are compared too, and the result is
+    /// the latest refusal that matches. A landing also matches if it cannot be compared, because it does not list its
+    /// commits or lines, or because the memory has dropped lines.
+    pub(crate) fn match_by_ids_and_lines(
+        &self,
+        land: &LandPayload,
+        contents: Option<&LandingContents>,
+    ) -> Option<EarlierDecline> {
         let repository = self.repositories.get(&land.resource.repository)?;
         let mut refusals = self.recent.iter().rev().filter(|it| it.repository == *repository);
         let lines = contents.and_then(LandingContents::lines).map(LineIndex::of);
-        let latest = refusals.find_map(|it| {
-            let relation = it.relation_to(&land.new, contents, lines.as_ref())?;
-            Some(EarlierDecline { relation, decliner: Some(it.decliner.clone()) })
+        let latest = refusals.find_map(|refused| {
+            let relation = refused.relation_to(&land.new, contents, lines.as_ref())?;
+            Some(EarlierDecline { relation, decliner: Some(refused.decliner.clone()) })
         });
         let without_decliner = |relation| Some(EarlierDecline { relation, decliner: None });
         // A new ref has no old commit, so it has no changed lines.
         let moves_ref = !land.old.0.is_empty();
-        match latest.filter(|_| !Bug::DeclinedWorkLands.planted()).or_else(|| self.of_landing(land, contents)) {
-            Some(it) if it.relation == DeclineRelation::Unknown => without_decliner(DeclineRelation::Unlisted),
-            Some(it) => Some(it),
-            None if self.forgotten.contains(repository) => without_decliner(DeclineRelation::Forgotten),
+        match latest.filter(|_| !Bug::DeclinedWorkLands.planted()).or_else(|| self.match_by_ids(land, contents)) {
+            Some(found) if found.relation == DeclineRelation::Unknown => without_decliner(DeclineRelation::Unlisted),
+            Some(found) => Some(found),
+            None if self.with_dropped_lines.contains(repository) => without_decliner(DeclineRelation::Forgotten),
             None if moves_ref && lines.is_none() => without_decliner(DeclineRelation::Unlisted),
-            None if moves_ref && self.unread.contains(repository) => without_decliner(DeclineRelation::Unread),
+            None if moves_ref && self.with_unknown_lines.contains(repository) => {
+                without_decliner(DeclineRelation::Unread)
+            }
             None => None,
         }
     }
@@ -243,9 +256,9 @@ mod tests {
     fn the_state_stays_bounded_and_forgets_no_decline() {
         let repository: Name = "repo".parse().expect("a name");
         let object = |n: usize| Bytes(Digest::of(&n.to_be_bytes()).0[..20].to_vec());
-        let mut declined = Declined::default();
+        let mut declined = RefusedWork::default();
         for n in 0..2_000 {
-            declined.insert(DeclinedLanding {
+            declined.insert(RefusedLanding {
                 common_files: BTreeSet::new(),
                 repository: repository.clone(),
                 objects: vec![object(2 * n), object(2 * n + 1)],

@@ -1,6 +1,6 @@
-//! The *delivery* of a mission: what it has landed, and on which commits the commands of its steps have passed. With
-//! this record, the journal repeats a step whose command has passed on another commit than the landed one. The delivery
-//! also remembers at which steps a person has declined a landing.
+//! What a mission has landed, and on which commits the commands of its steps have passed. With this record, the journal
+//! repeats a step whose command has passed on another commit than the landed one. The record also says at which steps a
+//! person has declined a landing.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::planted::Bug;
 /// What a mission has landed, and what has passed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Delivery {
+pub struct MissionDelivery {
     /// The commit of the last landing in each repository.
     #[n(0)]
     pub landed: BTreeMap<Name, Bytes>,
@@ -43,9 +43,16 @@ pub struct PassedStep {
     pub candidate: Digest,
 }
 
-impl Delivery {
+/// A step that is proven, but whose command has passed on another commit than the one that has landed.
+pub(crate) struct StaleStep {
+    pub(crate) step: u64,
+    /// The candidate digest of the landed commit.
+    pub(crate) landed: Digest,
+}
+
+impl MissionDelivery {
     pub(crate) fn is_empty(&self) -> bool {
-        *self == Delivery::default()
+        *self == MissionDelivery::default()
     }
 
     /// Returns the delivery's part of the reference that a runner's receipt must contain. This part changes with each
@@ -77,18 +84,17 @@ impl Mission {
         steps.any(|(step, proof)| step.method == ProofMethod::Landing && proof.is_none())
     }
 
-    /// Finds the first step that must be repeated: it is proven, but its command has passed on another commit than the
-    /// one that has landed. Returns the step's index, and the candidate digest of the landed commit. No step is stale
-    /// while the mission is closing, or still has a landing to make.
-    pub(crate) fn stale_step(&self) -> Option<(u64, Digest)> {
+    /// Finds the first step that must be repeated. No step is stale while the mission is closing, or still has a
+    /// landing to make.
+    pub(crate) fn stale_step(&self) -> Option<StaleStep> {
         if self.closing.is_some() || self.has_open_landing_step() || Bug::DeliversUnchecked.planted() {
             return None;
         }
-        self.delivery.passed.iter().find_map(|(step, it)| {
+        self.delivery.passed.iter().find_map(|(step, passed)| {
             // Skip a step that has no proof.
             self.proofs.get(usize::try_from(*step).ok()?)?.as_ref()?;
-            let landed = candidate_digest(&it.repository, self.delivery.landed.get(&it.repository)?);
-            (landed != it.candidate).then_some((*step, landed))
+            let landed = candidate_digest(&passed.repository, self.delivery.landed.get(&passed.repository)?);
+            (landed != passed.candidate).then_some(StaleStep { step: *step, landed })
         })
     }
 }

@@ -1,9 +1,5 @@
-//! What the state keeps for the evidence rule, which says what agents must show to act alone, and what releases must
-//! pass.
-//!
-//! A *measurement* counts the track record of a *cohort*: one subject's cases for certain actions and resources. Two
-//! runners must agree on it. A *sealed verdict* is a reviewer's verdict of which the journal has only a hash so far. A
-//! *candidate* is the built files of a release, and its *gates* are the named tests of those files.
+//! What the state keeps for the evidence rule: measurements of track records, reviewers' sealed verdicts, and the
+//! builds and candidates of releases. The rule says what agents must show to act alone, and what releases must pass.
 
 use std::collections::BTreeMap;
 
@@ -18,16 +14,16 @@ use super::{Authority, Governance};
 /// The evidence in the replicated state.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Evidence {
+pub struct EvidenceState {
     /// Requests and measurements, by the digest of their cohort.
     #[n(0)]
-    pub measurings: BTreeMap<Digest, Measuring>,
-    /// Seal and expiry of each verdict that is not shown yet, by reviewer and landing.
+    pub measurement_requests: BTreeMap<Digest, MeasurementRequest>,
+    /// Seal and expiry of each verdict that is not revealed yet, by reviewer and landing.
     #[n(1)]
     pub seals: BTreeMap<(SubjectId, IntentDigest), (Digest, u64)>,
     /// The latest candidate of each release.
     #[n(2)]
-    pub candidates: BTreeMap<Name, Candidate>,
+    pub candidates: BTreeMap<Name, ReleaseCandidate>,
     /// The latest stop whose rollbacks have all been carried out, which proves that rollbacks work. Below feature
     /// level 11 it is kept only while the kernel requires an evidence rule.
     #[n(3)]
@@ -62,10 +58,10 @@ pub struct ReleaseBuild {
     pub failure: Option<(SubjectId, Text, Digest)>,
 }
 
-/// The last request to measure a cohort, and the runners' answers.
+/// The last request to count the cases of a cohort, and the runners' answers. Two runners must agree.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Measuring {
+pub struct MeasurementRequest {
     /// The cohort.
     #[n(0)]
     pub cohort: Cohort,
@@ -83,19 +79,19 @@ pub struct Measuring {
     pub agreed: Option<CohortMeasurement>,
 }
 
-/// A candidate whose mission has opened, with its results.
+/// The built files of a release whose mission has opened, with the results of their tests and review.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Candidate {
+pub struct ReleaseCandidate {
     /// The mission.
     #[n(0)]
     pub mission: MissionNumber,
     /// The manifest.
     #[n(1)]
     pub manifest: CandidateManifest,
-    /// The runner of each gate that has run, and whether the gate has passed.
+    /// The runner of each release test that has run, and whether the test has passed.
     #[n(2)]
-    pub gates: BTreeMap<Name, (SubjectId, bool)>,
+    pub tests: BTreeMap<Name, (SubjectId, bool)>,
     /// The verdict of each reviewer that has answered.
     #[n(3)]
     pub reviews: BTreeMap<SubjectId, ReviewVerdict>,
@@ -122,13 +118,13 @@ fn is_false(value: &bool) -> bool {
     !value
 }
 
-impl Evidence {
+impl EvidenceState {
     pub(crate) fn is_empty(&self) -> bool {
-        *self == Evidence::default()
+        *self == EvidenceState::default()
     }
 }
 
-impl Measuring {
+impl MeasurementRequest {
     /// Whether the request needs another runner.
     pub fn is_open(&self) -> bool {
         self.reports.len() < 2
@@ -138,7 +134,7 @@ impl Measuring {
 impl ReleaseBuild {
     /// The manifest of the built files, once enough runners have signed it.
     pub fn built(&self) -> Option<&CandidateManifest> {
-        self.manifest.as_ref().filter(|it| self.builders.len() as u64 >= it.terms.builders())
+        self.manifest.as_ref().filter(|manifest| self.builders.len() as u64 >= manifest.terms.builders())
     }
 
     /// Whether the order needs another runner.
@@ -147,13 +143,13 @@ impl ReleaseBuild {
     }
 }
 
-impl Candidate {
+impl ReleaseCandidate {
     /// A candidate without results.
-    pub fn new(mission: MissionNumber, manifest: CandidateManifest) -> Candidate {
-        Candidate {
+    pub fn new(mission: MissionNumber, manifest: CandidateManifest) -> ReleaseCandidate {
+        ReleaseCandidate {
             mission,
             manifest,
-            gates: BTreeMap::new(),
+            tests: BTreeMap::new(),
             reviews: BTreeMap::new(),
             promoted: BTreeMap::new(),
             is_undone: false,
@@ -182,12 +178,12 @@ impl Authority {
     }
 
     /// The candidate of a mission, unless a later candidate of the same release has replaced it.
-    pub fn candidate(&self, mission: MissionNumber) -> Option<&Candidate> {
+    pub fn candidate(&self, mission: MissionNumber) -> Option<&ReleaseCandidate> {
         self.evidence.candidates.values().find(|it| it.mission == mission)
     }
 
     /// The candidate of the mission that has the slot, unless that mission is closing.
-    pub fn open_candidate(&self) -> Option<&Candidate> {
+    pub fn open_candidate(&self) -> Option<&ReleaseCandidate> {
         let is_working = |number: &MissionNumber| self.mission(*number).is_some_and(|it| it.closing.is_none());
         self.candidate(self.mission_in_slot().filter(is_working)?)
     }

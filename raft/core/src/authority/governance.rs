@@ -31,8 +31,7 @@ pub struct Governance {
     /// Production or development.
     #[n(3)]
     pub kind: OrganismKind,
-    /// The kernel in force: the minimum requirements (floors) and pinned parties that only the offline root key can
-    /// change.
+    /// The kernel in force: the minimum requirements and pinned parties that only the offline root key can change.
     #[n(4)]
     pub kernel: SafetyKernel,
     /// The constitution in force: the rules that persons or the quorum can amend.
@@ -172,12 +171,12 @@ impl Governance {
     pub(crate) fn acting_for<'a>(&'a self, subject: &'a SubjectId) -> impl Iterator<Item = &'a ClientIdentity> {
         let has_clients = self.feature_level >= STOP_LEVEL && !Bug::RevokedPersonKeepsClients.planted();
         let enrolled = self.subjects.values().filter(|it| it.revoked_at.is_none());
-        enrolled.filter(move |it| it.subject_id == *subject || (has_clients && it.acts_for(subject)))
+        enrolled.filter(move |client| client.subject_id == *subject || (has_clients && client.acts_for(subject)))
     }
 
     /// The runners that are not revoked.
     pub(crate) fn runners(&self) -> impl Iterator<Item = &ClientIdentity> {
-        self.subjects.values().filter(|it| it.actor_kind == ActorKind::Runner && it.revoked_at.is_none())
+        self.subjects.values().filter(|client| client.actor_kind == ActorKind::Runner && client.revoked_at.is_none())
     }
 
     /// Whether the client acts for a revoked person.

@@ -1,14 +1,10 @@
 //! Finds the unfinished intents without a walk over the finished ones.
 //!
-//! A finished intent stays in the state for [`COMPENSATION_WINDOW_MS`], because a stop may still
-//! undo its effect. So there can be many thousands of finished intents, and few unfinished ones.
+//! A finished intent stays in the state for [`COMPENSATION_WINDOW_MS`], because a stop may still undo its effect. So
+//! there can be many thousands of finished intents, and few unfinished ones.
 //!
-//! An intent is *finished* once its effect has a known outcome. It is *open* until it is committed, so every open
-//! intent is also unfinished.
-//!
-//! The index is derived from the intents and their transactions. It is therefore neither encoded,
-//! compared nor copied. A decoded or copied state has no index, and `evolve` builds one before the
-//! next event.
+//! The index is derived from the intents and their transactions. It is therefore neither encoded, compared nor copied.
+//! A decoded or copied state has no index, and `evolve` builds one before the next event.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,10 +20,10 @@ use super::{Authority, EffectStage, IntentStage, TrackedIntent, TransactionStage
 pub(crate) struct IntentIndex {
     /// Number of intents that the index covers. If the state has another number, the index is
     /// outdated.
-    covered: usize,
-    /// Intents that may need another step.
+    intent_count: usize,
+    /// Intents that may need another step, because their effect has no known outcome yet.
     unfinished: BTreeSet<IntentDigest>,
-    /// Open intents with their proposers. An open intent can still be withdrawn or aborted.
+    /// The unfinished intents that are not committed, and so can be withdrawn or aborted, with their proposers.
     open: BTreeMap<IntentDigest, SubjectId>,
     /// Number of open intents of each proposer.
     open_by_proposer: BTreeMap<SubjectId, usize>,
@@ -63,14 +59,13 @@ impl IntentIndex {
         &self,
         intents: &BTreeMap<IntentDigest, TrackedIntent>,
     ) -> Option<&BTreeSet<IntentDigest>> {
-        (self.covered == intents.len()).then_some(&self.unfinished)
+        (self.intent_count == intents.len()).then_some(&self.unfinished)
     }
 
-    /// Number of open intents that the subject has proposed. `None` if the index is outdated. `intents` is the number
-    /// of intents in the state.
-    pub(crate) fn open_of(&self, intents: usize, subject: &SubjectId) -> Option<usize> {
+    /// Number of open intents that the subject has proposed. `None` if the index is outdated.
+    pub(crate) fn open_count_of(&self, intents_in_state: usize, subject: &SubjectId) -> Option<usize> {
         let count = self.open_by_proposer.get(subject);
-        (self.covered == intents).then(|| count.copied().unwrap_or_default())
+        (self.intent_count == intents_in_state).then(|| count.copied().unwrap_or_default())
     }
 
     /// Records an intent as open, with its proposer. With `None`, records that the intent is not open.
@@ -118,19 +113,19 @@ pub(crate) fn refresh(state: &mut Authority) {
 /// Updates the index after a change of this intent or of its transaction.
 pub(crate) fn update(state: &mut Authority, digest: &IntentDigest) {
     let intent = state.intents.get(digest);
-    let is_live = intent.is_some();
+    let is_in_state = intent.is_some();
     let finished_at = intent.and_then(|intent| finished_at(state, intent));
     let open = intent.filter(|intent| is_open(state, &intent.stage));
     let proposer = open.map(|intent| intent.intent.caller_subject_id.clone());
     let index = &mut state.intent_index;
     index.set_open(digest, proposer);
-    index.covered = state.intents.len();
+    index.intent_count = state.intents.len();
     match finished_at {
         Some(at) => {
             index.unfinished.remove(digest);
             index.finished.insert((at, *digest));
         }
-        None if is_live => {
+        None if is_in_state => {
             index.unfinished.insert(*digest);
         }
         None => {
@@ -139,12 +134,12 @@ pub(crate) fn update(state: &mut Authority, digest: &IntentDigest) {
     }
 }
 
-/// Whether the intent can still end without an effect.
+/// Whether the intent is not committed yet, and so can still end without an effect.
 pub(crate) fn is_open(state: &Authority, stage: &IntentStage) -> bool {
     match stage {
         IntentStage::Frozen | IntentStage::Authorized(_) => true,
         IntentStage::InTransaction(id) => {
-            state.transactions.get(id).is_some_and(|it| it.stage == TransactionStage::Prepared)
+            state.transactions.get(id).is_some_and(|transaction| transaction.stage == TransactionStage::Prepared)
         }
     }
 }
@@ -155,10 +150,11 @@ fn finished_at(state: &Authority, intent: &TrackedIntent) -> Option<u64> {
         return None;
     };
     match &state.transactions.get(id)?.stage {
-        TransactionStage::Committed(
-            _,
-            EffectStage::Done(at) | EffectStage::Failed(at) | EffectStage::Withheld(at) | EffectStage::RolledBack(at),
-        ) => Some(*at),
-        TransactionStage::Committed(..) | TransactionStage::Prepared => None,
+        TransactionStage::Committed {
+            effect:
+                EffectStage::Done(at) | EffectStage::Failed(at) | EffectStage::Withheld(at) | EffectStage::RolledBack(at),
+            ..
+        } => Some(*at),
+        TransactionStage::Committed { .. } | TransactionStage::Prepared => None,
     }
 }

@@ -1,11 +1,8 @@
-//! What the state keeps about missions that have not ended (*live* missions). [`crate::mission`] has their rules.
+//! What the state keeps about missions that have not ended. [`crate::mission`] has their rules.
 //!
-//! Only the mission that has the *slot* works, and it *opens* when it gets the slot. Its *scope* is the goal, steps and
-//! limits that persons confirm. Its *head* is the number of its last event. It works on one *position*: a step, or a
-//! *branch*, which is an extra step for something unforeseen. The *contract* of a position says how it is proven.
-//!
-//! The *readiness record* is the agent's statement that the work can begin. The *cleanup* is what must still happen
-//! when a mission ends without success: its reset steps, and the removal of the workers' checkouts.
+//! Persons confirm a mission's scope: its goal, steps and limits. The mission then waits for the slot, and opens when
+//! it gets it. It works on one step at a time, which a branch (an extra step for something unforeseen) can interrupt.
+//! Each step and branch has a contract that says how it is proven.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,10 +14,10 @@ use redlatch_types::records::{
 use redlatch_types::{Canonical, Digest, IntentDigest, MissionNumber, Name, SubjectId};
 
 use super::Authority;
-use super::delivery::Delivery;
-use super::work::Work;
+use super::delivery::MissionDelivery;
+use super::work::MissionWork;
 
-/// The live missions.
+/// The missions that have not ended, and their order.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Encode, Decode)]
 #[cbor(map)]
 pub struct Missions {
@@ -44,10 +41,10 @@ pub struct Missions {
     /// journal that was never recovered.
     #[n(5)]
     pub skipped: Option<u64>,
-    /// The approved carry-forward (what an earlier mission hands on), which the next mission receives when it opens.
-    /// Given as the mission and the number of the event that contains it.
+    /// What an earlier mission hands on to the next mission that opens, once approved. Given as the earlier mission and
+    /// the number of the event that contains it.
     #[n(6)]
-    pub carried: Option<(MissionNumber, u64)>,
+    pub carry_forward: Option<(MissionNumber, u64)>,
 }
 
 impl Missions {
@@ -72,7 +69,7 @@ impl Missions {
 pub struct Mission {
     /// Number of its last event.
     #[n(0)]
-    pub head: u64,
+    pub event_number: u64,
     /// The scope. It never changes.
     #[n(1)]
     pub scope: MissionScope,
@@ -81,7 +78,7 @@ pub struct Mission {
     pub agent: SubjectId,
     /// The last readiness record.
     #[n(3)]
-    pub readiness: Option<Readiness>,
+    pub readiness: Option<StoredReadiness>,
     /// Persons who confirmed scope and readiness.
     #[n(4)]
     pub confirmed_by: BTreeSet<SubjectId>,
@@ -91,7 +88,7 @@ pub struct Mission {
     /// A stack of positions: the current step, and then each branch that has interrupted the position before it. The
     /// last entry is the current position. Before the mission opens, only a readiness step can be here.
     #[n(6)]
-    pub path: Vec<Position>,
+    pub path: Vec<MissionPosition>,
     /// Open branches by number.
     #[n(7)]
     pub branches: BTreeMap<u64, OpenBranch>,
@@ -116,12 +113,12 @@ pub struct Mission {
     /// What it has landed, and what has passed. Not encoded if empty. It is always empty below the feature level that
     /// introduces checks.
     #[n(14)]
-    #[cbor(skip_if = "Delivery::is_empty")]
-    pub delivery: Delivery,
+    #[cbor(skip_if = "MissionDelivery::is_empty")]
+    pub delivery: MissionDelivery,
     /// Its runs, panels and deadlines. Not encoded if empty.
     #[n(15)]
-    #[cbor(skip_if = "Work::is_empty")]
-    pub work: Work,
+    #[cbor(skip_if = "MissionWork::is_empty")]
+    pub work: MissionWork,
     /// The runners and persons who have signed proofs on which the mission has not acted yet. A stop that names one of
     /// them voids those proofs. Not encoded if empty. It is always empty below feature level 10.
     #[n(16)]
@@ -129,8 +126,8 @@ pub struct Mission {
     pub provers: BTreeSet<SubjectId>,
     /// How the mission ends. Present once its work has ended and only the cleanup remains.
     #[n(17)]
-    pub closing: Option<Closing>,
-    /// Number of the last event that has changed what persons are asked. `None` if that event is the head, and below
+    pub closing: Option<PendingClose>,
+    /// Number of the last event that has changed what persons are asked. `None` if that is the last event, and below
     /// feature level 10.
     #[n(18)]
     pub asked_at: Option<u64>,
@@ -140,10 +137,10 @@ pub struct Mission {
     pub no_reset: Option<Digest>,
 }
 
-/// An end without success that waits for the cleanup.
+/// An end without success that waits for the cleanup: the reset steps, and the removal of the workers' checkouts.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Closing {
+pub struct PendingClose {
     /// How the mission will end.
     #[n(0)]
     pub disposition: MissionDisposition,
@@ -152,10 +149,10 @@ pub struct Closing {
     pub open_branches: Vec<u64>,
 }
 
-/// A readiness record that the journal has stored.
+/// The agent's statement that the work can begin, as the journal keeps it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Readiness {
+pub struct StoredReadiness {
     /// Digest of the record.
     #[n(0)]
     pub digest: Digest,
@@ -164,23 +161,23 @@ pub struct Readiness {
     pub expires_at: u64,
 }
 
-/// One place in the work: a step or a branch.
+/// A step or a branch that the mission works on.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Position {
+pub struct MissionPosition {
     /// The branch. `None` for the current step.
     #[n(0)]
     pub branch: Option<u64>,
     /// Number of the attempt. The first one is 1.
     #[n(1)]
     pub attempt: u64,
-    /// Digest of the heads of the refs on which the mission lands, taken when a branch interrupted the work here. If a
+    /// Digest of the tips of the refs on which the mission lands, taken when a branch interrupted the work here. If a
     /// ref has moved when the work returns, the position may have to begin a new attempt.
     #[n(2)]
-    pub heads: Option<Digest>,
+    pub tips: Option<Digest>,
     /// What the agent claimed last.
     #[n(3)]
-    pub claim: Option<Claim>,
+    pub claim: Option<AgentClaim>,
     /// The landing that the agent proposed last.
     #[n(4)]
     pub landing: Option<IntentDigest>,
@@ -195,7 +192,7 @@ pub struct Position {
 /// An agent's claim that a contract is fulfilled.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Claim {
+pub struct AgentClaim {
     /// The agent.
     #[n(0)]
     pub by: SubjectId,
@@ -204,14 +201,20 @@ pub struct Claim {
     pub value: Digest,
 }
 
-impl Position {
-    pub(crate) fn new(branch: Option<u64>, attempt: u64) -> Position {
-        Position { branch, attempt, heads: None, claim: None, landing: None, proof: None, failure: None }
+/// The two digests that identify what a person is asked.
+struct QuestionDigests {
+    topic: Digest,
+    detail: Digest,
+}
+
+impl MissionPosition {
+    pub(crate) fn new(branch: Option<u64>, attempt: u64) -> MissionPosition {
+        MissionPosition { branch, attempt, tips: None, claim: None, landing: None, proof: None, failure: None }
     }
 
-    /// Begins the next attempt. Keeps `heads`, because a branch may be interrupting the position.
+    /// Begins the next attempt. Keeps `tips`, because a branch may be interrupting the position.
     pub(crate) fn restart(&mut self) {
-        *self = Position { heads: self.heads, ..Position::new(self.branch, self.attempt + 1) };
+        *self = MissionPosition { tips: self.tips, ..MissionPosition::new(self.branch, self.attempt + 1) };
     }
 }
 
@@ -239,10 +242,10 @@ impl Mission {
         (has_opened && steps.len() + workers.len() > 0).then_some(Cleanup { steps, workers })
     }
 
-    /// The oldest head that a person's answer may name. Each recorded answer raises this head, so no answer can be
-    /// replayed.
-    pub fn question_head(&self) -> u64 {
-        self.asked_at.unwrap_or(self.head)
+    /// The oldest event number that a person's answer may name. Each recorded answer raises this number, so no answer
+    /// can be replayed.
+    pub fn question_event_number(&self) -> u64 {
+        self.asked_at.unwrap_or(self.event_number)
     }
 
     /// The manifest of the release candidate, if the mission is a release.
@@ -265,26 +268,30 @@ impl Mission {
     /// Digest of what a person is asked before this decision. `None` if there is no such question.
     pub fn question(&self, decision: &MissionDecision) -> Option<Digest> {
         let scope = self.scope.scope_digest;
-        let (topic, detail) = match decision {
+        let QuestionDigests { topic, detail } = match decision {
             // While the mission has a current position, a decline is about that position, and not about the scope.
-            MissionDecision::Decline if !self.path.is_empty() => self.judged()?,
+            MissionDecision::Decline if !self.path.is_empty() => self.question_at_position()?,
             MissionDecision::Confirm | MissionDecision::Decline => {
                 // Include the agent, because it may differ from the agent in the brief. Before the confirmation, the
                 // only proofs are those of the readiness steps.
                 let readiness = self.readiness.as_ref()?.digest;
                 let detail = (readiness, self.agent.clone(), self.proofs.clone()).to_canonical();
                 // The digest `no_reset` also covers the scope, so it can take the place of the scope's digest.
-                (self.no_reset.unwrap_or(scope), Digest::of(&detail))
+                QuestionDigests { topic: self.no_reset.unwrap_or(scope), detail: Digest::of(&detail) }
             }
-            MissionDecision::WaiveReadiness => (scope, Digest::of(&self.awaited_workers().to_canonical())),
+            MissionDecision::WaiveReadiness => {
+                QuestionDigests { topic: scope, detail: Digest::of(&self.awaited_workers().to_canonical()) }
+            }
             // A person can unblock only the branch that they would judge.
-            MissionDecision::Approve | MissionDecision::Unblock(_) => self.judged()?,
-            MissionDecision::Close(_) | MissionDecision::WaiveCleanup(_) => (scope, Digest::ZERO),
+            MissionDecision::Approve | MissionDecision::Unblock(_) => self.question_at_position()?,
+            MissionDecision::Close(_) | MissionDecision::WaiveCleanup(_) => {
+                QuestionDigests { topic: scope, detail: Digest::ZERO }
+            }
         };
         Some(Digest::of_parts(&[b"redlatch/v1/mission-question\0", topic.as_bytes(), detail.as_bytes()]))
     }
 
-    /// What a gate receipt must refer to, so that it proves the current contract: this attempt,
+    /// What a runner's receipt must refer to, so that it proves the current contract: this attempt,
     /// this version of the scope, this readiness record, and what the mission has landed.
     /// `None` if there is no contract.
     pub fn receipt_reference(&self, mission: MissionNumber) -> Option<Digest> {
@@ -302,17 +309,17 @@ impl Mission {
 
     /// What a person judges at the current position: the contract, and a digest of the claim, the
     /// branch's kind, and the amount that the branch adds to the budget.
-    fn judged(&self) -> Option<(Digest, Digest)> {
+    fn question_at_position(&self) -> Option<QuestionDigests> {
         let position = self.path.last()?;
         let claim = position.claim.as_ref().map(|it| it.value);
         let branch = position.branch.and_then(|it| self.branches.get(&it));
-        let branch = branch.map(|it| (it.kind, it.amount));
+        let branch = branch.map(|branch| (branch.kind, branch.amount));
         let detail = Digest::of(&(claim, branch).to_canonical());
-        Some((self.current_contract()?.digest, detail))
+        Some(QuestionDigests { topic: self.current_contract()?.digest, detail })
     }
 
     /// Whether the work can leave a position: it is proven, or a person has unblocked its branch.
-    pub(crate) fn may_leave(&self, position: &Position) -> bool {
+    pub(crate) fn may_leave(&self, position: &MissionPosition) -> bool {
         let branch = position.branch.and_then(|it| self.branches.get(&it));
         position.proof.is_some() || branch.is_some_and(|it| !it.is_blocking)
     }
@@ -324,7 +331,7 @@ impl Mission {
 }
 
 impl Authority {
-    /// The live mission with this number.
+    /// The mission with this number, unless it has ended.
     pub fn mission(&self, number: MissionNumber) -> Option<&Mission> {
         self.missions.as_ref()?.live.get(&number)
     }

@@ -1,7 +1,7 @@
 //! What the state keeps about open landing requests. [`crate::queue`] has their rules.
 //!
-//! For each request, the git gate makes a *build*: the commit that would land, on top of the branch or of the previous
-//! request's build. A *review* is an intent that is never decided, and only collects persons' answers about the change.
+//! A *review intent* is never decided. It only collects persons' answers about a request's change, so that their
+//! approvals outlast a new build of that change.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use redlatch_types::{AutonomyEpoch, Bytes, Digest, IntentDigest, Name, PublicKey
 /// An open landing request.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Entry {
+pub struct QueuedRequest {
     /// Digest of the envelope that the agent has signed.
     #[n(0)]
     pub id: Digest,
@@ -30,14 +30,14 @@ pub struct Entry {
     pub requested_at: u64,
     /// The last build.
     #[n(4)]
-    pub built: Option<Built>,
+    pub built: Option<QueuedBuild>,
     /// The current intent to land the build. It is the only intent of this request that can be committed.
     #[n(5)]
     pub intent: Option<IntentDigest>,
-    /// The review that persons answer.
+    /// The review intent that persons answer.
     #[n(6)]
     pub review: Option<ReviewedCommits>,
-    /// The previous review, which has ended.
+    /// The previous review intent, which has ended.
     #[n(7)]
     pub earlier_review: Option<ReviewedCommits>,
     /// How many intents the request has had.
@@ -54,10 +54,10 @@ pub struct Entry {
     pub on_forge: ForgeObservation,
 }
 
-/// A build, and when it was made.
+/// The git gate's build of the commit that would land, on top of the branch or of the previous request's build.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Built {
+pub struct QueuedBuild {
     /// What the gate has reported.
     #[n(0)]
     pub build: CandidateBuild,
@@ -70,8 +70,8 @@ pub struct Built {
     pub epoch: AutonomyEpoch,
 }
 
-/// What the state keeps about an open request from feature level 11 on. These fields are not in [`Entry`], because
-/// stored `StateRoot` leaves hash this layout.
+/// What the state keeps about an open request from feature level 11 on. These fields are not in
+/// [`QueuedRequest`], because stored `StateRoot` leaves hash this layout.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct RequestFacts {
@@ -98,7 +98,7 @@ pub struct RequestFacts {
 /// A request that has landed as a rebase or a squash. The branch has its change, but not its commits.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Rewritten {
+pub struct RewrittenLanding {
     /// Its id.
     #[n(0)]
     pub request_id: Digest,
@@ -113,7 +113,7 @@ pub struct Rewritten {
     pub landed_as: Bytes,
 }
 
-impl Entry {
+impl QueuedRequest {
     /// The request in the form in which check jobs and intents contain it. This form is only right for a request
     /// without a parent, because a parent changes the base.
     pub fn requested(&self) -> RequestedLanding {

@@ -1,4 +1,4 @@
-//! The part of the state that `crate::revocations` keeps.
+//! What the state keeps about proposed revocations. `crate::revocations` has their rules.
 
 use minicbor::{Decode, Encode};
 use redlatch_types::records::ActionPayload;

@@ -1,11 +1,8 @@
-//! What the state keeps about the runs, panels and deadlines of a mission, for steps that services carry out.
+//! What the state keeps about the runs, panels and deadlines of a mission.
 //!
-//! A *position* is a step or a branch of the mission. Its *terms* name the workers and reviewers, or the panel, that
-//! work on it. The journal *dispatches* a *run*, which is one attempt of a worker at the position's landing. A
-//! *service* is a worker, a reviewer or a member of a panel, and its *program*, such as a coding agent, does the actual
-//! work.
-//!
-//! If the work cannot go on (it *stalls*), the journal *calls a founder*: it opens a branch that a person must answer.
+//! The terms of a step or branch can name the services that work on it: workers and reviewers, or the members of a
+//! panel. Each service starts a program, such as a coding agent, that does the actual work. If the work stalls, the
+//! journal opens a branch that a founder must answer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,26 +14,26 @@ use redlatch_types::records::{
 };
 use redlatch_types::{Bytes, Digest, MissionNumber, Name, SubjectId};
 
-use super::missions::{Mission, Position};
+use super::missions::{Mission, MissionPosition};
 
 /// What a mission keeps about its runs. Empty in a mission without terms.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Work {
+pub struct MissionWork {
     /// The last run. It may have ended.
     #[n(0)]
-    pub run: Option<Run>,
+    pub run: Option<WorkerRun>,
     /// The progress at each position that has terms, from when the work reaches the position until the work leaves it.
     #[n(1)]
-    pub progress: BTreeMap<PositionId, Progress>,
+    pub progress: BTreeMap<PositionId, PositionProgress>,
     /// The worker of each started run whose checkout is not reported as removed yet, by the id of the run.
     #[n(2)]
     pub uncleaned: BTreeMap<Digest, SubjectId>,
     /// The agent for which the workers act. A RED on it stops them too.
     #[n(3)]
     pub principal: Option<SubjectId>,
-    /// The approved carry-forward (what an earlier mission hands on) that this mission has received. Given as that
-    /// mission and the number of the event that contains it.
+    /// What an earlier mission has handed on to this one. Given as that mission and the number of the event that
+    /// contains it.
     #[n(4)]
     pub received: Option<(MissionNumber, u64)>,
     /// Number of the event that has proposed the last carry-forward, and whether a founder has approved it.
@@ -53,13 +50,13 @@ pub struct Work {
     /// What the required workers have reported since the confirmation. `None` unless the mission waits in the queue for
     /// the slot.
     #[n(8)]
-    pub preparation: Option<Preparation>,
+    pub preparation: Option<WorkerReadiness>,
 }
 
 /// The readiness of the required workers of a confirmed mission.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Preparation {
+pub struct WorkerReadiness {
     /// The id of the workers' task to prove their readiness: the digest of the event that has completed the
     /// confirmation.
     #[n(0)]
@@ -83,10 +80,10 @@ pub enum PositionId {
     Branch(#[n(0)] u64),
 }
 
-/// One attempt at a landing.
+/// One attempt of a worker at the landing of a step or branch.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Run {
+pub struct WorkerRun {
     /// The execution id.
     #[n(0)]
     pub id: Digest,
@@ -125,11 +122,11 @@ pub struct Run {
 /// What all attempts at one position share.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Progress {
+pub struct PositionProgress {
     /// State time from which the deadline counts.
     #[n(0)]
     pub since: Option<u64>,
-    /// Number of runs since a founder was last called.
+    /// Number of runs since a founder was last asked.
     #[n(1)]
     pub runs: u64,
     /// The worker of the next run.
@@ -141,12 +138,12 @@ pub struct Progress {
     /// Numbers of the last events with findings, debriefs or a founder's answer.
     #[n(4)]
     pub findings: Vec<u64>,
-    /// Why a founder must be called now.
+    /// Why a founder must be asked now.
     #[n(5)]
     pub stall: Option<Stall>,
     /// The open panel.
     #[n(6)]
-    pub panel: Option<Panel>,
+    pub panel: Option<OpenPanel>,
     /// Number of the event in which the chair of the panel has decided.
     #[n(7)]
     pub plan: Option<u64>,
@@ -163,7 +160,7 @@ pub struct Progress {
 /// A panel whose chair has not decided yet.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
-pub struct Panel {
+pub struct OpenPanel {
     /// Its id.
     #[n(0)]
     pub id: Digest,
@@ -200,18 +197,18 @@ pub enum PanelStage {
     Choosing,
 }
 
-impl Work {
+impl MissionWork {
     /// Whether the passing of state time can change something.
     pub fn has_deadline(&self) -> bool {
         !self.uncleaned.is_empty() || self.progress.values().any(|it| it.since.is_some())
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        *self == Work::default()
+        *self == MissionWork::default()
     }
 }
 
-impl Run {
+impl WorkerRun {
     /// The only landing that the run can lead to. `None` until the worker has delivered its commit.
     pub fn landing(&self) -> Option<LandPayload> {
         Some(LandPayload {
@@ -224,7 +221,7 @@ impl Run {
 
 impl Mission {
     /// The run that has not ended.
-    pub fn open_run(&self) -> Option<&Run> {
+    pub fn open_run(&self) -> Option<&WorkerRun> {
         self.work.run.as_ref().filter(|it| it.phase.is_open())
     }
 
@@ -234,7 +231,7 @@ impl Mission {
     }
 
     /// The progress at the current position, if it has terms.
-    pub fn current_progress(&self) -> Option<&Progress> {
+    pub fn current_progress(&self) -> Option<&PositionProgress> {
         self.work.progress.get(&self.current_id()?)
     }
 
@@ -280,7 +277,7 @@ impl Mission {
     /// are events, each given as a mission and an event number.
     pub(crate) fn packet(&self, number: MissionNumber, base: Bytes) -> Option<TaskPacket> {
         let progress = self.current_progress()?;
-        let own_events = progress.plan.iter().chain(&progress.findings).map(|head| (number, *head));
+        let own_events = progress.plan.iter().chain(&progress.findings).map(|event_number| (number, *event_number));
         Some(TaskPacket {
             scope_digest: self.scope.scope_digest,
             contract_digest: self.current_contract()?.digest,
@@ -294,35 +291,37 @@ impl Mission {
         self.id_of(self.path.last()?)
     }
 
-    pub(crate) fn id_of(&self, position: &Position) -> Option<PositionId> {
+    pub(crate) fn id_of(&self, position: &MissionPosition) -> Option<PositionId> {
         let step = || Some(PositionId::Step(self.current_step()? as u64));
         position.branch.map(PositionId::Branch).or_else(step)
     }
 
-    pub(crate) fn contract_at(&self, position: &Position) -> Option<&FrozenContract> {
+    pub(crate) fn contract_at(&self, position: &MissionPosition) -> Option<&FrozenContract> {
         match position.branch {
             Some(number) => Some(&self.branches.get(&number)?.contract),
             None => self.scope.steps.get(self.current_step()?),
         }
     }
 
-    pub(crate) fn kind_at(&self, position: &Position) -> Option<BranchKind> {
+    pub(crate) fn kind_at(&self, position: &MissionPosition) -> Option<BranchKind> {
         Some(self.branches.get(&position.branch?)?.kind)
     }
 
     /// The index in `path` of the position for which a run works. `None` if that position has left the path, or has
     /// begun another attempt.
-    pub(crate) fn depth_of(&self, run: &Run) -> Option<usize> {
-        self.path.iter().position(|it| self.id_of(it) == Some(run.position) && it.attempt == run.attempt)
+    pub(crate) fn depth_of(&self, run: &WorkerRun) -> Option<usize> {
+        self.path
+            .iter()
+            .position(|position| self.id_of(position) == Some(run.position) && position.attempt == run.attempt)
     }
 
     /// Whether this position asks a founder to let the agent give up.
-    pub(crate) fn asks_to_give_up(&self, position: &Position) -> bool {
-        self.contract_at(position).is_some_and(|it| it.digest == Stall::GiveUp.digest())
+    pub(crate) fn asks_to_give_up(&self, position: &MissionPosition) -> bool {
+        self.contract_at(position).is_some_and(|contract| contract.digest == Stall::GiveUp.digest())
     }
 
     /// Whether the path has a branch that the journal itself has opened, after a stall or an undone landing.
     pub(crate) fn waits_for_founder(&self) -> bool {
-        self.path.iter().any(|it| self.kind_at(it).is_some_and(BranchKind::is_by_journal))
+        self.path.iter().any(|position| self.kind_at(position).is_some_and(BranchKind::is_by_journal))
     }
 }

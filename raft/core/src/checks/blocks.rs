@@ -1,24 +1,21 @@
-//! What the journal keeps about blocks: the last receipt of each block, and whether that receipt is still fresh.
-//!
-//! A *block receipt* lists the checks that a landing has passed for one block. It is *fresh* while the block has the
-//! same versions and the same files as in that landing. `evolve` calls this file after an amendment and after a
-//! landing.
+//! Keeps the last receipt of each block, which lists the checks that a landing has passed for that block. `evolve`
+//! calls this file after an amendment and after a landing.
 
 use redlatch_types::records::{BlockReceipt, Constitution};
 use redlatch_types::{IntentDigest, ResourceId};
 
-use super::KeptReceipt;
+use super::LatestBlockReceipt;
 use crate::authority::Authority;
 use crate::planted::Bug;
 
 impl Authority {
-    /// Returns the receipts of a branch's blocks that are valid for the blocks' present versions and files.
+    /// Returns the receipts of a branch's blocks whose versions and files are still those of the receipt's landing.
     pub fn fresh_block_receipts(&self, branch: ResourceId) -> impl Iterator<Item = &BlockReceipt> {
         let blocks = self.governance.iter().flat_map(|it| &it.constitution.blocks);
         blocks.filter(move |it| it.branch.id() == branch).filter_map(|block| {
-            let kept = self.block_receipts.get(&(block.branch.repository.clone(), block.name.clone()))?;
-            let is_fresh = block.has_scope(&kept.receipt.scope) && self.head_of(&block.branch) == Some(&kept.head);
-            (is_fresh || Bug::StaleReceiptIsFresh.planted()).then_some(&kept.receipt)
+            let latest = self.block_receipts.get(&(block.branch.repository.clone(), block.name.clone()))?;
+            let is_fresh = block.has_scope(&latest.receipt.scope) && self.head_of(&block.branch) == Some(&latest.tip);
+            (is_fresh || Bug::StaleReceiptIsFresh.planted()).then_some(&latest.receipt)
         })
     }
 }
@@ -36,7 +33,7 @@ pub(crate) fn amended(state: &mut Authority, next: &Constitution) {
 }
 
 /// Stores the block receipts of a landing that has taken effect. A block that the landing did not touch keeps its
-/// receipt: if that receipt was valid for the old head, it is valid for the new head too.
+/// receipt: if that receipt was valid for the old tip, it is valid for the new tip too.
 ///
 /// The return type only allows early returns with `?`. `None` is not a failure.
 pub(crate) fn landed(state: &mut Authority, intent: &IntentDigest) -> Option<()> {
@@ -45,11 +42,11 @@ pub(crate) fn landed(state: &mut Authority, intent: &IntentDigest) -> Option<()>
     let governance = state.governance.as_ref()?;
     for block in governance.constitution.blocks.iter().filter(|it| it.branch == land.resource) {
         let key = (block.branch.repository.clone(), block.name.clone());
-        let head = land.new.clone();
+        let tip = land.new.clone();
         if let Some(receipt) = intent.blocks.iter().find(|it| it.scope.name == block.name).cloned() {
-            state.block_receipts.insert(key, KeptReceipt { receipt, head });
-        } else if let Some(kept) = state.block_receipts.get_mut(&key).filter(|it| it.head == land.old) {
-            kept.head = head;
+            state.block_receipts.insert(key, LatestBlockReceipt { receipt, tip });
+        } else if let Some(latest) = state.block_receipts.get_mut(&key).filter(|it| it.tip == land.old) {
+            latest.tip = tip;
         }
     }
     Some(())

@@ -1,10 +1,7 @@
 //! The journal's decisions about named checks.
 //!
-//! `decide` calls `request` when a proposer asks for a check, and `report` when a runner submits its *receipt*, which
-//! is its signed result. FREEZE calls `check_landing`, which demands a passed result for each required check.
-//!
-//! A *job* is one check of one commit on one base. A *block scope* is what a runner signs about one block: its
-//! versions, and whether the commit touches it.
+//! `decide` calls `request` when a proposer asks for a check, and `report` when a runner submits its signed result.
+//! FREEZE calls `check_landing`, which demands a passed result for each required check.
 
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{
@@ -43,9 +40,10 @@ pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequest>) 
     ensure(subject.scopes.contains(&land.resource.repository), Refusal::Unauthorized)?;
     // Both ids are SHA-1, or both are SHA-256. A new ref has an empty old id.
     let are_ids = matches!((land.old.0.len(), land.new.0.len()), (0 | 20, 20) | (0 | 32, 32));
-    let pull_request_fits = request.pull_request.iter().all(|it| it.head.0.len() == land.new.0.len());
+    let pull_request_fits =
+        request.pull_request.iter().all(|pull_request| pull_request.head.0.len() == land.new.0.len());
     ensure(are_ids && pull_request_fits, Refusal::UnlandableCandidate)?;
-    let job = job(governance, request, None)?;
+    let job = assignment(governance, request, None)?;
     if let Some(stop) = state.check_stopped_by(land, caller) {
         return Err(stop);
     }
@@ -53,7 +51,7 @@ pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequest>) 
 
     let accepted = Accepted::CheckRequested(request.job_id());
     let existing_job = state.checks.get(&request.job_id());
-    if existing_job.is_some_and(|it| state.open_check(it).is_some() || state.passed_check(it, caller).is_some()) {
+    if existing_job.is_some_and(|job| state.open_check(job).is_some() || state.passed_check(job, caller).is_some()) {
         return Ok((Vec::new(), accepted));
     }
     let jobs_of_caller = state.checks.values().filter(|it| it.requester == *caller);
@@ -64,7 +62,7 @@ pub(crate) fn request(state: &Authority, command: &ClientCommand<CheckRequest>) 
 
 /// Builds the job for a request, with everything that a runner needs. `requested` is the landing request for
 /// which a git gate asks. It is `None` if a proposer asks directly.
-pub(crate) fn job(
+pub(crate) fn assignment(
     governance: &Governance,
     request: &CheckRequest,
     requested: Option<RequestedLanding>,
@@ -96,7 +94,7 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceipt>) -> Decisio
     ensure(envelope.body.0.len() <= CHECK_RECEIPT_BYTES_MAX + added_bytes, Refusal::LimitExceeded)?;
     let runner = governance.subject_by_key(signed.key()).ok_or(Refusal::Unauthorized)?;
     let id = receipt.job_id().ok_or(Refusal::CandidateMismatch)?;
-    let checked = receipt.check.as_ref().ok_or(Refusal::CandidateMismatch)?;
+    let details = receipt.check.as_ref().ok_or(Refusal::CandidateMismatch)?;
     let job = state.checks.get(&id).ok_or(Refusal::Expired)?;
     if let Some(first) = &job.result {
         ensure(first.receipt == *envelope, Refusal::AlreadySpent)?;
@@ -104,16 +102,16 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceipt>) -> Decisio
     }
     // A runner that began before the level was raised has its notes in sentences. It must run the check again.
     ensure(governance.feature_level < NOTE_LEVEL || receipt.has_typed_notes(), Refusal::FeatureLevel)?;
-    ensure(checked.request_id == job.request_id, Refusal::AlreadySpent)?;
+    ensure(details.request_id == job.request_id, Refusal::AlreadySpent)?;
     let check = governance.requested_check(&job.request).ok_or(Refusal::StaleScope)?;
     ensure(governance.may_check(runner, check, &job.requester), Refusal::Unauthorized)?;
     // A policy clause identifies a receipt by its `gate_id` alone, so that name must belong to the check that has run.
     ensure(receipt.gate_id == check.name && receipt.command == check.command, Refusal::StaleScope)?;
     let blocks = || governance.constitution.ratified_blocks(&check.repository);
     let has_all_blocks =
-        blocks().count() == block_count && blocks().zip(&checked.blocks).all(|(block, it)| block.has_scope(it));
+        blocks().count() == block_count && blocks().zip(&details.blocks).all(|(block, scope)| block.has_scope(scope));
     // Only a check with test paths may report on the old tests, which are the tests of the base.
-    let old_tests_fit = checked.old_tests.is_none() || !check.terms.test_paths.is_empty();
+    let old_tests_fit = details.old_tests.is_none() || !check.terms.test_paths.is_empty();
     ensure(has_all_blocks && old_tests_fit && traffic.is_none_or(|it| check.terms.permits(it)), Refusal::StaleScope)?;
     let event = Event::CheckReported(runner.subject_id.clone(), Box::new(receipt.clone()), envelope.clone());
     Ok((vec![event], Accepted::CheckReported(id)))
@@ -121,15 +119,15 @@ pub(crate) fn report(state: &Authority, signed: &Signed<GateReceipt>) -> Decisio
 
 /// What the receipts of a landing say.
 #[derive(Default)]
-pub(crate) struct Checked {
+pub(crate) struct CheckFindings {
     /// The checks whose defining paths the landing changes.
     pub(crate) redefined: Vec<Name>,
     /// The notes about the checks.
     pub(crate) notes: Vec<IntentNote>,
     /// One receipt for each block that the landing touches.
     pub(crate) blocks: Vec<BlockReceipt>,
-    /// The block scopes that the runners have signed in the results collected so far.
-    signed: Vec<BlockScope>,
+    /// What the results so far say about each block: its versions, and whether the commit touches it.
+    block_scopes: Vec<BlockScope>,
     /// The files that none of these results has tested, and the check that says most about them.
     untested: Option<(Name, UntestedFiles)>,
 }
@@ -140,20 +138,19 @@ pub(crate) struct Checked {
 ///
 /// No later step repeats this test, because a change of the checks or of a runner voids the intent.
 ///
-/// `may_be_review` says that the intent may be a *review*, which only collects persons' approvals of a change. The base
-/// of a review may be an earlier head of the branch.
+/// A review intent may have an earlier tip of the branch as its base, which `may_be_review` allows.
 pub(crate) fn check_landing(
     state: &Authority,
     governance: &Governance,
     caller: &ClientIdentity,
     proposal: &ActionProposal,
     may_be_review: bool,
-) -> Result<Checked, Refusal> {
+) -> Result<CheckFindings, Refusal> {
     let base = proposal.base.as_ref();
     let waived = &proposal.waived_checks;
     let Some(land) = proposal.payload.land() else {
         ensure(base.is_none() && waived.is_empty(), Refusal::NotSupported)?;
-        return Ok(Checked::default());
+        return Ok(CheckFindings::default());
     };
     let constitution = &governance.constitution;
     let branch = &land.resource;
@@ -170,23 +167,23 @@ pub(crate) fn check_landing(
     let is_base_accepted = is_base_irrelevant || state.knows_base(land, base);
     require(is_base_accepted || may_be_review, Refusal::StaleHead, Bug::AnyBaseCounts)?;
 
-    let mut checked = Checked::default();
-    checked.demand(state, caller, proposal, land, constitution.checks_of(branch))?;
-    for block in constitution.touched_blocks(branch, &checked.signed) {
+    let mut findings = CheckFindings::default();
+    findings.require_passed(state, caller, proposal, land, constitution.checks_of(branch))?;
+    for block in constitution.touched_blocks(branch, &findings.block_scopes) {
         let required = block.checks_of(branch).filter(|_| !Bug::BlockUnchecked.planted());
-        let checks = checked.demand(state, caller, proposal, land, required)?;
-        let scope = block.scope_in(&checked.signed);
-        checked.blocks.push(BlockReceipt { scope, checks });
+        let checks = findings.require_passed(state, caller, proposal, land, required)?;
+        let scope = block.scope_in(&findings.block_scopes);
+        findings.blocks.push(BlockReceipt { scope, checks });
     }
-    let untested = checked.untested.take().and_then(|(name, it)| Some(IntentNote::Remark(name, it.note()?)));
-    checked.notes.extend(untested);
-    Ok(checked)
+    let untested = findings.untested.take().and_then(|(name, files)| Some(IntentNote::Remark(name, files.note()?)));
+    findings.notes.extend(untested);
+    Ok(findings)
 }
 
-impl Checked {
+impl CheckFindings {
     /// Demands a passed result for each of `checks` that is not waived, and adds what the result says to `self`.
     /// Returns the name of each such check with the digest of its receipt.
-    fn demand<'a>(
+    fn require_passed<'a>(
         &mut self,
         state: &Authority,
         caller: &ClientIdentity,
@@ -195,10 +192,10 @@ impl Checked {
         checks: impl Iterator<Item = &'a CheckRule>,
     ) -> Result<Vec<(Name, Digest)>, Refusal> {
         let mut receipts = Vec::new();
-        for check in checks.filter(|it| !proposal.waived_checks.contains(&it.name)) {
+        for check in checks.filter(|check| !proposal.waived_checks.contains(&check.name)) {
             let job = state.check_job(land, proposal.base.as_ref(), check);
-            let passed = job.and_then(|it| state.passed_check(it, &caller.subject_id));
-            let passed = passed.filter(|it| proposal.evidence.contains(&it.receipt.evidence_digest()));
+            let passed = job.and_then(|job| state.passed_check(job, &caller.subject_id));
+            let passed = passed.filter(|result| proposal.evidence.contains(&result.receipt.evidence_digest()));
             require(passed.is_some(), Refusal::CheckMissing, Bug::LandsUnchecked)?;
             // Only the planted bug gets here without a result.
             let Some(passed) = passed else { continue };
@@ -207,12 +204,17 @@ impl Checked {
             }
             // A result from below feature level 11 has no notes, so the runner's statement about old tests is used.
             let statement = passed.weakened.as_deref().filter(|_| passed.notes.is_empty());
-            let counts = |it: &&LandingNote| it.kind != NoteKind::Redefined || !Bug::RedefinedCheckCounts.planted();
-            let remarks =
-                passed.notes.iter().filter(counts).map(|it| IntentNote::Remark(check.name.clone(), it.clone()));
-            let notes = remarks.chain(statement.map(|it| IntentNote::OldTests(check.name.clone(), it.clone())));
+            let is_reported =
+                |note: &&LandingNote| note.kind != NoteKind::Redefined || !Bug::RedefinedCheckCounts.planted();
+            let remarks = passed
+                .notes
+                .iter()
+                .filter(is_reported)
+                .map(|note| IntentNote::Remark(check.name.clone(), note.clone()));
+            let notes =
+                remarks.chain(statement.map(|old_tests| IntentNote::OldTests(check.name.clone(), old_tests.clone())));
             self.notes.extend(notes.filter(|_| !Bug::WeakenedTestsCount.planted()));
-            self.signed.extend_from_slice(&passed.blocks);
+            self.block_scopes.extend_from_slice(&passed.blocks);
             if let Some(untested) = &passed.untested {
                 self.narrow_untested(&check.name, untested);
             }

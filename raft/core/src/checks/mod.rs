@@ -6,8 +6,8 @@
 //!               └──── another try ◀─ failed┘
 //! ```
 //!
-//! A *job* is one check of one commit on one base. A proposer requests it directly, or a git gate requests it for an
-//! entry of the landing queue. The journal does not know which runner works on a job. The first result counts.
+//! A proposer requests a check directly, or a git gate requests it for an entry of the landing queue. The journal does
+//! not know which runner works on a job. The first result counts.
 //!
 //! This file has the queries about jobs, and the functions with which `evolve` stores requests and results.
 
@@ -24,9 +24,9 @@ use redlatch_types::records::{
 use redlatch_types::{Envelope, MissionNumber, Refusal, SubjectId};
 
 pub(crate) use blocks::{amended, landed};
-pub(crate) use decide::{check_landing, job, report, request};
+pub(crate) use decide::{assignment, check_landing, report, request};
 
-pub use crate::authority::checks::{CheckJob, CheckResult, KeptReceipt};
+pub use crate::authority::checks::{CheckJob, CheckResult, LatestBlockReceipt};
 
 use crate::authority::{Authority, Governance};
 use crate::fence::fence;
@@ -37,7 +37,7 @@ impl Governance {
     /// The definition that a request names, if the constitution can require it for the request's ref.
     pub fn requested_check<'a>(&'a self, request: &'a CheckRequest) -> Option<&'a CheckRule> {
         let mut required = self.constitution.possible_checks_of(&request.land.resource);
-        required.find(|it| it.digest() == request.definition_digest)
+        required.find(|check| check.digest() == request.definition_digest)
     }
 
     /// Whether a subject may run this check for a proposer. No person checks their own work.
@@ -78,9 +78,11 @@ impl Authority {
         // From `TEAM_LEVEL` on, such a later request must already be open. Otherwise a test that hangs would keep its
         // runner busy for nothing.
         let is_wanted = || {
-            governance.feature_level < TEAM_LEVEL || self.queue.iter().any(|it| it.request.land.new == request.land.new)
+            governance.feature_level < TEAM_LEVEL
+                || self.queue.iter().any(|entry| entry.request.land.new == request.land.new)
         };
-        let is_own_commit = job.queued.as_ref().is_none_or(|(_, it)| it.head == request.land.new && is_wanted());
+        let is_own_commit =
+            job.queued.as_ref().is_none_or(|(_, requested)| requested.head == request.land.new && is_wanted());
         let is_usable_later = || is_own_commit && self.knows_base(&request.land, request.base.as_ref());
         let is_open = job.result.is_none()
             && governance.enrolled(&job.requester).is_some()
@@ -90,8 +92,8 @@ impl Authority {
 
     /// Whether the job checks the commit that the git gate has built last for an open landing request.
     fn is_queued(&self, job: &CheckJob) -> bool {
-        let entry = job.queued.as_ref().and_then(|(_, it)| self.request(&it.request_id));
-        entry.and_then(|it| it.landing()).is_some_and(|it| it == job.request.land)
+        let entry = job.queued.as_ref().and_then(|(_, requested)| self.request(&requested.request_id));
+        entry.and_then(|entry| entry.landing()).is_some_and(|land| land == job.request.land)
     }
 
     /// The result of a job, if a landing of this proposer can use it.
@@ -105,15 +107,15 @@ impl Authority {
         is_usable.then_some(result)
     }
 
-    /// Returns the refusal if a RED or a freeze forbids `subject` to request or run a check of this landing.
+    /// Returns the refusal if a stop forbids `subject` to request or run a check of this landing.
     pub fn check_stopped_by(&self, land: &LandPayload, subject: &SubjectId) -> Option<Refusal> {
         fence(self, Act::Check(&land.resource.repository, subject)).err()
     }
 
-    /// Whether the base of a landing agrees with the heads that the journal knows.
+    /// Whether the base of a landing agrees with the tips that the journal knows.
     ///
-    /// Usually `base` is `None`, and the base is the branch's old head, which the git gate also compares with the
-    /// repository. A new branch has no old head. It may name the head of a protected branch as `base`, if that branch
+    /// Usually `base` is `None`, and the base is the branch's old tip, which the git gate also compares with the
+    /// repository. A new branch has no old tip. It may name the tip of a protected branch as `base`, if that branch
     /// needs at least the same checks.
     pub fn knows_base(&self, land: &LandPayload, base: Option<&BaseBranch>) -> bool {
         let is_current = self.head_of(&land.resource).is_none_or(|it| *it == land.old);
@@ -132,41 +134,41 @@ impl Authority {
 
 /// Stores a request as a job without a result. If the requester has too many jobs, this forgets its oldest job that
 /// neither a runner nor the landing queue still needs.
-pub(crate) fn requested(state: &mut Authority, asked: &CheckAssignment, origin: &Origination) {
-    let id = asked.request.job_id();
-    let entry = asked.requested.as_ref().and_then(|it| state.request(&it.request_id));
+pub(crate) fn requested(state: &mut Authority, assignment: &CheckAssignment, origin: &Origination) {
+    let id = assignment.request.job_id();
+    let entry = assignment.requested.as_ref().and_then(|it| state.request(&it.request_id));
     let requester = entry.map_or(&origin.subject_id, |it| &it.agent).clone();
     store_first_outcome(state, origin, Accepted::CheckRequested(id));
     state.checks.remove(&id);
     let jobs_of_requester = || state.checks.iter().filter(|(_, it)| it.requester == requester);
-    let ended = jobs_of_requester().filter(|(_, it)| state.open_check(it).is_none() && !state.is_queued(it));
-    let oldest = ended.min_by_key(|(_, it)| it.requested_at).map(|(id, _)| *id);
+    let unneeded = jobs_of_requester().filter(|(_, job)| state.open_check(job).is_none() && !state.is_queued(job));
+    let oldest = unneeded.min_by_key(|(_, it)| it.requested_at).map(|(id, _)| *id);
     if let Some(oldest) = oldest
         && jobs_of_requester().count() >= CHECKS_KEPT_PER_SUBJECT_MAX
     {
         state.checks.remove(&oldest);
     }
     let job = CheckJob {
-        request: asked.request.clone(),
+        request: assignment.request.clone(),
         requester,
-        queued: asked.requested.clone().map(|it| (origin.subject_id.clone(), it)),
+        queued: assignment.requested.clone().map(|it| (origin.subject_id.clone(), it)),
         request_id: origin.event_id,
         requested_at: state.clock.state_time,
         result: None,
-        mission: mission_of(state, asked).filter(|_| asked.check.terms.has_hosts()),
+        mission: mission_of(state, assignment).filter(|_| assignment.check.terms.has_hosts()),
     };
     state.checks.insert(id, job);
 }
 
 /// Returns the mission to which a job belongs. For a job of the landing queue, the landing request names the mission.
 /// Any other job belongs to the mission that holds the slot, if that mission's last run has made the commit.
-fn mission_of(state: &Authority, asked: &CheckAssignment) -> Option<MissionNumber> {
-    if let Some(requested) = &asked.requested {
+fn mission_of(state: &Authority, assignment: &CheckAssignment) -> Option<MissionNumber> {
+    if let Some(requested) = &assignment.requested {
         return state.request(&requested.request_id)?.request.mission_id.as_ref()?.number();
     }
     let number = state.mission_in_slot()?;
     let landing_of_run = state.mission(number)?.work.run.as_ref()?.landing()?;
-    (landing_of_run == asked.request.land).then_some(number)
+    (landing_of_run == assignment.request.land).then_some(number)
 }
 
 /// Stores a result. If the job belongs to a mission, this adds the hosts that the check has contacted to the mission's
@@ -208,8 +210,8 @@ pub(crate) fn reported(state: &mut Authority, runner: &SubjectId, receipt: &Gate
 /// Waives a check that a runner could not run, for the request whose job it was. A mission needs its checks.
 fn waive(state: &mut Authority, job: &CheckJob, receipt: &GateReceipt) {
     let Some((_, requested)) = &job.queued else { return };
-    let entries = state.queue.iter().filter(|it| it.request.mission_id.is_none());
-    let Some(id) = entries.filter(|it| state.requested(it) == *requested).map(|it| it.id).next() else { return };
+    let mut entries = state.queue.iter().filter(|entry| entry.request.mission_id.is_none());
+    let Some(id) = entries.find(|entry| state.requested(entry) == *requested).map(|entry| entry.id) else { return };
     let not_run = state.request_facts.entry(id).or_default().not_run.get_or_insert_default();
     not_run.insert(receipt.gate_id.clone(), receipt.verdict_and_findings.log_digest);
 }
@@ -217,5 +219,5 @@ fn waive(state: &mut Authority, job: &CheckJob, receipt: &GateReceipt) {
 /// Forgets the jobs that have expired.
 pub(crate) fn drop_expired(state: &mut Authority) {
     let now = state.clock.state_time;
-    state.checks.retain(|_, it| now < it.requested_at.saturating_add(CHECK_TTL_MS));
+    state.checks.retain(|_, job| now < job.requested_at.saturating_add(CHECK_TTL_MS));
 }

@@ -1,8 +1,8 @@
 //! Counts the tries of a check, whenever the journal stores a runner's result.
 //!
-//! A *try* is a run of a check on some files. The journal counts the tries for each git tree, so neither a new request
-//! nor an amended commit message gets more. A pass after the allowed tries gets a note, and then persons decide the
-//! landing. Unless persons have set a number, a check has one try, and a second one if only flaky tests have failed.
+//! The journal counts the tries for each git tree, so neither a new request nor an amended commit message gets more. A
+//! pass after the allowed tries gets a note, and then persons decide the landing. Unless persons have set a number, a
+//! check has one try, and a second one if only flaky tests have failed.
 
 use redlatch_types::limits::TRIED_TREES_MAX;
 use redlatch_types::records::{GateReceipt, LandingNote, NoteKind};
@@ -14,10 +14,10 @@ use crate::authority::checks::TriedTree;
 use crate::planted::Bug;
 
 /// How many failed tries a landing lists.
-const LISTED_MAX: usize = 8;
+const LISTED_FAILURES_MAX: usize = 8;
 
-/// Counts one result of a check. `tries` is the number that persons have set. A passed `result` gets notes about the earlier
-/// tries, and a failed `result` is told whether a try is left. An outage is not a try: its receipt names no tree.
+/// Counts one result of a check. `tries` is the number that persons have set. A passed `result` gets notes about the
+/// earlier tries, and a failed `result` is told whether a try is left. An outage is no try: its receipt names no tree.
 ///
 /// The return type only allows early returns with `?`. `None` is not a failure.
 pub(super) fn count(
@@ -26,9 +26,9 @@ pub(super) fn count(
     tries: Option<u8>,
     result: &mut CheckResult,
 ) -> Option<()> {
-    let checked = receipt.check.as_ref()?;
+    let details = receipt.check.as_ref()?;
     // The first of the `evidence_refs` is the digest of the tree.
-    let key = Digest::of_parts(&[&checked.definition_digest.0, &receipt.evidence_refs.first()?.0]);
+    let key = Digest::of_parts(&[&details.definition_digest.0, &receipt.evidence_refs.first()?.0]);
     let log = receipt.verdict_and_findings.log_digest;
     let mut tried = take(state, key);
     if tried.failures == 0 {
@@ -36,7 +36,7 @@ pub(super) fn count(
     }
     let allowed = tries.map_or(1 + u64::from(tried.is_flaky), u64::from);
     if result.has_passed {
-        let key_with_base = Digest::of_parts(&[&key.0, &checked.base_commit.0]);
+        let key_with_base = Digest::of_parts(&[&key.0, &details.base_commit.0]);
         repeat_warning(state, key_with_base, log, result);
         if tried.failures >= allowed {
             let why = match tries {
@@ -51,7 +51,7 @@ pub(super) fn count(
     } else {
         tried.failures += 1;
         tried.failed_logs.push(log);
-        tried.failed_logs.truncate(LISTED_MAX);
+        tried.failed_logs.truncate(LISTED_FAILURES_MAX);
         result.has_try_left = tried.failures < allowed;
     }
     put_back(state, tried);

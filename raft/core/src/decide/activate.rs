@@ -5,12 +5,11 @@
 //!                             └─▶ Activated(receipt) · what changed · EpochPublished(next epoch)
 //! ```
 //!
-//! Nothing becomes active merely because time passes. A latch or freeze that comes first stops the
+//! Nothing becomes active merely because time passes. A stop that comes first refuses the
 //! activation. The stop then publishes a new epoch, and the activation is void for good. Every
 //! activation raises the autonomy epoch, so everything issued earlier is void.
 //!
-//! This file checks the command, and turns each kind of payload into the events that make the change. A *live* intent
-//! is one that the state still holds. A *review* is an intent that only collects persons' approvals of a landing.
+//! This file checks the command, and turns each kind of payload into the events that make the change.
 
 use redlatch_types::event::{Accepted, Event, Ground};
 use redlatch_types::limits::{ADMISSION_LEVEL, KEY_ROTATION_WAIT_MS};
@@ -37,40 +36,40 @@ pub(super) fn activate(state: &Authority, id: &TransactionId) -> Decision {
     let governance = governance(state)?;
     let transaction = state.transactions.get(id).ok_or(Refusal::UnknownTransaction)?;
     let digest = transaction.transaction.binding.intent_digest;
-    let live = state.intents.get(&digest).ok_or(Refusal::UnknownIntent)?;
-    let TransactionStage::Committed(marker, effect) = &transaction.stage else {
+    let tracked = state.intents.get(&digest).ok_or(Refusal::UnknownIntent)?;
+    let TransactionStage::Committed { marker, effect } = &transaction.stage else {
         return Err(Refusal::WrongState);
     };
-    if live.intent.action.is_external() {
+    if tracked.intent.action.is_external() {
         return Err(Refusal::WrongState);
     }
-    let accepted = Accepted::Activated(*id, live.intent.autonomy_epoch.next());
+    let accepted = Accepted::Activated(*id, tracked.intent.autonomy_epoch.next());
     match effect {
         EffectStage::Unclaimed => {}
         // The change is in force already, so this command is a repeat.
         EffectStage::Done(_) => return Ok((Vec::new(), accepted)),
-        EffectStage::Claimed(..)
+        EffectStage::Claimed { .. }
         | EffectStage::Failed(..)
         | EffectStage::Unknown
         | EffectStage::Withheld(..)
         | EffectStage::RolledBack(..) => return Err(Refusal::WrongState),
     }
     if !Bug::ActivationUnfenced.planted() {
-        fence(state, Act::Intent(live))?;
+        fence(state, Act::Intent(tracked))?;
     }
     one_step_per_entry(state, &digest)?;
-    let is_due = state.clock.state_time >= live.intent.payload.activates_at();
+    let is_due = state.clock.state_time >= tracked.intent.payload.activates_at();
     require(is_due, Refusal::NotDue, Bug::ActivatedBeforeItsTime)?;
-    if !ballots_may_end(state, governance, &live.intent, marker) {
+    if !ballots_may_end(state, governance, &tracked.intent, marker) {
         return Err(Refusal::NotDue);
     }
     let in_time = state.clock.state_time < marker.effect_deadline;
     require(in_time, Refusal::EffectLapsed, Bug::ActivatedAfterItsTime)?;
-    check_still_authorised(state, live)?;
-    effects::check(state, governance, &live.intent)?;
-    let proposer = governance.enrolled(&live.intent.proposer_subject_id).ok_or(Refusal::Unauthorized)?;
-    check_payload(state, governance, proposer, &live.intent.payload)?;
-    let events = activation_events(state, governance, live, transaction, marker)?;
+    check_still_authorised(state, tracked)?;
+    effects::check(state, governance, &tracked.intent)?;
+    let proposer = governance.enrolled(&tracked.intent.proposer_subject_id).ok_or(Refusal::Unauthorized)?;
+    check_payload(state, governance, proposer, &tracked.intent.payload)?;
+    let events = activation_events(state, governance, tracked, transaction, marker)?;
     Ok((events, accepted))
 }
 
@@ -86,11 +85,11 @@ fn ballots_may_end(state: &Authority, governance: &Governance, intent: &Intent, 
         return true;
     }
     let now = state.clock.state_time;
-    let has_open_ballot = |it: &TrackedIntent| {
-        it.stage == IntentStage::Frozen
-            && it.intent.required_authority_variant == AuthorityVariant::AgentQuorum
-            && it.intent.autonomy_epoch == governance.epoch.autonomy_epoch
-            && now < it.intent.expires_at
+    let has_open_ballot = |tracked: &TrackedIntent| {
+        tracked.stage == IntentStage::Frozen
+            && tracked.intent.required_authority_variant == AuthorityVariant::AgentQuorum
+            && tracked.intent.autonomy_epoch == governance.epoch.autonomy_epoch
+            && now < tracked.intent.expires_at
     };
     !state.unfinished_intents().any(|(_, it)| has_open_ballot(it))
         || now >= marker.committed_at.saturating_add(KEY_ROTATION_WAIT_MS)
@@ -100,20 +99,20 @@ fn ballots_may_end(state: &Authority, governance: &Governance, intent: &Intent, 
 fn activation_events(
     state: &Authority,
     governance: &Governance,
-    live: &TrackedIntent,
+    tracked: &TrackedIntent,
     transaction: &Transaction,
     marker: &CommitMarker,
 ) -> Result<Vec<Event>, Refusal> {
-    let changes = changes(state, governance, live, transaction, marker)?;
+    let changes = change_events(state, governance, tracked, transaction, marker)?;
     // The receipt and the next epoch describe the state after the change, so apply the change to a copy.
     let mut after = state.without_actions();
     for change in &changes {
         evolve(&mut after, change);
     }
     let next = after.governance.as_ref().ok_or(Refusal::NoGenesis)?;
-    let mode = if let ActionPayload::ModeActivate(mode) = &live.intent.payload {
+    let mode = if let ActionPayload::ModeActivate(mode) = &tracked.intent.payload {
         mode.mode
-    } else if let ActionPayload::ConstitutionAmend(amend) = &live.intent.payload
+    } else if let ActionPayload::ConstitutionAmend(amend) = &tracked.intent.payload
         && Bug::ConstitutionOwnsTheMode.planted()
     {
         amend.constitution.allowed_autonomy_modes[0]
@@ -121,7 +120,7 @@ fn activation_events(
         governance.epoch.active_mode
     };
     let grants = grants_digest(next.grants.values().map(|stored| &stored.grant));
-    let receipt = receipt(state, governance, next, live, transaction, mode, grants);
+    let receipt = activation_receipt(state, governance, next, tracked, transaction, mode, grants);
     let epoch = EpochRecord {
         autonomy_epoch: receipt.activated_autonomy_epoch,
         active_mode: mode,
@@ -137,40 +136,45 @@ fn activation_events(
     let activated = Event::Activated(marker.transaction_id, marker.marker, Box::new(receipt));
     let mut events = vec![activated];
     events.extend(changes);
-    let kept = queue::kept_reviews(state, &live.intent.payload, epoch.autonomy_epoch);
+    let kept = queue::kept_reviews(state, &tracked.intent.payload, epoch.autonomy_epoch);
     let (reviews, keep_events): (Vec<_>, Vec<_>) = kept.into_iter().unzip();
     events.push(Event::EpochPublished(Box::new(epoch)));
-    events.extend(voided(state, governance, marker, &reviews));
+    events.extend(voiding_events(state, governance, marker, &reviews));
     events.extend(keep_events);
     Ok(events)
 }
 
 /// Returns the events that end the intents that wait for a decision or for PREPARE, because their epoch is over.
-/// Intents of earlier epochs need no event, because a stop has already voided them. The reviews in `kept` survive the
-/// change.
-fn voided(state: &Authority, governance: &Governance, marker: &CommitMarker, kept: &[IntentDigest]) -> Vec<Event> {
+/// Intents of earlier epochs need no event, because a stop has already voided them. The review intents in `kept`
+/// survive the change.
+fn voiding_events(
+    state: &Authority,
+    governance: &Governance,
+    marker: &CommitMarker,
+    kept: &[IntentDigest],
+) -> Vec<Event> {
     if governance.feature_level < ADMISSION_LEVEL {
         return Vec::new();
     }
-    let waiting = state.unfinished_intents().filter(|(digest, it)| {
-        !matches!(it.stage, IntentStage::InTransaction(_))
-            && (it.intent.autonomy_epoch == governance.epoch.autonomy_epoch || state.keeps_review(&it.intent))
+    let waiting = state.unfinished_intents().filter(|(digest, tracked)| {
+        !matches!(tracked.stage, IntentStage::InTransaction(_))
+            && (tracked.intent.autonomy_epoch == governance.epoch.autonomy_epoch || state.keeps_review(&tracked.intent))
             && !kept.contains(digest)
     });
     waiting.map(|(digest, _)| Event::Voided(*digest, marker.transaction_id)).collect()
 }
 
 /// Builds the activation's receipt from the governance before and after the change.
-fn receipt(
+fn activation_receipt(
     state: &Authority,
     before: &Governance,
     after: &Governance,
-    live: &TrackedIntent,
+    tracked: &TrackedIntent,
     transaction: &Transaction,
     mode: Mode,
     grants: Digest,
 ) -> AutonomyActivationReceipt {
-    let intent = &live.intent;
+    let intent = &tracked.intent;
     let (gate_receipts, rollback) = if let ActionPayload::ModeActivate(mode) = &intent.payload {
         (mode.gate_receipts_digest, mode.rollback_plan_digest)
     } else {
@@ -197,10 +201,10 @@ fn receipt(
 }
 
 /// Returns the events that make the payload's change: one event for each changed record.
-fn changes(
+fn change_events(
     state: &Authority,
     governance: &Governance,
-    live: &TrackedIntent,
+    tracked: &TrackedIntent,
     transaction: &Transaction,
     marker: &CommitMarker,
 ) -> Result<Vec<Event>, Refusal> {
@@ -212,22 +216,22 @@ fn changes(
             ..next
         }))
     };
-    Ok(match &live.intent.payload {
+    Ok(match &tracked.intent.payload {
         ActionPayload::ConstitutionAmend(amend) => vec![amended(amend.constitution.clone())],
         ActionPayload::BlockChange(change) => vec![amended(terms::with_block(governance, change)?)],
-        ActionPayload::EvidenceChange(it) => vec![amended(evidence_rules::with_rule(governance, it.as_deref())?)],
+        ActionPayload::EvidenceChange(rule) => vec![amended(evidence_rules::with_rule(governance, rule.as_deref())?)],
         ActionPayload::ModeActivate(_) => Vec::new(),
         ActionPayload::GrantChange(change) => grant_changes(governance, change, marker, now),
         ActionPayload::SubjectChange(change) => {
             // An added repository can bring its first rules. Their event comes first, so that no reader of the journal
             // sees the repository without its rules.
-            let mut events = Vec::from_iter(live.intent.payload.bundled_constitution().cloned().map(amended));
+            let mut events = Vec::from_iter(tracked.intent.payload.bundled_constitution().cloned().map(amended));
             events.extend(subject_changes(governance, change, now));
             if let SubjectPayload::Admit(admit) = &**change {
                 let keys = admit.human_keys.iter().cloned().map(KeyPayload::Enrol);
                 events.extend(keys.flat_map(|it| key_changes(governance, &it, now)));
                 let grant = admit.grant.iter().cloned().map(GrantPayload::Promote);
-                events.extend(grant.flat_map(|it| grant_changes(governance, &it, marker, now)));
+                events.extend(grant.flat_map(|promotion| grant_changes(governance, &promotion, marker, now)));
             }
             events
         }
@@ -237,10 +241,10 @@ fn changes(
             vec![Event::RosterChanged(Box::new(next))]
         }
         ActionPayload::VerifierSetChange(verifiers) => {
-            let (roster, constitution) = roster::with_verifiers(governance, verifiers).ok_or(Refusal::KernelFloor)?;
+            let next = roster::with_verifiers(governance, verifiers).ok_or(Refusal::KernelFloor)?;
             vec![
-                Event::RosterChanged(Box::new(roster)),
-                amended(constitution),
+                Event::RosterChanged(Box::new(next.roster)),
+                amended(next.constitution),
                 Event::QuorumKeyVoided(governance.last_key_epoch),
             ]
         }
@@ -272,34 +276,34 @@ fn grant_changes(governance: &Governance, change: &GrantPayload, marker: &Commit
         Event::GrantGiven(replaced, Box::new(grant))
     };
     match change {
-        GrantPayload::Promote(it) => vec![given(it.replaces, it.grant.clone())],
+        GrantPayload::Promote(promotion) => vec![given(promotion.replaces, promotion.grant.clone())],
         GrantPayload::Demote(id, tier) => {
             let stored = governance.grants.get(id).into_iter();
-            let demoted = stored.map(|it| lowered(governance, &it.grant, *tier, now));
-            demoted.map(|it| Event::GrantDemoted(*id, Box::new(it))).collect()
+            let demoted = stored.map(|stored| lowered(governance, &stored.grant, *tier, now));
+            demoted.map(|grant| Event::GrantDemoted(*id, Box::new(grant))).collect()
         }
         GrantPayload::Revoke(id) => vec![Event::GrantRevoked(*id)],
         GrantPayload::Renew(renewal) => {
             let stored = governance.grants.get(&renewal.grant_id).into_iter();
             // The new grant inherits the old grant's count of committed actions, so its budget must include that count.
-            let renewed = stored.map(|it| AutonomyGrant {
-                budget: it.committed.saturating_add(renewal.budget),
+            let renewed = stored.map(|stored| AutonomyGrant {
+                budget: stored.committed.saturating_add(renewal.budget),
                 daily_budget: renewal.daily_budget,
                 expires_at: renewal.expires_at,
-                ..it.grant.clone()
+                ..stored.grant.clone()
             });
             renewed.map(|it| given(Some(renewal.grant_id), it)).collect()
         }
         GrantPayload::Restore(restoration) => {
-            let restored = |it: &RestoredGrant| {
+            let restore = |restored: &RestoredGrant| {
                 let terms = AutonomyGrant {
-                    max_tier: it.tier,
+                    max_tier: restored.tier,
                     restorable_tier: None,
-                    ..governance.grants.get(&it.grant_id)?.grant.clone()
+                    ..governance.grants.get(&restored.grant_id)?.grant.clone()
                 };
-                Some(given(Some(it.grant_id), terms))
+                Some(given(Some(restored.grant_id), terms))
             };
-            restoration.grants.iter().filter_map(restored).collect()
+            restoration.grants.iter().filter_map(restore).collect()
         }
     }
 }
@@ -338,7 +342,7 @@ pub(super) fn subject_changes(governance: &Governance, change: &SubjectPayload, 
         | SubjectPayload::Rescope(..)
         | SubjectPayload::Readmit(..) => {
             let record = change.record(|id| governance.enrolled(id));
-            let clients = Vec::from_iter(record.iter().flat_map(|it| clients_with_scopes_of(governance, it)));
+            let clients = Vec::from_iter(record.iter().flat_map(|person| clients_with_scopes_of(governance, person)));
             record.iter().chain(&clients).map(enrolled).collect()
         }
         SubjectPayload::AddRepository(added) => {
@@ -370,7 +374,7 @@ fn clients_with_scopes_of(governance: &Governance, next: &ClientIdentity) -> Vec
     };
     let with_scopes = |client: &ClientIdentity| {
         let mut scopes = next.scopes.clone();
-        scopes.retain(|it| client.scopes.contains(it) || !before.scopes.contains(it));
+        scopes.retain(|scope| client.scopes.contains(scope) || !before.scopes.contains(scope));
         (scopes != client.scopes).then(|| ClientIdentity { scopes, ..client.clone() })
     };
     let clients = governance.acting_for(&next.subject_id).filter(|it| it.subject_id != next.subject_id);
@@ -399,12 +403,12 @@ pub(super) fn key_changes(governance: &Governance, change: &KeyPayload, now: u64
     }
 }
 
-/// The events of a reset, which ends the named grounds (stops). After a freeze, autonomy starts again at tier A0, so
-/// every grant in the scopes of these grounds falls to A0.
+/// The events of a reset, which ends the named stops. After a stop, autonomy starts again at tier A0, so every grant in
+/// the scopes of these stops falls to A0.
 fn reset_changes(state: &Authority, governance: &Governance, reset: &ResetPayload) -> Vec<Event> {
     let mut events = vec![Event::GroundsReset(reset.grounds.clone())];
     for (id, stored) in &governance.grants {
-        if reset_lowers(state.grounds.values(), reset, &stored.grant) && !Bug::ResetKeepsTiers.planted() {
+        if reset_lowers(state.stops.values(), reset, &stored.grant) && !Bug::ResetKeepsTiers.planted() {
             let can_restore = governance.feature_level >= ADMISSION_LEVEL;
             let grant = AutonomyGrant {
                 restorable_tier: can_restore.then_some(stored.grant.max_tier),
@@ -416,13 +420,9 @@ fn reset_changes(state: &Authority, governance: &Governance, reset: &ResetPayloa
     events
 }
 
-/// Whether the reset lowers the grant to tier A0. `grounds` are all grounds that are in force.
-pub fn reset_lowers<'a>(
-    grounds: impl Iterator<Item = &'a Ground>,
-    reset: &ResetPayload,
-    grant: &AutonomyGrant,
-) -> bool {
-    let named = grounds.filter(|it| reset.grounds.contains(&it.number));
+/// Whether the reset lowers the grant to tier A0. `stops` are all stops in force.
+pub fn reset_lowers<'a>(stops: impl Iterator<Item = &'a Ground>, reset: &ResetPayload, grant: &AutonomyGrant) -> bool {
+    let named = stops.filter(|it| reset.grounds.contains(&it.number));
     let is_in_scope = named.flat_map(|it| &it.scopes).any(|scope| match scope {
         RedScope::Everything => true,
         RedScope::Subject(subject) => grant.subject_id == *subject,

@@ -1,5 +1,4 @@
-//! Boots of verifiers. A verifier numbers its starts (*boots*), and reports each number to the journal. The journal
-//! remembers the last number, because a verifier's disk may be restored to an earlier state.
+//! Records the number of each verifier's last boot, because a verifier's disk may be restored to an earlier state.
 //!
 //! A restored disk counts its boots from the earlier state again. So its next boot gets a number
 //! that the journal already knows, and the journal refuses the boot.

@@ -1,10 +1,10 @@
 //! Checks admissions, added repositories, and the renewal and restoration of grants. `payload.rs` is the main caller.
 //!
-//! Such an action can *bundle* several changes, so that persons approve them at once: a new subject with its passkeys
+//! Such an action can contain several changes, so that persons approve them at once: a new subject with its passkeys
 //! and its first grant, for example. Each part must pass the checks that it would pass as an action of its own.
 //!
-//! An admission contains the newcomer's *public file* (`enrolment`), which states its role, name and keys. Persons
-//! compare the fingerprint of that file.
+//! An admission's `enrolment` is the file that states the newcomer's role, name and keys. Persons compare the
+//! fingerprint of that file.
 
 use redlatch_types::event::Event;
 use redlatch_types::limits::{ADMISSION_TTL_MS_MAX, ENROLMENT_BYTES_MAX, REPOSITORIES_MAX, SCOPES_MAX};
@@ -18,8 +18,8 @@ use crate::authority::{Authority, Governance, Grant};
 use crate::guard::{ensure, require};
 use crate::planted::Bug;
 
-/// Refuses an action with an admission that has expired or lasts too long, or whose public file is too large or names
-/// another party or other keys.
+/// Refuses an action with an admission that has expired or lasts too long, or whose enrolment file is too large or
+/// names another party or other keys.
 pub(super) fn check_admissions(
     state: &Authority,
     governance: &Governance,
@@ -27,32 +27,32 @@ pub(super) fn check_admissions(
 ) -> Result<(), Refusal> {
     let now = state.clock.state_time;
     let admission_is_valid = |admission: Option<&TlsAdmission>, role: &str, name: &str, keys: &[PublicKey]| {
-        admission.is_none_or(|it| {
-            (1..=ADMISSION_TTL_MS_MAX).contains(&it.expires_at.saturating_sub(now))
-                && it.enrolment.0.len() <= ENROLMENT_BYTES_MAX
-                && (it.describes(role, name, keys) || Bug::FingerprintUnchecked.planted())
+        admission.is_none_or(|admission| {
+            (1..=ADMISSION_TTL_MS_MAX).contains(&admission.expires_at.saturating_sub(now))
+                && admission.enrolment.0.len() <= ENROLMENT_BYTES_MAX
+                && (admission.describes(role, name, keys) || Bug::FingerprintUnchecked.planted())
         })
     };
-    let node_admission_is_valid = |it: &RosterNode, admission| {
-        admission_is_valid(admission, "node", it.name.as_str(), &[it.log_key, it.cosigner_key, it.record_key])
+    let node_admission_is_valid = |node: &RosterNode, admission| {
+        admission_is_valid(admission, "node", node.name.as_str(), &[node.log_key, node.cosigner_key, node.record_key])
     };
-    let is_sound = if let Some(it) = subject_of(governance, payload) {
-        let role = if it.actor_kind == ActorKind::Human { "person" } else { it.actor_kind.word() };
-        admission_is_valid(it.admission.as_deref(), role, it.subject_id.as_str(), &[it.public_key])
+    let is_sound = if let Some(subject) = rekeyed_subject(governance, payload) {
+        let role = if subject.actor_kind == ActorKind::Human { "person" } else { subject.actor_kind.word() };
+        admission_is_valid(subject.admission.as_deref(), role, subject.subject_id.as_str(), &[subject.public_key])
     } else if let ActionPayload::RosterChange(change) = payload {
         match &**change {
-            RosterPayload::Join(it) => node_admission_is_valid(it, it.admission.as_deref()),
+            RosterPayload::Join(node) => node_admission_is_valid(node, node.admission.as_deref()),
             RosterPayload::Readmit(id, admission) => {
                 let node = governance.roster.node(*id);
-                node.is_some_and(|it| node_admission_is_valid(it, Some(admission)))
+                node.is_some_and(|node| node_admission_is_valid(node, Some(admission)))
             }
             RosterPayload::Promote(_) | RosterPayload::Remove(_) | RosterPayload::Builds(_) => true,
         }
     } else if let ActionPayload::VerifierSetChange(seats) = payload {
-        let mut changed = seats.iter().filter(|it| !governance.roster.verifiers.contains(it));
-        changed.all(|it| {
-            let keys = [it.vote_key, it.witness_key];
-            admission_is_valid(it.admission.as_deref(), "verifier", it.verifier_id.as_str(), &keys)
+        let mut changed = seats.iter().filter(|verifier| !governance.roster.verifiers.contains(verifier));
+        changed.all(|verifier| {
+            let keys = [verifier.vote_key, verifier.witness_key];
+            admission_is_valid(verifier.admission.as_deref(), "verifier", verifier.verifier_id.as_str(), &keys)
         })
     } else {
         true
@@ -62,7 +62,7 @@ pub(super) fn check_admissions(
 
 /// Returns the subject's record as the action would set it, if the action can set the subject's key or admission.
 /// `None` for all other actions, also for a mere change of scopes.
-fn subject_of(governance: &Governance, payload: &ActionPayload) -> Option<ClientIdentity> {
+fn rekeyed_subject(governance: &Governance, payload: &ActionPayload) -> Option<ClientIdentity> {
     let ActionPayload::SubjectChange(change) = payload else {
         return None;
     };
@@ -86,8 +86,8 @@ pub(super) fn rotates_admitted_subject(governance: &Governance, payload: &Action
 /// such an action, because the subject's key signs evidence.
 pub(super) fn sets_listed_runner(governance: &Governance, payload: &ActionPayload) -> bool {
     let mut checks = governance.constitution.all_checks();
-    subject_of(governance, payload).is_some_and(|subject| {
-        checks.any(|it| it.runners.contains(&subject.subject_id))
+    rekeyed_subject(governance, payload).is_some_and(|subject| {
+        checks.any(|check| check.runners.contains(&subject.subject_id))
             || governance.evidence_rule().is_some_and(|it| it.lists(&subject.subject_id))
     })
 }
@@ -99,7 +99,7 @@ pub(super) fn is_for_one_subject(admit: &AdmitPayload) -> bool {
     let mut grants = admit.grant.iter();
     admit.human_keys.len() <= SCOPES_MAX
         && admit.human_keys.iter().all(|key| key.subject_id == *id)
-        && grants.all(|it| it.grant.subject_id == *id && it.replaces.is_none())
+        && grants.all(|promotion| promotion.grant.subject_id == *id && promotion.replaces.is_none())
 }
 
 /// Whether the repository can be added. It must be new, and it must be the only scope of its gate. Each listed subject
@@ -108,7 +108,7 @@ pub(super) fn repository_can_be_added(governance: &Governance, added: &Repositor
     let name = &added.repository.name;
     let can_get_scope = |id| {
         let subject = governance.enrolled(id);
-        subject.is_some_and(|it| it.scopes.len() < SCOPES_MAX && !it.scopes.contains(name))
+        subject.is_some_and(|subject| subject.scopes.len() < SCOPES_MAX && !subject.scopes.contains(name))
     };
     name.as_str() != ORGANISM_REALM
         && !added.repository.url.as_str().is_empty()
@@ -116,7 +116,7 @@ pub(super) fn repository_can_be_added(governance: &Governance, added: &Repositor
         && governance.repositories.len() < REPOSITORIES_MAX
         && added.gate.actor_kind == ActorKind::Gate
         && added.gate.scopes == [name.clone()]
-        && added.subjects.windows(2).all(|it| it[0] < it[1])
+        && added.subjects.windows(2).all(|pair| pair[0] < pair[1])
         && added.subjects.iter().all(can_get_scope)
         && added.constitution.iter().all(|next| only_adds_first_rules(governance, added, next))
 }
@@ -152,7 +152,7 @@ pub(super) fn check_renewal(
     proposer: &ClientIdentity,
     renewal: &RenewalPayload,
 ) -> Result<(), Refusal> {
-    let stored = grant_of_another(governance, proposer, &renewal.grant_id, &renewal.subject_id)?;
+    let stored = grant_of_another_person(governance, proposer, &renewal.grant_id, &renewal.subject_id)?;
     let is_valid = renewal.budget > 0
         && stored.committed.checked_add(renewal.budget).is_some()
         && renewal.daily_budget != Some(0)
@@ -169,14 +169,14 @@ pub(super) fn check_restoration(
     restoration: &RestorationPayload,
 ) -> Result<(), Refusal> {
     let grants = &restoration.grants;
-    for it in grants {
-        let grant = &grant_of_another(governance, proposer, &it.grant_id, &it.subject_id)?.grant;
+    for restored in grants {
+        let grant = &grant_of_another_person(governance, proposer, &restored.grant_id, &restored.subject_id)?.grant;
         let is_restorable_tier =
-            grant.max_tier < it.tier && grant.restorable_tier.is_some_and(|highest| it.tier <= highest);
+            grant.max_tier < restored.tier && grant.restorable_tier.is_some_and(|highest| restored.tier <= highest);
         require(is_restorable_tier, Refusal::KernelFloor, Bug::RestoredTooHigh)?;
     }
     let is_valid = !grants.is_empty()
-        && grants.windows(2).all(|it| it[0].grant_id < it[1].grant_id)
+        && grants.windows(2).all(|pair| pair[0].grant_id < pair[1].grant_id)
         && restoration.dataset_digest != Digest::ZERO
         && restoration.rollback_digest != Digest::ZERO;
     ensure(is_valid, Refusal::KernelFloor)
@@ -184,7 +184,7 @@ pub(super) fn check_restoration(
 
 /// Returns the grant `id`. Refuses unless the grant belongs to `subject`, and `subject` and the proposer belong to
 /// different persons.
-fn grant_of_another<'a>(
+fn grant_of_another_person<'a>(
     governance: &'a Governance,
     proposer: &ClientIdentity,
     id: &GrantId,

@@ -18,7 +18,7 @@ use crate::persons::can_hold_keys;
 
 /// Actions that persons must be able to decide in every mode. Without them an organism can never
 /// change again.
-const RECOVERY_ACTIONS: [ActionClass; 3] =
+const ESSENTIAL_ACTIONS: [ActionClass; 3] =
     [ActionClass::ConstitutionAmend, ActionClass::KeyChange, ActionClass::ResetFrozen];
 
 /// The organism as it would be after a change.
@@ -50,7 +50,7 @@ impl<'a> OrganismAfter<'a> {
         }
     }
 
-    /// Whether some subject could still propose the `RECOVERY_ACTIONS`, and enough other persons could
+    /// Whether some subject could still propose the `ESSENTIAL_ACTIONS`, and enough other persons could
     /// approve them. The person to whom the proposer belongs does not count as an approver.
     pub(super) fn can_be_governed(&self) -> bool {
         let governance = self.governance;
@@ -69,16 +69,16 @@ impl<'a> OrganismAfter<'a> {
         };
         keeps_relying_party
             && can_be_recorded
-            && governance.subjects.values().any(|it| self.can_propose(it) && has_enough_approvers(it))
+            && governance.subjects.values().any(|subject| self.can_propose(subject) && has_enough_approvers(subject))
     }
 
-    /// Whether this passkey could approve all `RECOVERY_ACTIONS` after the change.
+    /// Whether this passkey could approve all `ESSENTIAL_ACTIONS` after the change.
     fn can_approve(&self, key: &EnrolledKey) -> bool {
         key.revoked_at.is_none()
             && self.kernel.human_attestation_classes.contains(&key.attestation_class)
-            && RECOVERY_ACTIONS
+            && ESSENTIAL_ACTIONS
                 .iter()
-                .all(|it| self.constitution.lets_decide(key, *it, self.kernel, self.feature_level))
+                .all(|action| self.constitution.lets_decide(key, *action, self.kernel, self.feature_level))
             && self.constitution.relying_party_of(key).is_some()
             && self
                 .governance

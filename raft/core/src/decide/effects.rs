@@ -1,7 +1,6 @@
-//! One check for each kind of effect that an action can have.
+//! One check for each kind of `Effect` that an action can have, such as writing source files or starting a process.
 //!
-//! Here an `Effect` is a category of what an action does, such as writing source files or starting a process. FREEZE
-//! lists the action's categories in the intent. The checks of all of them must pass when the intent is frozen, and
+//! FREEZE lists the action's kinds in the intent. The checks of all of them must pass when the intent is frozen, and
 //! again at PREPARE, at COMMIT and at an activation.
 
 use redlatch_types::Refusal;
@@ -53,7 +52,7 @@ fn check_version_and_head(state: &Authority, intent: &Intent) -> Result<(), Refu
     let version_fits = resource.map_or(0, |r| r.store_version) == intent.expected_store_version;
     let head = resource.and_then(|r| r.head.as_ref());
     let head_fits = match (head, intent.payload.swap()) {
-        // A review only collects approvals of a change, and stays valid when the branch moves.
+        // A review intent only collects approvals of a change, and stays valid when the branch moves.
         (Some(head), Some((old, _))) => head == old || intent.is_review(),
         _ => true,
     };

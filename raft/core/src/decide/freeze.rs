@@ -1,8 +1,8 @@
 //! FREEZE: builds the intent from the proposal, the caller's key and the state. From then on the intent's bytes cannot
 //! change, and parties can decide about it.
 //!
-//! A *proposal* is what a client asks for. The client sends it directly, or the landing queue derives it from a landing
-//! request. FREEZE also fixes the intent's *variant*, which says who decides: the quorum, a policy or persons.
+//! A client sends the proposal directly, or the landing queue derives it from a landing request. FREEZE also fixes who
+//! decides the intent: the quorum, a policy or persons.
 
 use redlatch_types::event::{Accepted, Event, Origination};
 use redlatch_types::limits::{
@@ -25,7 +25,7 @@ use crate::grants::covers;
 use crate::guard::{Decision, ensure, governance, require};
 use crate::mission::{check_money, check_proposal};
 use crate::planted::Bug;
-use crate::queue::{Entry, approves_change};
+use crate::queue::{QueuedRequest, approves_change};
 use crate::registry::{Classification, classify, registry_digest};
 use crate::rules_digests::RulesDigests;
 use crate::{declined, evidence_rules, owners, repeats, revocations};
@@ -38,7 +38,7 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ActionProposal>)
         ClientCheck::New(subject) => subject,
     };
     let origin = origination(command, &subject.subject_id);
-    let intent = compose(state, subject, (&command.payload, origin.event_id), None)?;
+    let intent = compose(state, subject, &command.payload, origin.event_id, None)?;
     record(state, intent, origin)
 }
 
@@ -47,8 +47,9 @@ pub(super) fn freeze(state: &Authority, command: &ClientCommand<ActionProposal>)
 pub(super) fn compose(
     state: &Authority,
     subject: &ClientIdentity,
-    (proposal, event_id): (&ActionProposal, EventId),
-    entry: Option<&Entry>,
+    proposal: &ActionProposal,
+    event_id: EventId,
+    entry: Option<&QueuedRequest>,
 ) -> Result<Intent, Refusal> {
     let governance = governance(state)?;
     let change = entry.filter(|it| approves_change(governance, it)).and_then(change_approval);
@@ -57,21 +58,21 @@ pub(super) fn compose(
         classify(proposal.ingress, &proposal.payload, governance.epoch.active_mode, &governance.constitution.policy)?;
     check_money(governance, &proposal.payload)?;
     // No grant applies to a forge account that the constitution maps to no subject, so persons decide.
-    let classified = if entry.is_some_and(|it| it.request.is_of_unmapped_account()) {
+    let classified = if entry.is_some_and(|entry| entry.request.is_of_unmapped_account()) {
         Classification { variant: AuthorityVariant::Human, ..classified }
     } else {
-        with_authority(state, governance, subject, proposal, classified)?
+        with_decider(state, governance, subject, proposal, classified)?
     };
     crate::gates::check_landing(state, governance, proposal)?;
-    let checked = check_landing(state, governance, subject, proposal, may_be_review)?;
-    let mut notes = checked.notes;
+    let findings = check_landing(state, governance, subject, proposal, may_be_review)?;
+    let mut notes = findings.notes;
     notes.extend(entry.and_then(|it| state.size_note(it)));
     notes.extend(entry.into_iter().flat_map(|it| state.not_run_notes(it)));
     notes.extend(owners::notes(state, governance, proposal));
     let earlier_decline = declined::check_proposal(state, proposal)?;
     let repeat = repeats::check_proposal(state, proposal)?;
     // Each of these findings hands the decision to persons, even if the proposer has a grant.
-    let needs_persons = !checked.redefined.is_empty()
+    let needs_persons = !findings.redefined.is_empty()
         || notes.iter().any(IntentNote::is_warning)
         || !proposal.waived_checks.is_empty()
         || earlier_decline.is_some()
@@ -90,15 +91,15 @@ pub(super) fn compose(
     check_proposal(state, subject, proposal)?;
     check_quota(state, &subject.subject_id)?;
     let mut intent = Intent {
-        redefined_checks: checked.redefined,
-        blocks: checked.blocks,
+        redefined_checks: findings.redefined,
+        blocks: findings.blocks,
         contents: declined::contents_of_intent(state, proposal, classified.variant),
         declined: earlier_decline.map(Box::new),
         measured: evidence_rules::check_proposal(state, proposal, classified.variant)?,
         void_receipts: void_receipts(state, governance, proposal),
         request: entry.map(|it| Box::new(state.requested(it))),
         change: change.filter(|_| classified.variant == AuthorityVariant::Human).map(Box::new),
-        ..IntentParts::of(state, governance, subject, (proposal, event_id), &classified, grant).build()
+        ..IntentParts::of(state, governance, subject, proposal, event_id, &classified, grant).build()
     };
     intent.set_notes(notes, governance.feature_level);
     effects::check(state, governance, &intent)?;
@@ -112,13 +113,13 @@ fn void_receipts(state: &Authority, governance: &Governance, proposal: &ActionPr
     if governance.feature_level < STOP_LEVEL || proposal.payload.land().is_none() || proposal.evidence.is_empty() {
         return Vec::new();
     }
-    let of_runner = |runner: &ClientIdentity| {
+    let void_receipts_of = |runner: &ClientIdentity| {
         let scope = RedScope::Subject(runner.subject_id.clone());
-        let is_stopped = state.grounds.values().any(|it| it.scopes.contains(&scope));
+        let is_stopped = state.stops.values().any(|it| it.scopes.contains(&scope));
         let reset_at = if is_stopped { None } else { Some(*state.trusted_since.get(&runner.subject_id)?) };
         Some(VoidReceipts { signer: runner.public_key, reset_at })
     };
-    governance.runners().filter_map(of_runner).collect()
+    governance.runners().filter_map(void_receipts_of).collect()
 }
 
 /// The event that freezes a composed intent.
@@ -130,7 +131,7 @@ pub(super) fn record(state: &Authority, intent: Intent, origin: Box<Origination>
     Ok((vec![Event::Frozen(digest, state.clock.state_time, Box::new(intent), Some(origin))], Accepted::Frozen(digest)))
 }
 
-/// The event that freezes a waiting revocation again, if one is due and lawful.
+/// The event that freezes a waiting revocation again, if one is due and allowed.
 pub(crate) fn due_revocation(state: &Authority) -> Option<Event> {
     let intent = revocations::without_intent(state).find_map(|it| state.next_intent_of(it).ok())?;
     Some(Event::Frozen(intent.digest(), state.clock.state_time, Box::new(intent), None))
@@ -144,14 +145,13 @@ impl Authority {
     pub fn next_intent_of(&self, revocation: &WaitingRevocation) -> Result<Intent, Refusal> {
         let proposer = governance(self)?.enrolled(&revocation.proposer).ok_or(Refusal::Unauthorized)?;
         let (proposal, event_id) = revocations::proposal(self, revocation)?;
-        compose(self, proposer, (&proposal, event_id), None)
+        compose(self, proposer, &proposal, event_id, None)
     }
 }
 
-/// Returns the role that a request's next intent has if persons approve the change and not one commit. If the request
-/// has no review yet, the intent is the *review*, which collects the approvals. Otherwise the intent uses the approvals
-/// of that review. `None` if the git gate has built no commit.
-fn change_approval(entry: &Entry) -> Option<ChangeApproval> {
+/// Returns the role that a request's next intent has if persons approve the change and not one commit. The first intent
+/// is the review intent, and later ones use its approvals. `None` if the git gate has built no commit.
+fn change_approval(entry: &QueuedRequest) -> Option<ChangeApproval> {
     let BuildResult::Commit(_, _, change) = entry.built.as_ref()?.build.result else {
         return None;
     };
@@ -169,7 +169,7 @@ fn change_approval(entry: &Entry) -> Option<ChangeApproval> {
 /// judge that suits it.
 ///
 /// A proposal that names a grant is refused if only persons may decide its action.
-fn with_authority(
+fn with_decider(
     state: &Authority,
     governance: &Governance,
     caller: &ClientIdentity,
@@ -307,7 +307,7 @@ struct IntentParts<'a> {
     grant_id: Option<GrantId>,
     event_id: EventId,
     nonce: Digest,
-    digests: Digests,
+    digests: BindingDigests,
     rules: RulesDigests,
 }
 
@@ -316,7 +316,8 @@ impl<'a> IntentParts<'a> {
         state: &Authority,
         governance: &'a Governance,
         caller: &'a ClientIdentity,
-        (proposal, event_id): (&'a ActionProposal, EventId),
+        proposal: &'a ActionProposal,
+        event_id: EventId,
         classified: &'a Classification,
         grant: Option<&'a AutonomyGrant>,
     ) -> IntentParts<'a> {
@@ -329,7 +330,7 @@ impl<'a> IntentParts<'a> {
             grant_id: grant.and(proposal.applicable_grant_id),
             event_id,
             nonce: nonce(state, caller, event_id),
-            digests: Digests::of(governance, proposal, classified, grant),
+            digests: BindingDigests::of(governance, proposal, classified, grant),
             rules: RulesDigests::of(governance),
         }
     }
@@ -341,8 +342,8 @@ impl<'a> IntentParts<'a> {
         let IntentParts { governance, caller, proposal, classified, digests, rules, .. } = self;
         Intent {
             intent_canonicalization_version: CANONICALIZATION_VERSION,
-            issuer_subject_id: subject(terms::ISSUER),
-            decision_subject_id: self.grant.map_or_else(|| subject(terms::OWNER), |g| g.subject_id.clone()),
+            issuer_subject_id: reserved_subject(terms::ISSUER),
+            decision_subject_id: self.grant.map_or_else(|| reserved_subject(terms::OWNER), |g| g.subject_id.clone()),
             caller_subject_id: caller.subject_id.clone(),
             proposer_subject_id: caller.subject_id.clone(),
             executor_subject_id: proposal.executor_subject_id.clone(),
@@ -397,12 +398,12 @@ impl<'a> IntentParts<'a> {
     }
 }
 
-fn subject(constant: &str) -> SubjectId {
+fn reserved_subject(constant: &str) -> SubjectId {
     SubjectId(Name::new(constant).expect("the constant must be a valid name"))
 }
 
 /// Digests that bind related fields of the intent together.
-struct Digests {
+struct BindingDigests {
     candidate: Digest,
     risk_scope: Digest,
     organism_repo_brain: Digest,
@@ -411,20 +412,20 @@ struct Digests {
     evidence_rollback: Digest,
 }
 
-impl Digests {
+impl BindingDigests {
     fn of(
         governance: &Governance,
         proposal: &ActionProposal,
         classified: &Classification,
         grant: Option<&AutonomyGrant>,
-    ) -> Digests {
+    ) -> BindingDigests {
         let candidate = proposal.payload.candidate_digest();
         let risk_scope = Digest::of(&(classified.risk, proposal.payload.resource()).to_canonical());
         let resource = proposal.payload.resource();
         let promotion = proposal.promotion_target_subject_id.clone();
         let mission = proposal.mission_id.clone();
         let rollback = proposal.rollback.digest(&proposal.payload);
-        Digests {
+        BindingDigests {
             candidate,
             risk_scope,
             organism_repo_brain: digest_of(&(governance.organism_id, resource.realm().as_bytes().to_vec())),

@@ -44,16 +44,16 @@ pub(super) fn bootstrap(state: &Authority, genesis: &Signed<Genesis>) -> Decisio
     Ok((vec![event], Accepted::Bootstrapped))
 }
 
-/// Whether the genesis is consistent and keeps the kernel's *floors*, its minimum requirements. It does not count the
+/// Whether the genesis is consistent and meets the kernel's minimum requirements. It does not count the
 /// subjects, grants and keys: a command is too small to hold more of them than the state allows.
 fn is_sound(genesis: &Genesis) -> bool {
     let rules = [
-        terms::floors_hold(&genesis.kernel, genesis.kind),
-        class::genesis_holds(genesis),
+        terms::is_valid_kernel(&genesis.kernel, genesis.kind),
+        class::is_valid_in_genesis(genesis),
         terms::pins_match(&genesis.kernel, &genesis.roster),
         roster_is_sound(&genesis.roster),
-        terms::constitution_holds(&genesis.constitution, &genesis.kernel, &genesis.roster),
-        terms::paths_hold(&genesis.constitution, genesis.feature_level),
+        terms::is_valid_constitution(&genesis.constitution, &genesis.kernel, &genesis.roster),
+        terms::level_allows_check_paths(&genesis.constitution, genesis.feature_level),
         human_keys_are_sound(genesis),
         genesis.constitution.owner_rules().is_empty(),
         (FIRST_LEVEL..=LATEST_LEVEL).contains(&genesis.feature_level),
@@ -63,7 +63,7 @@ fn is_sound(genesis: &Genesis) -> bool {
         keys_are_distinct(genesis),
         subjects_are_sound(genesis),
         constitution_is_sound(genesis),
-        activations_chain(genesis),
+        activations_are_chained(genesis),
     ];
     rules.into_iter().all(|holds| holds)
 }
@@ -115,7 +115,7 @@ fn subjects_are_sound(genesis: &Genesis) -> bool {
         && grants_begin_here
 }
 
-/// Checks the persons' keys: each belongs to an enrolled person, is well formed, live and of an
+/// Checks the persons' keys: each belongs to an enrolled person, is well formed, unrevoked and of an
 /// allowed kind, and appears once.
 fn human_keys_are_sound(genesis: &Genesis) -> bool {
     let are_sorted = genesis.human_keys.windows(2).all(|w| w[0].id() < w[1].id());
@@ -146,10 +146,10 @@ fn constitution_is_sound(genesis: &Genesis) -> bool {
         && constitution.effective_at <= genesis.created_at
 }
 
-/// Checks the genesis' *activations*: receipts that each put a mode into force and follow the previous receipt. The
-/// first activation is HUMAN_GATED at epoch 1. Only a development genesis may have a second activation, and grants. In
-/// production, autonomy always starts with a decision.
-fn activations_chain(genesis: &Genesis) -> bool {
+/// Checks that each activation receipt of the genesis follows the previous one. The first activates HUMAN_GATED at
+/// epoch 1. Only a development genesis may have a second activation, and grants. In production, autonomy always starts
+/// with a decision.
+fn activations_are_chained(genesis: &Genesis) -> bool {
     let activations_max = match genesis.kind {
         OrganismKind::Production => 1,
         OrganismKind::Development => 2,

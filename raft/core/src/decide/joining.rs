@@ -27,7 +27,7 @@ pub(super) fn advance(state: &Authority, next: &Roster) -> Decision {
     }
     fence(state, Act::Organism)?;
     let mut nodes = governance.roster.nodes.iter();
-    let is_decided = nodes.any(|it| roster_after_step(governance, it.node_id).as_ref() == Some(next));
+    let is_decided = nodes.any(|node| roster_after_step(governance, node.node_id).as_ref() == Some(next));
     require(is_decided, Refusal::WrongState, Bug::UndecidedRosterStep)?;
     Ok((vec![Event::RosterChanged(Box::new(next.clone()))], accepted))
 }

@@ -2,11 +2,8 @@
 //! `decide` calls `check` before anything else.
 //!
 //! While nodes of several builds run together, all of them must write the same leaves. An earlier build refuses these
-//! commands before it decides them, and so writes no *audit line*, the leaf that records a refusal. Below the needed
-//! feature level, this build must not write that leaf either.
-//!
-//! A function `is_of_x_level` says whether its argument uses something that the feature level `X_LEVEL` has introduced.
-//! A *later* field or record is one that was added after the first version of the record that contains it.
+//! commands before it decides them, and so writes no `Refused` event. Below the needed feature level, this build must
+//! not write that event either.
 
 use redlatch_types::Refusal;
 use redlatch_types::limits::{
@@ -31,52 +28,54 @@ pub(super) fn check(state: &Authority, command: &Command) -> Result<(), Refusal>
     let Some(level) = state.governance.as_ref().map(|it| it.feature_level) else {
         return Ok(());
     };
-    if level < APPROVAL_LEVEL && has_later_approval(command) {
+    if level < APPROVAL_LEVEL && approvals_need_approval_level(command) {
         return Err(Refusal::BadAssertion);
     }
-    if level < CHECK_LEVEL && is_of_check_level(command) {
+    if level < CHECK_LEVEL && needs_check_level(command) {
         return Err(Refusal::FeatureLevel);
     }
-    if level < BRAIN_LEVEL && is_of_brain_level(command) {
+    if level < BRAIN_LEVEL && needs_brain_level(command) {
         return Err(Refusal::FeatureLevel);
     }
-    if level < SCOPE_LEVEL && is_of_scope_level(command) {
+    if level < SCOPE_LEVEL && needs_scope_level(command) {
         return Err(Refusal::FeatureLevel);
     }
-    if level < RELEASE_BUILD_LEVEL && is_of_build_level(command) {
+    if level < RELEASE_BUILD_LEVEL && needs_build_level(command) {
         return Err(Refusal::FeatureLevel);
     }
     if level < SERVICE_BUILDS_LEVEL && lists_services(command) {
         return Err(Refusal::FeatureLevel);
     }
-    let is_later = |it: &GateReceipt| it.has_typed_notes() || it.verdict_and_findings.verdict == GateVerdict::NotRun;
-    if level < NOTE_LEVEL && has_receipt(command, is_later) {
+    let needs_note_level = |receipt: &GateReceipt| {
+        receipt.has_typed_notes() || receipt.verdict_and_findings.verdict == GateVerdict::NotRun
+    };
+    if level < NOTE_LEVEL && has_receipt(command, needs_note_level) {
         return Err(Refusal::FeatureLevel);
     }
 
-    match first_level(command) {
-        Some(first) if level < first => Err(Refusal::FeatureLevel),
+    match required_level(command) {
+        Some(required) if level < required => Err(Refusal::FeatureLevel),
         Some(_) | None => Ok(()),
     }
 }
 
 /// The first feature level whose builds know the kind of command and its fields, apart from the fields that `check`
 /// tests itself. `None` if this function demands no level for the command.
-fn first_level(command: &Command) -> Option<u64> {
+fn required_level(command: &Command) -> Option<u64> {
     match command {
-        Command::Mission(it) if is_of_usage_level(&it.payload.act) => Some(USAGE_LEVEL),
-        Command::VerifyMission(it) if has_later_terms(&it.record.contract) => Some(USAGE_LEVEL),
+        Command::Mission(it) if needs_usage_level(&it.payload.act) => Some(USAGE_LEVEL),
+        Command::VerifyMission(it) if terms_need_usage_level(&it.record.contract) => Some(USAGE_LEVEL),
         Command::AnswerMission(it) if it.record.decision == MissionDecision::WaiveReadiness => Some(USAGE_LEVEL),
-        Command::AnswerMission(it) if matches!(it.record.decision, MissionDecision::WaiveCleanup(_)) => {
+        Command::AnswerMission(answer) if matches!(answer.record.decision, MissionDecision::WaiveCleanup(_)) => {
             Some(CLOSING_LEVEL)
         }
-        Command::Mission(it) if is_of_run_level(&it.payload.act) => Some(RUN_LEVEL),
+        Command::Mission(it) if needs_run_level(&it.payload.act) => Some(RUN_LEVEL),
         Command::VerifyMission(it) if has_terms(&it.record.contract) => Some(RUN_LEVEL),
         Command::Mission(_) | Command::VerifyMission(_) | Command::AnswerMission(_) => Some(MISSION_LEVEL),
         Command::RequestCheck(_) | Command::ReportCheck(_) => Some(CHECK_LEVEL),
         Command::ReportGate(_) => Some(FORGE_LEVEL),
-        Command::Queue(it)
-            if matches!(it.payload, QueueAct::List(..) | QueueAct::Front(_) | QueueAct::TooLarge(..)) =>
+        Command::Queue(queue)
+            if matches!(queue.payload, QueueAct::List(..) | QueueAct::Front(_) | QueueAct::TooLarge(..)) =>
         {
             Some(TEAM_LEVEL)
         }
@@ -86,24 +85,24 @@ fn first_level(command: &Command) -> Option<u64> {
         Command::RootAct(act) if act.record().kernel.evidence_rule_required => Some(FOUNDED_RULE_LEVEL),
         Command::RootAct(act) if !act.record().roster.builds.is_empty() => Some(EVIDENCE_LEVEL),
         Command::ReportOutcome(it) if it.record().result.is_some() => Some(CALL_LEVEL),
-        Command::FreezeIntent(freeze) if is_of_call_level(&freeze.payload.payload) => Some(CALL_LEVEL),
-        Command::FreezeIntent(freeze) if is_of_forge_level(&freeze.payload) => Some(FORGE_LEVEL),
+        Command::FreezeIntent(freeze) if needs_call_level(&freeze.payload.payload) => Some(CALL_LEVEL),
+        Command::FreezeIntent(freeze) if needs_forge_level(&freeze.payload) => Some(FORGE_LEVEL),
         Command::AdvanceRoster(_) => Some(ADMISSION_LEVEL),
-        Command::FreezeIntent(freeze) if is_of_admission_level(&freeze.payload) => Some(ADMISSION_LEVEL),
+        Command::FreezeIntent(freeze) if needs_admission_level(&freeze.payload) => Some(ADMISSION_LEVEL),
         Command::RootAct(act) if has_admissions(act.record()) => Some(ADMISSION_LEVEL),
-        Command::FreezeIntent(freeze) => first_level_of_payload(&freeze.payload.payload),
+        Command::FreezeIntent(freeze) => required_level_of_payload(&freeze.payload.payload),
         Command::RootAct(act) => {
             let act = act.record();
-            let is_later = act.persons.is_some() || act.only_adds_pins() || has_added_pins(&act.roster);
-            is_later.then_some(APPROVAL_LEVEL)
+            let needs_approval_level = act.persons.is_some() || act.only_adds_pins() || has_added_pins(&act.roster);
+            needs_approval_level.then_some(APPROVAL_LEVEL)
         }
         Command::Bootstrap(..)
-        | Command::Tick(..)
+        | Command::Tick { .. }
         | Command::ActivateQuorumKey(..)
         | Command::Authorize(..)
-        | Command::Prepare(..)
+        | Command::Prepare { .. }
         | Command::Commit(..)
-        | Command::Abort(..)
+        | Command::Abort { .. }
         | Command::Withdraw(..)
         | Command::ClaimEffect(..)
         | Command::ReportOutcome(..)
@@ -120,7 +119,7 @@ fn first_level(command: &Command) -> Option<u64> {
         | Command::Activate(..)
         | Command::RaiseFeatureLevel(..)
         | Command::Rejoin(..)
-        | Command::ProveStopPath(..)
+        | Command::ProveStopPath { .. }
         | Command::CountBoot(..)
         | Command::RecordApproval(..)
         | Command::RecordDecline(..) => None,
@@ -129,57 +128,59 @@ fn first_level(command: &Command) -> Option<u64> {
 
 /// Whether a kind of command that is older than `CHECK_LEVEL` uses a field of that level. These fields are about named
 /// checks, and about what a mission delivers.
-fn is_of_check_level(command: &Command) -> bool {
+fn needs_check_level(command: &Command) -> bool {
     if let Command::FreezeIntent(freeze) = command {
         let proposal = &freeze.payload;
         return proposal.base.is_some()
             || !proposal.waived_checks.is_empty()
-            || matches!(&proposal.payload, ActionPayload::ConstitutionAmend(it) if !it.constitution.checks.is_empty() || !it.constitution.blocks.is_empty());
+            || matches!(&proposal.payload, ActionPayload::ConstitutionAmend(amend)
+                if !amend.constitution.checks.is_empty() || !amend.constitution.blocks.is_empty());
     }
-    if let Command::VerifyMission(reading) = command {
-        return matches!(reading.record.evidence, RunnerEvidence::Failure(_))
-            || matches!(&reading.statement, RunnerStatement::Receipt(it) if it.record().check.is_some());
+    if let Command::VerifyMission(verify) = command {
+        return matches!(verify.record.evidence, RunnerEvidence::Failure(_))
+            || matches!(&verify.statement, RunnerStatement::Receipt(it) if it.record().check.is_some());
     }
     matches!(command, Command::Mission(it) if matches!(it.payload.act, MissionAct::GiveUp(_)))
-        || matches!(command, Command::AuthorizePolicy(it)
-            if it.receipts.iter().any(|receipt| receipt.record().check.is_some()))
+        || matches!(command, Command::AuthorizePolicy(policy)
+ if policy.receipts.iter().any(|receipt| receipt.record().check.is_some()))
 }
 
 /// Whether a kind of command that is older than `SCOPE_LEVEL` uses a field of that level: the terms of a check, the
 /// contents of a landing, the first rules of an added repository, rules for the queue, or a result about old tests,
 /// hosts or a metric.
-fn is_of_scope_level(command: &Command) -> bool {
+fn needs_scope_level(command: &Command) -> bool {
     let Command::FreezeIntent(freeze) = command else {
-        return has_receipt(command, is_later_result);
+        return has_receipt(command, result_needs_scope_level);
     };
     let payload = &freeze.payload.payload;
     freeze.payload.contents.is_some()
         || payload.bundled_constitution().is_some()
         || matches!(payload, ActionPayload::ConstitutionAmend(it) if has_queue_rules(&it.constitution))
         || matches!(payload, ActionPayload::ConstitutionAmend(it) if it.constitution.all_checks().any(has_check_terms))
-        || matches!(payload, ActionPayload::BlockChange(it)
-            if matches!(&**it, BlockPayload::Ratify(block) if block.checks.iter().any(has_check_terms)))
+        || matches!(payload, ActionPayload::BlockChange(change)
+ if matches!(&**change, BlockPayload::Ratify(block) if block.checks.iter().any(has_check_terms)))
 }
 
 /// Whether a command is about a runner's build, or has a rule or a review with a field of [`RELEASE_BUILD_LEVEL`].
-fn is_of_build_level(command: &Command) -> bool {
+fn needs_build_level(command: &Command) -> bool {
     if let Command::FreezeIntent(freeze) = command {
         let payload = &freeze.payload.payload;
-        return matches!(payload, ActionPayload::EvidenceChange(it) if has_later_release(it.as_deref()))
-            || matches!(payload, ActionPayload::ConstitutionAmend(it) if has_later_release(it.constitution.evidence.as_deref()));
+        return matches!(payload, ActionPayload::EvidenceChange(it) if releases_need_build_level(it.as_deref()))
+            || matches!(payload, ActionPayload::ConstitutionAmend(amend)
+                if releases_need_build_level(amend.constitution.evidence.as_deref()));
     }
-    if let Command::Mission(it) = command
-        && let MissionAct::Run(_, act) = &it.payload.act
+    if let Command::Mission(mission) = command
+        && let MissionAct::Run(_, act) = &mission.payload.act
         && let RunAct::Review(.., review) | RunAct::Reveal(review, _) | RunAct::Choose(review) = &**act
     {
         return review.release.is_some();
     }
-    let Command::Evidence(it) = command else {
+    let Command::Evidence(evidence) = command else {
         return false;
     };
-    match &it.payload {
+    match &evidence.payload {
         EvidenceAct::OrderBuild(_) | EvidenceAct::Build(_) | EvidenceAct::FailBuild(..) => true,
-        EvidenceAct::Review(.., it) | EvidenceAct::Reveal(_, it, _) => it.release.is_some(),
+        EvidenceAct::Review(.., review) | EvidenceAct::Reveal(_, review, _) => review.release.is_some(),
         EvidenceAct::Request(_)
         | EvidenceAct::Measure(_)
         | EvidenceAct::MarkWrong(..)
@@ -199,7 +200,7 @@ fn lists_services(command: &Command) -> bool {
 }
 
 /// Whether an evidence rule has terms for a release that need `RELEASE_BUILD_LEVEL`.
-fn has_later_release(rule: Option<&EvidenceRequirements>) -> bool {
+fn releases_need_build_level(rule: Option<&EvidenceRequirements>) -> bool {
     rule.into_iter().flat_map(|it| &it.releases).any(|it| it.is_of_build_level())
 }
 
@@ -208,18 +209,18 @@ fn has_queue_rules(constitution: &Constitution) -> bool {
 }
 
 /// Whether a receipt says what has become of the old tests, or names hosts or a metric.
-fn is_later_result(receipt: &GateReceipt) -> bool {
-    receipt.check.iter().any(|it| it.old_tests.is_some() || it.traffic.is_some())
+fn result_needs_scope_level(receipt: &GateReceipt) -> bool {
+    receipt.check.iter().any(|check| check.old_tests.is_some() || check.traffic.is_some())
         || receipt.verdict_and_findings.metric.is_some()
 }
 
-fn has_receipt(command: &Command, is_later: fn(&GateReceipt) -> bool) -> bool {
-    matches!(command, Command::ReportCheck(receipt) if is_later(receipt.record()))
-        || matches!(command, Command::AuthorizePolicy(policy) if policy.receipts.iter().any(|it| is_later(it.record())))
+fn has_receipt(command: &Command, predicate: fn(&GateReceipt) -> bool) -> bool {
+    matches!(command, Command::ReportCheck(receipt) if predicate(receipt.record()))
+        || matches!(command, Command::AuthorizePolicy(policy) if policy.receipts.iter().any(|it| predicate(it.record())))
         || matches!(command, Command::Evidence(act)
-            if matches!(&act.payload, EvidenceAct::Gate(_, receipt) if is_later(receipt)))
-        || matches!(command, Command::VerifyMission(reading)
-            if matches!(&reading.statement, RunnerStatement::Receipt(receipt) if is_later(receipt.record())))
+            if matches!(&act.payload, EvidenceAct::Gate(_, receipt) if predicate(receipt)))
+        || matches!(command, Command::VerifyMission(verify)
+            if matches!(&verify.statement, RunnerStatement::Receipt(receipt) if predicate(receipt.record())))
 }
 
 fn has_check_terms(check: &CheckRule) -> bool {
@@ -228,22 +229,22 @@ fn has_check_terms(check: &CheckRule) -> bool {
 
 /// Whether a kind of command that is older than `BRAIN_LEVEL` lists served paths, names a brain as a subject, or is
 /// sent by a brain.
-fn is_of_brain_level(command: &Command) -> bool {
-    let envelope = if let Command::FreezeIntent(it) = command {
-        let payload = &it.payload.payload;
+fn needs_brain_level(command: &Command) -> bool {
+    let envelope = if let Command::FreezeIntent(freeze) = command {
+        let payload = &freeze.payload.payload;
         if matches!(payload, ActionPayload::ConstitutionAmend(it) if !it.constitution.served_paths.is_empty())
-            || matches!(payload, ActionPayload::SubjectChange(it)
-                if matches!(&**it, SubjectPayload::Enrol(new) | SubjectPayload::Rotate(new) if is_brain(new)))
+            || matches!(payload, ActionPayload::SubjectChange(change)
+ if matches!(&**change, SubjectPayload::Enrol(new) | SubjectPayload::Rotate(new) if is_brain(new)))
         {
             return true;
         }
-        &it.envelope
-    } else if let Command::Withdraw(it) = command {
-        &it.envelope
-    } else if let Command::OpenChallenge(it) = command {
-        &it.envelope
-    } else if let Command::Mission(it) = command {
-        &it.envelope
+        &freeze.envelope
+    } else if let Command::Withdraw(withdraw) = command {
+        &withdraw.envelope
+    } else if let Command::OpenChallenge(request) = command {
+        &request.envelope
+    } else if let Command::Mission(mission) = command {
+        &mission.envelope
     } else {
         return matches!(command, Command::RootAct(act) if subjects_of(act.record()).any(is_brain));
     };
@@ -254,25 +255,25 @@ fn is_brain(subject: &ClientIdentity) -> bool {
     subject.actor_kind == ActorKind::Brain
 }
 
-fn is_of_usage_level(act: &MissionAct) -> bool {
-    let is_later = |it: &RunAct| {
-        matches!(it, RunAct::Reserve(_) | RunAct::Settle(_) | RunAct::OverBudget(_) | RunAct::NoVerdict(_))
-            || matches!(it, RunAct::Ready | RunAct::Unready(_))
-            || matches!(it, RunAct::Fail(RunEnd::OverBudget | RunEnd::NoVerdict, _))
+fn needs_usage_level(act: &MissionAct) -> bool {
+    let run_needs_usage_level = |act: &RunAct| {
+        matches!(act, RunAct::Reserve(_) | RunAct::Settle(_) | RunAct::OverBudget(_) | RunAct::NoVerdict(_))
+            || matches!(act, RunAct::Ready | RunAct::Unready(_))
+            || matches!(act, RunAct::Fail(RunEnd::OverBudget | RunEnd::NoVerdict, _))
     };
-    matches!(act, MissionAct::Run(_, it) if is_later(it))
-        || matches!(act, MissionAct::New(brief) if brief.steps.iter().any(has_later_terms))
-        || matches!(act, MissionAct::Branch(it) if has_later_terms(&it.contract))
+    matches!(act, MissionAct::Run(_, run) if run_needs_usage_level(run))
+        || matches!(act, MissionAct::New(brief) if brief.steps.iter().any(terms_need_usage_level))
+        || matches!(act, MissionAct::Branch(it) if terms_need_usage_level(&it.contract))
 }
 
 /// Whether the contract of a mission's step has terms that need `USAGE_LEVEL`.
-fn has_later_terms(contract: &Contract) -> bool {
+fn terms_need_usage_level(contract: &Contract) -> bool {
     !contract.terms.access.is_empty()
         || contract.terms.has_seats()
         || contract.terms.release.iter().any(|it| it.terms.is_of_build_level())
 }
 
-fn is_of_run_level(act: &MissionAct) -> bool {
+fn needs_run_level(act: &MissionAct) -> bool {
     matches!(act, MissionAct::Run(..) | MissionAct::Note(_))
         || matches!(act, MissionAct::New(brief) if brief.steps.iter().any(has_terms))
         || matches!(act, MissionAct::Branch(it) if it.kind.is_of_runs() || has_terms(&it.contract))
@@ -283,25 +284,25 @@ fn has_terms(contract: &Contract) -> bool {
     contract.task.is_some() || !contract.terms.is_empty()
 }
 
-fn is_of_forge_level(proposal: &ActionProposal) -> bool {
+fn needs_forge_level(proposal: &ActionProposal) -> bool {
     let has_protections =
         matches!(&proposal.payload, ActionPayload::ConstitutionAmend(it) if !it.constitution.protections.is_empty());
     has_protections || proposal.pull_request.is_some() || proposal.rollback == RollbackPlan::Revert
 }
 
-fn is_of_call_level(payload: &ActionPayload) -> bool {
+fn needs_call_level(payload: &ActionPayload) -> bool {
     payload.call().is_some()
         || matches!(payload, ActionPayload::ConstitutionAmend(it) if !it.constitution.reserved_resources.is_empty())
 }
 
-fn is_of_admission_level(proposal: &ActionProposal) -> bool {
-    let has_later_grant = matches!(&proposal.payload, ActionPayload::GrantChange(change)
-        if matches!(&**change, GrantPayload::Promote(it) if is_later_grant(&it.grant)));
-    proposal.asks_persons.is_some() || proposal.payload.needs_persons() || has_later_grant
+fn needs_admission_level(proposal: &ActionProposal) -> bool {
+    let has_newer_grant = matches!(&proposal.payload, ActionPayload::GrantChange(change)
+        if matches!(&**change, GrantPayload::Promote(it) if grant_needs_admission_level(&it.grant)));
+    proposal.asks_persons.is_some() || proposal.payload.needs_persons() || has_newer_grant
 }
 
 /// Whether the grant has a field that needs `ADMISSION_LEVEL`.
-fn is_later_grant(grant: &AutonomyGrant) -> bool {
+fn grant_needs_admission_level(grant: &AutonomyGrant) -> bool {
     grant.daily_budget.is_some() || grant.restorable_tier.is_some()
 }
 
@@ -315,7 +316,7 @@ fn has_admissions(act: &RootAct) -> bool {
     act.roster.has_admissions() || subjects_of(act).any(|it| it.admission.is_some())
 }
 
-fn first_level_of_payload(payload: &ActionPayload) -> Option<u64> {
+fn required_level_of_payload(payload: &ActionPayload) -> Option<u64> {
     match payload {
         ActionPayload::ConstitutionAmend(it) if it.constitution.evidence.is_some() => Some(EVIDENCE_LEVEL),
         ActionPayload::ConstitutionAmend(amend) if !amend.constitution.mission_refs.is_empty() => Some(MISSION_LEVEL),
@@ -345,12 +346,12 @@ fn first_level_of_payload(payload: &ActionPayload) -> Option<u64> {
 
 /// Whether the command has an approval that builds below `APPROVAL_LEVEL` already refuse in `admit`. Those builds
 /// refuse such a command even if it only repeats a decision, so this build must do the same.
-fn has_later_approval(command: &Command) -> bool {
+fn approvals_need_approval_level(command: &Command) -> bool {
     let mut approvals = command.approvals().iter().map(|it| it.record());
-    approvals.any(|it| {
-        let key = CredentialKey::from_cose(&it.public_key.0);
+    approvals.any(|approval| {
+        let key = CredentialKey::from_cose(&approval.public_key.0);
         key.is_ok_and(|key| key.feature_level() >= APPROVAL_LEVEL)
-            || check_ignored_parts(&it.authenticator_data.0).is_err()
+            || check_ignored_parts(&approval.authenticator_data.0).is_err()
     })
 }
 
@@ -358,7 +359,7 @@ fn has_later_approval(command: &Command) -> bool {
 /// certificates, no blocks, and no renewed or restored grants.
 pub(super) fn has_only_founding_records(genesis: &Genesis) -> bool {
     let has_admissions = genesis.roster.has_admissions() || genesis.subjects.iter().any(|it| it.admission.is_some());
-    !has_admissions && genesis.constitution.blocks.is_empty() && !genesis.grants.iter().any(is_later_grant)
+    !has_admissions && genesis.constitution.blocks.is_empty() && !genesis.grants.iter().any(grant_needs_admission_level)
 }
 
 fn lists_relying_parties(constitution: &Constitution) -> bool {
@@ -368,7 +369,9 @@ fn lists_relying_parties(constitution: &Constitution) -> bool {
 /// Whether the roster pins further builds or policies for the sentinel or the actuator, beside their original ones.
 fn has_added_pins(roster: &Roster) -> bool {
     let parties = [&roster.sentinel, &roster.actuator];
-    parties.iter().any(|it| !(it.added_builds.is_empty() && it.added_policies.is_empty() && it.replacement.is_empty()))
+    parties.iter().any(|party| {
+        !(party.added_builds.is_empty() && party.added_policies.is_empty() && party.replacement.is_empty())
+    })
 }
 
 fn names_relying_party(key: &EnrolledKey) -> bool {

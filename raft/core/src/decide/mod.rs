@@ -2,7 +2,7 @@
 //!
 //! There is one file per family of commands. A check that fails returns a [`Refusal`]. `evolve`
 //! repeats none of these checks. Every positive command passes [`crate::fence`], the one place
-//! where latches, freezes and the epoch stop it.
+//! where latches, stops and the epoch refuse it.
 
 mod activate;
 mod authorize;
@@ -34,7 +34,7 @@ mod transaction;
 mod withdraw;
 
 pub use activate::reset_lowers;
-pub use authorize::check_approval;
+pub use authorize::{ValidAnswer, check_approval};
 pub(crate) use freeze::due_revocation;
 pub use joining::roster_after_step;
 pub use relying_parties::origin_is_sound;
@@ -54,22 +54,21 @@ use crate::{checks, evidence_rules, mission};
 
 /// The result of a command: events for `evolve`, in order, and the reply.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Outcome {
-    /// The events. A refused command can only have an audit line, which records the refusal, or the record of a
-    /// withheld effect.
+pub struct CommandOutcome {
+    /// The events. A refused command can only have the record of its refusal, or the record of a withheld effect.
     pub events: Vec<Event>,
     /// The reply to the caller.
     pub reply: Result<Accepted, Refusal>,
 }
 
 /// Decides `command` against `state`.
-pub fn decide(state: &Authority, command: &Command) -> Outcome {
+pub fn decide(state: &Authority, command: &Command) -> CommandOutcome {
     if let Err(refusal) = later_records::check(state, command) {
-        return Outcome { events: Vec::new(), reply: Err(refusal) };
+        return CommandOutcome { events: Vec::new(), reply: Err(refusal) };
     }
     let decision = match command {
         Command::Bootstrap(genesis) => genesis::bootstrap(state, genesis),
-        Command::Tick(number, readings) => tick::tick(state, *number, readings),
+        Command::Tick { number, readings } => tick::tick(state, *number, readings),
         Command::ActivateQuorumKey(confirmations) => genesis::activate_quorum_key(state, confirmations),
         Command::FreezeIntent(freeze) => freeze::freeze(state, freeze),
         Command::Withdraw(withdraw) => withdraw::withdraw(state, withdraw),
@@ -77,9 +76,9 @@ pub fn decide(state: &Authority, command: &Command) -> Outcome {
         Command::AuthorizeHuman(submitted) => authorize::by_humans(state, submitted),
         Command::AuthorizePolicy(submitted) => authorize::by_policy(state, submitted),
         Command::OpenChallenge(request) => authorize::open_challenge(state, request),
-        Command::Prepare(intent, capability) => transaction::prepare(state, intent, capability),
+        Command::Prepare { intent, capability } => transaction::prepare(state, intent, capability),
         Command::Commit(transaction) => transaction::commit(state, transaction),
-        Command::Abort(transaction, reason) => transaction::abort(state, transaction, reason),
+        Command::Abort { transaction, reason } => transaction::abort(state, transaction, reason),
         Command::ClaimEffect(claim) => return claims::claim(state, claim),
         Command::ReportOutcome(outcome) => claims::report(state, outcome),
         Command::LatchRed(segment) => red::latch(state, segment),
@@ -92,13 +91,13 @@ pub fn decide(state: &Authority, command: &Command) -> Outcome {
         Command::RootAct(act) => root::act(state, act),
         Command::RaiseFeatureLevel(supports) => root::raise_feature_level(state, supports),
         Command::Rejoin(rejoin) => root::rejoin(state, rejoin),
-        Command::ProveStopPath(pulse, heard) => proof::prove(state, pulse, heard),
+        Command::ProveStopPath { pulse, heard } => proof::prove(state, pulse, heard),
         Command::AdvanceRoster(next) => joining::advance(state, next),
         Command::CountBoot(claim) => boot::count(state, claim),
         Command::RecordApproval(approval) => authorize::record_approval(state, approval),
         Command::RecordDecline(decline) => authorize::record_decline(state, decline),
         Command::Mission(command) => mission::command(state, command),
-        Command::VerifyMission(reading) => mission::verify(state, reading),
+        Command::VerifyMission(evidence) => mission::verify(state, evidence),
         Command::AnswerMission(answer) => mission::answer(state, answer),
         Command::RequestCheck(request) => checks::request(state, request),
         Command::Evidence(act) => evidence_rules::command(state, act),
@@ -116,8 +115,8 @@ pub fn decide(state: &Authority, command: &Command) -> Outcome {
         Ok((events, accepted))
     });
     match decision {
-        Ok((events, accepted)) => Outcome { events, reply: Ok(accepted) },
-        Err(refusal) => Outcome { events: audit(state, command, refusal), reply: Err(refusal) },
+        Ok((events, accepted)) => CommandOutcome { events, reply: Ok(accepted) },
+        Err(refusal) => CommandOutcome { events: refusal_events(state, command, refusal), reply: Err(refusal) },
     }
 }
 
@@ -134,9 +133,9 @@ fn check_signer<T>(
     Ok(())
 }
 
-/// Returns the *audit line* for a refused command of an enrolled subject: an event that records the refusal. Each
-/// subject gets only a few such events for each tick, so that refused commands cannot fill the journal.
-fn audit(state: &Authority, command: &Command, refusal: Refusal) -> Vec<Event> {
+/// Returns the event that records the refusal of an enrolled subject's command. Each subject gets only a few such
+/// events for each tick, so that refused commands cannot fill the journal.
+fn refusal_events(state: &Authority, command: &Command, refusal: Refusal) -> Vec<Event> {
     let Some((governance, envelope)) = state.governance.as_ref().zip(command.client()) else {
         return Vec::new();
     };

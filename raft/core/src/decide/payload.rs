@@ -1,10 +1,8 @@
-//! Checks whether an action is well formed, and lawful in the current state.
+//! Checks whether an action is well formed, and whether the kernel and the constitution allow it in the current state.
+//! Most violations are refused as `KernelFloor`.
 //!
-//! The check runs when the intent is frozen, and again at PREPARE and COMMIT. Changes inside the
-//! journal are also checked at their activation. An action that was lawful earlier may not be
-//! lawful any more.
-//!
-//! An action is *lawful* if the kernel and the constitution allow it. Most violations are refused as `KernelFloor`.
+//! The check runs when the intent is frozen, and again at PREPARE and COMMIT, because the state can change. Changes
+//! inside the journal are also checked at their activation.
 
 use redlatch_types::event::Event;
 use redlatch_types::limits::{
@@ -29,7 +27,7 @@ use crate::persons::can_hold_keys;
 use crate::planted::Bug;
 use crate::webauthn::CredentialKey;
 
-/// Refuses `payload`, proposed by `proposer`, unless it is well formed and lawful now.
+/// Refuses `payload`, proposed by `proposer`, unless it is well formed and allowed now.
 pub(super) fn check_payload(
     state: &Authority,
     governance: &Governance,
@@ -37,28 +35,28 @@ pub(super) fn check_payload(
     payload: &ActionPayload,
 ) -> Result<(), Refusal> {
     bundled::check_admissions(state, governance, payload)?;
-    let holds = match payload {
+    let is_allowed = match payload {
         ActionPayload::Land(land) => return check_landing(land),
         ActionPayload::ReleasePromote(swap)
         | ActionPayload::BlockRatify(swap)
         | ActionPayload::BlockArchive(swap)
         | ActionPayload::ExternalEffect(swap) => return check_swap(swap),
-        ActionPayload::Call(it) => {
+        ActionPayload::Call(guarded) => {
             // Builds below `TEAM_LEVEL` refuse a call that says anything about repeats as an invalid call.
-            let mentions_repeats = it.call.repeat_rule != RepeatRule::Unstated || it.call.is_again;
+            let mentions_repeats = guarded.call.repeat_rule != RepeatRule::Unstated || guarded.call.is_again;
             let fits_level = governance.feature_level >= TEAM_LEVEL || !mentions_repeats;
-            ensure(it.is_valid() && fits_level, Refusal::UnlandableCandidate)?;
-            return check_swap(&it.swap);
+            ensure(guarded.is_valid() && fits_level, Refusal::UnlandableCandidate)?;
+            return check_swap(&guarded.swap);
         }
         ActionPayload::ConstitutionAmend(amend) => {
             let next = &amend.constitution;
-            terms::amendment_holds(governance, next)
+            terms::is_valid_amendment(governance, next)
                 && (ends_after_its_start(state, next) || Bug::EndedOnArrival.planted())
                 && leaves_enough_persons(&OrganismAfter { constitution: next, ..OrganismAfter::unchanged(governance) })
         }
         ActionPayload::BlockChange(it) => return terms::with_block(governance, it).map(drop),
-        ActionPayload::EvidenceChange(it) => {
-            return evidence_rules::with_rule(governance, it.as_deref()).map(drop);
+        ActionPayload::EvidenceChange(rule) => {
+            return evidence_rules::with_rule(governance, rule.as_deref()).map(drop);
         }
         ActionPayload::ModeActivate(mode) => return check_mode_change(governance, mode),
         ActionPayload::GrantChange(change) => {
@@ -71,16 +69,15 @@ pub(super) fn check_payload(
         ActionPayload::KeyChange(change) => return check_key_change(governance, proposer, change),
         ActionPayload::RosterChange(change) => roster::after(governance, change).is_some(),
         ActionPayload::VerifierSetChange(verifiers) => roster::with_verifiers(governance, verifiers).is_some(),
-        // The fence checks which grounds are live. This check only requires at least one ground, in
-        // ascending order.
+        // The fence checks which stops are in force. This check only requires at least one, in ascending order.
         ActionPayload::ResetFrozen(reset) => !reset.grounds.is_empty() && reset.grounds.windows(2).all(|w| w[0] < w[1]),
         ActionPayload::ResolveEffect(resolve) => return check_resolution(state, resolve),
         ActionPayload::AdoptHead(moved) => return crate::gates::check_adoption(state, moved),
     };
-    ensure(holds, Refusal::KernelFloor)
+    ensure(is_allowed, Refusal::KernelFloor)
 }
 
-/// Checks the further actions (*parts*) that a change of a subject bundles: the amendment with the first rules of an
+/// Checks the further actions that a change of a subject bundles: the amendment with the first rules of an
 /// added repository, or the passkeys and the grant of an admission. Each part of an admission is checked in the state
 /// that the earlier parts lead to.
 fn check_parts(
@@ -90,7 +87,7 @@ fn check_parts(
     payload: &ActionPayload,
 ) -> Result<(), Refusal> {
     let SubjectPayload::Admit(admit) = change else {
-        return payload.parts().iter().try_for_each(|it| check_payload(state, governance(state)?, proposer, it));
+        return payload.parts().iter().try_for_each(|part| check_payload(state, governance(state)?, proposer, part));
     };
     let mut after = state.without_actions();
     evolve(&mut after, &Event::SubjectChanged(Box::new(admit.subject.clone())));
@@ -128,7 +125,7 @@ fn check_landing(land: &LandPayload) -> Result<(), Refusal> {
     ensure(is_well_formed, Refusal::UnlandableCandidate)
 }
 
-/// Checks the form of a *swap*: an effect other than a landing that moves one resource from an old head to a new head.
+/// Checks the form of an effect, other than a landing, that moves one resource from an old head to a new head.
 fn check_swap(swap: &SwapPayload) -> Result<(), Refusal> {
     let is_head = |id: &[u8]| id.len() <= 64;
     let is_well_formed = is_head(&swap.old.0)
@@ -141,7 +138,7 @@ fn check_swap(swap: &SwapPayload) -> Result<(), Refusal> {
 }
 
 /// Checks a change of the mode. The constitution and the root must allow the new mode, and it must differ from the
-/// active mode. The proposal must name gate receipts as its evidence, and a rollback plan.
+/// active mode. The proposal must name test receipts as its evidence, and a rollback plan.
 fn check_mode_change(governance: &Governance, mode: &ModePayload) -> Result<(), Refusal> {
     let allowed = governance.constitution.allowed_autonomy_modes.contains(&mode.mode)
         && class::allows_mode(&governance.kernel, mode.mode)
@@ -250,12 +247,12 @@ fn check_subject_change(
                 subject_can_be_enrolled(governance, &added.gate) && bundled::repository_can_be_added(governance, added);
             ensure(is_allowed, Refusal::KernelFloor)
         }
-        // Persons read a rotation as a mere change of the key, so it must not also carry a new admission.
+        // Persons read a rotation as a mere change of the key, so it must not also contain a new admission.
         SubjectPayload::Rotate(it) if it.admission.is_some() => Err(Refusal::KernelFloor),
         SubjectPayload::Rotate(_) | SubjectPayload::Rescope(..) | SubjectPayload::Readmit(..) => {
             let subject = &change.record(|id| governance.enrolled(id)).ok_or(Refusal::WrongState)?;
             let current = governance.enrolled(&subject.subject_id).ok_or(Refusal::WrongState)?;
-            let governs = |it: &ClientIdentity| it.scopes.iter().any(|scope| scope.as_str() == ORGANISM_REALM);
+            let governs = |client: &ClientIdentity| client.scopes.iter().any(|scope| scope.as_str() == ORGANISM_REALM);
             let without_subject =
                 OrganismAfter { removed_subject: Some(&subject.subject_id), ..OrganismAfter::unchanged(governance) };
             // If the subject loses the scope `organism`, enough other persons must remain to govern.
@@ -330,20 +327,21 @@ fn check_key_change(governance: &Governance, proposer: &ClientIdentity, change: 
             ensure(is_allowed, Refusal::KernelFloor)
         }
         KeyPayload::Rotate(old, key) => {
-            let live = live_key(governance, old)?;
-            let is_allowed =
-                live.subject_id == key.subject_id && live.scopes == key.scopes && key_can_be_enrolled(governance, key);
+            let old_key = unrevoked_key(governance, old)?;
+            let is_allowed = old_key.subject_id == key.subject_id
+                && old_key.scopes == key.scopes
+                && key_can_be_enrolled(governance, key);
             ensure(is_allowed, Refusal::KernelFloor)
         }
         KeyPayload::Revoke(old) => {
-            let key = live_key(governance, old)?;
+            let key = unrevoked_key(governance, old)?;
             let without_key = OrganismAfter { removed_key: Some(key), ..OrganismAfter::unchanged(governance) };
             ensure(leaves_enough_persons(&without_key), Refusal::KernelFloor)
         }
     }
 }
 
-fn live_key<'a>(governance: &'a Governance, id: &HumanKeyId) -> Result<&'a EnrolledKey, Refusal> {
+fn unrevoked_key<'a>(governance: &'a Governance, id: &HumanKeyId) -> Result<&'a EnrolledKey, Refusal> {
     governance
         .human_keys
         .get(id)
@@ -398,7 +396,9 @@ fn check_resolution(state: &Authority, resolve: &ResolvePayload) -> Result<(), R
         return rollback::check_resolution(state, ordered, resolve);
     }
     let transaction = state.transactions.get(&resolve.transaction_id).ok_or(Refusal::UnknownTransaction)?;
-    let open =
-        matches!(transaction.stage, TransactionStage::Committed(_, EffectStage::Claimed(..) | EffectStage::Unknown));
+    let open = matches!(
+        transaction.stage,
+        TransactionStage::Committed { effect: EffectStage::Claimed { .. } | EffectStage::Unknown, .. }
+    );
     ensure(open && resolve.outcome != OutcomeKind::OutcomeUnknown, Refusal::WrongState)
 }

@@ -1,11 +1,8 @@
 //! Decides what agents, persons and git gates ask of the landing queue.
 //!
-//! An agent submits a landing request, which becomes an `Entry` of the queue. The request names the git gate
-//! that *carries* it: `crate::queue` derives the request's next `Step`, and the gate takes that step with a command.
-//!
-//! A *build* is the gate's attempt to apply the requested change on top of a commit. An *exact* request lands the
-//! agent's own commit, and all other methods land a commit that the gate builds. A *review* is an intent that only
-//! collects persons' approvals of the change.
+//! An agent submits a landing request, which names a git gate. `crate::queue` derives the request's next `Step`, and
+//! the gate takes that step with a command. With `LandingMethod::Exact` the agent's own commit lands. With all other
+//! methods, the gate builds the commit that lands.
 
 use redlatch_types::event::{Accepted, Event, Origination};
 use redlatch_types::limits::{
@@ -24,7 +21,7 @@ use crate::authority::{Authority, EffectStage, Governance, IntentStage};
 use crate::client::{ClientCheck, EnvelopeFields, check_client, origination};
 use crate::guard::{Decision, ensure, governance, require};
 use crate::planted::Bug;
-use crate::queue::{self, Entry, Step};
+use crate::queue::{self, QueuedRequest, Step};
 use crate::{checks, declined};
 
 impl EnvelopeFields for QueueAct {
@@ -34,11 +31,16 @@ impl EnvelopeFields for QueueAct {
 }
 
 /// A command about the queue, from a known subject.
-struct Call<'a> {
+struct QueueCall<'a> {
     state: &'a Authority,
     governance: &'a Governance,
     caller: &'a ClientIdentity,
     origin: Box<Origination>,
+}
+
+struct PlannedRequest<'a> {
+    entry: &'a QueuedRequest,
+    step: Step,
 }
 
 pub(super) fn act(state: &Authority, command: &ClientCommand<QueueAct>) -> Decision {
@@ -46,14 +48,15 @@ pub(super) fn act(state: &Authority, command: &ClientCommand<QueueAct>) -> Decis
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
         ClientCheck::New(subject) => subject,
     };
-    let call = Call { state, governance: governance(state)?, caller, origin: origination(command, &caller.subject_id) };
+    let call =
+        QueueCall { state, governance: governance(state)?, caller, origin: origination(command, &caller.subject_id) };
     match &command.payload {
         QueueAct::Request(request) => call.request(command.envelope.digest(), request),
         QueueAct::Build(id, build) => call.build(id, build),
         QueueAct::List(id, above, contents) => call.list(id, above.as_ref(), contents),
         QueueAct::Front(id) => call.move_to_front(id),
         QueueAct::Advance(id) => call.advance(id),
-        QueueAct::Forge(id, seen) => call.note_forge(id, seen),
+        QueueAct::Forge(id, observation) => call.record_observation(id, observation),
         QueueAct::Retry(id, intent) => call.retry(id, *intent),
         QueueAct::TooLarge(id, intent, limit) => call.ask_persons(id, *intent, limit),
         QueueAct::End(id, cause, refusal, remarks) => call.end(id, *cause, *refusal, remarks),
@@ -62,11 +65,12 @@ pub(super) fn act(state: &Authority, command: &ClientCommand<QueueAct>) -> Decis
 
 /// Returns the event that ends the landing request to which `intent` belongs. `None` if it belongs to no request. The
 /// caller ends the intent itself with an event of its own, so this event leaves the intent out.
-pub(super) fn ended_with(
+pub(super) fn request_end_event(
     state: &Authority,
     intent: IntentDigest,
     cause: RequestEnd,
-    (author, remark): (&SubjectId, &Text),
+    author: &SubjectId,
+    remark: &Text,
 ) -> Option<Event> {
     let entry = state.queue.iter().find(|entry| entry.intents().any(|it| it == intent))?;
     let mut end = queue::end(entry, cause, None);
@@ -76,7 +80,7 @@ pub(super) fn ended_with(
     Some(Event::Queue(Box::new(event), None))
 }
 
-impl<'a> Call<'a> {
+impl<'a> QueueCall<'a> {
     fn record(self, event: QueueEvent) -> Decision {
         let accepted = Accepted::Queued(event.request_id);
         Ok((vec![Event::Queue(Box::new(event), Some(self.origin))], accepted))
@@ -87,7 +91,7 @@ impl<'a> Call<'a> {
     }
 
     /// Returns the subject on whose behalf the request is made. Usually that is the caller. A relay can ask on behalf
-    /// of an account of its forge, but only to land the head of a pull request.
+    /// of an account of its forge, but only to land the tip of a pull request.
     fn agent_of(&self, request: &LandingRequest) -> Result<&'a ClientIdentity, Refusal> {
         let Some(asker) = &request.asker else {
             return Ok(self.caller);
@@ -95,11 +99,11 @@ impl<'a> Call<'a> {
         let is_relay = self.caller.subject_id == request.executor_subject_id
             && self.state.is_relayed(&request.land.resource.repository);
         ensure(is_relay && queue::has_decided_asker(self.governance, request), Refusal::Unauthorized)?;
-        let is_plain = request.pull_request.as_ref().is_some_and(|it| it.head == request.land.new)
+        let is_plain_pull_request = request.pull_request.as_ref().is_some_and(|it| it.head == request.land.new)
             && request.method != LandingMethod::Exact
             && request.mission_id.is_none()
             && request.waived_checks.is_empty();
-        ensure(is_plain, Refusal::NotSupported)?;
+        ensure(is_plain_pull_request, Refusal::NotSupported)?;
         self.governance.enrolled(&asker.subject_id).ok_or(Refusal::Unauthorized)
     }
 
@@ -107,12 +111,13 @@ impl<'a> Call<'a> {
         let state = self.state;
         let agent = self.agent_of(request)?;
         let branch = &request.land.resource;
-        let is_gate = |it: &ClientIdentity| it.actor_kind == ActorKind::Gate && it.scopes.contains(&branch.repository);
+        let is_gate = |client: &ClientIdentity| {
+            client.actor_kind == ActorKind::Gate && client.scopes.contains(&branch.repository)
+        };
         let may_propose = matches!(agent.actor_kind, ActorKind::Agent | ActorKind::Human | ActorKind::Operator);
         let has_gate = self.governance.enrolled(&request.executor_subject_id).is_some_and(is_gate);
         ensure(may_propose && has_gate && agent.scopes.contains(&branch.repository), Refusal::Unauthorized)?;
-        // A free ref is one that is not protected. The journal keeps no head for it, so it could not tell which base
-        // has landed.
+        // The journal keeps no tip for an unprotected ref, so it could not tell which base has landed.
         ensure(!self.governance.is_free(branch), Refusal::NotSupported)?;
         check_form(request)?;
         let lifetime = request.expires_at.saturating_sub(state.clock.state_time);
@@ -132,7 +137,7 @@ impl<'a> Call<'a> {
             // A mission may have only one open request. Its step has a single landing, for which two requests would
             // compete.
             ensure(
-                requests_of_agent().all(|it| it.request.mission_id.as_ref() != Some(id)),
+                requests_of_agent().all(|entry| entry.request.mission_id.as_ref() != Some(id)),
                 Refusal::ResourceReserved,
             )?;
         }
@@ -143,26 +148,27 @@ impl<'a> Call<'a> {
     }
 
     /// Returns the request `id` with its next step. Refuses unless the caller is the git gate that the request names.
-    fn carried(&self, id: &Digest) -> Result<(&'a Entry, Step), Refusal> {
+    fn request_of_gate(&self, id: &Digest) -> Result<PlannedRequest<'a>, Refusal> {
         let request = &self.state.request(id).ok_or(Refusal::UnknownIntent)?.request;
         let is_its_gate = request.executor_subject_id == self.caller.subject_id;
         require(is_its_gate, Refusal::Unauthorized, Bug::AnySubjectCarries)?;
         let mut plan = self.state.queue_plan(|it| *it == request.land.resource).into_iter();
-        plan.find(|(it, _)| it.id == *id).ok_or(Refusal::UnknownIntent)
+        let (entry, step) = plan.find(|(entry, _)| entry.id == *id).ok_or(Refusal::UnknownIntent)?;
+        Ok(PlannedRequest { entry, step })
     }
 
     /// Records what the relay has seen on its forge. Once the request has a pull request, its number cannot change.
-    fn note_forge(self, id: &Digest, seen: &ForgeObservation) -> Decision {
-        let (entry, step) = self.carried(id)?;
-        let keeps_number = entry.pull_request().is_none() || seen.opened == entry.on_forge.opened;
-        ensure(matches!(step, Step::Forge(_)) && keeps_number && *seen != entry.on_forge, Refusal::WrongState)?;
-        self.change(*id, QueueChange::OnForge(seen.clone()))
+    fn record_observation(self, id: &Digest, observation: &ForgeObservation) -> Decision {
+        let PlannedRequest { entry, step } = self.request_of_gate(id)?;
+        let keeps_number = entry.pull_request().is_none() || observation.opened == entry.on_forge.opened;
+        ensure(matches!(step, Step::Forge(_)) && keeps_number && *observation != entry.on_forge, Refusal::WrongState)?;
+        self.change(*id, QueueChange::OnForge(observation.clone()))
     }
 
     /// Records the commits of a request, as the gate has listed them. If some of them belong to another request, this
-    /// records that request as the *parent* instead. The gate then lists again, only above the parent's commit `above`.
+    /// records that request as the parent instead. The gate then lists again, only above the parent's commit `above`.
     fn list(self, id: &Digest, above: Option<&Bytes>, contents: &LandingContents) -> Decision {
-        let (entry, step) = self.carried(id)?;
+        let PlannedRequest { entry, step } = self.request_of_gate(id)?;
         ensure(step == Step::List(above.cloned()), Refusal::WrongState)?;
         declined::check_contents(self.state, contents, &entry.request.land.new)?;
         let parent = self.state.find_parent(entry, contents).filter(|_| above.is_none());
@@ -174,7 +180,7 @@ impl<'a> Call<'a> {
     }
 
     /// Refuses a caller that lacks the scope of the request's repository, or that acts for a person who lacks it.
-    fn check_scope(&self, entry: &Entry) -> Result<(), Refusal> {
+    fn check_scope(&self, entry: &QueuedRequest) -> Result<(), Refusal> {
         let realm = entry.request.land.resource.repository.as_str();
         let principal = self.governance.subjects.get(self.caller.principal());
         let has_scope = self.caller.has_scope(realm) && principal.is_none_or(|it| it.has_scope(realm));
@@ -190,7 +196,8 @@ impl<'a> Call<'a> {
 
     /// Records the gate's build. It must be on top of the commit that the step names, and fit the request's method.
     fn build(self, id: &Digest, build: &CandidateBuild) -> Decision {
-        let (entry, Step::Build(onto, is_ahead) | Step::BuildChild(onto, is_ahead, _)) = self.carried(id)? else {
+        let PlannedRequest { entry, step } = self.request_of_gate(id)?;
+        let (Step::Build(onto, is_ahead) | Step::BuildChild(onto, is_ahead, _)) = step else {
             return Err(Refusal::WrongState);
         };
         let land = &entry.request.land;
@@ -199,10 +206,10 @@ impl<'a> Call<'a> {
         let is_base_well_formed = build.onto.0.is_empty() || build.onto.0.len() == land.new.0.len();
         ensure(is_base_well_formed, Refusal::UnlandableCandidate)?;
         if let BuildResult::Commit(commit, contents, _) = &build.result {
-            // A pinned request is an exact request that may land only on the head that it names.
             let is_requested = if entry.request.method != LandingMethod::Exact {
                 !build.onto.0.is_empty() && commit.0.len() == land.new.0.len()
             } else if queue::is_pinned(self.state, entry) {
+                // This exact request may land only on the tip that it names.
                 build.onto == land.old && *commit == land.new
             } else {
                 !build.onto.0.is_empty() && *commit == land.new
@@ -213,10 +220,11 @@ impl<'a> Call<'a> {
             // build, it is refused, and the gate builds again.
             let paths = self.governance.constitution.path_rules(&land.resource.repository);
             ensure(contents.touched_rules().is_none() || paths.listed_in(contents).is_some(), Refusal::WrongState)?;
-            // A built commit that lists its ancestors must list the requested head. Otherwise a gate could hide that
-            // persons have declined that head.
-            let lists_head = *commit == land.new || contents.ancestors().is_none_or(|it| it.contains(&land.new));
-            ensure(lists_head, Refusal::CandidateMismatch)?;
+            // A built commit that lists its ancestors must list the requested commit. Otherwise a gate could hide that
+            // persons have declined that commit.
+            let lists_requested_commit =
+                *commit == land.new || contents.ancestors().is_none_or(|it| it.contains(&land.new));
+            ensure(lists_requested_commit, Refusal::CandidateMismatch)?;
         }
         self.change(*id, QueueChange::Built(build.clone(), is_ahead))
     }
@@ -224,11 +232,11 @@ impl<'a> Call<'a> {
     /// Takes the request's next step, if the journal can take it without further input from the gate.
     fn advance(self, id: &Digest) -> Decision {
         let state = self.state;
-        let (entry, step) = self.carried(id)?;
+        let PlannedRequest { entry, step } = self.request_of_gate(id)?;
         match step {
             Step::RequestCheck(definition) => {
                 let request = queue::check_request(entry, entry.landing().ok_or(Refusal::WrongState)?, definition);
-                let job = checks::job(self.governance, &request, Some(state.requested(entry)))?;
+                let job = checks::assignment(self.governance, &request, Some(state.requested(entry)))?;
                 Ok((vec![Event::CheckRequested(job, self.origin)], Accepted::CheckRequested(request.job_id())))
             }
             Step::Freeze(receipts) => self.freeze(entry, &receipts),
@@ -250,14 +258,14 @@ impl<'a> Call<'a> {
 
     /// Freezes the request's next intent. If FREEZE refuses the intent, this ends the request instead. If the intent
     /// has a warning that its approved review lacked, this drops the review instead, so that persons are asked again.
-    fn freeze(self, entry: &Entry, receipts: &[Digest]) -> Decision {
+    fn freeze(self, entry: &QueuedRequest, receipts: &[Digest]) -> Decision {
         let state = self.state;
         let agent = self.governance.enrolled(&entry.agent).ok_or(Refusal::Unauthorized)?;
         let proposal = queue::proposal(state, self.governance, entry, receipts);
-        let intent = match freeze::compose(state, agent, (&proposal, self.origin.event_id), Some(entry)) {
+        let intent = match freeze::compose(state, agent, &proposal, self.origin.event_id, Some(entry)) {
             Ok(intent) => intent,
-            Err(it) => {
-                return self.record(queue::ended(state, entry, queue::end(entry, RequestEnd::Refused, Some(it))));
+            Err(refusal) => {
+                return self.record(queue::ended(state, entry, queue::end(entry, RequestEnd::Refused, Some(refusal))));
             }
         };
         if let Some(review) = intent.approved_review().map(|it| it.intent_digest) {
@@ -273,23 +281,23 @@ impl<'a> Call<'a> {
     }
 
     fn retry(self, id: &Digest, intent: IntentDigest) -> Decision {
-        let event = self.give_up(id, intent)?;
+        let event = self.drop_undecided(id, intent)?;
         self.record(event)
     }
 
     /// Drops an intent that the verifiers reject only for its size, so that persons decide the request. The journal
     /// believes the gate's report of that finding, because a false report can only bring persons into the decision.
     fn ask_persons(self, id: &Digest, intent: IntentDigest, limit: &Text) -> Decision {
-        let dropped = self.give_up(id, intent)?;
-        let variant = self.state.intents.get(&intent).map(|it| it.intent.required_authority_variant);
+        let dropped = self.drop_undecided(id, intent)?;
+        let variant = self.state.intents.get(&intent).map(|tracked| tracked.intent.required_authority_variant);
         ensure(variant == Some(AuthorityVariant::AgentQuorum), Refusal::WrongVariant)?;
         self.record(QueueEvent { change: QueueChange::TooLarge(intent, limit.clone()), ..dropped })
     }
 
     /// The event that drops an undecided intent.
-    fn give_up(&self, id: &Digest, intent: IntentDigest) -> Result<QueueEvent, Refusal> {
+    fn drop_undecided(&self, id: &Digest, intent: IntentDigest) -> Result<QueueEvent, Refusal> {
         let state = self.state;
-        let (entry, step) = self.carried(id)?;
+        let PlannedRequest { entry, step } = self.request_of_gate(id)?;
         let is_undecided = state.intents.get(&intent).is_some_and(|it| it.stage == IntentStage::Frozen);
         require(step == Step::Decision(intent) && is_undecided, Refusal::WrongState, Bug::CommittedRequestRetries)?;
         Ok(queue::dropped(state, entry, intent))

@@ -14,10 +14,10 @@ use crate::{declined, evidence_rules};
 /// Refuses an intent if the governance has changed since the freeze, a party is no longer enrolled,
 /// or its grant has ended. Also refuses every intent while the stop path is not
 /// proven.
-pub(super) fn check_still_authorised(state: &Authority, live: &TrackedIntent) -> Result<(), Refusal> {
+pub(super) fn check_still_authorised(state: &Authority, tracked: &TrackedIntent) -> Result<(), Refusal> {
     let governance = governance(state)?;
     let now = state.clock.state_time;
-    let intent = &live.intent;
+    let intent = &tracked.intent;
     if now >= intent.expires_at {
         return Err(Refusal::Expired);
     }
@@ -50,7 +50,7 @@ pub(super) fn check_still_authorised(state: &Authority, live: &TrackedIntent) ->
     check_stop_path(state)
 }
 
-/// Whether the intent is allowed after the constitution has expired. Persons may then still reset a freeze and amend
+/// Whether the intent is allowed after the constitution has expired. Persons may then still reset a stop and amend
 /// the constitution. Otherwise the organism could never act again.
 fn allowed_after_expiry(intent: &Intent) -> bool {
     intent.required_authority_variant == AuthorityVariant::Human

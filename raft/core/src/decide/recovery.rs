@@ -1,7 +1,7 @@
 //! The first event of a new history: an act of the root, after the nodes have lost the journal.
 //!
 //! ```text
-//!   backup: leaves 0…kept ──▶ RootActed (everything frozen) ─▶ revocations ─▶ StateRoot ─▶ …
+//!   backup: leaves 0…kept ──▶ RootActed (stops everything) ─▶ revocations ─▶ StateRoot ─▶ …
 //!   lost journal:      └┄┄┄▶ leaves that no party has any more
 //! ```
 //!
@@ -32,8 +32,7 @@ pub(crate) fn begin(state: &Authority, kept: JournalHead, act: &Signed<RootAct>)
     let record = act.record();
     let recovery = record.recovery.as_ref();
     let recovery = recovery.ok_or(Refusal::WrongState)?;
-    let checked = before.root_in_force().check(record, act.envelope());
-    checked.map_err(|why| match why {
+    before.root_in_force().check(record, act.envelope()).map_err(|why| match why {
         NotApplied::NotByTheRoot | NotApplied::OtherPins => Refusal::Unauthorized,
         NotApplied::OutOfOrder => Refusal::WrongState,
     })?;
@@ -58,8 +57,8 @@ pub(crate) fn begin(state: &Authority, kept: JournalHead, act: &Signed<RootAct>)
     if !is_sound {
         return Err(Refusal::KernelFloor);
     }
-    let ground = GroundNumber(recovery.last_number).next();
-    put_into_force(state, act, ground)
+    let stop_number = GroundNumber(recovery.last_number).next();
+    put_into_force(state, act, stop_number)
 }
 
 /// The highest value that any counter has reached in the kept leaves.
@@ -69,7 +68,7 @@ pub(crate) fn highest_number(state: &Authority, governance: &Governance) -> u64 
         state.clock.tick.0,
         state.issued.marker.0,
         state.issued.latch.0,
-        state.issued.ground.0,
+        state.issued.stop.0,
         governance.epoch.autonomy_epoch.0,
         governance.last_key_epoch.0,
         governance.roster.roster_epoch.0,
@@ -96,16 +95,16 @@ pub(super) fn revoke_again(after: &mut Authority, recovery: &JournalRecovery) ->
         return Ok(events);
     }
     for subject in &recovery.subjects {
-        let organism = governance(after)?;
-        let Some(current) = organism.enrolled(&subject.subject_id) else {
+        let rules = governance(after)?;
+        let Some(current) = rules.enrolled(&subject.subject_id) else {
             continue;
         };
         let change = match subject.revoked_at {
             Some(_) => SubjectPayload::Revoke(subject.subject_id.clone()),
-            None if subject_can_be_rotated(organism, current, subject) => SubjectPayload::Rotate(subject.clone()),
+            None if subject_can_be_rotated(rules, current, subject) => SubjectPayload::Rotate(subject.clone()),
             None => return Err(Refusal::KernelFloor),
         };
-        let changes = subject_changes(organism, &change, now);
+        let changes = subject_changes(rules, &change, now);
         events.extend(apply(after, changes));
     }
     for key in &recovery.revoked_keys {

@@ -1,12 +1,10 @@
-//! LatchRed: every correctly signed RED of this organism is latched.
+//! LatchRed: every correctly signed RED of this organism is latched. Each latch also creates a stop, which stays in
+//! force until persons reset it.
 //!
-//! The sentinel numbers its REDs and chains them by hash in its outbox. Only a wrong key and a
-//! wrong organism are refused. An exact repeat gets the first outcome. Every other RED is latched.
-//! If its place in the chain is in doubt, its scope is everything. That applies to a gap or fork in
-//! the chain, an entry that this build cannot read, and an earlier organism epoch.
-//!
-//! Here an *entry* is one RED in that outbox, its *root* is the chain's hash after it, and a *segment* is a list of
-//! entries in one command. Each latch also creates a *ground*: the stop that stays in force until persons reset it.
+//! Each RED is a numbered entry in the sentinel's outbox, and its root hash chains it to the previous entry. Only a
+//! wrong key and a wrong organism are refused. An exact repeat gets the first outcome. Every other RED is latched. If
+//! its position in the chain is in doubt, its scope is everything. That applies to a gap or fork in the chain, an entry
+//! that this build cannot read, and an earlier organism epoch.
 
 use redlatch_types::event::{Accepted, ChainPlace, Event, Ground, GroundCause};
 use redlatch_types::limits::RED_EARLY_MAX;
@@ -21,10 +19,10 @@ use crate::evolve::evolve;
 use crate::guard::{Decision, governance};
 use crate::planted::Bug;
 
-/// Latches the REDs of a segment in order, all at once.
-pub(super) fn latch(state: &Authority, segment: &[RedEntry]) -> Decision {
+/// Latches the REDs in order, all at once.
+pub(super) fn latch(state: &Authority, reds: &[RedEntry]) -> Decision {
     let governance = governance(state)?;
-    for red in segment {
+    for red in reds {
         let envelope = red.signed.envelope();
         if envelope.scope.organism_id != governance.organism_id {
             return Err(Refusal::WrongOrganism);
@@ -38,10 +36,10 @@ pub(super) fn latch(state: &Authority, segment: &[RedEntry]) -> Decision {
     let mut after = state.without_actions();
     let mut events = Vec::new();
     let mut numbers = Vec::new();
-    for red in segment {
+    for red in reds {
         let governance = after.governance.as_ref().ok_or(Refusal::NoGenesis)?;
         let source = red.entry.as_ref().and_then(|entry| source_of(state, entry));
-        let (event, number) = latch_one(&after, governance, (red, source));
+        let LatchOutcome { event, number } = latch_one(&after, governance, red, source);
         if let Some(event) = event {
             evolve(&mut after, &event);
             events.push(event);
@@ -51,60 +49,51 @@ pub(super) fn latch(state: &Authority, segment: &[RedEntry]) -> Decision {
     Ok((events, Accepted::Latched(numbers)))
 }
 
-/// A RED, and the intent that triggered it if that intent is live.
-type RedWithSource<'a> = (&'a RedEntry, Option<&'a Intent>);
-
-/// The live intent that triggered a RED.
-fn source_of<'a>(state: &'a Authority, entry: &RedRecord) -> Option<&'a Intent> {
-    let live = state.intents.get(&entry.source_intent_digest?)?;
-    Some(&live.intent)
+struct LatchOutcome {
+    /// `None` for an exact repeat, or if the state cannot remember another RED that is out of order.
+    event: Option<Event>,
+    /// The number of the RED's latch, if that is known.
+    number: Option<LatchNumber>,
 }
 
-/// Latches one RED. Returns its event, and the number of its latch if that is known. There is no event for an exact
-/// repeat, or if the state cannot remember another RED that is out of order.
-fn latch_one(
-    state: &Authority,
-    governance: &Governance,
-    (red, source): RedWithSource<'_>,
-) -> (Option<Event>, Option<LatchNumber>) {
+/// The intent that triggered a RED, if the state still has it.
+fn source_of<'a>(state: &'a Authority, entry: &RedRecord) -> Option<&'a Intent> {
+    let tracked = state.intents.get(&entry.source_intent_digest?)?;
+    Some(&tracked.intent)
+}
+
+/// Latches one RED. `source` is the intent that triggered it.
+fn latch_one(state: &Authority, governance: &Governance, red: &RedEntry, source: Option<&Intent>) -> LatchOutcome {
     let body = red.signed.envelope().digest();
     let Some(entry) = &red.entry else {
         // This build cannot read the entry, so the state remembers the RED by the digest of its body.
         let repeated = state.outbox.broken.contains(&body) || Bug::UnreadableRedIgnored.planted();
         return if repeated || state.outbox.broken.len() >= RED_EARLY_MAX {
-            (None, None)
+            LatchOutcome { event: None, number: None }
         } else {
-            with_number(latch_event(state, governance, (red, source), None, ChainPlace::Unreadable))
+            new_latch(state, governance, red, source, ChainPlace::Unreadable)
         };
     };
     // The root alone identifies an entry: `admit` has checked that the root's hash includes the entry's number.
     let known_latch = latches_of_current_sentinel(state)
         .find(|l| l.receipt.sentinel_outbox_root_digest == entry.signed_outbox_root_digest);
     let known_latch = known_latch.map(|l| l.receipt.latch_epoch);
+    let no_event = LatchOutcome { event: None, number: known_latch };
     match chain_position(state, entry) {
-        ChainPosition::Repeat => (None, known_latch),
+        ChainPosition::Repeat => no_event,
         ChainPosition::NowInOrder => {
-            (Some(Event::RedChained(entry.outbox_epoch, entry.signed_outbox_root_digest)), known_latch)
+            let chained = Event::RedChained(entry.outbox_epoch, entry.signed_outbox_root_digest);
+            LatchOutcome { event: Some(chained), number: known_latch }
         }
-        ChainPosition::Broken if state.outbox.broken.contains(&body) => (None, known_latch),
-        // The state remembers no more broken or early REDs. Those REDs already freeze everything, so one
+        ChainPosition::Broken if state.outbox.broken.contains(&body) => no_event,
+        // The state remembers no more broken or early REDs. Those REDs already stop everything, so one
         // more changes nothing.
-        ChainPosition::Broken if state.outbox.broken.len() >= RED_EARLY_MAX => (None, known_latch),
-        ChainPosition::Early if state.outbox.early.len() >= RED_EARLY_MAX => (None, known_latch),
-        ChainPosition::Broken => {
-            with_number(latch_event(state, governance, (red, source), Some(entry), ChainPlace::Broken))
-        }
-        ChainPosition::Early => {
-            with_number(latch_event(state, governance, (red, source), Some(entry), ChainPlace::Early))
-        }
-        ChainPosition::Next => {
-            with_number(latch_event(state, governance, (red, source), Some(entry), ChainPlace::Next))
-        }
+        ChainPosition::Broken if state.outbox.broken.len() >= RED_EARLY_MAX => no_event,
+        ChainPosition::Early if state.outbox.early.len() >= RED_EARLY_MAX => no_event,
+        ChainPosition::Broken => new_latch(state, governance, red, source, ChainPlace::Broken),
+        ChainPosition::Early => new_latch(state, governance, red, source, ChainPlace::Early),
+        ChainPosition::Next => new_latch(state, governance, red, source, ChainPlace::Next),
     }
-}
-
-fn with_number((event, number): (Event, LatchNumber)) -> (Option<Event>, Option<LatchNumber>) {
-    (Some(event), Some(number))
 }
 
 /// Where an entry belongs in the sentinel's chain.
@@ -121,7 +110,7 @@ enum ChainPosition {
     Broken,
 }
 
-/// Live latches of the current sentinel. An earlier sentinel used the same entry numbers.
+/// The latches of the current sentinel. An earlier sentinel used the same entry numbers.
 fn latches_of_current_sentinel(state: &Authority) -> impl Iterator<Item = &Latch> {
     let before = state.outbox.begins_after;
     let latches = state.latches.values();
@@ -158,8 +147,8 @@ fn chain_position(state: &Authority, entry: &RedRecord) -> ChainPosition {
         let same = outbox.root == Some(entry.signed_outbox_root_digest);
         return if same && !Bug::RedLatchedAgain.planted() { ChainPosition::Repeat } else { ChainPosition::Broken };
     }
-    let live = latches_of_current_sentinel(state).find(|l| l.receipt.sentinel_outbox_epoch == number);
-    match live {
+    let latch_of_number = latches_of_current_sentinel(state).find(|l| l.receipt.sentinel_outbox_epoch == number);
+    match latch_of_number {
         Some(l) if l.receipt.sentinel_outbox_root_digest != entry.signed_outbox_root_digest => ChainPosition::Broken,
         // The outbox numbers its entries from 1.
         _ if number == OutboxEpoch(0) => ChainPosition::Broken,
@@ -167,15 +156,15 @@ fn chain_position(state: &Authority, entry: &RedRecord) -> ChainPosition {
     }
 }
 
-/// Builds the event of a new latch, with its mandate, ground and receipt. Also returns the latch's number. `entry` is
-/// `None` for a RED that this build cannot read.
-fn latch_event(
+/// Builds the event of a new latch, with its mandate, stop and receipt.
+fn new_latch(
     state: &Authority,
     governance: &Governance,
-    (red, source): RedWithSource<'_>,
-    entry: Option<&RedRecord>,
+    red: &RedEntry,
+    source: Option<&Intent>,
     chain_position: ChainPlace,
-) -> (Event, LatchNumber) {
+) -> LatchOutcome {
+    let entry = red.entry.as_ref();
     let number = state.issued.latch.next();
     let envelope = red.signed.envelope();
     let current_epoch = envelope.scope.organism_epoch == governance.organism_epoch;
@@ -197,13 +186,13 @@ fn latch_event(
         constitution_epoch: governance.constitution.constitution_epoch,
         autonomy_epoch: governance.epoch.autonomy_epoch,
     };
-    let ground = ground_of(state, &receipt, chain_position);
-    let event = Event::RedLatched(Box::new(receipt), chain_position, ground, envelope.clone());
-    (event, number)
+    let stop = stop_of_latch(state, &receipt, chain_position);
+    let event = Event::RedLatched(Box::new(receipt), chain_position, stop, envelope.clone());
+    LatchOutcome { event: Some(event), number: Some(number) }
 }
 
-fn ground_of(state: &Authority, receipt: &RedLatchReceipt, chain_position: ChainPlace) -> Ground {
-    let number: GroundNumber = state.issued.ground.next();
+fn stop_of_latch(state: &Authority, receipt: &RedLatchReceipt, chain_position: ChainPlace) -> Ground {
+    let number: GroundNumber = state.issued.stop.next();
     let (scopes, cause) = match chain_position {
         ChainPlace::Next => (receipt.mandate.scopes.clone(), GroundCause::Latch(receipt.latch_epoch)),
         ChainPlace::Early => (vec![RedScope::Everything], GroundCause::ChainGap(receipt.sentinel_outbox_epoch)),
@@ -214,7 +203,7 @@ fn ground_of(state: &Authority, receipt: &RedLatchReceipt, chain_position: Chain
     Ground { number, scopes, cause }
 }
 
-/// Records the sentinel's acknowledgement that a stop is complete. The latch then leaves the state, but its ground
+/// Records the sentinel's acknowledgement that a stop is complete. The latch then leaves the state, but its stop
 /// stays until a reset.
 pub(super) fn acknowledge(state: &Authority, ack: &Signed<OutboxAck>) -> Decision {
     let governance = governance(state)?;

@@ -5,8 +5,8 @@
 //! therefore refuses a genesis or an amendment with an origin that no browser would send, or that belongs to another
 //! site.
 //!
-//! The *first* relying party is the one in the constitution's fields `webauthn_rp_id` and `webauthn_origins`. Further
-//! ones are *listed* in `relying_parties`.
+//! The constitution has its first relying party in `webauthn_rp_id` and `webauthn_origins`, and further ones in
+//! `relying_parties`.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ const LOCALHOST: &str = "localhost";
 const DOMAIN_LEN_MAX: usize = 253;
 const LABEL_LEN_MAX: usize = 63;
 
-/// Whether the listed relying parties are well formed, and each has a name of its own.
+/// Whether the further relying parties are well formed, and each has a name of its own.
 pub(super) fn are_sound(constitution: &Constitution) -> bool {
     let listed = &constitution.relying_parties;
     let names: BTreeSet<&str> = listed.iter().map(|party| party.rp_id.as_str()).collect();

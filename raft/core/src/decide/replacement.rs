@@ -1,8 +1,7 @@
 //! Checks an act of the root that replaces nodes, verifiers, the sentinel or the actuator.
 //!
-//! Such an act contains a *statement*, which lists each replaced party with its old and new keys. The root signs
-//! offline, so it learns the old keys only from this statement. The journal therefore compares the statement with its
-//! roster.
+//! Such an act states each replaced party with its old and new keys. The root signs offline, so it learns the old keys
+//! only from this statement. The journal therefore compares the statement with its roster.
 
 use redlatch_types::VerifierId;
 use redlatch_types::limits::REPLACEMENT_LEVEL;
@@ -26,7 +25,7 @@ pub(super) fn is_stated(governance: &Governance, act: &RootAct) -> bool {
     let recovery = act.recovery.as_ref();
     // If leaves are lost, the new roster also repeats changes that persons have made in those leaves. Such changes
     // follow other rules, so `is_new_party` is not demanded.
-    let has_lost_leaves = recovery.is_some_and(|it| it.last_seen.size > it.kept.size);
+    let has_lost_leaves = recovery.is_some_and(|recovery| recovery.last_seen.size > recovery.kept.size);
     stated.parties == replaced
         && recovery.map_or_else(|| raft_can_follow(before, after), |it| it.kept == stated.kept)
         // Once the roster has a TLS key for the sentinel or the actuator, each later statement must have one too.
@@ -46,9 +45,10 @@ fn raft_can_follow(before: &Roster, after: &Roster) -> bool {
 /// Whether the replacing party keeps no old key, and its new admission, if it has one, names its role, name and keys. A
 /// party with an old key and an empty disk could vote twice.
 fn is_new_party(party: &ReplacedParty, before: &Roster, after: &Roster) -> bool {
-    let new_admission = admission(after, party).filter(|it| Some(it) != admission(before, party).as_ref());
+    let new_admission = admission(after, party).filter(|new| Some(new) != admission(before, party).as_ref());
     party.new_keys.iter().all(|it| !party.old_keys.contains(it))
-        && new_admission.is_none_or(|it| it.describes(party.role.word(), party.name.as_str(), &party.new_keys))
+        && new_admission
+            .is_none_or(|admission| admission.describes(party.role.word(), party.name.as_str(), &party.new_keys))
 }
 
 fn admission(roster: &Roster, party: &ReplacedParty) -> Option<TlsAdmission> {

@@ -25,8 +25,8 @@ use crate::planted::Bug;
 use crate::scope::Act;
 
 /// Decides an act that the offline root key has signed. The act replaces the kernel and the roster, and also the
-/// persons if it names new ones. It freezes everything, so persons must reset the freeze afterwards. The exception is
-/// an act that only adds builds or repositories, which freezes nothing. An act that begins a new history is refused
+/// persons if it names new ones. It stops everything, so persons must reset that stop afterwards. The exception is
+/// an act that only adds builds or repositories, which stops nothing. An act that begins a new history is refused
 /// here: see [`super::recovery`].
 pub(super) fn act(state: &Authority, act: &Signed<RootAct>) -> Decision {
     let before = governance(state)?;
@@ -43,17 +43,17 @@ pub(super) fn act(state: &Authority, act: &Signed<RootAct>) -> Decision {
     if !is_next_roster || !is_allowed(before, record) {
         return Err(Refusal::KernelFloor);
     }
-    put_into_force(state, act, state.issued.ground.next())
+    put_into_force(state, act, state.issued.stop.next())
 }
 
-/// Puts a checked act into force. `ground` is the number for the stop with which the act freezes everything.
-pub(super) fn put_into_force(state: &Authority, act: &Signed<RootAct>, ground: GroundNumber) -> Decision {
+/// Puts a checked act into force. The act stops everything, under `stop_number`.
+pub(super) fn put_into_force(state: &Authority, act: &Signed<RootAct>, stop_number: GroundNumber) -> Decision {
     let before = governance(state)?;
     let record = act.record();
-    let ground =
-        Ground { number: ground, scopes: vec![RedScope::Everything], cause: GroundCause::RootAct(record.number) };
+    let stop =
+        Ground { number: stop_number, scopes: vec![RedScope::Everything], cause: GroundCause::RootAct(record.number) };
     let signed = act.envelope().clone();
-    let event = Event::RootActed(Box::new(record.clone()), Some(ground), signed);
+    let event = Event::RootActed(Box::new(record.clone()), Some(stop), signed);
     let mut after = state.without_actions();
     let mut events = apply(&mut after, vec![event]);
     if let Some(recovery) = &record.recovery {
@@ -72,12 +72,12 @@ pub(super) fn put_into_force(state: &Authority, act: &Signed<RootAct>, ground: G
     Ok((events, Accepted::RootActed(record.number)))
 }
 
-/// Allows more builds of the sentinel or the actuator, or more repositories in the sentinel's rules, and freezes
+/// Allows more builds of the sentinel or the actuator, or more repositories in the sentinel's rules, and stops
 /// nothing.
 ///
-/// The act carries each list of builds or policy in two versions: the text that the roster pins, and a longer text. The
-/// longer text must keep every build and rule, and the act must change nothing else. Otherwise the act is refused. It
-/// is not treated as an ordinary act that freezes everything, because its signer has read that it freezes nothing.
+/// The act contains each list of builds or policy in two versions: the text that the roster pins, and a longer text.
+/// The longer text must keep every build and rule, and the act must change nothing else. Otherwise the act is refused.
+/// It is not treated as an ordinary act that stops everything, because its signer has read that it stops nothing.
 fn add_pins(before: &Governance, act: &Signed<RootAct>) -> Decision {
     let record = act.record();
     let builds = &record.added_builds;
@@ -94,8 +94,8 @@ fn add_pins(before: &Governance, act: &Signed<RootAct>) -> Decision {
     require(keeps_builds, Refusal::KernelFloor, Bug::AddedBuildsUnchecked)?;
     let keeps_rules = policies.iter().all(AddedPin::only_adds_repositories);
     require(keeps_rules, Refusal::KernelFloor, Bug::AddedPoliciesUnchecked)?;
-    let ground = None;
-    let event = Event::RootActed(Box::new(record.clone()), ground, act.envelope().clone());
+    let stop = None;
+    let event = Event::RootActed(Box::new(record.clone()), stop, act.envelope().clone());
     Ok((vec![event], Accepted::RootActed(record.number)))
 }
 
@@ -115,39 +115,39 @@ fn replace_persons(after: &mut Authority, persons: &ReplacedPersons) -> Result<V
     if names.len() != persons.subjects.len() {
         return Err(Refusal::KernelFloor);
     }
-    let organism = governance(after)?;
-    let keys = organism.human_keys.iter();
-    let live = keys.filter(|(_, stored)| stored.key.revoked_at.is_none());
-    let revoked = live.flat_map(|(id, _)| key_changes(organism, &KeyPayload::Revoke(*id), now));
+    let rules = governance(after)?;
+    let keys = rules.human_keys.iter();
+    let unrevoked = keys.filter(|(_, stored)| stored.key.revoked_at.is_none());
+    let revoked = unrevoked.flat_map(|(id, _)| key_changes(rules, &KeyPayload::Revoke(*id), now));
     let revoked = revoked.collect();
     let mut events = apply(after, revoked);
     for subject in &persons.subjects {
-        let organism = governance(after)?;
+        let rules = governance(after)?;
         let is_person = matches!(subject.actor_kind, ActorKind::Human | ActorKind::Operator);
-        let is_sound = match organism.enrolled(&subject.subject_id) {
-            Some(current) => subject_can_be_rotated(organism, current, subject),
-            None => subject_can_be_enrolled(organism, subject),
+        let is_sound = match rules.enrolled(&subject.subject_id) {
+            Some(current) => subject_can_be_rotated(rules, current, subject),
+            None => subject_can_be_enrolled(rules, subject),
         };
         if !is_person || !is_sound {
             return Err(Refusal::KernelFloor);
         }
         let change = SubjectPayload::Enrol(subject.clone());
-        let changes = subject_changes(organism, &change, now);
+        let changes = subject_changes(rules, &change, now);
         events.extend(apply(after, changes));
     }
     for key in &persons.human_keys {
-        let organism = governance(after)?;
-        if !key_can_be_enrolled(organism, key) {
+        let rules = governance(after)?;
+        if !key_can_be_enrolled(rules, key) {
             return Err(Refusal::KernelFloor);
         }
-        let changes = key_changes(organism, &KeyPayload::Enrol(key.clone()), now);
+        let changes = key_changes(rules, &KeyPayload::Enrol(key.clone()), now);
         events.extend(apply(after, changes));
     }
     Ok(events)
 }
 
-/// Whether the contents of an act of the root are valid. The new kernel must keep the floors, and pin the parties of
-/// the new roster. Every key and every name of the roster must appear once.
+/// Whether the contents of an act of the root are valid. The new kernel must meet the minimum requirements, and pin
+/// the parties of the new roster. Every key and every name of the roster must appear once.
 ///
 /// If the sentinel is replaced, its successor starts a new chain of REDs. The act then names the last hash of the old
 /// outbox that its signer knew (`old_outbox_root`). That hash is not compared with the journal. Otherwise the
@@ -158,8 +158,8 @@ pub(super) fn is_allowed(governance: &Governance, act: &RootAct) -> bool {
     let replaces_sentinel = roster.sentinel.key != governance.roster.sentinel.key;
     let next = Governance { kernel: act.kernel.clone(), ..governance.clone() };
     let constitution = governance.constitution.after_root_act(act);
-    terms::floors_hold(&act.kernel, governance.kind)
-        && class::act_holds(governance, act)
+    terms::is_valid_kernel(&act.kernel, governance.kind)
+        && class::is_valid_in_act(governance, act)
         && terms::pins_match(&act.kernel, roster)
         && roster::nodes_are_numbered(&roster.nodes)
         && roster.nodes.len() <= NODES_MAX
@@ -168,7 +168,7 @@ pub(super) fn is_allowed(governance: &Governance, act: &RootAct) -> bool {
         && roster::keys_are_distinct(&next, roster)
         // The two further names are those of the sentinel and the actuator.
         && roster::names(roster).len() == roster.nodes.len() + VERIFIER_SEATS + 2
-        && terms::constitution_holds(&constitution, &act.kernel, roster)
+        && terms::is_valid_constitution(&constitution, &act.kernel, roster)
         && (act.old_outbox_root.is_some() == replaces_sentinel)
         && replacement::is_stated(governance, act)
 }
@@ -187,17 +187,17 @@ pub(super) fn raise_feature_level(state: &Authority, supports: &[Signed<FeatureS
         return Err(Refusal::FeatureLevel);
     }
     // Until every node has signed, a node of release 1.1.0 may decide this command too. It knows no level above 11.
-    let refusal = |cause| if level > TEAM_LEVEL { Refusal::FeatureLevel } else { cause };
+    let compatible_refusal = |cause| if level > TEAM_LEVEL { Refusal::FeatureLevel } else { cause };
     let mut nodes = BTreeSet::new();
     for support in supports {
         let record = support.record();
-        let node = governance.roster.node(record.node_id).ok_or(refusal(Refusal::Unauthorized))?;
-        check_signer(governance, support, &node.record_key).map_err(refusal)?;
+        let node = governance.roster.node(record.node_id).ok_or(compatible_refusal(Refusal::Unauthorized))?;
+        check_signer(governance, support, &node.record_key).map_err(compatible_refusal)?;
         let is_current_and_new = record.feature_level == level
             && record.roster_epoch == governance.roster.roster_epoch
             && nodes.insert(record.node_id);
         if !is_current_and_new {
-            return Err(refusal(Refusal::StaleRoster));
+            return Err(compatible_refusal(Refusal::StaleRoster));
         }
     }
     if nodes.len() != governance.roster.nodes.len() {
@@ -212,8 +212,8 @@ pub(super) fn raise_feature_level(state: &Authority, supports: &[Signed<FeatureS
     let envelopes = supports.iter().map(|s| s.envelope().clone()).collect();
     // At lower levels, the revocation of a person has left that person's clients enrolled.
     let enrolled = governance.subjects.values().filter(|it| it.revoked_at.is_none());
-    let left_over = enrolled.filter(|it| level >= STOP_LEVEL && governance.has_revoked_principal(it));
-    let revocations = left_over.map(|it| revocation_of(it, state.clock.state_time));
+    let left_over = enrolled.filter(|client| level >= STOP_LEVEL && governance.has_revoked_principal(client));
+    let revocations = left_over.map(|client| revocation_of(client, state.clock.state_time));
     Ok(([Event::FeatureLevelRaised(level, envelopes)].into_iter().chain(revocations).collect(), accepted))
 }
 

@@ -122,9 +122,13 @@ fn node_is_new(governance: &Governance, node: &RosterNode) -> bool {
         })
 }
 
-/// Roster and constitution with these verifiers. `None` if they would violate a floor of the
-/// kernel.
-pub(super) fn with_verifiers(governance: &Governance, verifiers: &[RosterVerifier]) -> Option<(Roster, Constitution)> {
+pub(super) struct VerifierChange {
+    pub(super) roster: Roster,
+    pub(super) constitution: Constitution,
+}
+
+/// Roster and constitution with these verifiers. `None` if they would violate a minimum requirement of the kernel.
+pub(super) fn with_verifiers(governance: &Governance, verifiers: &[RosterVerifier]) -> Option<VerifierChange> {
     let mut roster = governance.roster.clone();
     roster.roster_epoch = roster.roster_epoch.next();
     roster.verifiers = verifiers.to_vec();
@@ -135,8 +139,8 @@ pub(super) fn with_verifiers(governance: &Governance, verifiers: &[RosterVerifie
         && !governance.subjects.keys().any(|s| named.contains(s.as_str()));
     let mut constitution = governance.constitution.successor();
     constitution.independence_spec.four_voting_verifier_principals = roster.verifier_seats();
-    let is_allowed = sound && terms::constitution_holds(&constitution, &governance.kernel, &roster);
-    is_allowed.then_some((roster, constitution))
+    let is_allowed = sound && terms::is_valid_constitution(&constitution, &governance.kernel, &roster);
+    is_allowed.then_some(VerifierChange { roster, constitution })
 }
 
 /// Checks that every key is valid and appears once. So no party counts twice or signs in two roles.

@@ -2,7 +2,7 @@
 //! transaction carries the mandate out. It is the only transaction without a positive decision.
 //!
 //! The actuator drives the transaction with four commands: `store_intent`, `prepare`, `claim` and `finish`.
-//! An *attempt* is one try at this. If it expires before its claim, the actuator stores a new attempt.
+//! If an attempt expires before its claim, the actuator stores a new one.
 //!
 //! The journal derives every attempt from the latch, and compares it with the submitted attempt. So the
 //! actuator cannot widen or redirect the mandate. Only one attempt claims the latch, and that attempt gets the
@@ -19,7 +19,7 @@ use redlatch_types::{LatchNumber, Refusal, Signed, TransactionId};
 
 use super::transaction::snapshot;
 use super::{activate, check_signer, rollback, terms};
-use crate::authority::{Attempt, Authority, Governance, Latch, LatchState, TransactionStage};
+use crate::authority::{Authority, Governance, Latch, LatchState, StopAttempt, TransactionStage};
 use crate::guard::{Decision, governance, require};
 use crate::planted::Bug;
 use crate::scope::Act;
@@ -68,7 +68,7 @@ fn pending_latch(state: &Authority, number: LatchNumber) -> Result<&Latch, Refus
 
 /// Whether the attempt is still valid. An attempt ends when it expires, or when the autonomy epoch changes. Its latch
 /// stays in force.
-fn is_attempt_valid(state: &Authority, attempt: &Attempt) -> bool {
+fn is_attempt_valid(state: &Authority, attempt: &StopAttempt) -> bool {
     if Bug::AttemptNeverDies.planted() {
         return true;
     }
@@ -108,8 +108,8 @@ pub(super) fn claim(state: &Authority, id: &TransactionId) -> Decision {
     let governance = governance(state)?;
     // A second claim is refused here. A claimed latch keeps the attempt that claimed it, because `store_intent` refuses
     // further attempts.
-    let (latch, attempt, stage) = latch_of_transaction(state, id)?;
-    if stage != LatchState::Pending {
+    let PreparedAttempt { latch, attempt } = prepared_attempt(state, id)?;
+    if latch.state != LatchState::Pending {
         return Err(Refusal::WrongState);
     }
     // A valid attempt expects the epoch in force. The change of epoch starts and ends in this entry, so the changes of
@@ -135,33 +135,38 @@ pub(super) fn claim(state: &Authority, id: &TransactionId) -> Decision {
         safety_capability_id: SafetyCapability::of(&attempt.intent).id(),
         authorization_snapshot: snapshot(state, governance),
     };
-    let rollbacks = rollback::ordered(state, &marker);
+    let rollbacks = rollback::orders_of(state, &marker);
     marker.compensates = rollbacks.iter().map(|order| order.compensates).collect();
     marker.compensates.sort();
     debug_assert!(marker.is_sound());
     let accepted = Accepted::SafetyCommitted(marker.marker);
     let mut events = vec![Event::LatchCommitting(number, *id), Event::SafetyCommitted(Box::new(marker))];
     let now = state.clock.state_time;
-    let (grant_events, grants) = grants_after_stop(governance, &latch.receipt.mandate, now);
+    let grants = grants_after_stop(governance, &latch.receipt.mandate, now);
     if !Bug::EpochNotPublished.planted() {
         events.push(Event::EpochPublished(Box::new(EpochRecord {
             autonomy_epoch: old_epoch.next(),
-            grants_digest: grants_digest(grants.iter()),
+            grants_digest: grants_digest(grants.remaining.iter()),
             effective_at: state.clock.state_time,
             safety_state: SafetyState::Stopped,
             ..governance.epoch.clone()
         })));
     }
-    events.extend(grant_events);
+    events.extend(grants.events);
     events.extend(abort_events(state, latch));
     let ordered = |order| Event::RollbackOrdered(Box::new(order));
     events.extend(rollbacks.into_iter().map(ordered));
     Ok((events, accepted))
 }
 
-/// Returns the events that revoke or demote the grants in the mandate's scopes, if the mandate asks for that. Also
-/// returns all grants as they are afterwards.
-fn grants_after_stop(governance: &Governance, mandate: &Mandate, now: u64) -> (Vec<Event>, Vec<AutonomyGrant>) {
+struct GrantsAfterStop {
+    events: Vec<Event>,
+    /// All grants as they are after these events.
+    remaining: Vec<AutonomyGrant>,
+}
+
+/// Revokes or demotes the grants in the mandate's scopes, if the mandate asks for that.
+fn grants_after_stop(governance: &Governance, mandate: &Mandate, now: u64) -> GrantsAfterStop {
     let mut events = Vec::new();
     let mut remaining = Vec::new();
     for (id, stored) in &governance.grants {
@@ -183,7 +188,7 @@ fn grants_after_stop(governance: &Governance, mandate: &Mandate, now: u64) -> (V
             remaining.push(stored.grant.clone());
         }
     }
-    (events, remaining)
+    GrantsAfterStop { events, remaining }
 }
 
 /// Aborts the prepared transactions in scope, if the mandate asks for it.
@@ -194,8 +199,8 @@ fn abort_events(state: &Authority, latch: &Latch) -> Vec<Event> {
     }
     let prepared = state.transactions.iter().filter(|(_, t)| t.stage == TransactionStage::Prepared);
     prepared
-        .filter_map(|(id, t)| {
-            let intent = t.transaction.binding.intent_digest;
+        .filter_map(|(id, stored)| {
+            let intent = stored.transaction.binding.intent_digest;
             let act = Act::Intent(state.intents.get(&intent)?);
             let covered = state.reach(act, state.feature_level()).meets(&mandate.scopes);
             covered.then_some(Event::Aborted(*id, intent, AbortReason::RedLatched))
@@ -203,29 +208,30 @@ fn abort_events(state: &Authority, latch: &Latch) -> Vec<Event> {
         .collect()
 }
 
-/// Finds the latch whose attempt was prepared as the transaction `id`. Returns the latch, the attempt and the latch's
-/// state.
-fn latch_of_transaction<'a>(
-    state: &'a Authority,
-    id: &TransactionId,
-) -> Result<(&'a Latch, &'a Attempt, LatchState), Refusal> {
+struct PreparedAttempt<'a> {
+    latch: &'a Latch,
+    attempt: &'a StopAttempt,
+}
+
+/// Finds the attempt that was prepared as the transaction `id`.
+fn prepared_attempt<'a>(state: &'a Authority, id: &TransactionId) -> Result<PreparedAttempt<'a>, Refusal> {
     state
         .latches
         .values()
-        .find_map(|l| {
-            let attempt = l.attempt.as_ref()?;
-            (attempt.prepared == Some(*id)).then_some((l, attempt, l.state))
+        .find_map(|latch| {
+            let attempt = latch.attempt.as_ref()?;
+            (attempt.prepared == Some(*id)).then_some(PreparedAttempt { latch, attempt })
         })
         .ok_or(Refusal::UnknownTransaction)
 }
 
 /// Ends the latch. Its rollbacks were ordered in the entry of the marker and may end later. The
-/// freeze continues until a reset.
+/// stop stays in force until a reset.
 pub(super) fn finish(state: &Authority, id: &TransactionId) -> Decision {
     governance(state)?;
-    let (latch, _, stage) = latch_of_transaction(state, id)?;
+    let latch = prepared_attempt(state, id)?.latch;
     let number = latch.receipt.latch_epoch;
-    match stage {
+    match latch.state {
         LatchState::Terminal(_) => Ok((Vec::new(), Accepted::SafetyTerminal(number))),
         LatchState::Committing(_) => Ok((vec![Event::SafetyTerminal(number, *id)], Accepted::SafetyTerminal(number))),
         LatchState::Pending => Err(Refusal::WrongState),

@@ -1,8 +1,8 @@
 //! The conditions that every kernel and every constitution must meet, whoever proposes them. The checks of a genesis,
 //! of an amendment and of an act of the root use this file.
 //!
-//! A *floor* is a minimum requirement, such as three votes for a decision. The kernel sets floors for the constitution,
-//! and this file sets floors for the kernel. A function named `…_holds` returns whether its argument is valid.
+//! The kernel sets minimum requirements for the constitution, such as three votes for a decision. This file sets the
+//! minimum requirements for the kernel.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +28,7 @@ pub(crate) const OWNER: &str = "owner";
 pub(crate) const ISSUER: &str = "journal";
 
 /// Whether the kernel, which only the root can change, meets the minimum requirements for every kernel.
-pub(super) fn floors_hold(kernel: &SafetyKernel, kind: OrganismKind) -> bool {
+pub(super) fn is_valid_kernel(kernel: &SafetyKernel, kind: OrganismKind) -> bool {
     // A person's passkey in a file is allowed in development organisms only.
     let passkeys_are_protected =
         kind == OrganismKind::Development || !kernel.human_attestation_classes.contains(&AttestationClass::Software);
@@ -52,8 +52,8 @@ pub(super) fn pins_match(kernel: &SafetyKernel, roster: &Roster) -> bool {
         && kernel.safety_actuator_identity_binary_policy_digest == roster.actuator.pin_digest()
 }
 
-/// Whether `constitution` keeps the kernel's floors and names exactly the roster's verifiers.
-pub(super) fn constitution_holds(constitution: &Constitution, kernel: &SafetyKernel, roster: &Roster) -> bool {
+/// Whether `constitution` meets the kernel's requirements and names exactly the roster's verifiers.
+pub(super) fn is_valid_constitution(constitution: &Constitution, kernel: &SafetyKernel, roster: &Roster) -> bool {
     let spec = &constitution.independence_spec;
     let seats = roster.verifier_seats();
     let domains: BTreeSet<_> = seats.iter().map(|s| &s.failure_domain).collect();
@@ -70,12 +70,12 @@ pub(super) fn constitution_holds(constitution: &Constitution, kernel: &SafetyKer
         && spec.nonvoting_sentinel_id == roster.sentinel.name
         && constitution.human_approvals_required >= 1
         && constitution.policy_clauses().count() <= POLICY_CLAUSES_MAX
-        && constitution.policy_clauses().all(clause_holds)
+        && constitution.policy_clauses().all(is_valid_clause)
         && constitution.check_owner_rules().is_ok()
         && constitution.mission_refs.len() <= SCOPES_MAX
         && constitution.reserved_resources.len() <= SCOPES_MAX
-        && checks_hold(&Vec::from_iter(constitution.all_checks()))
-        && protections_hold(&constitution.protections)
+        && are_valid_checks(&Vec::from_iter(constitution.all_checks()))
+        && are_valid_protections(&constitution.protections)
         && constitution.change_approvals.len() <= CHECKS_MAX
         && constitution.change_approvals.is_sorted_by(|a, b| a < b)
         && constitution.forges.len() <= CHECKS_MAX
@@ -87,7 +87,7 @@ pub(super) fn constitution_holds(constitution: &Constitution, kernel: &SafetyKer
 }
 
 /// Whether the clause decides day-to-day work only, and requires evidence for it.
-fn clause_holds(clause: &PolicyClause) -> bool {
+fn is_valid_clause(clause: &PolicyClause) -> bool {
     let bounded = |len: usize| (1..=SCOPES_MAX).contains(&len);
     clause.action_classes.iter().all(|c| c.is_operational())
         && bounded(clause.action_classes.len())
@@ -98,7 +98,7 @@ fn clause_holds(clause: &PolicyClause) -> bool {
 }
 
 /// Whether the checks are valid, few enough, and each has a name of its own in its repository.
-fn checks_hold(checks: &[&CheckRule]) -> bool {
+fn are_valid_checks(checks: &[&CheckRule]) -> bool {
     checks.len() <= CHECKS_MAX
         && checks.iter().all(|check| {
             let siblings = || checks.iter().filter(|it| it.repository == check.repository);
@@ -109,15 +109,15 @@ fn checks_hold(checks: &[&CheckRule]) -> bool {
 }
 
 /// Whether the protections are valid, few enough, and each is for another repository.
-fn protections_hold(protections: &[RefProtection]) -> bool {
+fn are_valid_protections(protections: &[RefProtection]) -> bool {
     protections.len() <= CHECKS_MAX
         && protections.iter().all(RefProtection::is_valid)
         && protections.is_sorted_by(|a, b| a.repository < b.repository)
 }
 
 /// Whether `next` may follow the constitution in force. It names that constitution, is the next
-/// epoch and keeps every floor. It still allows HUMAN_GATED and the active mode.
-pub(super) fn amendment_holds(governance: &Governance, next: &Constitution) -> bool {
+/// epoch and is valid. It still allows HUMAN_GATED and the active mode.
+pub(super) fn is_valid_amendment(governance: &Governance, next: &Constitution) -> bool {
     let current = &governance.constitution;
     next.constitution_epoch == current.constitution_epoch.next()
         && (next.previous_constitution_digest == current.digest() || Bug::AmendmentOfAnother.planted())
@@ -131,29 +131,31 @@ pub(super) fn amendment_holds(governance: &Governance, next: &Constitution) -> b
         && next
             .allowed_autonomy_modes
             .contains(&governance.epoch.active_mode)
-        && (constitution_holds(next, &governance.kernel, &governance.roster)
+        && (is_valid_constitution(next, &governance.kernel, &governance.roster)
             || Bug::FloorsLowered.planted())
-        && relying_parties_hold(governance, next)
-        && options_hold(governance, next)
+        && are_valid_relying_parties(governance, next)
+        && level_allows_check_options(governance, next)
         && (governance.feature_level >= TEAM_LEVEL || next.owner_rules().is_empty())
 }
 
 /// Whether the feature level allows what the checks of `next` use. Options and long host names need `TEAM_LEVEL`,
 /// because earlier builds consider both invalid.
-fn options_hold(governance: &Governance, next: &Constitution) -> bool {
+fn level_allows_check_options(governance: &Governance, next: &Constitution) -> bool {
     (governance.feature_level >= TEAM_LEVEL || !next.all_checks().any(CheckRule::is_of_team_level))
-        && paths_hold(next, governance.feature_level)
+        && level_allows_check_paths(next, governance.feature_level)
 }
 
 /// Whether the builds of this level accept the checks' terms about untested files, and their number of test paths.
-pub(super) fn paths_hold(constitution: &Constitution, feature_level: u64) -> bool {
-    let is_of_level_11 = |it: &CheckRule| {
-        it.terms.test_paths.len() <= CHECK_LISTED_MAX && it.terms.exempt_paths.is_empty() && !it.terms.cannot_fail
+pub(super) fn level_allows_check_paths(constitution: &Constitution, feature_level: u64) -> bool {
+    let is_of_level_11 = |check: &CheckRule| {
+        check.terms.test_paths.len() <= CHECK_LISTED_MAX
+            && check.terms.exempt_paths.is_empty()
+            && !check.terms.cannot_fail
     };
     feature_level >= COVERAGE_LEVEL || constitution.all_checks().all(is_of_level_11)
 }
 
-/// The constitution after a change of a block, if it keeps the floors.
+/// The constitution after a change of a block, if that constitution is valid.
 pub(super) fn with_block(governance: &Governance, change: &BlockPayload) -> Result<Constitution, Refusal> {
     let next = governance.constitution.after_block_change(change).map_err(|fault| match fault {
         BadBlock::Paths | BadBlock::Checks => Refusal::KernelFloor,
@@ -161,17 +163,18 @@ pub(super) fn with_block(governance: &Governance, change: &BlockPayload) -> Resu
         BadBlock::Unchanged | BadBlock::Unknown => Refusal::WrongState,
         BadBlock::Size => Refusal::LimitExceeded,
     })?;
-    let holds = constitution_holds(&next, &governance.kernel, &governance.roster) && options_hold(governance, &next);
-    holds.then_some(next).ok_or(Refusal::KernelFloor)
+    let is_valid = is_valid_constitution(&next, &governance.kernel, &governance.roster)
+        && level_allows_check_options(governance, &next);
+    is_valid.then_some(next).ok_or(Refusal::KernelFloor)
 }
 
 /// Whether the relying parties of `next` are sound. The origins of the first relying party are checked only if they
 /// change, so that origins which earlier builds have accepted may stay.
-fn relying_parties_hold(governance: &Governance, next: &Constitution) -> bool {
+fn are_valid_relying_parties(governance: &Governance, next: &Constitution) -> bool {
     let keeps_origins = next.webauthn_origins == governance.constitution.webauthn_origins;
-    let first_holds =
+    let is_first_valid =
         governance.feature_level < APPROVAL_LEVEL || keeps_origins || relying_parties::first_is_sound(next);
-    first_holds && relying_parties::are_sound(next)
+    is_first_valid && relying_parties::are_sound(next)
 }
 
 /// The next higher tier. A5 stays A5.

@@ -15,7 +15,9 @@ use redlatch_types::{Canonical, CapabilityId, Digest, IntentDigest, MarkerNumber
 use super::effects;
 use super::payload::check_payload;
 use super::recheck::check_still_authorised;
-use crate::authority::{Authority, Governance, IntentStage, Permit, TrackedIntent, Transaction, TransactionStage};
+use crate::authority::{
+    Authority, Governance, IntentStage, TrackedIntent, Transaction, TransactionStage, UnspentPermit,
+};
 use crate::evidence_rules;
 use crate::fence::{fence, one_step_per_entry};
 use crate::guard::{Decision, ensure, governance, require};
@@ -26,27 +28,27 @@ use crate::scope::Act;
 /// yet.
 pub(super) fn prepare(state: &Authority, digest: &IntentDigest, capability: &CapabilityId) -> Decision {
     let governance = governance(state)?;
-    let live = state.intents.get(digest).ok_or(Refusal::UnknownIntent)?;
-    let permit = match &live.stage {
+    let tracked = state.intents.get(digest).ok_or(Refusal::UnknownIntent)?;
+    let permit = match &tracked.stage {
         IntentStage::Frozen => return Err(Refusal::WrongState),
         IntentStage::InTransaction(id) => return repeated_prepare(*id, capability),
         IntentStage::Authorized(permit) => permit,
     };
     let is_same_capability = permit.capability.id() == *capability;
     require(is_same_capability, Refusal::Unauthorized, Bug::AnyCapabilityPrepares)?;
-    fence(state, Act::Intent(live))?;
+    fence(state, Act::Intent(tracked))?;
     one_step_per_entry(state, digest)?;
-    check_still_authorised(state, live)?;
+    check_still_authorised(state, tracked)?;
     let now = state.clock.state_time;
     if now >= permit.capability.expires_at || now >= permit.verdict_expires_at {
         return Err(Refusal::Expired);
     }
-    check_permit(governance, live, digest, permit)?;
-    check_expected(state, &live.intent)?;
+    check_permit(governance, tracked, digest, permit)?;
+    check_still_allowed(state, &tracked.intent)?;
     let id = PositiveTransaction::id_of(capability);
-    check_reservation(state, &live.intent, &id)?;
-    check_budget(state, governance, &live.intent)?;
-    let transaction = Box::new(compose(state, governance, live, permit, *capability));
+    check_reservation(state, &tracked.intent, &id)?;
+    check_budget(state, governance, &tracked.intent)?;
+    let transaction = Box::new(new_transaction(state, governance, tracked, permit, *capability));
     Ok((vec![Event::Prepared(id, transaction)], Accepted::Prepared(id)))
 }
 
@@ -63,12 +65,12 @@ fn repeated_prepare(id: TransactionId, capability: &CapabilityId) -> Decision {
 /// Checks field by field that the capability belongs to this intent, decision and grant.
 fn check_permit(
     governance: &Governance,
-    live: &TrackedIntent,
+    tracked: &TrackedIntent,
     digest: &IntentDigest,
-    permit: &Permit,
+    permit: &UnspentPermit,
 ) -> Result<(), Refusal> {
     let capability = &permit.capability;
-    let intent = &live.intent;
+    let intent = &tracked.intent;
     let grant = match &intent.applicable_grant_id {
         Some(id) => Some(governance.grants.get(id).ok_or(Refusal::Unauthorized)?),
         None => None,
@@ -88,8 +90,8 @@ fn check_permit(
 }
 
 /// Checks what may have changed since the freeze: the resource and parties behind each effect, and
-/// whether the action is still lawful.
-fn check_expected(state: &Authority, intent: &Intent) -> Result<(), Refusal> {
+/// whether the action is still allowed.
+fn check_still_allowed(state: &Authority, intent: &Intent) -> Result<(), Refusal> {
     let governance = governance(state)?;
     effects::check(state, governance, intent)?;
     let proposer = governance.enrolled(&intent.proposer_subject_id).ok_or(Refusal::Unauthorized)?;
@@ -103,9 +105,12 @@ fn check_reservation(state: &Authority, intent: &Intent, requester: &Transaction
     if resource.is_none() && state.resources.len() >= RESOURCES_MAX {
         return Err(Refusal::LimitExceeded);
     }
-    let holder = resource.and_then(|r| r.reserved_by).filter(|h| h != requester && !overtakes(state, intent, h));
+    let holder =
+        resource.and_then(|r| r.reserved_by).filter(|holder| holder != requester && !overtakes(state, intent, holder));
     match holder {
-        Some(other) if holds(state, &other) && !Bug::ReservationIgnored.planted() => Err(Refusal::ResourceReserved),
+        Some(other) if holds_reservation(state, &other) && !Bug::ReservationIgnored.planted() => {
+            Err(Refusal::ResourceReserved)
+        }
         _ => Ok(()),
     }
 }
@@ -116,25 +121,29 @@ fn check_reservation(state: &Authority, intent: &Intent, requester: &Transaction
 /// holder rests on measured evidence or waits for a later activation time: a lowering must not wait for a rise. Second,
 /// the holder has lost its evidence. The change that is activated first voids the other.
 fn overtakes(state: &Authority, intent: &Intent, holder: &TransactionId) -> bool {
-    let governance =
-        state.governance.as_ref().filter(|it| it.evidence_rule().is_some() && !intent.action.is_external());
-    let held = state.transactions.get(holder).and_then(|it| state.intents.get(&it.transaction.binding.intent_digest));
-    let (Some(governance), Some(held)) = (governance, held) else {
+    let governance = state
+        .governance
+        .as_ref()
+        .filter(|governance| governance.evidence_rule().is_some() && !intent.action.is_external());
+    let holder_intent =
+        state.transactions.get(holder).and_then(|stored| state.intents.get(&stored.transaction.binding.intent_digest));
+    let (Some(governance), Some(holder_intent)) = (governance, holder_intent) else {
         return false;
     };
     let is_urgent = governance.is_lowered_by(&intent.payload)
-        && (held.intent.measured.is_some() || held.intent.payload.activates_at() > state.clock.state_time);
-    (is_urgent && !Bug::LoweringWaits.planted()) || evidence_rules::check_intent(state, &held.intent).is_err()
+        && (holder_intent.intent.measured.is_some()
+            || holder_intent.intent.payload.activates_at() > state.clock.state_time);
+    (is_urgent && !Bug::LoweringWaits.planted()) || evidence_rules::check_intent(state, &holder_intent.intent).is_err()
 }
 
 /// Whether a transaction still holds its resource and its share of the budget.
-fn holds(state: &Authority, id: &TransactionId) -> bool {
+fn holds_reservation(state: &Authority, id: &TransactionId) -> bool {
     let Some(transaction) = state.transactions.get(id) else {
         return false;
     };
     match &transaction.stage {
         TransactionStage::Prepared => void_reason(state, transaction).is_none(),
-        TransactionStage::Committed(..) => state.has_pending_effect(id),
+        TransactionStage::Committed { .. } => state.has_pending_effect(id),
     }
 }
 
@@ -146,18 +155,19 @@ fn check_budget(state: &Authority, governance: &Governance, intent: &Intent) -> 
     let grant = governance.grants.get(id).ok_or(Refusal::Unauthorized)?;
     let prepared_count = state
         .prepared_transactions()
-        .filter(|(id, t, _)| t.transaction.applicable_grant_id == intent.applicable_grant_id && holds(state, id))
+        .filter(|prepared| prepared.transaction.applicable_grant_id == intent.applicable_grant_id)
+        .filter(|prepared| holds_reservation(state, prepared.id))
         .count() as u64;
     let within_budget = prepared_count < grant.left(state.clock.state_time);
     require(within_budget, Refusal::BudgetExceeded, Bug::BudgetIgnored)
 }
 
 /// Builds the transaction record that PREPARE stores.
-fn compose(
+fn new_transaction(
     state: &Authority,
     governance: &Governance,
-    live: &TrackedIntent,
-    permit: &Permit,
+    tracked: &TrackedIntent,
+    permit: &UnspentPermit,
     capability_id: CapabilityId,
 ) -> PositiveTransaction {
     let binding = permit.capability.binding.clone();
@@ -169,21 +179,21 @@ fn compose(
         capability_kind: permit.decision.authority_kind,
         capability_id,
         authority_decision_digest: permit.capability.authority_decision_digest,
-        applicable_grant_id: live.intent.applicable_grant_id,
+        applicable_grant_id: tracked.intent.applicable_grant_id,
         sentinel_verdict_digest: permit.decision.sentinel_verdict_digest,
-        promotion_target_subject_id: live.intent.promotion_target_subject_id.clone(),
+        promotion_target_subject_id: tracked.intent.promotion_target_subject_id.clone(),
         expected_active_mode: governance.epoch.active_mode,
         expected_activation_receipt_id: governance.epoch.activation_receipt_id,
         expected_pending_red_set_digest: state.pending_red_set_digest(),
         expected_red_latch_epoch: state.issued.latch,
         tick: state.clock.tick,
         prepared_at: now,
-        expires_at: (now + PREPARE_TTL_MS).min(permit.verdict_expires_at).min(live.intent.expires_at),
+        expires_at: (now + PREPARE_TTL_MS).min(permit.verdict_expires_at).min(tracked.intent.expires_at),
         decision_digest: permit.decision.decision_digest,
         effective_tier: permit.decision.effective_tier,
         idempotency_key: permit.capability.idempotency_key,
         nonce: permit.capability.nonce,
-        rollback_plan_digest: live.intent.rollback.digest(&live.intent.payload),
+        rollback_plan_digest: tracked.intent.rollback.digest(&tracked.intent.payload),
     }
 }
 
@@ -191,19 +201,19 @@ fn compose(
 pub(super) fn commit(state: &Authority, id: &TransactionId) -> Decision {
     let governance = governance(state)?;
     let transaction = state.transactions.get(id).ok_or(Refusal::UnknownTransaction)?;
-    if let TransactionStage::Committed(marker, _) = &transaction.stage {
+    if let TransactionStage::Committed { marker, .. } = &transaction.stage {
         return Ok((Vec::new(), Accepted::Committed(marker.marker)));
     }
     let digest = transaction.transaction.binding.intent_digest;
-    let live = state.intents.get(&digest).ok_or(Refusal::UnknownIntent)?;
-    fence(state, Act::Intent(live))?;
+    let tracked = state.intents.get(&digest).ok_or(Refusal::UnknownIntent)?;
+    fence(state, Act::Intent(tracked))?;
     one_step_per_entry(state, &digest)?;
     if !Bug::PreparedIsEnough.planted() {
-        revalidate(state, governance, live, transaction)?;
+        revalidate(state, governance, tracked, transaction)?;
     }
-    check_expected(state, &live.intent)?;
-    check_reservation(state, &live.intent, id)?;
-    let marker = marker_of(state, governance, live, transaction, *id);
+    check_still_allowed(state, &tracked.intent)?;
+    check_reservation(state, &tracked.intent, id)?;
+    let marker = marker_of(state, governance, tracked, transaction, *id);
     let number = marker.marker;
     Ok((vec![Event::Committed(Box::new(marker))], Accepted::Committed(number)))
 }
@@ -212,20 +222,20 @@ pub(super) fn commit(state: &Authority, id: &TransactionId) -> Decision {
 fn revalidate(
     state: &Authority,
     governance: &Governance,
-    live: &TrackedIntent,
+    tracked: &TrackedIntent,
     transaction: &Transaction,
 ) -> Result<(), Refusal> {
     let stored = &transaction.transaction;
     if state.clock.state_time >= stored.expires_at || state.clock.state_time >= transaction.verdict_expires_at {
         return Err(Refusal::Expired);
     }
-    check_still_authorised(state, live)?;
-    let digest = live.intent.digest();
-    let unchanged = stored.binding == CommonBindingSet::of(&live.intent, digest)
-        && stored.effective_tier == Some(live.intent.tier)
-        && stored.idempotency_key == live.intent.idempotency_key
+    check_still_authorised(state, tracked)?;
+    let digest = tracked.intent.digest();
+    let unchanged = stored.binding == CommonBindingSet::of(&tracked.intent, digest)
+        && stored.effective_tier == Some(tracked.intent.tier)
+        && stored.idempotency_key == tracked.intent.idempotency_key
         && stored.nonce == AutonomyCapability::nonce_of(&stored.authority_decision_digest)
-        && stored.rollback_plan_digest == live.intent.rollback.digest(&live.intent.payload)
+        && stored.rollback_plan_digest == tracked.intent.rollback.digest(&tracked.intent.payload)
         && stored.expected_active_mode == governance.epoch.active_mode
         && stored.expected_activation_receipt_id == governance.epoch.activation_receipt_id
         && stored.identity_role_binding_digest == PositiveTransaction::role_binding(&stored.binding);
@@ -249,7 +259,7 @@ pub(super) fn snapshot(state: &Authority, governance: &Governance) -> Authorizat
 fn marker_of(
     state: &Authority,
     governance: &Governance,
-    live: &TrackedIntent,
+    tracked: &TrackedIntent,
     transaction: &Transaction,
     id: TransactionId,
 ) -> CommitMarker {
@@ -261,8 +271,8 @@ fn marker_of(
         transaction_digest: Digest::of(&transaction.transaction.to_canonical()),
         committed_at: now,
         authorization_snapshot: snapshot(state, governance),
-        effect_deadline: now.max(live.intent.payload.activates_at()) + live.intent.effect_deadline_ms,
-        blocks: live.intent.blocks.clone(),
+        effect_deadline: now.max(tracked.intent.payload.activates_at()) + tracked.intent.effect_deadline_ms,
+        blocks: tracked.intent.blocks.clone(),
     }
 }
 
@@ -286,16 +296,16 @@ pub(super) fn abort(state: &Authority, id: &TransactionId, reason: &AbortReason)
 )]
 pub(super) fn void_reason(state: &Authority, transaction: &Transaction) -> Option<AbortReason> {
     let digest = transaction.transaction.binding.intent_digest;
-    let Some(live) = state.intents.get(&digest) else {
+    let Some(tracked) = state.intents.get(&digest) else {
         return Some(AbortReason::Expired);
     };
-    let fenced = fence(state, Act::Intent(live)).err();
+    let fenced = fence(state, Act::Intent(tracked)).err();
     let refusal = fenced
         .or_else(|| {
             let governance = state.governance.as_ref()?;
-            revalidate(state, governance, live, transaction).err()
+            revalidate(state, governance, tracked, transaction).err()
         })
-        .or_else(|| check_expected(state, &live.intent).err());
+        .or_else(|| check_still_allowed(state, &tracked.intent).err());
     match refusal? {
         Refusal::RedLatched => Some(AbortReason::RedLatched),
         Refusal::Frozen => Some(AbortReason::Frozen),

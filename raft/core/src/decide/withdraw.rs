@@ -4,7 +4,7 @@ use redlatch_types::Refusal;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::{RequestEnd, Withdrawal};
 
-use super::queue::ended_with;
+use super::queue::request_end_event;
 use crate::admit::ClientCommand;
 use crate::authority::Authority;
 use crate::authority::intent_index::is_open;
@@ -31,6 +31,6 @@ pub(super) fn withdraw(state: &Authority, command: &ClientCommand<Withdrawal>) -
     if !is_open(state, &intent.stage) || state.is_in_use(digest) {
         return Err(Refusal::WrongState);
     }
-    let end = ended_with(state, digest, RequestEnd::Withdrawn, (&subject.subject_id, &command.payload.reason));
+    let end = request_end_event(state, digest, RequestEnd::Withdrawn, &subject.subject_id, &command.payload.reason);
     Ok(([event].into_iter().chain(end).collect(), Accepted::Withdrawn(digest)))
 }

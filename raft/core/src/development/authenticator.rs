@@ -1,9 +1,9 @@
 //! A software authenticator for development and tests.
 //!
-//! It stands in for a person's passkey, and answers a WebAuthn challenge like a browser with a security key. Its signed
-//! answer is an *assertion*. The caller supplies the private key. The authenticator shows nothing and verifies no
-//! person, although its answers say `user verified`. Only a development organism may accept that. Production enrols
-//! keys that never leave their hardware.
+//! It stands in for a person's passkey, and answers a WebAuthn challenge like a browser with a security key. The caller
+//! supplies the private key. The authenticator shows nothing and verifies no person, although its assertions say
+//! `user verified`. Only a development organism may accept that. Production enrols keys that never leave their
+//! hardware.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -22,13 +22,13 @@ const ATTESTED: u8 = 0x40;
 #[derive(Debug)]
 pub struct SoftAuthenticator {
     credential_id: Vec<u8>,
-    secret: Secret,
+    secret: PrivateKey,
     counter: u32,
 }
 
 /// A private key. Its debug output hides the key, and dropping it erases the key from memory.
 #[derive(Debug)]
-enum Secret {
+enum PrivateKey {
     Es256(p256::ecdsa::SigningKey),
     EdDsa(SigningKey),
 }
@@ -80,13 +80,13 @@ impl SoftAuthenticator {
     /// [`BadSecret`] if `secret` is not a valid scalar.
     pub fn es256(secret: &[u8; 32], credential_id: Vec<u8>, counter: u32) -> Result<SoftAuthenticator, BadSecret> {
         let key = p256::ecdsa::SigningKey::from_bytes(secret.into()).map_err(|_| BadSecret)?;
-        Ok(SoftAuthenticator { credential_id, secret: Secret::Es256(key), counter })
+        Ok(SoftAuthenticator { credential_id, secret: PrivateKey::Es256(key), counter })
     }
 
     /// An EdDSA credential from an RFC 8032 seed. The first assertion has the counter `counter +
     /// 1`.
     pub fn ed_dsa(seed: [u8; 32], credential_id: Vec<u8>, counter: u32) -> SoftAuthenticator {
-        SoftAuthenticator { credential_id, secret: Secret::EdDsa(SigningKey::from_seed(seed)), counter }
+        SoftAuthenticator { credential_id, secret: PrivateKey::EdDsa(SigningKey::from_seed(seed)), counter }
     }
 
     /// The record that enrols this credential for a person and for every action.
@@ -129,8 +129,8 @@ impl SoftAuthenticator {
     /// constructors.
     pub fn public_key(&self) -> Result<CredentialKey, BadCredentialKey> {
         match &self.secret {
-            Secret::Es256(key) => CredentialKey::es256(key.verifying_key().to_sec1_point(false).as_bytes()),
-            Secret::EdDsa(key) => CredentialKey::ed_dsa(key.public_key()),
+            PrivateKey::Es256(key) => CredentialKey::es256(key.verifying_key().to_sec1_point(false).as_bytes()),
+            PrivateKey::EdDsa(key) => CredentialKey::ed_dsa(key.public_key()),
         }
     }
 
@@ -173,11 +173,11 @@ impl SoftAuthenticator {
         let client_data_hash = Digest::of(&client_data_json);
         let message = [authenticator_data.as_slice(), client_data_hash.as_bytes()].concat();
         let signature = match &self.secret {
-            Secret::Es256(key) => {
+            PrivateKey::Es256(key) => {
                 let signature: p256::ecdsa::DerSignature = key.sign(&message);
                 signature.as_bytes().to_vec()
             }
-            Secret::EdDsa(key) => key.sign(&message).0.to_vec(),
+            PrivateKey::EdDsa(key) => key.sign(&message).0.to_vec(),
         };
         SoftAssertion { credential_id: self.credential_id.clone(), authenticator_data, client_data_json, signature }
     }

@@ -1,16 +1,16 @@
 //! Computes the track records of agents and reviewers, by reading the journal's events in order. Runners, tools and
 //! audits all use this code. The journal's state itself keeps no cases.
 //!
-//! A *case* is an action that persons have decided. It is an *error* if it was declined, rolled back or marked as
-//! wrong.
-//! A *cohort* selects one subject's cases by action, risk and resource, and each pair of an action and a set of
-//! resources is a *part* of it. A *spec* gives the numbers that a subject must reach. A reviewer *seals* its verdict
-//! before persons answer, and reveals it afterwards. A *position* is the index of a leaf.
+//! A case is an action that persons have decided. It counts as an error if it was declined, rolled back or marked as
+//! wrong. A *cohort* selects one subject's cases by action, risk and resource. Each of its parts, one action on one set
+//! of resources, is counted separately.
 //!
-//! A *measurement* holds a cohort's counts at exactly the leaf that requests it. So no party chooses a range of leaves,
+//! A measurement holds a cohort's counts at exactly the leaf that requests it. So no party chooses a range of leaves,
 //! and all readers get the same bytes.
 
 mod setbacks;
+
+pub use setbacks::NextTier;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,10 +33,10 @@ use crate::state::State;
 /// An action that was decided or declined under an evidence rule.
 #[derive(Debug, Clone, Encode, Decode)]
 #[cbor(map)]
-struct Action {
-    /// Position of the decision, or of the first decline.
+struct DecidedAction {
+    /// The leaf of the decision, or of the first decline.
     #[n(0)]
-    position: u64,
+    leaf_index: u64,
     #[n(1)]
     agent: SubjectId,
     #[n(2)]
@@ -56,24 +56,24 @@ struct Action {
     /// State time of its effect.
     #[n(9)]
     done_at: Option<u64>,
-    /// Position of its first error.
+    /// The leaf of its first error.
     #[n(10)]
-    error: Option<u64>,
+    error_leaf: Option<u64>,
     /// The verdict of each reviewer whose verdict was hidden from the persons. `None` until the reviewer reveals it.
     #[n(11)]
     verdicts: BTreeMap<SubjectId, Option<ReviewVerdict>>,
 }
 
-impl Action {
+impl DecidedAction {
     /// Records an error, unless the action has an earlier one.
-    fn record_error(&mut self, position: u64) {
-        self.error.get_or_insert(position);
+    fn record_error(&mut self, leaf_index: u64) {
+        self.error_leaf.get_or_insert(leaf_index);
     }
 }
 
-/// The numbers of one subject for one action on one set of resources.
+/// The track record of one subject for one action on one set of resources.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Standing {
+pub struct TrackRecord {
     /// The subject.
     pub subject: SubjectId,
     /// What it is measured as.
@@ -88,7 +88,7 @@ pub struct Standing {
     pub counts: CaseCounts,
     /// The upper bound of the error rate, in parts per million.
     pub upper_bound_ppm: u64,
-    /// What the counts lack. Empty if they meet the spec.
+    /// What the counts lack. Empty if they meet the evidence rule.
     pub missing: Vec<Shortfall>,
 }
 
@@ -98,14 +98,14 @@ pub struct Standing {
 pub struct Cases {
     /// All actions, in the order of their decisions.
     #[n(0)]
-    actions: Vec<Action>,
+    actions: Vec<DecidedAction>,
     /// The index in `actions` for each intent.
     #[n(1)]
     by_intent: BTreeMap<IntentDigest, usize>,
-    /// Position of the leaf that has put each role's spec into force. A spec from the genesis has no entry.
+    /// The leaf that has put each role's required numbers into force. Numbers from the genesis have no entry.
     #[n(2)]
     ratified: BTreeMap<CaseRole, u64>,
-    /// Position of each agent's last demotion.
+    /// The leaf of each agent's last demotion.
     #[n(3)]
     demoted: BTreeMap<SubjectId, u64>,
     /// The judged commit of each verdict that is still sealed, by reviewer and intent.
@@ -120,7 +120,7 @@ pub struct Cases {
     /// How many measurements of runners were computed again.
     #[n(7)]
     pub recomputed: u64,
-    /// Position and runner of each measurement that does not follow from the leaves.
+    /// Leaf index and runner of each measurement that does not follow from the leaves.
     #[n(8)]
     pub false_reports: Vec<(u64, SubjectId)>,
     #[n(12)]
@@ -128,10 +128,10 @@ pub struct Cases {
 }
 
 /// The cases together with the state, for a reader that has only leaves. It checks no signature: the caller compares
-/// [`State::head`] with a signed head.
+/// [`State::head`] with a signed tree head.
 #[derive(Debug, Clone, Default, Encode, Decode)]
 #[cbor(map)]
-pub struct Ledger {
+pub struct CaseLedger {
     /// The state after the leaves so far.
     #[n(0)]
     pub state: State,
@@ -140,7 +140,7 @@ pub struct Ledger {
     pub cases: Cases,
 }
 
-impl Ledger {
+impl CaseLedger {
     /// Applies the next leaf, and returns its event. The first leaf must be the genesis.
     ///
     /// # Errors
@@ -152,7 +152,7 @@ impl Ledger {
         Ok(event)
     }
 
-    /// Position of the next leaf.
+    /// Index of the next leaf.
     pub fn size(&self) -> u64 {
         self.state.log.frontier.size()
     }
@@ -162,12 +162,12 @@ impl Ledger {
         self.to_canonical()
     }
 
-    /// Decodes the bytes of [`Ledger::to_bytes`].
+    /// Decodes the bytes of [`CaseLedger::to_bytes`].
     ///
     /// # Errors
     /// [`NotCanonical`] if the bytes are not a ledger.
-    pub fn from_bytes(bytes: &[u8]) -> Result<Ledger, NotCanonical> {
-        Ledger::from_canonical(bytes)
+    pub fn from_bytes(bytes: &[u8]) -> Result<CaseLedger, NotCanonical> {
+        CaseLedger::from_canonical(bytes)
     }
 }
 
@@ -175,39 +175,41 @@ impl Cases {
     /// Updates the cases with the next event. `before` is the state before that event.
     pub fn follow(&mut self, before: &State, event: &Event) {
         let state = &before.authority;
-        let position = before.log.frontier.size();
+        let leaf_index = before.log.frontier.size();
         if let Event::ConstitutionAmended(next) = event {
             for role in CaseRole::ALL {
                 let old_spec = state.evidence_rule().map(|rule| rule.spec(*role));
                 let new_spec = next.evidence.as_deref().map(|rule| rule.spec(*role));
                 if old_spec != new_spec && !Bug::SpecFollowsCases.planted() {
-                    self.ratified.insert(*role, position);
+                    self.ratified.insert(*role, leaf_index);
                 }
             }
         } else if let Some(agent) = demoted(state, event) {
-            self.demoted.insert(agent.clone(), position);
+            self.demoted.insert(agent.clone(), leaf_index);
         } else if let Event::Evidence(act, origin) = event {
             self.follow_act(before, act, origin);
         } else if state.evidence_rule().is_some() {
-            self.follow_action(state, position, event);
+            self.follow_action(state, leaf_index, event);
         }
-        self.follow_setbacks(state, position, event);
+        self.follow_setbacks(state, leaf_index, event);
     }
 
     /// Records the decision, effect or error of an action. `None` is only an early return, not a failure.
-    fn follow_action(&mut self, state: &Authority, position: u64, event: &Event) -> Option<()> {
+    fn follow_action(&mut self, state: &Authority, leaf_index: u64, event: &Event) -> Option<()> {
         match event {
             // A single decline is an error at once, so an agent cannot hide it by withdrawing the intent. If persons
             // approve the intent after all, the `Authorized` arm clears the error.
-            Event::DeclineRecorded(intent, ..) => self.decided(state, position, intent)?.record_error(position),
-            Event::Queue(it, _) => {
-                let (intent, _) = it.sent_back()?;
-                self.decided(state, position, &intent)?.record_error(position);
+            Event::DeclineRecorded(intent, ..) => {
+                self.action_or_insert(state, leaf_index, intent)?.record_error(leaf_index)
             }
-            Event::Authorized(it) => {
-                let action = self.decided(state, position, &it.decision.binding.intent_digest)?;
+            Event::Queue(queue_event, _) => {
+                let (intent, _) = queue_event.sent_back()?;
+                self.action_or_insert(state, leaf_index, &intent)?.record_error(leaf_index);
+            }
+            Event::Authorized(authorized) => {
+                let action = self.action_or_insert(state, leaf_index, &authorized.decision.binding.intent_digest)?;
                 action.is_approved = true;
-                action.error = None;
+                action.error_leaf = None;
             }
             Event::EffectReported(id, OutcomeKind::Done, ..)
             | Event::EffectResolved(id, OutcomeKind::Done, _)
@@ -216,7 +218,7 @@ impl Cases {
                 self.action(intent)?.done_at = Some(state.clock.state_time);
             }
             Event::RollbackOrdered(order) if state.is_drill(&order.intent_digest) => {}
-            Event::RollbackOrdered(order) => self.action(&order.intent_digest)?.record_error(position),
+            Event::RollbackOrdered(order) => self.action(&order.intent_digest)?.record_error(leaf_index),
             // A review in a mission's run is not sealed, so persons can read it.
             Event::Mission(event) => {
                 if let MissionBasis::Command(origin) = &event.basis
@@ -243,7 +245,7 @@ impl Cases {
     /// Records what a client has signed about evidence. `None` is only an early return, not a failure.
     fn follow_act(&mut self, before: &State, act: &EvidenceAct, origin: &Origination) -> Option<()> {
         let state = &before.authority;
-        let position = before.log.frontier.size();
+        let leaf_index = before.log.frontier.size();
         let signer = origin.subject_id.clone();
         match act {
             EvidenceAct::Request(cohort) => {
@@ -260,14 +262,14 @@ impl Cases {
                 };
                 self.answers.insert(cohort.digest(), answer);
             }
-            EvidenceAct::Measure(it) => {
+            EvidenceAct::Measure(reported) => {
                 self.recomputed += 1;
-                if self.answers.get(&it.cohort.digest()) != Some(&**it) {
-                    self.false_reports.push((position, signer));
+                if self.answers.get(&reported.cohort.digest()) != Some(&**reported) {
+                    self.false_reports.push((leaf_index, signer));
                 }
             }
             EvidenceAct::MarkWrong(intent, agent, _) => {
-                self.action(intent).filter(|it| it.agent == *agent)?.record_error(position)
+                self.action(intent).filter(|it| it.agent == *agent)?.record_error(leaf_index)
             }
             EvidenceAct::Seal(intent, _) => {
                 let commit = state.intents.get(intent)?.intent.payload.land()?.new.clone();
@@ -287,13 +289,18 @@ impl Cases {
         Some(())
     }
 
-    fn action(&mut self, intent: &IntentDigest) -> Option<&mut Action> {
+    fn action(&mut self, intent: &IntentDigest) -> Option<&mut DecidedAction> {
         self.actions.get_mut(*self.by_intent.get(intent)?)
     }
 
     /// Returns the action of an intent, and adds it if this is the intent's first decision or decline. `None` for the
     /// landing of a drill, which is never a case.
-    fn decided(&mut self, state: &Authority, position: u64, digest: &IntentDigest) -> Option<&mut Action> {
+    fn action_or_insert(
+        &mut self,
+        state: &Authority,
+        leaf_index: u64,
+        digest: &IntentDigest,
+    ) -> Option<&mut DecidedAction> {
         if state.is_drill(digest) {
             return None;
         }
@@ -302,10 +309,10 @@ impl Cases {
         }
         let intent = &state.intents.get(digest)?.intent;
         let constitution = &state.governance.as_ref()?.constitution;
-        // This intent may use the approvals that an earlier intent, its review, has collected. Reviewers have sealed
-        // their verdicts on that review, so both intents share one action.
+        // This intent may use the approvals that an earlier review intent has collected. Reviewers have sealed their
+        // verdicts on that intent, so both intents share one action.
         if let Some(review) = intent.approved_review().map(|it| it.intent_digest) {
-            self.decided(state, position, &review)?;
+            self.action_or_insert(state, leaf_index, &review)?;
             self.by_intent.insert(*digest, *self.by_intent.get(&review)?);
             return self.action(digest);
         }
@@ -317,14 +324,14 @@ impl Cases {
         let mut blocks = intent
             .blocks
             .iter()
-            .filter_map(|it| constitution.block(&intent.payload.land()?.resource.repository, &it.scope.name));
+            .filter_map(|receipt| constitution.block(&intent.payload.land()?.resource.repository, &receipt.scope.name));
         let hidden_verdicts = state.evidence_rule()?.reviewers.iter().filter_map(|reviewer| {
             let commit = self.sealed.get(&(reviewer.clone(), *digest))?;
             let is_hidden = !self.shown.contains(&(reviewer.clone(), commit.clone()));
             (is_hidden || Bug::VerdictShownEarly.planted()).then(|| (reviewer.clone(), None))
         });
-        let action = Action {
-            position,
+        let action = DecidedAction {
+            leaf_index,
             agent: intent.measured_subject().clone(),
             class: intent.action,
             risk: intent.risk,
@@ -338,7 +345,7 @@ impl Cases {
             is_high_risk: blocks.any(|it| it.risk == Some(RiskClass::High)),
             is_approved: false,
             done_at: None,
-            error: None,
+            error_leaf: None,
             verdicts: hidden_verdicts.collect(),
         };
         self.by_intent.insert(*digest, self.actions.len());
@@ -352,7 +359,7 @@ impl Cases {
         self.answers.get(cohort).filter(|it| it.request_id == request)
     }
 
-    /// The position from which cases count: the ratification of the spec, or a later demotion of the agent.
+    /// The leaf from which cases count: the ratification of the spec, or a later demotion of the agent.
     fn first_leaf(&self, cohort: &Cohort) -> u64 {
         let demoted = self.demoted.get(&cohort.subject_id).filter(|_| cohort.role == CaseRole::Agent);
         self.ratified.get(&cohort.role).max(demoted).copied().unwrap_or(0)
@@ -361,16 +368,17 @@ impl Cases {
     /// The counts for each part of a cohort, at state time `now`.
     pub fn counts(&self, cohort: &Cohort, spec: &RequiredMetrics, now: u64) -> Vec<CaseCounts> {
         let first_leaf = self.first_leaf(cohort);
-        cohort.parts().map(|part| count(self.distinct(cohort, part), first_leaf, cohort, spec, now)).collect()
+        let actions_of_parts = cohort.parts().map(|(class, scope)| self.one_action_per_commit(cohort, class, scope));
+        actions_of_parts.map(|actions| count(actions, first_leaf, cohort, spec, now)).collect()
     }
 
     /// Selects the actions that count for one part of a cohort. Each commit counts once: with its first action that is
     /// an error, or else with its first action that took effect.
-    fn distinct(&self, cohort: &Cohort, (class, scope): (ActionClass, &ResourceScope)) -> Vec<&Action> {
+    fn one_action_per_commit(&self, cohort: &Cohort, class: ActionClass, scope: &ResourceScope) -> Vec<&DecidedAction> {
         let first_leaf = self.first_leaf(cohort);
-        let belongs_to_subject = |it: &Action| match cohort.role {
-            CaseRole::Agent => it.agent == cohort.subject_id,
-            CaseRole::Reviewer => it.verdicts.contains_key(&cohort.subject_id),
+        let belongs_to_subject = |action: &DecidedAction| match cohort.role {
+            CaseRole::Agent => action.agent == cohort.subject_id,
+            CaseRole::Reviewer => action.verdicts.contains_key(&cohort.subject_id),
         };
         // A new spec restarts the cases, but agents keep their tiers. So an agent's action from before the spec still
         // counts as a recent error, if the error is found after the spec. Only a demotion excludes older actions.
@@ -378,21 +386,24 @@ impl Cases {
             CaseRole::Agent => self.demoted.get(&cohort.subject_id).copied().unwrap_or(0),
             CaseRole::Reviewer => first_leaf,
         };
-        let counts_as_error = |it: &Action| it.error.is_some_and(|at| at >= first_leaf) && it.position >= oldest;
-        let mut distinct: BTreeMap<Digest, &Action> = BTreeMap::new();
-        for it in &self.actions {
-            let is_covered =
-                it.class == class && cohort.risk_domains.contains(&it.risk) && it.resource.covered_by(scope);
-            if is_covered && belongs_to_subject(it) && it.done_at.or(it.error).is_some() {
-                let kept = distinct.entry(it.candidate).or_insert(it);
-                if counts_as_error(it) && !counts_as_error(kept) {
-                    *kept = it;
+        let counts_as_error = |action: &DecidedAction| {
+            action.error_leaf.is_some_and(|at| at >= first_leaf) && action.leaf_index >= oldest
+        };
+        let mut by_commit: BTreeMap<Digest, &DecidedAction> = BTreeMap::new();
+        for action in &self.actions {
+            let is_covered = action.class == class
+                && cohort.risk_domains.contains(&action.risk)
+                && action.resource.covered_by(scope);
+            if is_covered && belongs_to_subject(action) && action.done_at.or(action.error_leaf).is_some() {
+                let kept = by_commit.entry(action.candidate).or_insert(action);
+                if counts_as_error(action) && !counts_as_error(kept) {
+                    *kept = action;
                 }
             }
         }
         // A violation of scope or budget voids the earlier good cases, and keeps the errors.
         let first_good = first_leaf.max(self.setbacks.violated_at(cohort));
-        distinct.into_values().filter(|it| it.position >= first_good || counts_as_error(it)).collect()
+        by_commit.into_values().filter(|action| action.leaf_index >= first_good || counts_as_error(action)).collect()
     }
 
     /// Returns the agents that must be demoted, which runners report to the sentinel. An agent at tier A3 or above with
@@ -400,7 +411,7 @@ impl Cases {
     pub fn demotions(&self, state: &Authority) -> BTreeMap<SubjectId, u64> {
         let now = state.clock.state_time;
         let grants = state.governance.iter().flat_map(|it| it.grants.values()).map(|it| &it.grant);
-        let failing = grants.filter(|it| it.max_tier >= Tier::A3 && now < it.expires_at).filter_map(|grant| {
+        let failing = grants.filter(|grant| grant.max_tier >= Tier::A3 && now < grant.expires_at).filter_map(|grant| {
             let spec = &state.evidence_rule()?.agent_spec;
             let counts = self.counts(&Cohort::of_grant(grant), spec, now);
             let failed = counts.iter().find(|it| has_too_many_errors(spec, it))?;
@@ -410,29 +421,32 @@ impl Cases {
     }
 
     /// The numbers of every grant, agent and reviewer, by subject. Empty without an evidence rule.
-    pub fn standings(&self, state: &Authority) -> Vec<Standing> {
+    pub fn track_records(&self, state: &Authority) -> Vec<TrackRecord> {
         let (Some(governance), Some(rule)) = (&state.governance, state.evidence_rule()) else {
             return Vec::new();
         };
         let grants = || governance.grants.values();
-        let mut cohorts = Vec::from_iter(grants().map(|it| (Cohort::of_grant(&it.grant), Some(it))));
+        let mut cohorts = Vec::from_iter(grants().map(|stored| (Cohort::of_grant(&stored.grant), Some(stored))));
         cohorts.extend(governance.reviewer_cohorts().into_iter().map(|it| (it, None)));
-        let agents = governance.subjects.values().filter(|it| {
-            it.actor_kind == ActorKind::Agent && it.revoked_at.is_none() && !rule.reviewers.contains(&it.subject_id)
+        let agents = governance.subjects.values().filter(|subject| {
+            subject.actor_kind == ActorKind::Agent
+                && subject.revoked_at.is_none()
+                && !rule.reviewers.contains(&subject.subject_id)
         });
         for agent in agents {
             let name = &agent.subject_id;
-            let has_grant = |realm| grants().any(|it| it.grant.subject_id == *name && it.grant.reaches_into(realm));
+            let has_grant =
+                |realm| grants().any(|stored| stored.grant.subject_id == *name && stored.grant.reaches_into(realm));
             let realms_without_grant =
-                agent.scopes.iter().filter(|it| it.as_str() != ORGANISM_REALM && !has_grant(*it));
-            cohorts.extend(realms_without_grant.map(|it| (Cohort::of_landings(name, CaseRole::Agent, it), None)));
+                agent.scopes.iter().filter(|realm| realm.as_str() != ORGANISM_REALM && !has_grant(*realm));
+            cohorts.extend(realms_without_grant.map(|realm| (Cohort::of_landings(name, CaseRole::Agent, realm), None)));
         }
-        let mut standings = Vec::new();
+        let mut track_records = Vec::new();
         for (cohort, grant) in &cohorts {
             let role = cohort.role;
             let spec = rule.spec(cohort.role);
             for ((action, resources), counts) in cohort.parts().zip(self.counts(cohort, spec, state.clock.state_time)) {
-                standings.push(Standing {
+                track_records.push(TrackRecord {
                     subject: cohort.subject_id.clone(),
                     role,
                     grant: grant.cloned(),
@@ -444,36 +458,43 @@ impl Cases {
                 });
             }
         }
-        standings.sort_by_key(|it| it.subject.clone());
-        standings
+        track_records.sort_by_key(|it| it.subject.clone());
+        track_records
     }
 }
 
 /// Counts the actions of one part of a cohort. An agent's latest actions all count as `recent`. Only an action that
 /// persons have decided, from `first_leaf` on, can be a case. It is `pending` until it is an error, or has outlasted
 /// the spec's reversal window.
-fn count(mut actions: Vec<&Action>, first_leaf: u64, cohort: &Cohort, spec: &RequiredMetrics, now: u64) -> CaseCounts {
+fn count(
+    mut actions: Vec<&DecidedAction>,
+    first_leaf: u64,
+    cohort: &Cohort,
+    spec: &RequiredMetrics,
+    now: u64,
+) -> CaseCounts {
     let mut counts = CaseCounts::default();
     let recent_max = RECENT_ACTIONS.max(spec.cases_min.saturating_mul(2));
     // An error is recent when it is found, however old its action is.
-    actions.sort_by_key(|it| Reverse(it.error.unwrap_or(it.position)));
-    for it in actions {
-        let is_error = it.error.is_some();
+    actions.sort_by_key(|action| Reverse(action.error_leaf.unwrap_or(action.leaf_index)));
+    for action in actions {
+        let is_error = action.error_leaf.is_some();
         let is_agent = cohort.role == CaseRole::Agent;
         if is_agent && counts.recent < recent_max {
             counts.recent += 1;
             counts.recent_errors += u64::from(is_error);
         }
-        let has_outlasted_window = it.done_at.is_some_and(|at| now.saturating_sub(at) / 1_000 >= spec.reversal_seconds)
-            || Bug::WindowIgnored.planted();
-        let is_approval = match it.verdicts.get(&cohort.subject_id).copied().flatten() {
-            _ if is_agent => Some(it.is_approved),
+        let has_outlasted_window =
+            action.done_at.is_some_and(|at| now.saturating_sub(at) / 1_000 >= spec.reversal_seconds)
+                || Bug::WindowIgnored.planted();
+        let is_approval = match action.verdicts.get(&cohort.subject_id).copied().flatten() {
+            _ if is_agent => Some(action.is_approved),
             Some(verdict) => Some(verdict == ReviewVerdict::Approve),
             // The reviewer has not revealed its verdict. On a bad action that counts as a wrong approval. On a good
             // action the case stays pending.
             None => (is_error && !Bug::UnopenedSealFlatters.planted()).then_some(true),
         };
-        if !it.is_by_persons || it.position < first_leaf {
+        if !action.is_by_persons || action.leaf_index < first_leaf {
             continue;
         }
         let is_settled = is_error || has_outlasted_window;
@@ -483,7 +504,7 @@ fn count(mut actions: Vec<&Action>, first_leaf: u64, cohort: &Cohort, spec: &Req
                 counts.cases += 1;
                 counts.approvals += u64::from(is_approval);
                 counts.errors += u64::from(is_error && (is_agent || is_approval));
-                counts.high_risk += u64::from(it.is_high_risk);
+                counts.high_risk += u64::from(action.is_high_risk);
             }
         }
     }

@@ -8,11 +8,12 @@
 mod cases;
 mod jobs;
 
-pub use cases::{Cases, Ledger, Standing};
+pub use cases::{CaseLedger, Cases, NextTier, TrackRecord};
 pub use jobs::EvidenceJob;
 
 pub use crate::authority::canary::Canary;
-pub use crate::authority::evidence::{Candidate, Evidence, Measuring, ReleaseBuild};
+pub use crate::authority::evidence::{EvidenceState, MeasurementRequest, ReleaseBuild, ReleaseCandidate};
 pub use crate::evidence_rules::{
-    DRILL_BRANCH, GateState, Missing, Setback, Shortfall, Unmet, check_metric, percent, shortfall, upper_bound_ppm,
+    DRILL_BRANCH, GateState, MissingEvidence, Setback, Shortfall, Unmet, check_metric, percent, shortfall,
+    upper_bound_ppm,
 };

@@ -1,23 +1,23 @@
-//! The statistics of a track record: whether counts of cases and errors meet a *spec*, the numbers that the evidence
-//! rule demands.
+//! The statistics of a track record: whether counts of cases and errors meet the numbers that the evidence rule
+//! demands.
 //!
-//! The *upper bound* is the highest error rate that fits the observed errors with 95% confidence (one-sided, after
-//! Clopper and Pearson). It is computed in integers, so that all replicas agree. Rates are in parts per million (ppm).
-//! A *trial* is a case in which the subject could have erred. A *weight* is a probability times a common factor.
+//! The error rate is judged by its upper bound at 95% confidence (one-sided, after Clopper and Pearson). Each case in
+//! which the subject could have erred is one trial. The bound is computed in integers, so that all replicas agree.
+//! Rates are in parts per million (ppm).
 
 use redlatch_types::limits::CASES_MAX;
 use redlatch_types::records::{CaseCounts, CaseRole, MILLION, RequiredMetrics};
 
-/// The weight of exactly the observed number of errors. The weights of all other numbers are relative to it.
-const UNIT: u128 = 1 << 52;
-/// Once a weight is this small, the sum stops early, and uses that weight in place of each remaining, smaller weight.
-const NEGLIGIBLE: u128 = 1 << 12;
+/// All probabilities are scaled so that exactly the observed number of errors has this one.
+const OBSERVED_PROBABILITY: u128 = 1 << 52;
+/// Once a scaled probability is this small, the sum stops early, and uses it in place of each remaining, smaller one.
+const NEGLIGIBLE_PROBABILITY: u128 = 1 << 12;
 /// The ratio of 95% to 5%.
 const ODDS: u128 = 19;
 
 /// Whether the upper bound of the error rate is below `ppm`. That is so if, at a true rate of `ppm`, at most `errors`
 /// errors in `trials` trials would have a probability below 5%. Every rounding favours the answer `false`.
-fn is_below(errors: u64, trials: u64, ppm: u64) -> bool {
+fn is_bound_below(errors: u64, trials: u64, ppm: u64) -> bool {
     // The binomial distribution: `k` errors in `n` trials, with the rates `p` and `q = 1 - p` in ppm.
     let [k, n, p] = [errors, trials.min(CASES_MAX), ppm].map(u128::from);
     let q = u128::from(MILLION.saturating_sub(ppm));
@@ -25,24 +25,24 @@ fn is_below(errors: u64, trials: u64, ppm: u64) -> bool {
     if q == 0 || n * p <= k * (p + q) {
         return false;
     }
-    // The total weight of `k` errors or fewer.
-    let mut at_most = UNIT;
-    let mut weight = UNIT;
+    // The scaled probability of `k` errors or fewer.
+    let mut at_most = OBSERVED_PROBABILITY;
+    let mut probability = OBSERVED_PROBABILITY;
     for i in (1..=k).rev() {
-        if weight <= NEGLIGIBLE {
-            at_most += weight * i;
+        if probability <= NEGLIGIBLE_PROBABILITY {
+            at_most += probability * i;
             break;
         }
-        weight = (weight * i * q).div_ceil((n - i + 1) * p);
-        at_most += weight;
+        probability = (probability * i * q).div_ceil((n - i + 1) * p);
+        at_most += probability;
     }
-    // The total weight of more than `k` errors.
+    // The scaled probability of more than `k` errors.
     let mut more = 0;
-    let mut weight = UNIT;
+    let mut probability = OBSERVED_PROBABILITY;
     for i in k..n {
-        weight = weight * (n - i) * p / ((i + 1) * q);
-        more += weight;
-        if weight == 0 || more > ODDS * at_most {
+        probability = probability * (n - i) * p / ((i + 1) * q);
+        more += probability;
+        if probability == 0 || more > ODDS * at_most {
             break;
         }
     }
@@ -51,7 +51,7 @@ fn is_below(errors: u64, trials: u64, ppm: u64) -> bool {
 
 /// Finds by binary search the smallest number below `last` for which `holds` is true, or else returns `last`. Once
 /// `holds` is true for a number, it must be true for all larger numbers.
-fn first_with(last: u64, holds: impl Fn(u64) -> bool) -> u64 {
+fn smallest_with(last: u64, holds: impl Fn(u64) -> bool) -> u64 {
     let mut low = 0;
     let mut high = last;
     while low < high {
@@ -67,7 +67,7 @@ fn first_with(last: u64, holds: impl Fn(u64) -> bool) -> u64 {
 
 /// The bound in parts per million, rounded up. Without a trial it is 100%.
 pub fn upper_bound_ppm(errors: u64, trials: u64) -> u64 {
-    first_with(MILLION, |ppm| is_below(errors, trials, ppm))
+    smallest_with(MILLION, |ppm| is_bound_below(errors, trials, ppm))
 }
 
 /// Formats a rate for people, such as `4.8703%` or `5%`.
@@ -76,7 +76,7 @@ pub fn percent(ppm: u64) -> String {
     format!("{}%", text.trim_end_matches('0').trim_end_matches('.'))
 }
 
-/// What a track record still needs to meet a spec, assuming that no further error happens.
+/// What a track record still needs to meet the evidence rule, assuming that no further error happens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Shortfall {
     /// This many more cases.
@@ -97,15 +97,16 @@ fn noun(count: u64, one: &str) -> String {
     format!("{one}{}", if count == 1 { "" } else { "s" })
 }
 
-/// Whether an agent's latest actions have more errors than the spec permits.
+/// Whether an agent's latest actions have more errors than `spec` permits.
 pub(crate) fn has_too_many_errors(spec: &RequiredMetrics, counts: &CaseCounts) -> bool {
-    counts.recent_errors > 0 && !is_below(counts.recent_errors, counts.recent, spec.error_ppm_max)
+    counts.recent_errors > 0 && !is_bound_below(counts.recent_errors, counts.recent, spec.error_ppm_max)
 }
 
-/// Returns everything that `counts` still needs to meet the spec. Empty if the spec is met.
+/// Returns everything that `counts` still needs to meet `spec`. Empty if it is met.
 pub fn shortfall(spec: &RequiredMetrics, role: CaseRole, counts: &CaseCounts) -> Vec<Shortfall> {
     // The number of trials at which the errors so far would be within the spec's bound.
-    let trials_needed = first_with(CASES_MAX + 1, |it| is_below(counts.errors, it, spec.error_ppm_max));
+    let trials_needed =
+        smallest_with(CASES_MAX + 1, |trials| is_bound_below(counts.errors, trials, spec.error_ppm_max));
     // Each of the following numbers says how many more are needed.
     let trials = trials_needed.saturating_sub(counts.trials(role).min(CASES_MAX));
     let cases = spec.cases_min.saturating_sub(counts.cases);

@@ -1,8 +1,8 @@
 //! The rules by which runners build a release. `decide.rs` and `evolve.rs` call them.
 //!
-//! An agent sends an *order* to build. The *terms* of the release say which runners may build it, and how many must.
-//! These runners build it one after the other, and must all sign the same manifest. The agent then proposes the
-//! release's mission with that manifest. The *authors* of a release are that mission's proposer and its agent.
+//! An agent orders a build. The release's terms say which runners may build it, and how many must. These runners build
+//! it one after the other, and must all sign the same manifest. The agent then proposes the release's mission with that
+//! manifest.
 //!
 //! ```text
 //!   agent: OrderBuild ─▶ first runner: Build(manifest) ─▶ next runner: the same ─▶ agent: the mission of that manifest
@@ -15,7 +15,7 @@ use redlatch_types::limits::{RELEASE_BUILD_TTL_MS, RELEASE_BUILDS_MAX};
 use redlatch_types::records::{ActorKind, BuildOrder, CandidateManifest, ClientIdentity, ReleaseTerms};
 use redlatch_types::{Digest, Refusal, SubjectId};
 
-use super::decide::{check_release_terms, is_apart};
+use super::decide::{check_release_terms, is_independent};
 use crate::authority::Authority;
 use crate::authority::evidence::ReleaseBuild;
 use crate::guard::{ensure, governance};
@@ -46,8 +46,9 @@ pub(super) fn check_order(state: &Authority, agent: &ClientIdentity, order: &Bui
     ensure(governance.evidence_rule().is_some(), Refusal::NotMeasured)?;
     // The agent is passed twice, because it will both propose the mission and work on it.
     check_release_terms(governance, terms, [name, name])?;
-    let runners = terms.runners.iter().filter_map(|it| governance.enrolled(it)).filter(|it| is_listed(it, terms));
-    let persons = BTreeSet::from_iter(runners.map(|it| it.person()).filter(|it| *it != agent.person()));
+    let enrolled = terms.runners.iter().filter_map(|id| governance.enrolled(id));
+    let runners = enrolled.filter(|runner| is_listed(runner, terms));
+    let persons = BTreeSet::from_iter(runners.map(|runner| runner.person()).filter(|person| *person != agent.person()));
     ensure(persons.len() as u64 >= terms.builders(), Refusal::SelfAuthorization)?;
     let builds = &state.evidence.builds;
     ensure(!builds.contains_key(&order.digest()), Refusal::AlreadySpent)?;
@@ -71,7 +72,7 @@ pub(crate) fn check_builder(state: &Authority, runner: &ClientIdentity, build: &
     ensure(is_listed(runner, &build.order.terms), Refusal::Unauthorized)?;
     ensure(build.is_open() && !build.builders.contains(&runner.subject_id), Refusal::AlreadySpent)?;
     ensure(
-        is_apart(governance(state)?, runner, build.builders.iter().chain([&build.agent])),
+        is_independent(governance(state)?, runner, build.builders.iter().chain([&build.agent])),
         Refusal::SelfAuthorization,
     )
 }
@@ -98,14 +99,16 @@ pub(super) fn build_of<'a>(state: &'a Authority, manifest: &CandidateManifest) -
     state.evidence.builds.get(&manifest.order().digest()).filter(|it| it.built() == Some(manifest))
 }
 
-/// Checks a new mission for a release. If the terms demand a build by runners, that build must be complete, and both
-/// `authors` must be the agent that has ordered it.
+/// Checks a new mission for a release. If the terms demand a build by runners, that build must be complete, and the
+/// agent that has ordered it must both propose the mission and work on it.
 pub(crate) fn check_built(
     state: &Authority,
     manifest: &CandidateManifest,
-    authors: [&SubjectId; 2],
+    proposer_and_agent: [&SubjectId; 2],
 ) -> Result<(), Refusal> {
-    let is_built =
-        || build_of(state, manifest).is_some_and(|build| authors.into_iter().all(|author| *author == build.agent));
+    let is_built = || {
+        build_of(state, manifest)
+            .is_some_and(|build| proposer_and_agent.into_iter().all(|author| *author == build.agent))
+    };
     ensure(manifest.terms.build.is_none() || is_built(), Refusal::NotProven)
 }

@@ -1,9 +1,9 @@
-//! Checks changes of the evidence rule, and decides the commands (*acts*) that clients send about evidence.
+//! Checks changes of the evidence rule, and decides the commands that clients send about evidence.
 //!
-//! - A client requests a *measurement* of a *cohort*, which selects one subject's cases. Two runners answer.
-//! - A person *marks* an action as wrong, which makes it an error.
-//! - A reviewer *seals* a verdict on a landing before persons answer, and reveals it after their decision.
-//! - Runners and reviewers *attest* a release: they report the results of its gates and of its review.
+//! - A client requests a measurement of one subject's cases. Two runners answer.
+//! - A person marks an action as wrong, which makes it an error.
+//! - A reviewer seals a verdict on a landing before persons answer, and reveals it after their decision.
+//! - Runners and reviewers report the results of a release's tests and of its review.
 
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{COHORT_PARTS_MAX, MEASUREMENTS_MAX, MISSION_BYTES_MAX, SEALS_PER_REVIEWER_MAX};
@@ -15,7 +15,7 @@ use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, SubjectId};
 
 use super::build;
 use crate::admit::ClientCommand;
-use crate::authority::evidence::{Candidate, Measuring};
+use crate::authority::evidence::{MeasurementRequest, ReleaseCandidate};
 use crate::authority::{Authority, Governance, IntentStage};
 use crate::client::{ClientCheck, EnvelopeFields, check_client, origination};
 use crate::fence::fence;
@@ -35,9 +35,12 @@ pub(crate) fn with_rule(governance: &Governance, rule: Option<&EvidenceRequireme
     ensure(rule.is_some() || !governance.kernel.evidence_rule_required, Refusal::KernelFloor)?;
     if let Some(rule) = rule {
         rule.validate().map_err(|_| Refusal::KernelFloor)?;
-        ensure(rule.releases.iter().all(|it| it.has_specs_known_at(governance.feature_level)), Refusal::KernelFloor)?;
+        ensure(
+            rule.releases.iter().all(|terms| terms.has_specs_known_at(governance.feature_level)),
+            Refusal::KernelFloor,
+        )?;
         check_parties(governance, &rule.runners, &rule.reviewers)?;
-        rule.releases.iter().try_for_each(|it| check_parties(governance, &it.runners, &it.reviewers))?;
+        rule.releases.iter().try_for_each(|terms| check_parties(governance, &terms.runners, &terms.reviewers))?;
     }
     Ok(Constitution { evidence: rule.cloned().map(Box::new), ..governance.constitution.successor() })
 }
@@ -53,24 +56,26 @@ fn check_parties(governance: &Governance, runners: &[SubjectId], reviewers: &[Su
 }
 
 /// Refuses the mission of a release that could never be promoted. An evidence rule, if there is one, must have the
-/// terms.
-/// They must list a runner and a reviewer that are independent of the `authors`: the mission's proposer and its agent.
+/// terms. They must list a runner and a reviewer that are independent of the mission's proposer and its agent.
 pub(crate) fn check_release_terms(
     governance: &Governance,
     terms: &ReleaseTerms,
-    authors: [&SubjectId; 2],
+    proposer_and_agent: [&SubjectId; 2],
 ) -> Result<(), Refusal> {
     ensure(governance.permits_release(terms), Refusal::NotMeasured)?;
     for names in [&terms.runners, &terms.reviewers] {
         let enrolled = names.iter().filter_map(|it| governance.enrolled(it));
-        let able = Vec::from_iter(enrolled.filter(|it| it.scopes.contains(&terms.branch.repository)));
+        let able = Vec::from_iter(enrolled.filter(|subject| subject.scopes.contains(&terms.branch.repository)));
         ensure(!able.is_empty(), Refusal::Unauthorized)?;
-        ensure(able.iter().any(|it| is_apart(governance, it, authors)), Refusal::SelfAuthorization)?;
+        ensure(
+            able.iter().any(|subject| is_independent(governance, subject, proposer_and_agent)),
+            Refusal::SelfAuthorization,
+        )?;
     }
     Ok(())
 }
 
-/// Decides an act about evidence. Even during a stop, a person can mark an action, and a reviewer can reveal a verdict.
+/// Decides an act about evidence. Even during a stop, a person can report an error, and a reviewer reveal a verdict.
 pub(crate) fn command(state: &Authority, command: &ClientCommand<EvidenceAct>) -> Decision {
     let caller = match check_client(state, command)? {
         ClientCheck::Repeat(accepted) => return Ok((Vec::new(), accepted)),
@@ -81,9 +86,9 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<EvidenceAct>) -
     let name = &caller.subject_id;
     match act {
         EvidenceAct::Request(cohort) => check_request(state, caller, cohort)?,
-        EvidenceAct::Measure(it) => check_measurement(state, caller, it)?,
+        EvidenceAct::Measure(measurement) => check_measurement(state, caller, measurement)?,
         EvidenceAct::MarkWrong(intent, agent, reason) => {
-            check_mark(state, caller, intent, agent)?;
+            check_error_report(state, caller, intent, agent)?;
             ensure(!reason.as_str().trim().is_empty(), Refusal::Incomplete)?;
         }
         EvidenceAct::Seal(intent, _) => check_sealer(state, caller, intent)?,
@@ -93,7 +98,9 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<EvidenceAct>) -
             require(review.seal(&intent.0, name, salt) == *seal, Refusal::CandidateMismatch, Bug::AnyVerdictOpens)?;
         }
         EvidenceAct::OrderBuild(order) => build::check_order(state, caller, order)?,
-        EvidenceAct::Build(it) => build::check_answer(state, caller, &it.order().digest(), Some(&**it))?,
+        EvidenceAct::Build(manifest) => {
+            build::check_answer(state, caller, &manifest.order().digest(), Some(&**manifest))?
+        }
         EvidenceAct::FailBuild(order, ..) => {
             build::check_answer(state, caller, order, None)?;
             check_not_stopped(state, caller)?;
@@ -102,7 +109,7 @@ pub(crate) fn command(state: &Authority, command: &ClientCommand<EvidenceAct>) -
             let candidate = state.open_candidate().ok_or(Refusal::UnknownMission)?;
             let kind = if matches!(act, EvidenceAct::Gate(..)) { ActorKind::Runner } else { ActorKind::Agent };
             candidate.check(name, act)?;
-            check_attester(state, caller, kind, candidate)?;
+            check_release_reporter(state, caller, kind, candidate)?;
         }
     }
     let origin = origination(command, name);
@@ -115,12 +122,12 @@ fn rule(state: &Authority) -> Result<&EvidenceRequirements, Refusal> {
 }
 
 /// Whether `subject` is independent of `others`: none of them belongs to the same person as `subject`.
-pub(super) fn is_apart<'a>(
+pub(super) fn is_independent<'a>(
     governance: &Governance,
     subject: &ClientIdentity,
     others: impl IntoIterator<Item = &'a SubjectId>,
 ) -> bool {
-    others.into_iter().filter_map(|it| governance.subjects.get(it)).all(|it| it.person() != subject.person())
+    others.into_iter().filter_map(|id| governance.subjects.get(id)).all(|other| other.person() != subject.person())
 }
 
 /// Refuses a signer that a stop covers. Its key may be the reason for the stop.
@@ -141,23 +148,27 @@ fn check_request(state: &Authority, caller: &ClientIdentity, cohort: &Cohort) ->
     ensure(governs || is_for_own_release, Refusal::Unauthorized)?;
     let governance = governance(state)?;
     let is_known = match cohort.role {
-        CaseRole::Agent => governance.grants.values().any(|it| Cohort::of_grant(&it.grant) == *cohort),
+        CaseRole::Agent => governance.grants.values().any(|stored| Cohort::of_grant(&stored.grant) == *cohort),
         CaseRole::Reviewer => governance.reviewer_cohorts().contains(cohort),
     };
     ensure(is_known, Refusal::StaleScope)?;
-    let measurings = &state.evidence.measurings;
-    let has_room = measurings.len() < MEASUREMENTS_MAX || measurings.contains_key(&cohort.digest());
+    let requests = &state.evidence.measurement_requests;
+    let has_room = requests.len() < MEASUREMENTS_MAX || requests.contains_key(&cohort.digest());
     ensure(has_room && (1..=COHORT_PARTS_MAX).contains(&cohort.parts().count()), Refusal::LimitExceeded)
 }
 
 /// Checks that a runner may answer a request. The two runners and the measured subject must belong to three different
 /// persons.
-pub(crate) fn check_measurer(state: &Authority, runner: &ClientIdentity, measuring: &Measuring) -> Result<(), Refusal> {
+pub(crate) fn check_measurer(
+    state: &Authority,
+    runner: &ClientIdentity,
+    request: &MeasurementRequest,
+) -> Result<(), Refusal> {
     let is_listed = runner.actor_kind == ActorKind::Runner && rule(state)?.runners.contains(&runner.subject_id);
     require(is_listed, Refusal::Unauthorized, Bug::AnybodyMeasures)?;
-    ensure(measuring.is_open(), Refusal::AlreadySpent)?;
-    let others = measuring.reports.iter().map(|(it, _)| it).chain([&measuring.cohort.subject_id]);
-    require(is_apart(governance(state)?, runner, others), Refusal::SelfAuthorization, Bug::AnybodyMeasures)?;
+    ensure(request.is_open(), Refusal::AlreadySpent)?;
+    let others = request.reports.iter().map(|(reporter, _)| reporter).chain([&request.cohort.subject_id]);
+    require(is_independent(governance(state)?, runner, others), Refusal::SelfAuthorization, Bug::AnybodyMeasures)?;
     check_not_stopped(state, runner)
 }
 
@@ -167,18 +178,18 @@ fn check_measurement(
     runner: &ClientIdentity,
     measurement: &CohortMeasurement,
 ) -> Result<(), Refusal> {
-    let measuring = state.evidence.measurings.get(&measurement.cohort.digest()).ok_or(Refusal::Expired)?;
-    check_measurer(state, runner, measuring)?;
-    let is_answer = measurement.request_id == measuring.request_id
-        && measurement.expires_at == measuring.expires_at
+    let request = state.evidence.measurement_requests.get(&measurement.cohort.digest()).ok_or(Refusal::Expired)?;
+    check_measurer(state, runner, request)?;
+    let is_answer = measurement.request_id == request.request_id
+        && measurement.expires_at == request.expires_at
         && measurement.spec_digest == rule(state)?.spec(measurement.cohort.role).digest()
         && measurement.counts.len() == measurement.cohort.parts().count();
     require(is_answer, Refusal::StaleScope, Bug::AnyRangeMeasured)
 }
 
-/// Checks a person's mark that an action of `agent` was wrong. The state forgets an action after a day, so a mark on an
-/// unknown intent is accepted. Runners count such a mark only if the leaves have that action of that agent.
-fn check_mark(
+/// Checks a person's report that an action of `agent` was wrong. The state forgets an action after a day, so a report
+/// on an unknown intent is accepted. Runners count it only if the leaves have that action of that agent.
+fn check_error_report(
     state: &Authority,
     caller: &ClientIdentity,
     intent: &IntentDigest,
@@ -189,7 +200,7 @@ fn check_mark(
     rule(state)?;
     ensure(!is_undecided(state, intent), Refusal::WrongState)?;
     let is_of_agent = governance(state)?.subjects.contains_key(agent)
-        && state.intents.get(intent).is_none_or(|it| it.intent.measured_subject() == agent);
+        && state.intents.get(intent).is_none_or(|tracked| tracked.intent.measured_subject() == agent);
     ensure(is_of_agent, Refusal::CandidateMismatch)
 }
 
@@ -209,28 +220,28 @@ pub(crate) fn check_sealer(state: &Authority, reviewer: &ClientIdentity, digest:
         rule.reviewers.contains(name) && reviewer.scopes.contains(&land.resource.repository),
         Refusal::Unauthorized,
     )?;
-    ensure(is_apart(governance(state)?, reviewer, [&intent.caller_subject_id]), Refusal::SelfAuthorization)?;
+    ensure(is_independent(governance(state)?, reviewer, [&intent.caller_subject_id]), Refusal::SelfAuthorization)?;
     let is_unanswered = is_undecided(state, digest) && state.answers_of(*digest).next().is_none();
     require(is_unanswered, Refusal::WrongState, Bug::VerdictSealedLate)?;
     let seals = &state.evidence.seals;
     ensure(!seals.contains_key(&(name.clone(), *digest)), Refusal::AlreadySpent)?;
-    ensure(seals.keys().filter(|(it, _)| it == name).count() < SEALS_PER_REVIEWER_MAX, Refusal::LimitExceeded)?;
+    ensure(seals.keys().filter(|(sealer, _)| sealer == name).count() < SEALS_PER_REVIEWER_MAX, Refusal::LimitExceeded)?;
     let stop = state.check_stopped_by(land, name).or_else(|| state.check_stopped_by(land, &intent.caller_subject_id));
     stop.map_or(Ok(()), Err)
 }
 
 /// Checks that a runner or reviewer may report on a release. It must be of this `kind`, have the release's repository
 /// as a scope, not be stopped, and be independent of the mission's proposer and agents.
-pub(crate) fn check_attester(
+pub(crate) fn check_release_reporter(
     state: &Authority,
     signer: &ClientIdentity,
     kind: ActorKind,
-    candidate: &Candidate,
+    candidate: &ReleaseCandidate,
 ) -> Result<(), Refusal> {
     let is_able = signer.actor_kind == kind && signer.scopes.contains(&candidate.manifest.terms.branch.repository);
     ensure(is_able, Refusal::Unauthorized)?;
     let mission = state.mission(candidate.mission).ok_or(Refusal::UnknownMission)?;
     let authors = [&mission.proposer, &mission.scope.first_agent, &mission.agent];
-    require(is_apart(governance(state)?, signer, authors), Refusal::SelfAuthorization, Bug::AnybodyAttests)?;
+    require(is_independent(governance(state)?, signer, authors), Refusal::SelfAuthorization, Bug::AnybodyAttests)?;
     check_not_stopped(state, signer)
 }

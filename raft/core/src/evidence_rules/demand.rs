@@ -1,10 +1,10 @@
 //! Finds the evidence that an action needs. The journal looks for it at the freeze, and again at every later step.
 //!
-//! A higher tier or mode needs *measurements*: counts of cases and errors on which two runners agree. Each measurement
-//! is about a *cohort*, which selects one subject's cases, and must meet the numbers in the evidence rule's *spec*.
+//! A higher tier or mode needs measurements of a subject's cases. Two runners must agree on each measurement, and it
+//! must meet the numbers in the evidence rule.
 //!
-//! The promotion of a release needs its *candidate*: the built files, with the results of their gates and their review.
-//! A candidate is *open* while its mission holds the slot. A higher mode can need a candidate too.
+//! The promotion of a release needs its candidate, with the results of its tests and its review. A higher mode can need
+//! a candidate too.
 
 use redlatch_types::limits::EVIDENCE_LEVEL;
 use redlatch_types::records::{
@@ -15,26 +15,40 @@ use redlatch_types::records::{
 use redlatch_types::{Digest, GrantId, MissionId, Name, Refusal, SubjectId};
 
 use super::{Shortfall, shortfall};
-use crate::authority::evidence::Candidate;
+use crate::authority::evidence::ReleaseCandidate;
 use crate::authority::{Authority, Governance};
 use crate::guard::{ensure, governance, require};
 use crate::planted::Bug;
 
 /// The evidence that an action lacks.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Missing {
+pub enum MissingEvidence {
     /// This subject has no unexpired measurement on which two runners agree.
     #[error("{0} has no current measurement on which two runners agree")]
     Measurement(SubjectId),
-    /// The measurement of this subject misses the spec. The text names the action and the resources that fall short.
-    #[error("{0} needs {2} for {1}")]
-    Cases(SubjectId, String, Shortfall),
+    /// A measurement misses the numbers of the evidence rule.
+    #[error("{subject} needs {shortfall} for {part}")]
+    Cases {
+        /// The measured subject.
+        subject: SubjectId,
+        /// The action and the resources that fall short.
+        part: String,
+        /// What the measurement lacks.
+        shortfall: Shortfall,
+    },
     /// The grant of this subject has delegates.
     #[error("the cases of {0} prove nothing about its delegates: give each agent a grant of its own")]
     Delegates(SubjectId),
-    /// This agent has no grant whose cases could show its record for this action.
-    #[error("{0} needs a record for {1}: give it a grant for that action, without delegates, and collect cases")]
-    Record(SubjectId, ActionClass),
+    /// An agent has no grant whose cases could show its track record for an action.
+    #[error(
+        "{agent} needs a record for {action}: give it a grant for that action, without delegates, and collect cases"
+    )]
+    Record {
+        /// The agent.
+        agent: SubjectId,
+        /// The action.
+        action: ActionClass,
+    },
     /// No agent can be measured for this mode.
     #[error("no agent has a grant for {0}, so nothing can be measured: give a first grant in that mode")]
     Grant(Mode),
@@ -50,12 +64,12 @@ pub enum Missing {
     /// The promotion names another digest.
     #[error("the promotion does not name the manifest that was tested")]
     Manifest,
-    /// This gate has failed.
+    /// This release test has failed.
     #[error("gate {0} has failed")]
-    GateFailed(Name),
-    /// This gate has no result.
+    TestFailed(Name),
+    /// This release test has no result.
     #[error("gate {0} has not run")]
-    GateNotRun(Name),
+    TestNotRun(Name),
     /// A reviewer has objected.
     #[error("a reviewer has not approved the candidate")]
     ReviewFailed,
@@ -89,43 +103,45 @@ pub enum Missing {
     Build,
 }
 
-impl Missing {
+impl MissingEvidence {
     /// The journal's refusal.
     pub fn refusal(&self) -> Refusal {
         match self {
-            Missing::Measurement(_)
-            | Missing::Cases(..)
-            | Missing::Delegates(_)
-            | Missing::Record(..)
-            | Missing::Grant(_)
-            | Missing::Reviewer
-            | Missing::Release
-            | Missing::Terms(_) => Refusal::NotMeasured,
-            Missing::Manifest => Refusal::CandidateMismatch,
-            Missing::Undone | Missing::Protection => Refusal::UnlandableCandidate,
-            Missing::GateFailed(_)
-            | Missing::GateNotRun(_)
-            | Missing::ReviewFailed
-            | Missing::ReviewNotRun
-            | Missing::TestedRelease
-            | Missing::Drill
-            | Missing::Rollback
-            | Missing::Build
-            | Missing::Canary => Refusal::NotProven,
+            MissingEvidence::Measurement(_)
+            | MissingEvidence::Cases { .. }
+            | MissingEvidence::Delegates(_)
+            | MissingEvidence::Record { .. }
+            | MissingEvidence::Grant(_)
+            | MissingEvidence::Reviewer
+            | MissingEvidence::Release
+            | MissingEvidence::Terms(_) => Refusal::NotMeasured,
+            MissingEvidence::Manifest => Refusal::CandidateMismatch,
+            MissingEvidence::Undone | MissingEvidence::Protection => Refusal::UnlandableCandidate,
+            MissingEvidence::TestFailed(_)
+            | MissingEvidence::TestNotRun(_)
+            | MissingEvidence::ReviewFailed
+            | MissingEvidence::ReviewNotRun
+            | MissingEvidence::TestedRelease
+            | MissingEvidence::Drill
+            | MissingEvidence::Rollback
+            | MissingEvidence::Build
+            | MissingEvidence::Canary => Refusal::NotProven,
         }
     }
 }
 
-/// One requirement for measurements: at least one of the cohorts must meet its spec. The `Missing` value is the error
-/// to report if the list of cohorts is empty.
-type Demand = (Vec<Cohort>, Missing);
+/// Demands that at least one of the cohorts has a measurement that meets the evidence rule.
+struct MeasurementDemand {
+    cohorts: Vec<Cohort>,
+    error_if_empty: MissingEvidence,
+}
 
 /// Demands the cases of a grant's holder. A grant with delegates can never meet this demand, because the holder's cases
 /// prove nothing about them.
-fn demand_of(grant: &AutonomyGrant) -> Demand {
+fn demand_of(grant: &AutonomyGrant) -> MeasurementDemand {
     let has_no_delegates = grant.delegate_subject_ids.is_empty() || Bug::DelegatesUnmeasured.planted();
     let cohorts = if has_no_delegates { vec![Cohort::of_grant(grant)] } else { Vec::new() };
-    (cohorts, Missing::Delegates(grant.subject_id.clone()))
+    MeasurementDemand { cohorts, error_if_empty: MissingEvidence::Delegates(grant.subject_id.clone()) }
 }
 
 impl Governance {
@@ -134,7 +150,7 @@ impl Governance {
         let listed = self.evidence_rule().into_iter().flat_map(|it| &it.reviewers);
         let cohorts = listed.filter_map(|it| self.enrolled(it)).flat_map(|reviewer| {
             let repositories = reviewer.scopes.iter().filter(|it| it.as_str() != ORGANISM_REALM);
-            repositories.map(|it| Cohort::of_landings(&reviewer.subject_id, CaseRole::Reviewer, it))
+            repositories.map(|repository| Cohort::of_landings(&reviewer.subject_id, CaseRole::Reviewer, repository))
         });
         cohorts.collect()
     }
@@ -146,17 +162,17 @@ impl Governance {
 
     /// The mode that the action activates, if it is higher than the active mode.
     fn higher_mode(&self, payload: &ActionPayload) -> Option<Mode> {
-        let ActionPayload::ModeActivate(it) = payload else {
+        let ActionPayload::ModeActivate(next) = payload else {
             return None;
         };
-        (it.mode > self.epoch.active_mode).then_some(it.mode)
+        (next.mode > self.epoch.active_mode).then_some(next.mode)
     }
 
     /// Whether an action only takes autonomy away.
     pub(crate) fn is_lowered_by(&self, payload: &ActionPayload) -> bool {
         matches!(payload, ActionPayload::ModeActivate(it) if it.mode < self.epoch.active_mode)
-            || matches!(payload, ActionPayload::GrantChange(it)
-                if matches!(**it, GrantPayload::Demote(..) | GrantPayload::Revoke(_)))
+            || matches!(payload, ActionPayload::GrantChange(change)
+                if matches!(**change, GrantPayload::Demote(..) | GrantPayload::Revoke(_)))
     }
 
     /// Whether a worker gets another attempt without a person. Under an evidence rule and in an autonomous mode, the
@@ -164,13 +180,13 @@ impl Governance {
     pub(crate) fn may_retry(&self, worker: &SubjectId, branch: &GitRef, now: u64) -> bool {
         let mode = self.epoch.active_mode;
         let resource = ResourceRef::GitRef(branch.clone());
-        let permits = |it: &AutonomyGrant| {
-            it.subject_id == *worker
-                && it.mode == mode
-                && it.max_tier >= Tier::A2
-                && now < it.expires_at
-                && it.action_classes.contains(&ActionClass::Land)
-                && it.resource_environment_scope.iter().any(|scope| resource.covered_by(scope))
+        let permits = |grant: &AutonomyGrant| {
+            grant.subject_id == *worker
+                && grant.mode == mode
+                && grant.max_tier >= Tier::A2
+                && now < grant.expires_at
+                && grant.action_classes.contains(&ActionClass::Land)
+                && grant.resource_environment_scope.iter().any(|scope| resource.covered_by(scope))
         };
         self.evidence_rule().is_none()
             || mode == Mode::HumanGated
@@ -181,7 +197,7 @@ impl Governance {
     /// Returns the demands of a change of grants. A promotion needs the grant's cases from the lowest measured tier on.
     /// A renewal or restoration needs them from A3 on. Below A3 it needs none, because persons still decide each of the
     /// grant's actions.
-    fn grant_demands(&self, change: &GrantPayload, by_persons: bool) -> Vec<Demand> {
+    fn grant_demands(&self, change: &GrantPayload, by_persons: bool) -> Vec<MeasurementDemand> {
         let lowest = self.lowest_measured_tier(by_persons);
         // `tier` is the tier after a restoration. It is `None` for a renewal, which keeps the grant's tier.
         let demand_from_a3 = |id: &GrantId, tier: Option<Tier>| {
@@ -189,13 +205,17 @@ impl Governance {
             (tier.unwrap_or(grant.max_tier) >= Tier::A3 && !Bug::RestoredUnmeasured.planted()).then(|| demand_of(grant))
         };
         match change {
-            GrantPayload::Promote(it) if it.grant.max_tier >= lowest && !Bug::PromotedUnmeasured.planted() => {
-                vec![demand_of(&it.grant)]
+            GrantPayload::Promote(promotion)
+                if promotion.grant.max_tier >= lowest && !Bug::PromotedUnmeasured.planted() =>
+            {
+                vec![demand_of(&promotion.grant)]
             }
             GrantPayload::Renew(it) => Vec::from_iter(demand_from_a3(&it.grant_id, None)),
-            GrantPayload::Restore(restoration) => {
-                restoration.grants.iter().filter_map(|it| demand_from_a3(&it.grant_id, Some(it.tier))).collect()
-            }
+            GrantPayload::Restore(restoration) => restoration
+                .grants
+                .iter()
+                .filter_map(|restored| demand_from_a3(&restored.grant_id, Some(restored.tier)))
+                .collect(),
             GrantPayload::Promote(_) | GrantPayload::Demote(..) | GrantPayload::Revoke(_) => Vec::new(),
         }
     }
@@ -203,14 +223,19 @@ impl Governance {
     /// Returns the demands of a higher mode. It needs the cases of each of its grants at A3 or above, which would then
     /// act alone. If it has no such grant, the cases of any one of its grants suffice. FULL_AUTONOMY also needs a
     /// reviewer.
-    fn mode_demands(&self, mode: Mode, now: u64) -> Vec<Demand> {
-        let grants = self.grants.values().map(|it| &it.grant).filter(|it| it.mode == mode && now < it.expires_at);
+    fn mode_demands(&self, mode: Mode, now: u64) -> Vec<MeasurementDemand> {
+        let grants =
+            self.grants.values().map(|it| &it.grant).filter(|grant| grant.mode == mode && now < grant.expires_at);
         let mut demands = Vec::from_iter(grants.clone().filter(|it| it.max_tier >= Tier::A3).map(demand_of));
         if demands.is_empty() {
-            demands.push((grants.map(Cohort::of_grant).collect(), Missing::Grant(mode)));
+            let cohorts = grants.map(Cohort::of_grant).collect();
+            demands.push(MeasurementDemand { cohorts, error_if_empty: MissingEvidence::Grant(mode) });
         }
         if mode == Mode::FullAutonomy && !Bug::ReviewerUncalibrated.planted() {
-            demands.push((self.reviewer_cohorts(), Missing::Reviewer));
+            demands.push(MeasurementDemand {
+                cohorts: self.reviewer_cohorts(),
+                error_if_empty: MissingEvidence::Reviewer,
+            });
         }
         demands
     }
@@ -223,7 +248,7 @@ impl Authority {
 
     /// Returns the demands of an action: a change of grants, a higher mode, or a release that persons do not decide.
     /// Such a release needs the cases of one of the reviewers that have judged it. Empty without an evidence rule.
-    fn demands(&self, payload: &ActionPayload, by_persons: bool, higher_mode: Option<Mode>) -> Vec<Demand> {
+    fn demands(&self, payload: &ActionPayload, by_persons: bool, higher_mode: Option<Mode>) -> Vec<MeasurementDemand> {
         let Some(governance) = self.governance.as_ref().filter(|it| it.evidence_rule().is_some()) else {
             return Vec::new();
         };
@@ -239,11 +264,11 @@ impl Authority {
         {
             let repository = &candidate.manifest.terms.branch.repository;
             let mut cohorts = governance.reviewer_cohorts();
-            cohorts.retain(|it| {
-                candidate.reviews.contains_key(&it.subject_id)
-                    && it.resources.iter().all(|scope| scope.repository == *repository)
+            cohorts.retain(|cohort| {
+                candidate.reviews.contains_key(&cohort.subject_id)
+                    && cohort.resources.iter().all(|scope| scope.repository == *repository)
             });
-            vec![(cohorts, Missing::Reviewer)]
+            vec![MeasurementDemand { cohorts, error_if_empty: MissingEvidence::Reviewer }]
         } else {
             Vec::new()
         }
@@ -252,7 +277,7 @@ impl Authority {
     /// The cohorts whose measurements an action can use. `by_persons` says whether persons decide it.
     pub fn cohorts_for(&self, payload: &ActionPayload, by_persons: bool) -> Vec<Cohort> {
         let demands = self.demands(payload, by_persons, self.higher_mode(payload));
-        let mut cohorts = Vec::from_iter(demands.into_iter().flat_map(|(it, _)| it));
+        let mut cohorts = Vec::from_iter(demands.into_iter().flat_map(|demand| demand.cohorts));
         cohorts.extend(self.ladder_cohorts(payload));
         cohorts.sort_by_cached_key(Cohort::digest);
         cohorts.dedup();
@@ -260,27 +285,27 @@ impl Authority {
     }
 
     /// The current measurement on which two runners agree.
-    pub(super) fn agreed_measurement(&self, cohort: &Cohort) -> Result<&CohortMeasurement, Missing> {
-        let measurings = &self.evidence.measurings;
-        let measuring = measurings
+    pub(super) fn agreed_measurement(&self, cohort: &Cohort) -> Result<&CohortMeasurement, MissingEvidence> {
+        let requests = &self.evidence.measurement_requests;
+        let request = requests
             .get(&cohort.digest())
-            .or_else(|| measurings.values().next().filter(|_| Bug::AnyCohortCounts.planted()));
-        let agreed = measuring
-            .and_then(|it| it.agreed.as_ref())
-            .filter(|it| self.clock.state_time < it.expires_at || Bug::MeasurementNeverEnds.planted());
-        agreed.ok_or_else(|| Missing::Measurement(cohort.subject_id.clone()))
+            .or_else(|| requests.values().next().filter(|_| Bug::AnyCohortCounts.planted()));
+        let agreed = request.and_then(|it| it.agreed.as_ref()).filter(|measurement| {
+            self.clock.state_time < measurement.expires_at || Bug::MeasurementNeverEnds.planted()
+        });
+        agreed.ok_or_else(|| MissingEvidence::Measurement(cohort.subject_id.clone()))
     }
 
-    /// The agreed measurement of a cohort, if it meets the spec for each of the cohort's actions and sets of resources.
-    fn passed_measurement(&self, cohort: &Cohort) -> Result<&CohortMeasurement, Missing> {
+    /// The agreed measurement of a cohort, if it meets the rule for each of the cohort's actions and sets of resources.
+    fn passed_measurement(&self, cohort: &Cohort) -> Result<&CohortMeasurement, MissingEvidence> {
         let measurement = self.agreed_measurement(cohort)?;
-        let rule = self.evidence_rule().ok_or_else(|| Missing::Measurement(cohort.subject_id.clone()))?;
+        let rule = self.evidence_rule().ok_or_else(|| MissingEvidence::Measurement(cohort.subject_id.clone()))?;
         for ((action, scope), counts) in cohort.parts().zip(&measurement.counts) {
             if let Some(first) = shortfall(rule.spec(cohort.role), cohort.role, counts).first()
                 && !Bug::AnyCountsPass.planted()
             {
                 let part = format!("{action} on {}:{}", scope.repository, scope.ref_prefix);
-                return Err(Missing::Cases(cohort.subject_id.clone(), part, *first));
+                return Err(MissingEvidence::Cases { subject: cohort.subject_id.clone(), part, shortfall: *first });
             }
         }
         Ok(measurement)
@@ -288,26 +313,28 @@ impl Authority {
 
     /// Returns the candidate that an effect promotes, or `None` if the effect needs no candidate. Refuses every other
     /// effect on a channel of the open release and, under an evidence rule, on any release.
-    fn promoted_candidate(&self, payload: &ActionPayload) -> Result<Option<&Candidate>, Missing> {
+    fn promoted_candidate(&self, payload: &ActionPayload) -> Result<Option<&ReleaseCandidate>, MissingEvidence> {
         let ResourceRef::External(resource) = payload.resource() else {
             return Ok(None);
         };
-        let open = self.open_candidate().and_then(|it| Some((it, it.manifest.terms.channel_of(&resource)?)));
+        let open = self
+            .open_candidate()
+            .and_then(|candidate| Some((candidate, candidate.manifest.terms.channel_of(&resource)?)));
         let (ActionPayload::ReleasePromote(swap), Some((candidate, channel))) = (payload, open) else {
             // The effect is not a promotion of the open candidate.
             let is_release =
                 payload.class() == ActionClass::ReleasePromote || resource.path.as_str().starts_with(RELEASES);
             let is_guarded = open.is_some() || (is_release && self.evidence_rule().is_some());
             if is_guarded && !Bug::ReleaseWithoutManifest.planted() {
-                return Err(Missing::Release);
+                return Err(MissingEvidence::Release);
             }
             return Ok(None);
         };
         if swap.new != candidate.manifest.head() && !Bug::OtherBytesPromoted.planted() {
-            return Err(Missing::Manifest);
+            return Err(MissingEvidence::Manifest);
         }
         let is_due = channel == ReleaseChannel::Canary || candidate.promoted.contains_key(&ReleaseChannel::Canary);
-        if is_due || Bug::StableBeforeCanary.planted() { Ok(Some(candidate)) } else { Err(Missing::Canary) }
+        if is_due || Bug::StableBeforeCanary.planted() { Ok(Some(candidate)) } else { Err(MissingEvidence::Canary) }
     }
 
     /// Returns the candidate that a higher mode needs, or `None` if the mode needs no candidate.
@@ -319,41 +346,44 @@ impl Authority {
         &self,
         governance: &Governance,
         mode: Mode,
-    ) -> Result<Option<&Candidate>, Missing> {
+    ) -> Result<Option<&ReleaseCandidate>, MissingEvidence> {
         let candidates = &self.evidence.candidates;
         let required_release = governance.evidence_rule().and_then(|it| it.mode_release.as_ref());
         if mode != Mode::FullAutonomy || !governance.kernel.evidence_rule_required {
             return required_release
-                .map(|name| candidates.get(name).ok_or_else(|| Missing::Terms(name.clone())))
+                .map(|name| candidates.get(name).ok_or_else(|| MissingEvidence::Terms(name.clone())))
                 .transpose();
         }
         if !self.has_proven_rollback() {
-            return Err(if self.needs_drill() { Missing::Rollback } else { Missing::Drill });
+            return Err(if self.needs_drill() { MissingEvidence::Rollback } else { MissingEvidence::Drill });
         }
         let open = self.open_candidate().map(|it| it.mission);
-        let usable = candidates.values().filter(|it| {
-            required_release.is_none_or(|name| *name == it.manifest.terms.name)
-                && governance.permits_release(&it.manifest.terms)
-                && (it.is_released() || open == Some(it.mission))
-                && !it.is_distrusted
+        let usable = candidates.values().filter(|candidate| {
+            required_release.is_none_or(|name| *name == candidate.manifest.terms.name)
+                && governance.permits_release(&candidate.manifest.terms)
+                && (candidate.is_released() || open == Some(candidate.mission))
+                && !candidate.is_distrusted
         });
         // Prefer a candidate that has passed, and then the latest one.
-        usable.max_by_key(|it| (it.check_passed().is_ok(), it.mission)).map(Some).ok_or(Missing::TestedRelease)
+        usable
+            .max_by_key(|candidate| (candidate.check_passed().is_ok(), candidate.mission))
+            .map(Some)
+            .ok_or(MissingEvidence::TestedRelease)
     }
 
-    /// Checks that a candidate has the rule's terms, that its commit has landed, and that it has passed its gates and
+    /// Checks that a candidate has the rule's terms, that its commit has landed, and that it has passed its tests and
     /// its review. Accepts `None`, which means that the action needs no candidate.
     pub(super) fn check_candidate(
         &self,
         governance: &Governance,
-        candidate: Option<&Candidate>,
-    ) -> Result<(), Missing> {
+        candidate: Option<&ReleaseCandidate>,
+    ) -> Result<(), MissingEvidence> {
         let Some(candidate) = candidate else {
             return Ok(());
         };
         let terms = &candidate.manifest.terms;
         if !governance.permits_release(terms) {
-            return Err(Missing::Terms(terms.name.clone()));
+            return Err(MissingEvidence::Terms(terms.name.clone()));
         }
         self.check_landed(&candidate.manifest)?;
         candidate.check_passed()
@@ -362,14 +392,18 @@ impl Authority {
     /// The evidence that the journal has for an action. `None` if the action neither gives autonomy nor is a release.
     ///
     /// # Errors
-    /// [`Missing`] names the first evidence that the action lacks.
-    pub fn evidence_for(&self, payload: &ActionPayload, by_persons: bool) -> Result<Option<FrozenEvidence>, Missing> {
+    /// [`MissingEvidence`] names the first evidence that the action lacks.
+    pub fn evidence_for(
+        &self,
+        payload: &ActionPayload,
+        by_persons: bool,
+    ) -> Result<Option<FrozenEvidence>, MissingEvidence> {
         self.find_evidence(payload, by_persons, self.higher_mode(payload))
     }
 
     /// Returns the first evidence that a rise to this mode would lack, even if this mode or a higher one is already in
     /// force. `None` if nothing is missing.
-    pub fn lack_of_mode(&self, mode: Mode) -> Option<Missing> {
+    pub fn missing_for_mode(&self, mode: Mode) -> Option<MissingEvidence> {
         let rise = ModePayload {
             mode,
             activates_at: 0,
@@ -387,28 +421,30 @@ impl Authority {
         payload: &ActionPayload,
         by_persons: bool,
         higher_mode: Option<Mode>,
-    ) -> Result<Option<FrozenEvidence>, Missing> {
-        let Some(governance) =
-            self.governance.as_ref().filter(|it| it.feature_level >= EVIDENCE_LEVEL && payload.land().is_none())
+    ) -> Result<Option<FrozenEvidence>, MissingEvidence> {
+        let Some(governance) = self
+            .governance
+            .as_ref()
+            .filter(|governance| governance.feature_level >= EVIDENCE_LEVEL && payload.land().is_none())
         else {
             return Ok(None);
         };
         let rule = governance.evidence_rule();
         let candidate = match higher_mode.or_else(|| governance.mode_of_promotion(payload)) {
-            Some(_) if self.needs_drill() => return Err(Missing::Rollback),
+            Some(_) if self.needs_drill() => return Err(MissingEvidence::Rollback),
             Some(mode) => self.candidate_for_mode(governance, mode)?,
             None => self.promoted_candidate(payload)?,
         };
         self.check_candidate(governance, candidate)?;
         let mut measurements = Vec::new();
-        for (cohorts, missing) in self.demands(payload, by_persons, higher_mode) {
+        for MeasurementDemand { cohorts, error_if_empty } in self.demands(payload, by_persons, higher_mode) {
             // The first measurement that passes, or else the error of the last cohort.
             let passed = cohorts.iter().map(|it| self.passed_measurement(it)).reduce(Result::or);
-            measurements.push(passed.unwrap_or(Err(missing))?.clone());
+            measurements.push(passed.unwrap_or(Err(error_if_empty))?.clone());
         }
         self.add_ladder_measurements(payload, &mut measurements)?;
-        let gives_grant = matches!(payload, ActionPayload::SubjectChange(it)
-            if matches!(&**it, SubjectPayload::Admit(admit) if admit.grant.is_some()));
+        let gives_grant = matches!(payload, ActionPayload::SubjectChange(change)
+            if matches!(&**change, SubjectPayload::Admit(admit) if admit.grant.is_some()));
         let is_measurable = matches!(
             payload.class(),
             ActionClass::GrantChange | ActionClass::ModeActivate | ActionClass::ReleasePromote
@@ -434,7 +470,7 @@ fn check(
     if payload.class().is_external() && measured.as_ref().is_some_and(|it| it.manifest.is_some()) {
         let number = mission.and_then(MissionId::number);
         ensure(number == state.mission_in_slot(), Refusal::UnknownMission)?;
-        let resource_of_step = number.and_then(|it| state.mission(it)?.current_contract()?.landing);
+        let resource_of_step = number.and_then(|number| state.mission(number)?.current_contract()?.landing);
         require(resource_of_step == Some(payload.resource().id()), Refusal::StaleScope, Bug::StableBeforeCanary)?;
     }
     Ok(measured)

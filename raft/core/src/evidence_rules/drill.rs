@@ -1,7 +1,7 @@
 //! The proof that a rollback works, which a higher mode needs. A drill gives this proof without harming any agent's
 //! track record.
 //!
-//! Any stop whose rollbacks have all succeeded is a proof. A *drill* is an operator's landing on [`DRILL_BRANCH`] that
+//! Any stop whose rollbacks have all succeeded is a proof. For a drill, an operator lands on [`DRILL_BRANCH`], and
 //! persons decide. From [`TEAM_LEVEL`] on, that landing does not count as a case, and its rollback counts neither as an
 //! error nor as refused work.
 
@@ -15,24 +15,24 @@ use crate::authority::Authority;
 pub const DRILL_BRANCH: &str = "refs/heads/redlatch-drill";
 
 impl Authority {
-    /// Whether a live intent is the landing of a drill. An operator must have proposed it, so an agent's landing on the
+    /// Whether an intent is the landing of a drill. An operator must have proposed it, so an agent's landing on the
     /// drill's branch is never a drill.
     pub fn is_drill(&self, digest: &IntentDigest) -> bool {
-        let (Some(live), Some(governance)) = (self.intents.get(digest), &self.governance) else {
+        let (Some(tracked), Some(governance)) = (self.intents.get(digest), &self.governance) else {
             return false;
         };
-        let intent = &live.intent;
+        let intent = &tracked.intent;
         let caller = governance.subjects.get(&intent.caller_subject_id);
         governance.feature_level >= TEAM_LEVEL
-            && intent.payload.land().is_some_and(|it| it.resource.reference.as_str() == DRILL_BRANCH)
-            && caller.is_some_and(|it| it.actor_kind == ActorKind::Operator)
+            && intent.payload.land().is_some_and(|land| land.resource.reference.as_str() == DRILL_BRANCH)
+            && caller.is_some_and(|caller| caller.actor_kind == ActorKind::Operator)
             && intent.required_authority_variant == AuthorityVariant::Human
             && intent.mission_id.is_none()
     }
 
     /// Whether a stop has undone all that it ordered, and persons have reset that stop.
     pub(super) fn has_proven_rollback(&self) -> bool {
-        self.evidence.drill.is_some_and(|it| !self.is_frozen_by(it))
+        self.evidence.drill.is_some_and(|it| !self.is_stopped_by_latch(it))
     }
 
     /// Whether the evidence rule refuses every higher mode until a rollback is proven.

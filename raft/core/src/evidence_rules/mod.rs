@@ -1,12 +1,12 @@
 //! The journal's rules about evidence for grants, modes and releases. [`crate::evidence`] exports their public items.
 //!
-//! - `bound` compares counts of cases and errors with a *spec*, the numbers that the evidence rule demands.
+//! - `bound` compares counts of cases and errors with the numbers that the evidence rule demands.
 //! - `build` has the rules by which runners build a release.
-//! - `decide` checks what clients send about evidence, and `evolve` applies it. `evolve` also voids a runner's count
-//!   (a *measurement*) when an action turns out to be an error that the count does not include.
+//! - `decide` checks what clients send about evidence, and `evolve` applies it. `evolve` also voids a measurement
+//!   when an action turns out to be an error that the measurement does not include.
 //! - `demand` finds the evidence that an action needs.
-//! - `metric` judges the value that a release gate has printed.
-//! - `ladder` says what a promotion to each tier needs, and which *setbacks* cost an agent a tier.
+//! - `metric` judges the value that a release test has printed.
+//! - `ladder` says what a promotion to each tier needs, and what costs an agent a tier.
 //! - `drill` says when a rollback is proven, and which landing is a drill.
 //! - `release` judges the results of a release candidate.
 
@@ -24,9 +24,9 @@ pub(crate) use bound::has_too_many_errors;
 pub use bound::{Shortfall, percent, shortfall, upper_bound_ppm};
 pub(crate) use build::{check_builder, check_built};
 pub(crate) use decide::{
-    check_attester, check_measurer, check_release_terms, check_sealer, command, is_undecided, with_rule,
+    check_measurer, check_release_reporter, check_release_terms, check_sealer, command, is_undecided, with_rule,
 };
-pub use demand::Missing;
+pub use demand::MissingEvidence;
 pub(crate) use demand::{check_intent, check_proposal};
 pub use drill::DRILL_BRANCH;
 pub(crate) use evolve::{demoted, follow, recorded};

@@ -234,7 +234,7 @@ pub(crate) fn persons_decide_calls_that_lost_leaves_may_have_had() {
 fn persons_decide_calls_after_a_recovery_that_may_have_lost_the_raise_of_the_level() {
     let mut world = World::at_level(TEAM_LEVEL - 1);
     recover(&mut world, |it| it.last_seen.size += 5).expect("the act must follow");
-    let grounds = Vec::from_iter(world.state.authority.grounds.keys().map(|it| it.0));
+    let grounds = Vec::from_iter(world.state.authority.stops.keys().map(|it| it.0));
     world.make_change(reset(&grounds));
     world.raise_level(TEAM_LEVEL);
     let (variant, warning) = judged(&world, refund());

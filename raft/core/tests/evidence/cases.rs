@@ -132,7 +132,7 @@ pub(crate) fn a_demotion_ends_the_cases_of_its_agent_only() {
         let other = world.measure("other").cohort.digest();
         demote(&mut world);
         assert_eq!(["agent", "other"].map(|it| numbers(&world, it)), [[0; 3], [1, 1, 0]]);
-        assert!(world.state.authority.evidence.measurings.keys().eq([&other]));
+        assert!(world.state.authority.evidence.measurement_requests.keys().eq([&other]));
     }
 }
 

@@ -59,25 +59,25 @@ fn has_refused_work(world: &World) -> bool {
 fn m1_n29_a_higher_mode_needs_a_rollback_that_is_done_and_reset() {
     let mut world = gated();
     let mut outbox = Outbox::new();
-    assert_eq!(missing(&mut world, to_policy), Missing::Rollback);
-    assert!(Missing::Rollback.to_string().contains("redlatch red drill"));
+    assert_eq!(missing(&mut world, to_policy), MissingEvidence::Rollback);
+    assert!(MissingEvidence::Rollback.to_string().contains("redlatch red drill"));
     world.make_change(world.amendment(|it| it.allowed_autonomy_modes.push(Mode::FullAutonomy)));
-    assert_eq!(missing(&mut world, |it| mode_at(Mode::FullAutonomy, it.now() + MINUTE)), Missing::Rollback);
+    assert_eq!(missing(&mut world, |it| mode_at(Mode::FullAutonomy, it.now() + MINUTE)), MissingEvidence::Rollback);
 
     let failed = land_on(&mut world, "governor", "refs/heads/other", 8);
     roll_back(&mut world, &mut outbox, failed, OutcomeKind::Failed);
     reset_all(&mut world);
-    assert_eq!(missing(&mut world, to_policy), Missing::Rollback);
+    assert_eq!(missing(&mut world, to_policy), MissingEvidence::Rollback);
 
     let drill = land_on(&mut world, "governor", DRILL_BRANCH, 9);
     roll_back(&mut world, &mut outbox, drill, OutcomeKind::Done);
-    assert_eq!(world.state.authority.evidence_for(&to_policy(&world), true), Err(Missing::Rollback));
+    assert_eq!(world.state.authority.evidence_for(&to_policy(&world), true), Err(MissingEvidence::Rollback));
     reset_all(&mut world);
     propose(&mut world, to_policy).unwrap();
     assert_replays(&world);
 
     recover(&mut world, |_| {}).unwrap();
-    assert_eq!(world.state.authority.evidence_for(&to_policy(&world), true), Err(Missing::Rollback));
+    assert_eq!(world.state.authority.evidence_for(&to_policy(&world), true), Err(MissingEvidence::Rollback));
 }
 
 #[test]
@@ -85,8 +85,8 @@ fn a_drill_changes_no_record_measurement_or_grant_and_refuses_no_work() {
     let mut world = gated();
     world.measure("reviewer");
     let facts = |world: &World| {
-        let standings = world.ledger().cases.standings(&world.state.authority);
-        (standings, world.state.authority.evidence.measurings.clone())
+        let standings = world.ledger().cases.track_records(&world.state.authority);
+        (standings, world.state.authority.evidence.measurement_requests.clone())
     };
     let before = facts(&world);
     let drill = freeze_on(&mut world, "governor", DRILL_BRANCH, 9);
@@ -112,7 +112,7 @@ fn the_rollback_of_an_agents_landing_on_the_scratch_branch_is_an_error() {
     let intent = land_on(&mut world, "agent", DRILL_BRANCH, 9);
     roll_back(&mut world, &mut Outbox::new(), intent, OutcomeKind::Done);
     assert_eq!(numbers(&world, "agent"), [4, 4, 1]);
-    assert!(has_refused_work(&world) && world.state.authority.evidence.measurings.is_empty());
+    assert!(has_refused_work(&world) && world.state.authority.evidence.measurement_requests.is_empty());
 }
 
 #[test]

@@ -57,8 +57,8 @@ fn the_report_on_the_highest_tier_lists_a_missing_rollback_once() {
     let world = with_required_rule();
     let mut grant = world.held_grant("agent").grant.clone();
     grant.max_tier = Tier::A4;
-    let (_, lacks) = world.ledger().cases.next_tier(&world.state.authority, &grant).unwrap();
-    assert_eq!(lacks.iter().filter(|it| **it == Missing::Rollback).count(), 1, "{lacks:?}");
+    let lacks = world.ledger().cases.next_tier(&world.state.authority, &grant).unwrap().missing;
+    assert_eq!(lacks.iter().filter(|it| **it == MissingEvidence::Rollback).count(), 1, "{lacks:?}");
 }
 
 #[test]
@@ -86,15 +86,15 @@ fn a_recovery_requires_the_rule_only_from_its_level_on() {
 
 #[test]
 fn m1_i11_full_autonomy_needs_a_completed_rollback_and_a_tested_release() {
-    assert_needs_rollback_and_release(with_required_rule(), &Missing::Rollback);
+    assert_needs_rollback_and_release(with_required_rule(), &MissingEvidence::Rollback);
 }
 
 #[test]
 fn at_level_10_only_the_required_rule_asks_for_a_rollback() {
-    assert_needs_rollback_and_release(with_required_rule_at(FOUNDED_RULE_LEVEL), &Missing::Drill);
+    assert_needs_rollback_and_release(with_required_rule_at(FOUNDED_RULE_LEVEL), &MissingEvidence::Drill);
 }
 
-fn assert_needs_rollback_and_release(mut world: World, no_rollback: &Missing) {
+fn assert_needs_rollback_and_release(mut world: World, no_rollback: &MissingEvidence) {
     let mut outbox = Outbox::new();
     drill(&mut world, &mut outbox, 8, OutcomeKind::Failed);
     reset_all(&mut world);
@@ -102,14 +102,14 @@ fn assert_needs_rollback_and_release(mut world: World, no_rollback: &Missing) {
     drill(&mut world, &mut outbox, 9, OutcomeKind::Done);
     assert_eq!(world.state.authority.evidence_for(&to_full(&world), true), Err(no_rollback.clone()));
     reset_all(&mut world);
-    assert_eq!(missing(&mut world, to_full), Missing::TestedRelease);
+    assert_eq!(missing(&mut world, to_full), MissingEvidence::TestedRelease);
 
     for commit in 1..=7 {
         world.land_judged(&world.case_proposal(commit), ReviewVerdict::Approve);
     }
     regrant(&mut world, |it| (it.mode, it.restorable_tier) = (Mode::FullAutonomy, None));
     world.open_release(&release_manifest());
-    assert_eq!(missing(&mut world, to_full), Missing::GateNotRun(id("install")));
+    assert_eq!(missing(&mut world, to_full), MissingEvidence::TestNotRun(id("install")));
     world.pass_release();
     for subject in ["agent", "reviewer"] {
         world.measure(subject);
@@ -130,16 +130,16 @@ fn full_autonomy_rests_on_no_abandoned_release_and_on_no_stopped_signer() {
     let abandoned = world.open_release(&release_manifest());
     world.pass_release();
     world.act(abandoned, MissionAct::GiveUp(Text::lossy("declined")));
-    assert_eq!(missing(&mut world, to_full), Missing::TestedRelease);
+    assert_eq!(missing(&mut world, to_full), MissingEvidence::TestedRelease);
 
     world.open_release(&release_manifest());
     world.pass_release();
     for channel in ReleaseChannel::ALL {
         world.promote_release(*channel);
     }
-    assert_eq!(missing(&mut world, to_full), Missing::Grant(Mode::FullAutonomy));
+    assert_eq!(missing(&mut world, to_full), MissingEvidence::Grant(Mode::FullAutonomy));
     let latch = world.latch(outbox.red(&world, &RedScope::Subject(id("runner"))));
     world.stop(latch);
     reset_all(&mut world);
-    assert_eq!(missing(&mut world, to_full), Missing::TestedRelease);
+    assert_eq!(missing(&mut world, to_full), MissingEvidence::TestedRelease);
 }

@@ -77,7 +77,7 @@ fn m1_l7_each_action_risk_and_resource_needs_cases_of_its_own() {
 pub(crate) fn a_grant_with_delegates_does_not_rise() {
     let (mut world, _) = measured();
     regrant(&mut world, |it| it.delegate_subject_ids.push(id("other")));
-    assert_eq!(missing(&mut world, to_a2), Missing::Delegates(id("agent")));
+    assert_eq!(missing(&mut world, to_a2), MissingEvidence::Delegates(id("agent")));
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn an_error_closes_the_canary_until_persons_renew_it_with_more_cases() {
     world.pass_seconds(600);
     assert_eq!(actions_left(&world), 0);
     world.measure("agent");
-    assert!(matches!(missing(&mut world, renewal), Missing::Cases(.., Shortfall::RecentErrors)));
+    assert!(matches!(missing(&mut world, renewal), MissingEvidence::Cases { shortfall: Shortfall::RecentErrors, .. }));
     world.land_cases([6]);
     world.measure("agent");
     world.make_change(renewal(&world));

@@ -10,8 +10,8 @@ fn setbacks(world: &World) -> Vec<(SubjectId, Setback)> {
     Vec::from_iter(world.ledger().cases.due_setbacks(&world.state.authority))
 }
 
-fn lacks(world: &World) -> Vec<Missing> {
-    world.ledger().cases.next_tier(&world.state.authority, &world.held_grant("agent").grant).unwrap().1
+fn lacks(world: &World) -> Vec<MissingEvidence> {
+    world.ledger().cases.next_tier(&world.state.authority, &world.held_grant("agent").grant).unwrap().missing
 }
 
 /// The agent has got this tier before the rule.
@@ -76,7 +76,7 @@ fn only_persons_grant_a1_without_cases() {
 fn a_violation_voids_the_cases_for_a2_and_demotes_no_agent_at_a1() {
     let mut world = working(LATEST_LEVEL, Tier::A1);
     leave_scope(&mut world, "worker").unwrap();
-    assert!(world.state.authority.evidence.measurings.is_empty());
+    assert!(world.state.authority.evidence.measurement_requests.is_empty());
     assert_eq!((world.measure("worker").counts[0].cases, demotions(&world)), (0, Vec::new()));
     assert_replays(&world);
 }
@@ -99,7 +99,7 @@ fn a_change_outside_the_scope_takes_a2_once() {
     assert_eq!(demotions(&world), [(id("worker"), 1)]);
     stop_subject(&mut world, "worker", &[NegativeVerb::Demote]);
     assert_eq!((world.held_grant("worker").grant.max_tier, demotions(&world)), (Tier::A1, Vec::new()));
-    assert_eq!(Vec::from_iter(world.ledger().cases.served_setbacks()), [(id("worker"), Setback::Scope)]);
+    assert_eq!(Vec::from_iter(world.ledger().cases.past_setbacks()), [(id("worker"), Setback::Scope)]);
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn a_violation_below_the_level_costs_nothing() {
     let mut world = working(TEAM_LEVEL - 1, Tier::A2);
     leave_scope(&mut world, "worker").unwrap();
     world.raise_level(TEAM_LEVEL);
-    assert_eq!(world.state.authority.evidence.measurings.len(), 1);
+    assert_eq!(world.state.authority.evidence.measurement_requests.len(), 1);
     assert_eq!((numbers(&world, "worker"), demotions(&world)), ([3, 3, 0], Vec::new()));
 }
 
@@ -207,8 +207,9 @@ fn a4_needs_releases_and_architecture_and_a5_the_proofs_of_full_autonomy() {
     let to_a4 = |it: &World| raise_landings(it, Tier::A4);
     assert!(world.state.authority.evidence_for(&to_a4(&world), true).is_ok(), "below the level");
     world.raise_level(LATEST_LEVEL);
-    let no_releases = Missing::Record(id("agent"), ActionClass::ReleasePromote);
-    let no_architecture = Missing::Cases(id("agent"), LAND.to_owned(), Shortfall::HighRisk(1));
+    let no_releases = MissingEvidence::Record { agent: id("agent"), action: ActionClass::ReleasePromote };
+    let no_architecture =
+        MissingEvidence::Cases { subject: id("agent"), part: LAND.to_owned(), shortfall: Shortfall::HighRisk(1) };
     assert_eq!(lacks(&world), [no_releases.clone(), no_architecture.clone()]);
     assert_eq!(missing(&mut world, to_a4), no_releases);
 
@@ -233,11 +234,11 @@ fn a4_needs_releases_and_architecture_and_a5_the_proofs_of_full_autonomy() {
     world.make_change(to_a4(&world));
 
     let to_a5 = |it: &World| raise_landings(it, Tier::A5);
-    assert_eq!(missing(&mut world, to_a5), Missing::Rollback);
+    assert_eq!(missing(&mut world, to_a5), MissingEvidence::Rollback);
     let next = world.ledger().cases.next_tier(&world.state.authority, &grant_for(&world, ActionClass::Land));
-    assert!(next.is_some_and(|(tier, lacks)| tier == Tier::A5 && lacks.contains(&Missing::Rollback)));
+    assert!(next.is_some_and(|next| next.tier == Tier::A5 && next.missing.contains(&MissingEvidence::Rollback)));
     prove_rollback(&mut world);
-    assert_eq!(missing(&mut world, to_a5), Missing::Measurement(id("reviewer")));
+    assert_eq!(missing(&mut world, to_a5), MissingEvidence::Measurement(id("reviewer")));
     world.measure("reviewer");
     propose(&mut world, to_a5).unwrap();
     assert_replays(&world);

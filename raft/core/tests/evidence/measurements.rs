@@ -73,7 +73,10 @@ pub(crate) fn two_listed_runners_of_two_other_persons_measure() {
         assert_eq!(world.report_measurement("runner2", &answer), Err(Refusal::SelfAuthorization));
     }
     identity(&mut world, "runner2").person = None;
-    assert_eq!(jobs(&world, "runner2"), [EvidenceJob::Measure(answer.cohort.digest(), answer.request_id)]);
+    assert_eq!(
+        jobs(&world, "runner2"),
+        [EvidenceJob::Measure { cohort: answer.cohort.digest(), request: answer.request_id }]
+    );
     world.report_measurement("runner2", &answer).unwrap();
     assert_eq!(world.report_measurement("runner2", &answer), Err(Refusal::AlreadySpent));
 }

@@ -16,7 +16,7 @@ fn before_full_autonomy() -> World {
     let mut world = World::with_rule(|_| {});
     prove_rollback(&mut world);
     world.make_change(world.amendment(|it| it.allowed_autonomy_modes.push(Mode::FullAutonomy)));
-    assert_eq!(missing(&mut world, to_full), Missing::Grant(Mode::FullAutonomy));
+    assert_eq!(missing(&mut world, to_full), MissingEvidence::Grant(Mode::FullAutonomy));
     for commit in 1..=3 {
         world.land_judged(&world.case_proposal(commit), ReviewVerdict::Approve);
     }
@@ -50,12 +50,12 @@ fn the_mode_in_force_lacks_evidence_like_a_higher_mode() {
     let mut world = World::with_rule(|_| {});
     prove_rollback(&mut world);
     assert_eq!(world.governance().epoch.active_mode, Mode::PolicyAutonomous);
-    let lack = |world: &World, mode| world.state.authority.lack_of_mode(mode);
+    let lack = |world: &World, mode| world.state.authority.missing_for_mode(mode);
     world.land_cases(1..=3);
-    assert!(matches!(lack(&world, Mode::PolicyAutonomous), Some(Missing::Measurement(_))));
+    assert!(matches!(lack(&world, Mode::PolicyAutonomous), Some(MissingEvidence::Measurement(_))));
     world.measure("agent");
     assert_eq!(lack(&world, Mode::PolicyAutonomous), None);
-    assert_eq!(lack(&world, Mode::FullAutonomy), Some(Missing::Grant(Mode::FullAutonomy)));
+    assert_eq!(lack(&world, Mode::FullAutonomy), Some(MissingEvidence::Grant(Mode::FullAutonomy)));
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn a_mode_needs_the_cases_of_every_agent_that_would_act_alone() {
     world.land_cases(1..=3);
     world.measure("agent");
     assert_eq!(world.state.authority.cohorts_for(&to_policy(&world), true).len(), 2);
-    assert_eq!(missing(&mut world, to_policy), Missing::Measurement(id("other")));
+    assert_eq!(missing(&mut world, to_policy), MissingEvidence::Measurement(id("other")));
     world.make_change(world.demotion("other", Tier::A2));
     propose(&mut world, to_policy).unwrap();
 }
@@ -101,9 +101,9 @@ fn a_rule_can_require_a_tested_release_for_a_higher_mode() {
     world.make_change(mode_at(Mode::HumanGated, 0));
     world.land_cases(1..=3);
     world.measure("agent");
-    assert_eq!(missing(&mut world, to_policy), Missing::Terms(id("app")));
+    assert_eq!(missing(&mut world, to_policy), MissingEvidence::Terms(id("app")));
     world.open_release(&release_manifest());
-    assert_eq!(missing(&mut world, to_policy), Missing::GateNotRun(id("install")));
+    assert_eq!(missing(&mut world, to_policy), MissingEvidence::TestNotRun(id("install")));
     world.pass_release();
     let intent = propose(&mut world, to_policy).unwrap();
     assert_says(&world, intent, &release_manifest().digest().to_string());
@@ -112,7 +112,7 @@ fn a_rule_can_require_a_tested_release_for_a_higher_mode() {
 #[test]
 pub(crate) fn full_autonomy_and_its_releases_need_a_calibrated_reviewer() {
     let mut world = before_full_autonomy();
-    assert_eq!(missing(&mut world, to_full), Missing::Measurement(id("reviewer")));
+    assert_eq!(missing(&mut world, to_full), MissingEvidence::Measurement(id("reviewer")));
     world.measure("reviewer");
     let rise = world.commit_change(to_full(&world));
     world.pass_seconds(60);

@@ -43,7 +43,7 @@ fn a_release_passes_gates_review_canary_and_stable_with_and_without_a_rule() {
         for manifest in [release_manifest(), changed_manifest()] {
             let mission = world.open_release(&manifest);
             for gate in RELEASE_GATES {
-                assert_eq!(jobs(&world, "runner"), [EvidenceJob::Gate(mission, id(gate))]);
+                assert_eq!(jobs(&world, "runner"), [EvidenceJob::Test { mission, name: id(gate) }]);
                 assert_eq!(["runner2", "reviewer"].map(|it| jobs(&world, it)), [[], []]);
                 assert_eq!(world.freeze_release(Canary), Err(Refusal::NotProven));
                 world.attest("runner", &world.release_gate(gate, |_| {})).unwrap();

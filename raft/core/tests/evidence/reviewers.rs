@@ -59,7 +59,7 @@ fn a_reviewer_errs_only_by_approving_and_zero_approvals_never_pass() {
     world.measure("reviewer");
     decline(&mut world, 4, Approve);
     assert_eq!(numbers(&world, "reviewer"), [4, 1, 1]);
-    assert!(world.state.authority.evidence.measurings.is_empty());
+    assert!(world.state.authority.evidence.measurement_requests.is_empty());
 }
 
 #[test]
@@ -138,5 +138,5 @@ pub(crate) fn a_verdict_that_stays_sealed_counts_only_against_its_reviewer() {
     assert_eq!(world.measure("reviewer").counts[0].cases, 0);
     world.mark_wrong(intent);
     assert_eq!(numbers(&world, "reviewer"), [1, 1, 1]);
-    assert!(world.state.authority.evidence.measurings.is_empty());
+    assert!(world.state.authority.evidence.measurement_requests.is_empty());
 }

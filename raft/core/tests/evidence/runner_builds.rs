@@ -76,7 +76,7 @@ fn m1_i10_a_mission_has_only_the_bytes_that_both_runners_have_built() {
     other.artifacts[0].digest = digest("other bytes");
     assert_no_mission(&mut world, &manifest);
     assert_eq!(jobs(&world, "runner"), []);
-    assert_eq!(jobs(&world, "runner2"), [EvidenceJob::Build(manifest.order().digest(), 1)]);
+    assert_eq!(jobs(&world, "runner2"), [EvidenceJob::Build { order: manifest.order().digest(), builders: 1 }]);
     assert_eq!(world.attest("runner", &build(&manifest)), Err(Refusal::AlreadySpent));
     assert_eq!(world.attest("other", &build(&manifest)), Err(Refusal::Unauthorized));
     assert_eq!(world.attest("runner2", &build(&other)), Err(Refusal::CandidateMismatch));
@@ -160,7 +160,7 @@ fn a_stop_of_a_builder_voids_its_build_before_and_after_the_mission_opens() {
     pass(&mut world);
     stop_subject(&mut world, "runner2", &[]);
     reset_all(&mut world);
-    assert_eq!(world.open_candidate().check_passed(), Err(Missing::Build));
+    assert_eq!(world.open_candidate().check_passed(), Err(MissingEvidence::Build));
     assert_eq!(world.freeze_release(ReleaseChannel::Canary), Err(Refusal::NotProven));
 }
 

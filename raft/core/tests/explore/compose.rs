@@ -65,9 +65,13 @@ impl Composer {
         let goal = |w: &usize| &past.goals[*w];
         let unsigned = |command: Command| Some((Arc::new(command), None));
         match step {
-            Move::Prepare(w, c) => unsigned(Command::Prepare(goal(w).intent?, goal(c).capability?)),
+            Move::Prepare(w, c) => {
+                unsigned(Command::Prepare { intent: goal(w).intent?, capability: goal(c).capability? })
+            }
             Move::Commit(w) => unsigned(Command::Commit(goal(w).transaction?)),
-            Move::Abort(w, reason) => unsigned(Command::Abort(goal(w).transaction?, reason.clone())),
+            Move::Abort(w, reason) => {
+                unsigned(Command::Abort { transaction: goal(w).transaction?, reason: reason.clone() })
+            }
             Move::Activate(w) => unsigned(Command::Activate(goal(w).transaction?)),
             Move::ClaimSafety(r, a) => unsigned(Command::ClaimSafety(past.reds[*r].transaction(*a)?)),
             Move::FinishSafety(r, a) => unsigned(Command::FinishSafety(past.reds[*r].transaction(*a)?)),
@@ -118,7 +122,7 @@ impl Composer {
                 let resource = state.resources.get(&self.resource(*w).id());
                 let head_and_version = resource.map(|r| (r.head.clone(), r.store_version));
                 let grants: Vec<GrantId> = state.governance.as_ref()?.grants.keys().copied().collect();
-                let grounds: Vec<GroundNumber> = state.grounds.keys().copied().collect();
+                let grounds: Vec<GroundNumber> = state.stops.keys().copied().collect();
                 digest_of(&(now, epoch, head_and_version, grants, grounds))
             }
             Move::Challenge(w) | Move::Withdraw(w) => digest_of(&(past.goals[*w].intent?, now)),
@@ -260,7 +264,7 @@ impl Composer {
                 ("governor", GOVERNOR, world.change(payload))
             }
             Goal::Reset(names) => {
-                let live = state.grounds.keys().copied();
+                let live = state.stops.keys().copied();
                 let grounds: Vec<GroundNumber> = match names {
                     GroundSelection::All => live.collect(),
                     GroundSelection::First => live.take(1).collect(),
@@ -401,7 +405,7 @@ impl Composer {
 /// The claim of an effect whose outcome is not reported yet.
 fn open_claim(state: &Authority, id: &TransactionId) -> Option<Digest> {
     match &state.transactions.get(id)?.stage {
-        TransactionStage::Committed(_, EffectStage::Claimed(claim, _)) => Some(*claim),
+        TransactionStage::Committed { effect: EffectStage::Claimed { claim_digest: claim, .. }, .. } => Some(*claim),
         _ => None,
     }
 }

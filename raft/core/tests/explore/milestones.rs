@@ -78,10 +78,9 @@ impl Milestones {
     fn add_event(&mut self, event: &Event, before: &Authority, after: &Authority) {
         match event {
             Event::EffectReported(id, ..) => {
-                let done = after
-                    .transactions
-                    .get(id)
-                    .is_some_and(|t| matches!(t.stage, TransactionStage::Committed(_, EffectStage::Done(_))));
+                let done = after.transactions.get(id).is_some_and(|t| {
+                    matches!(t.stage, TransactionStage::Committed { effect: EffectStage::Done(_), .. })
+                });
                 self.add(Milestone::Landed, done);
             }
             Event::EffectClaimed(..) => {

@@ -75,14 +75,14 @@ fn next_act_about_red(state: &Authority) -> Option<Act> {
     if latches.any(|it| it.state == LatchState::Pending) {
         return Some(Act::Stop);
     }
-    (!state.grounds.is_empty()).then_some(Act::Reset)
+    (!state.stops.is_empty()).then_some(Act::Reset)
 }
 
 /// The effect that the gate has claimed and not reported yet.
 fn open_effect(state: &Authority) -> Option<(TransactionId, MarkerNumber)> {
     let mut transactions = state.transactions.iter();
     transactions.find_map(|(id, it)| match &it.stage {
-        TransactionStage::Committed(marker, EffectStage::Claimed(..)) => Some((*id, marker.marker)),
+        TransactionStage::Committed { marker, effect: EffectStage::Claimed { .. } } => Some((*id, marker.marker)),
         _ => None,
     })
 }
@@ -258,7 +258,7 @@ fn shape(state: &Authority) -> Shape {
     let mut missions = state.missions.clone();
     let has_open_effect = open_effect(state).is_some();
     for mission in missions.iter_mut().flat_map(|it| it.live.values_mut()) {
-        mission.head = 0;
+        mission.event_number = 0;
         mission.used.clear();
         mission.ended_branches = Digest::ZERO;
         for position in &mut mission.path {

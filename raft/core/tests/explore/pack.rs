@@ -8,7 +8,9 @@ use std::collections::HashSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, Mutex};
 
-use redlatch_journal::authority::{Authority, Clock, Governance, Issued, Latch, TrackedIntent, Transaction};
+use redlatch_journal::authority::{
+    Authority, Governance, IssuedNumbers, Latch, StateClock, TrackedIntent, Transaction,
+};
 use redlatch_types::{IntentDigest, LatchNumber, TransactionId};
 
 use super::past::Past;
@@ -53,8 +55,8 @@ pub(super) struct Packed {
     transactions: Box<[Arc<(TransactionId, Transaction)>]>,
     latches: Box<[Arc<(LatchNumber, Latch)>]>,
     rest: Arc<Authority>,
-    clock: Clock,
-    issued: Issued,
+    clock: StateClock,
+    issued: IssuedNumbers,
     past: Arc<Past>,
 }
 

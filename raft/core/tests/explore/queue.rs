@@ -125,7 +125,7 @@ impl Past {
     fn check_state(&self, state: &Authority) {
         for entry in state.queue.iter().filter(|it| !self.claimed.contains(&it.id)) {
             let scope = RedScope::Subject(entry.agent.clone());
-            assert!(state.grounds.values().all(|it| !it.scopes.contains(&scope)), "a request outlives a RED");
+            assert!(state.stops.values().all(|it| !it.scopes.contains(&scope)), "a request outlives a RED");
         }
         for agent in ["agent", "worker", UNGRANTED].map(id) {
             let is_queued = state.queue.iter().any(|it| it.agent == agent);
@@ -197,7 +197,7 @@ fn shape(world: &World, past: &Past) -> impl Hash + Eq + use<> {
         (it.id, it.built.clone(), intents, world.phase(it.id))
     });
     let jobs = state.checks.iter().map(|(id, it)| (*id, it.result.as_ref().map(|it| it.has_passed)));
-    let red = (Vec::from_iter(state.grounds.values().map(|it| it.scopes.clone())), state.pending_latches().count());
+    let red = (Vec::from_iter(state.stops.values().map(|it| it.scopes.clone())), state.pending_latches().count());
     (Vec::from_iter(entries), Vec::from_iter(jobs), red, state.declined.repositories.len(), past.clone())
 }
 

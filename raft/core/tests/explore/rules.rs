@@ -1,7 +1,7 @@
 //! The rules that every step must keep. They are written independently of `decide`, which they
 //! test.
 
-use redlatch_journal::Outcome;
+use redlatch_journal::CommandOutcome;
 use redlatch_journal::authority::{
     Authority, EffectStage, IntentStage, LatchState, TrackedIntent, Transaction, TransactionStage,
 };
@@ -180,7 +180,7 @@ impl AcceptedStep<'_> {
 }
 
 /// Checks a command that was refused, or accepted without events.
-pub(super) fn refused(state: &Authority, past: &Past, step: &Move, outcome: &Outcome) -> Broken {
+pub(super) fn refused(state: &Authority, past: &Past, step: &Move, outcome: &CommandOutcome) -> Broken {
     let mut broken = Broken::default();
     if let Ok(accepted) = &outcome.reply {
         broken.unless(is_first_outcome(state, past, accepted), Rule::Refused);
@@ -195,7 +195,7 @@ pub(super) fn refused(state: &Authority, past: &Past, step: &Move, outcome: &Out
 /// Whether the answer to a repeat equals the first outcome.
 fn is_first_outcome(state: &Authority, past: &Past, accepted: &Accepted) -> bool {
     let effect = |id: &TransactionId| match &state.transactions.get(id)?.stage {
-        TransactionStage::Committed(_, effect) => Some(effect.clone()),
+        TransactionStage::Committed { effect, .. } => Some(effect.clone()),
         TransactionStage::Prepared => None,
     };
     match accepted {
@@ -240,7 +240,7 @@ impl Stopped {
         let latched = pending.any(|l| stops(&l.receipt.mandate.scopes));
         let frozen = match &intent.payload {
             ActionPayload::ResetFrozen(reset) => !names_all_grounds(state, reset),
-            _ => state.grounds.values().any(|g| stops(&g.scopes)),
+            _ => state.stops.values().any(|g| stops(&g.scopes)),
         };
         Stopped { latched, frozen }
     }
@@ -252,12 +252,12 @@ pub(super) fn names_all_grounds(state: &Authority, reset: &ResetPayload) -> bool
     let overlap = |a: &RedScope, b: &RedScope| a == b || *a == RedScope::Everything || *b == RedScope::Everything;
     let mut reset_scopes = Vec::new();
     for number in &reset.grounds {
-        let Some(ground) = state.grounds.get(number) else {
+        let Some(ground) = state.stops.get(number) else {
             return false;
         };
         reset_scopes.extend(&ground.scopes);
     }
-    let mut remaining = state.grounds.values().filter(|g| !reset.grounds.contains(&g.number));
+    let mut remaining = state.stops.values().filter(|g| !reset.grounds.contains(&g.number));
     let overlapped = remaining.any(|g| {
         let mut scopes = g.scopes.iter();
         scopes.any(|remaining| reset_scopes.iter().any(|n| overlap(remaining, n)))

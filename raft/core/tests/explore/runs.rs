@@ -83,7 +83,7 @@ impl Past {
             Event::Frozen(_, _, intent, _) => self.check_landing(before, intent),
             Event::Committed(marker) => self.check_landing(before, &before.intents[&marker.intent_digest].intent),
             Event::EffectClaimed(id, ..) if intent_of(before, id).mission_id.is_some() => {
-                assert!(before.grounds.is_empty(), "work under a RED");
+                assert!(before.stops.is_empty(), "work under a RED");
                 assert!(!self.has_landed && self.is_approved(), "a landing outlives its run");
                 self.has_landed = true;
             }
@@ -116,7 +116,7 @@ impl Past {
         let order = ["run_dispatched", "run_started", "run_delivered", "run_checked", "run_approved"];
         assert!(order.starts_with(&self.steps), "a step out of order");
         assert!(self.ids.last() == Some(run), "an old run reports");
-        assert!(before.grounds.is_empty(), "work under a RED");
+        assert!(before.stops.is_empty(), "work under a RED");
     }
 
     fn check_landing(&self, before: &Authority, intent: &Intent) {
@@ -156,9 +156,9 @@ fn landings(state: &Authority) -> impl Iterator<Item = (TransactionId, u8, &'sta
     state.transactions.iter().filter_map(|(id, it)| {
         let step = match it.stage {
             TransactionStage::Prepared => "commit",
-            TransactionStage::Committed(_, EffectStage::Unclaimed) => "claim",
-            TransactionStage::Committed(_, EffectStage::Claimed(..)) => "report",
-            TransactionStage::Committed(..) => return None,
+            TransactionStage::Committed { effect: EffectStage::Unclaimed, .. } => "claim",
+            TransactionStage::Committed { effect: EffectStage::Claimed { .. }, .. } => "report",
+            TransactionStage::Committed { .. } => return None,
         };
         Some((*id, intent_of(state, id).payload.land()?.new.0[0], step))
     })
@@ -194,7 +194,7 @@ fn acts(story: Story, state: &Authority, past: &Past) -> Vec<Act> {
     }
     acts.extend([Act::TakeOver, Act::Fail(RunEnd::RateLimited)]);
     acts.extend((state.issued.latch == LatchNumber(0)).then_some(Act::Red));
-    acts.extend((!state.grounds.is_empty()).then_some(Act::Reset));
+    acts.extend((!state.stops.is_empty()).then_some(Act::Reset));
     if mission.current_step() != Some(0) {
         acts.extend(mission.work.uncleaned.keys().copied().map(Act::Clean));
         acts.push(Act::Complete);
@@ -248,8 +248,8 @@ fn next_step(world: &World, id: TransactionId) -> Option<RawCommand> {
     let commit = intent_of(state, &id).payload.land()?.new.0[0];
     Some(match &state.transactions[&id].stage {
         TransactionStage::Prepared => RawCommand::Commit(id),
-        TransactionStage::Committed(it, EffectStage::Unclaimed) => world.claim(id, it.marker),
-        TransactionStage::Committed(it, _) => world.outcome(id, it.marker, OutcomeKind::Done, commit),
+        TransactionStage::Committed { marker, effect: EffectStage::Unclaimed } => world.claim(id, marker.marker),
+        TransactionStage::Committed { marker, .. } => world.outcome(id, marker.marker, OutcomeKind::Done, commit),
     })
 }
 
@@ -332,8 +332,8 @@ fn shape(state: &Authority, past: &Past) -> impl Hash + Eq + use<> {
     let epoch = state.governance.as_ref().unwrap().epoch.autonomy_epoch;
     let landings =
         landings(state).map(|(id, commit, step)| (commit, step, intent_of(state, &id).autonomy_epoch == epoch));
-    let receipts = state.block_receipts.values().map(|it| (it.head.clone(), it.receipt.scope.boundary_version));
-    let red = (state.issued.latch, state.grounds.len());
+    let receipts = state.block_receipts.values().map(|it| (it.tip.clone(), it.receipt.scope.boundary_version));
+    let red = (state.issued.latch, state.stops.len());
     let past = (past.ids.len(), past.steps.len(), past.uncleaned, past.has_landed);
     (mission, BTreeSet::from_iter(landings), Vec::from_iter(receipts), boundary(state), red, past)
 }

@@ -6,8 +6,8 @@
 //! this. A new field of `Authority` does not compile until it is added here.
 
 use redlatch_journal::authority::{
-    Authority, EffectStage, Governance, IntentStage, Latch, LatchState, Resource, Rollback, TrackedIntent, Transaction,
-    TransactionStage,
+    Authority, EffectStage, Governance, IntentStage, Latch, LatchState, OrderedRollback, TrackedIntent,
+    TrackedResource, Transaction, TransactionStage,
 };
 use redlatch_types::event::{Ground, GroundCause};
 use redlatch_types::limits::{PROOF_TEST_AGE_MS_MAX, SAFETY_ATTEMPT_TTL_MS};
@@ -39,7 +39,7 @@ impl Shape {
             intents,
             transactions,
             latches,
-            grounds,
+            stops,
             outbox,
             resources,
             // A repeat gets an answer without events, whether the first outcome is remembered or
@@ -128,7 +128,7 @@ impl Shape {
             }
         }
         form.tag(b'G');
-        for ground in grounds.values() {
+        for ground in stops.values() {
             form.ground(ground);
         }
         form.number(outbox.number.0);
@@ -251,7 +251,7 @@ impl ShapeBuilder<'_> {
                 self.expiry(stored.transaction.expires_at.min(stored.verdict_expires_at));
                 true
             }
-            TransactionStage::Committed(marker, effect) => match effect {
+            TransactionStage::Committed { marker, effect } => match effect {
                 EffectStage::Unclaimed => {
                     self.tag(b'c');
                     self.expiry(marker.effect_deadline);
@@ -260,7 +260,7 @@ impl ShapeBuilder<'_> {
                     }
                     true
                 }
-                EffectStage::Claimed(..) => {
+                EffectStage::Claimed { .. } => {
                     self.tag(b'e');
                     false
                 }
@@ -291,12 +291,12 @@ impl ShapeBuilder<'_> {
     fn payload(&mut self, state: &Authority, governance: &Governance, payload: &ActionPayload) {
         match payload {
             ActionPayload::ResetFrozen(reset) => {
-                for (rank, number) in state.grounds.keys().enumerate() {
+                for (rank, number) in state.stops.keys().enumerate() {
                     if reset.grounds.contains(number) {
                         self.number(rank as u64);
                     }
                 }
-                let dead = |n: &&redlatch_types::GroundNumber| !state.grounds.contains_key(n);
+                let dead = |n: &&redlatch_types::GroundNumber| !state.stops.contains_key(n);
                 self.number(reset.grounds.iter().filter(dead).count() as u64);
             }
             ActionPayload::GrantChange(change) => {
@@ -309,8 +309,8 @@ impl ShapeBuilder<'_> {
         }
     }
 
-    fn resource(&mut self, state: &Authority, stored: &Resource) {
-        let Resource {
+    fn resource(&mut self, state: &Authority, stored: &TrackedResource) {
+        let TrackedResource {
             resource,
             head,
             // Each live intent above compares it.
@@ -366,8 +366,8 @@ impl ShapeBuilder<'_> {
         }
     }
 
-    fn rollback(&mut self, rollback: &Rollback) {
-        let Rollback { order, answer } = rollback;
+    fn rollback(&mut self, rollback: &OrderedRollback) {
+        let OrderedRollback { order, answer } = rollback;
         self.tag(b'o');
         let goal = self.past.goal_of(&order.compensates);
         self.number(goal.map_or(0, |w| w as u64 + 1));

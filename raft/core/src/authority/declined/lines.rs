@@ -1,8 +1,7 @@
-//! Decides whether a landing repeats refused work, from the changed lines alone. Each line and each path is known only
-//! by its *fingerprint*, a short hash.
+//! Decides whether a landing repeats refused work, from short hashes of the changed lines and paths alone.
 //!
-//! Each refused file is compared with each file of the landing. A file's *weight* is the sum of the weights of its
-//! changed lines. The landing repeats a refused file if one of its files shares enough of that weight.
+//! Each refused file is compared with each file of the landing. The landing repeats a refused file if one of its files
+//! shares enough of that file's changed lines, counted by weight.
 //!
 //! An added line weighs twice as much as a removed line. Every edit of a line removes the same old line, so with equal
 //! weights any other edit of that line would share half of the weight, and count as a repeat.
@@ -21,37 +20,44 @@ const OTHER_PATH_LINES_MIN: usize = 3;
 const ADDED_WEIGHT: usize = 2;
 const REMOVED_WEIGHT: usize = 1;
 
-/// A fingerprint, and its weight.
-type Line = (u32, usize);
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct WeightedLine {
+    hash: u32,
+    weight: usize,
+}
 
-fn lines_of(file: &FileLines) -> BTreeSet<Line> {
-    let added = file.added.iter().map(|it| (*it, ADDED_WEIGHT));
-    added.chain(file.removed.iter().map(|it| (*it, REMOVED_WEIGHT))).collect()
+fn lines_of(file: &FileLines) -> BTreeSet<WeightedLine> {
+    let added = file.added.iter().map(|&hash| WeightedLine { hash, weight: ADDED_WEIGHT });
+    added.chain(file.removed.iter().map(|&hash| WeightedLine { hash, weight: REMOVED_WEIGHT })).collect()
 }
 
 /// The changed lines of a landing.
 pub(super) struct LineIndex {
-    /// The fingerprint of each file's path, and its number of changed lines.
-    files: Vec<(u32, usize)>,
+    files: Vec<IndexedFile>,
     /// For each line, the positions in `files` of the files that change it.
-    places: BTreeMap<Line, Vec<usize>>,
+    files_by_line: BTreeMap<WeightedLine, Vec<usize>>,
+}
+
+struct IndexedFile {
+    path_hash: u32,
+    changed_lines: usize,
 }
 
 /// What one file of the landing shares with a refused file.
 #[derive(Default)]
-struct Shared {
+struct LineOverlap {
     lines: usize,
     weight: usize,
 }
 
 impl LineIndex {
     pub(super) fn of(landing: &ChangedLines) -> LineIndex {
-        let mut index = LineIndex { files: Vec::new(), places: BTreeMap::new() };
+        let mut index = LineIndex { files: Vec::new(), files_by_line: BTreeMap::new() };
         for (position, file) in landing.files.iter().enumerate() {
             let lines = lines_of(file);
-            index.files.push((file.path, lines.len()));
+            index.files.push(IndexedFile { path_hash: file.path, changed_lines: lines.len() });
             for line in lines {
-                index.places.entry(line).or_default().push(position);
+                index.files_by_line.entry(line).or_default().push(position);
             }
         }
         index
@@ -59,30 +65,30 @@ impl LineIndex {
 
     /// Whether the landing repeats the change of any refused file. The `common_files` match only under their own path.
     pub(super) fn repeats(&self, refused: &ChangedLines, common_files: &BTreeSet<u32>) -> bool {
-        refused.files.iter().any(|it| self.repeats_file(it, common_files))
+        refused.files.iter().any(|file| self.repeats_file(file, common_files))
     }
 
     /// Whether the refused change is as small as one that many files make, and the landing has all of it.
-    pub(super) fn has_tiny(&self, refused: &FileLines) -> bool {
+    pub(super) fn contains_tiny_change(&self, refused: &FileLines) -> bool {
         let lines = lines_of(refused);
-        lines.len() < OTHER_PATH_LINES_MIN && lines.iter().all(|it| self.places.contains_key(it))
+        lines.len() < OTHER_PATH_LINES_MIN && lines.iter().all(|line| self.files_by_line.contains_key(line))
     }
 
     fn repeats_file(&self, refused: &FileLines, common_files: &BTreeSet<u32>) -> bool {
         let lines = lines_of(refused);
-        let weight: usize = lines.iter().map(|(_, weight)| weight).sum();
-        let mut shared: BTreeMap<usize, Shared> = BTreeMap::new();
-        for line @ (_, weight) in &lines {
-            for position in self.places.get(line).into_iter().flatten() {
-                let with_file = shared.entry(*position).or_default();
-                with_file.lines += 1;
-                with_file.weight += weight;
+        let weight: usize = lines.iter().map(|line| line.weight).sum();
+        let mut overlaps: BTreeMap<usize, LineOverlap> = BTreeMap::new();
+        for line in &lines {
+            for position in self.files_by_line.get(line).into_iter().flatten() {
+                let overlap = overlaps.entry(*position).or_default();
+                overlap.lines += 1;
+                overlap.weight += line.weight;
             }
         }
-        shared.into_iter().any(|(position, shared)| {
-            let (path, changed_lines) = self.files[position];
+        overlaps.into_iter().any(|(position, shared)| {
+            let IndexedFile { path_hash, changed_lines } = self.files[position];
             let percent = 100 * shared.weight / weight;
-            if path == refused.path {
+            if path_hash == refused.path {
                 return percent >= SAME_PATH_PERCENT;
             }
             !common_files.contains(&refused.path)

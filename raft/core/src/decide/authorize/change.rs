@@ -1,7 +1,7 @@
 //! Checks the verifiers' confirmations that some decisions of persons need. `by_humans` calls this file.
 //!
-//! In the landing queue, persons can approve a change in a *review*: an intent that only collects approvals. Those
-//! approvals decide a later intent only if verifiers sign a *confirmation* that this intent lands the same change.
+//! In the landing queue, persons can approve a change in a review intent. Those approvals decide a later intent only if
+//! verifiers confirm that this intent lands the same change.
 //! Where paths have owners, verifiers also confirm that a landing names all its owners.
 
 use std::collections::BTreeSet;
@@ -14,7 +14,7 @@ use crate::authority::Governance;
 use crate::guard::{check_scope, ensure, require};
 use crate::planted::Bug;
 
-/// Refuses to decide a review itself. A landing that uses a review's approvals, or whose repository has owned paths,
+/// Refuses to decide a review intent itself. A landing that uses its approvals, or whose repository has owned paths,
 /// needs confirmations from as many verifiers and failure domains as a decision of the quorum. Any other intent must
 /// come without confirmations.
 pub(super) fn check(governance: &Governance, intent: &Intent, submitted: &HumanAuthorization) -> Result<(), Refusal> {

@@ -1,11 +1,9 @@
-//! HUMAN: persons decide, each by approving one challenge.
+//! HUMAN: persons decide, each by signing one challenge with a passkey. This file issues challenges, checks approvals
+//! and declines, and counts the approvals.
 //!
-//! A *challenge* is a record that the journal issues for one person to sign with a passkey. It binds the intent, the
-//! exact bytes that the person reads, the person and the organism. The person's *answer* is an approval or a decline,
-//! and the passkey's signature is its *assertion*. This file issues challenges, checks answers and counts approvals.
-//!
-//! A challenge's nonce is reserved while the challenge is open. The decision uses the nonce up. The nonce is free again
-//! when the challenge expires or the intent ends.
+//! A challenge binds the intent, the exact bytes that the person reads, the person and the organism. Its nonce is
+//! reserved while the challenge is open. The decision uses the nonce up. The nonce is free again when the challenge
+//! expires or the intent ends.
 
 use std::collections::BTreeSet;
 
@@ -39,30 +37,29 @@ pub(in crate::decide) fn open_challenge(state: &Authority, command: &ClientComma
     };
     let governance = governance(state)?;
     let request = &command.payload;
-    let live = state.intents.get(&request.intent_digest).ok_or(Refusal::UnknownIntent)?;
+    let tracked = state.intents.get(&request.intent_digest).ok_or(Refusal::UnknownIntent)?;
     // An answer is too late if the intent is decided, if it takes its approvals from an earlier review, or if it is
-    // itself a review whose approvals a committed landing uses.
-    if live.stage != IntentStage::Frozen
-        || live.intent.approved_review().is_some()
+    // itself a review intent whose approvals a committed landing uses.
+    if tracked.stage != IntentStage::Frozen
+        || tracked.intent.approved_review().is_some()
         || state.is_in_use(request.intent_digest)
     {
         return Err(Refusal::AlreadySpent);
     }
-    if live.intent.required_authority_variant != redlatch_types::records::AuthorityVariant::Human {
+    if tracked.intent.required_authority_variant != redlatch_types::records::AuthorityVariant::Human {
         return Err(Refusal::WrongVariant);
     }
     let approver = &request.approver_subject_id;
-    check_approver(governance, &live.intent, approver)?;
-    usable_keys(governance, &live.intent, approver).next().ok_or(Refusal::ApproverExcluded)?;
+    check_approver(governance, &tracked.intent, approver)?;
+    usable_keys(governance, &tracked.intent, approver).next().ok_or(Refusal::ApproverExcluded)?;
     let asks_for_itself = subject.person() == approver;
     require(asks_for_itself, Refusal::Unauthorized, Bug::AnybodyAsks)?;
-    let open_challenges = state
-        .challenges
-        .values()
-        .filter(|it| it.binding.intent_digest == request.intent_digest && it.approver_subject_id == *approver);
+    let open_challenges = state.challenges.values().filter(|challenge| {
+        challenge.binding.intent_digest == request.intent_digest && challenge.approver_subject_id == *approver
+    });
     let has_room = open_challenges.clone().count() < CHALLENGES_PER_INTENT_MAX;
     let latest = open_challenges.max_by_key(|it| it.expires_at);
-    let challenge = match latest.filter(|it| state.records_approvals() && is_fresh(state, it)) {
+    let challenge = match latest.filter(|challenge| state.records_approvals() && leaves_enough_time(state, challenge)) {
         Some(latest) => {
             let requests = recent_requests(state, &subject.subject_id, latest.id());
             if requests >= CHALLENGES_PER_INTENT_MAX {
@@ -70,7 +67,7 @@ pub(in crate::decide) fn open_challenge(state: &Authority, command: &ClientComma
             }
             latest.clone()
         }
-        None if has_room => compose(state, &live.intent, request),
+        None if has_room => new_challenge(state, &tracked.intent, request),
         None => return Err(Refusal::LimitExceeded),
     };
     let id = challenge.id();
@@ -80,10 +77,10 @@ pub(in crate::decide) fn open_challenge(state: &Authority, command: &ClientComma
 
 /// Whether the challenge leaves enough time to a person who asks now. It does if half of its lifetime remains, or if it
 /// expires together with the intent.
-fn is_fresh(state: &Authority, challenge: &ApprovalChallenge) -> bool {
+fn leaves_enough_time(state: &Authority, challenge: &ApprovalChallenge) -> bool {
     let remaining = challenge.expires_at.saturating_sub(state.clock.state_time);
     let intent = state.intents.get(&challenge.binding.intent_digest);
-    let ends_with_intent = intent.is_some_and(|it| it.intent.expires_at == challenge.expires_at);
+    let ends_with_intent = intent.is_some_and(|tracked| tracked.intent.expires_at == challenge.expires_at);
     remaining >= CHALLENGE_TTL_MS / 2 || ends_with_intent
 }
 
@@ -96,7 +93,7 @@ fn recent_requests(state: &Authority, client: &SubjectId, challenge: ChallengeId
 }
 
 /// Builds a new challenge. It expires no later than the intent.
-fn compose(state: &Authority, intent: &Intent, request: &ChallengeRequest) -> ApprovalChallenge {
+fn new_challenge(state: &Authority, intent: &Intent, request: &ChallengeRequest) -> ApprovalChallenge {
     let now = state.clock.state_time;
     ApprovalChallenge {
         binding: CommonBindingSet::of(intent, request.intent_digest),
@@ -117,7 +114,7 @@ fn compose(state: &Authority, intent: &Intent, request: &ChallengeRequest) -> Ap
     }
 }
 
-/// The person's live keys that may decide this action and are of a kind that the kernel allows.
+/// The person's unrevoked keys that may decide this action and are of a kind that the kernel allows.
 fn usable_keys<'a>(
     governance: &'a Governance,
     intent: &'a Intent,
@@ -138,7 +135,8 @@ pub(super) fn can_be_approved(
     decliners: &BTreeSet<&SubjectId>,
 ) -> bool {
     let able = able_persons(governance, intent);
-    let remaining = able.difference(decliners).filter(|it| fence(state, Act::Consent(it, Some(intent))).is_ok());
+    let remaining =
+        able.difference(decliners).filter(|person| fence(state, Act::Consent(person, Some(intent))).is_ok());
     Tally::of(governance, intent, &Vec::from_iter(remaining.copied())).is_complete()
 }
 
@@ -146,96 +144,106 @@ pub(super) fn can_be_approved(
 pub(super) fn decide(
     state: &Authority,
     governance: &Governance,
-    live: &TrackedIntent,
+    tracked: &TrackedIntent,
     submitted: &HumanAuthorization,
 ) -> Result<VariantDecision, Refusal> {
     let mut approvals = if state.records_approvals() {
-        recorded::approvals(state, governance, live, submitted)?
+        recorded::approvals(state, governance, tracked, submitted)?
     } else {
-        check_submitted(state, governance, live, submitted)?
+        check_submitted(state, governance, tracked, submitted)?
     };
-    let challenge_ids = approvals.iter().map(|(_, a)| a.challenge_id).collect();
-    approvals.sort_by(|(a, _), (b, _)| a.cmp(b));
-    let persons: BTreeSet<&SubjectId> = approvals.iter().map(|(person, _)| person).collect();
-    let mut counted = Vec::from_iter(approvals.iter().map(|(person, _)| person));
+    let challenge_ids = approvals.iter().map(|it| it.record.challenge_id).collect();
+    approvals.sort_by(|a, b| a.person.cmp(&b.person));
+    let persons: BTreeSet<&SubjectId> = approvals.iter().map(|it| &it.person).collect();
+    let mut counted = Vec::from_iter(approvals.iter().map(|it| &it.person));
     if !Bug::PersonCountsTwice.planted() {
         counted.dedup();
     }
-    if !Tally::of(governance, &live.intent, &counted).is_complete() {
+    if !Tally::of(governance, &tracked.intent, &counted).is_complete() {
         return Err(Refusal::InsufficientQuorum);
     }
     let decision = HumanDecision {
-        binding: CommonBindingSet::of(&live.intent, submitted.intent_digest),
+        binding: CommonBindingSet::of(&tracked.intent, submitted.intent_digest),
         challenge_ids,
-        human_approval_digests: approvals.iter().map(|(_, a)| a.digest()).collect(),
+        human_approval_digests: approvals.iter().map(|it| it.record.digest()).collect(),
         approvers: persons.into_iter().cloned().collect(),
         issued_at: state.clock.state_time,
         expires_at: submitted.green.record().expires_at,
     };
-    let approval_records = approvals.iter().map(|(_, a)| (*a).clone()).collect();
+    let approval_records = approvals.iter().map(|it| it.record.clone()).collect();
     Ok(VariantDecision {
         decision_digest: decision.digest(),
         basis: Basis::Human(Box::new(decision), approval_records),
     })
 }
 
-/// An approval with the person who gave it.
-pub(super) type Approval<'a> = (SubjectId, &'a HumanApproval);
+pub(super) struct PersonApproval<'a> {
+    pub(super) person: SubjectId,
+    pub(super) record: &'a HumanApproval,
+}
 
-/// Checks and returns the approvals that the command itself carries, as it does while the journal does not record
+/// An approval or a decline that would count now.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ValidAnswer {
+    /// The intent that the answer is about.
+    pub intent: IntentDigest,
+    /// The person who answers.
+    pub person: SubjectId,
+}
+
+/// Checks and returns the approvals that the command itself contains, as it does while the journal does not record
 /// approvals. They must be sorted by challenge id, and one invalid approval refuses the whole command.
 fn check_submitted<'a>(
     state: &Authority,
     governance: &Governance,
-    live: &TrackedIntent,
+    tracked: &TrackedIntent,
     submitted: &'a HumanAuthorization,
-) -> Result<Vec<Approval<'a>>, Refusal> {
+) -> Result<Vec<PersonApproval<'a>>, Refusal> {
     let are_sorted = submitted.approvals.windows(2).all(|w| w[0].record().challenge_id < w[1].record().challenge_id);
     if !are_sorted {
         return Err(Refusal::NotCanonical);
     }
     let with_person = |approval: &'a SignedApproval| {
         let digest = submitted.intent_digest;
-        let person = check(state, governance, live, digest, approval, None)?;
-        Ok((person, approval.record()))
+        let person = check_challenge_answer(state, governance, tracked, digest, approval, None)?;
+        Ok(PersonApproval { person, record: approval.record() })
     };
     submitted.approvals.iter().map(with_person).collect()
 }
 
-/// Checks whether an approval would count now. Returns its intent and its person. The command that
-/// records the approval or decides with it checks it again.
+/// Checks whether an approval would count now. The command that records the approval or decides with it checks it
+/// again.
 ///
 /// # Errors
 /// The [`Refusal`] that a decision with this approval would get.
-pub fn check_approval(state: &Authority, approval: &SignedApproval) -> Result<(IntentDigest, SubjectId), Refusal> {
+pub fn check_approval(state: &Authority, approval: &SignedApproval) -> Result<ValidAnswer, Refusal> {
     let decline_reason = None;
     check_answer(state, approval, decline_reason)
 }
 
-/// Checks whether an approval, or a decline with this reason, would count now. Returns its intent
-/// and its person.
+/// Checks whether an approval, or a decline with this reason, would count now.
 pub(super) fn check_answer(
     state: &Authority,
     assertion: &SignedApproval,
     decline_reason: Option<&Text>,
-) -> Result<(IntentDigest, SubjectId), Refusal> {
+) -> Result<ValidAnswer, Refusal> {
     let governance = governance(state)?;
     let challenge = state.challenges.get(&assertion.record().challenge_id).ok_or(Refusal::UnknownChallenge)?;
     let digest = challenge.binding.intent_digest;
-    let live = state.intents.get(&digest).ok_or(Refusal::UnknownIntent)?;
-    if live.stage != IntentStage::Frozen || state.is_in_use(digest) {
+    let tracked = state.intents.get(&digest).ok_or(Refusal::UnknownIntent)?;
+    if tracked.stage != IntentStage::Frozen || state.is_in_use(digest) {
         return Err(Refusal::AlreadySpent);
     }
-    let person = check(state, governance, live, digest, assertion, decline_reason)?;
-    Ok((digest, person))
+    let person = check_challenge_answer(state, governance, tracked, digest, assertion, decline_reason)?;
+    Ok(ValidAnswer { intent: digest, person })
 }
 
 /// Checks that an assertion answers an open challenge for exactly this intent, with a usable key of the person who was
 /// asked. Returns that person. `decline_reason` is `None` for an approval.
-fn check(
+fn check_challenge_answer(
     state: &Authority,
     governance: &Governance,
-    live: &TrackedIntent,
+    tracked: &TrackedIntent,
     digest: IntentDigest,
     assertion: &SignedApproval,
     decline_reason: Option<&Text>,
@@ -245,14 +253,14 @@ fn check(
     if state.clock.state_time >= challenge.expires_at {
         return Err(Refusal::Expired);
     }
-    let is_for_this_intent = challenge.binding == CommonBindingSet::of(&live.intent, digest);
+    let is_for_this_intent = challenge.binding == CommonBindingSet::of(&tracked.intent, digest);
     require(is_for_this_intent, Refusal::CandidateMismatch, Bug::ApprovalServesAnyIntent)?;
     let enrolled = governance.human_keys.get(&record.key_id).ok_or(Refusal::BadAssertion)?;
     let person = &challenge.approver_subject_id;
     let is_own_key = enrolled.key.subject_id == *person && enrolled.key.public_key == record.public_key;
     require(is_own_key, Refusal::BadAssertion, Bug::KeyOfAnybody)?;
-    check_approver(governance, &live.intent, person)?;
-    if !may_approve(governance, &live.intent, &enrolled.key) {
+    check_approver(governance, &tracked.intent, person)?;
+    if !may_approve(governance, &tracked.intent, &enrolled.key) {
         return Err(Refusal::ApproverExcluded);
     }
     if !Bug::ClaimsUnchecked.planted() {

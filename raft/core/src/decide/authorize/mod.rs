@@ -1,15 +1,14 @@
 //! AUTHORIZE: decides a frozen intent. One event records the GREEN, the decision, and the capability that it creates.
 //!
 //! ```text
-//!   fence ▸ one step ▸ still authorised ▸ variant ▸ GREEN ─┬─▶ quorum  votes, sheet, group signature
-//!                                                          ├─▶ human   approvals of live challenges
-//!                                                          └─▶ policy  clauses, gate receipts
+//!   fence ▸ one step ▸ still authorised ▸ variant ▸ GREEN ─┬─▶ quorum  votes, seal list, group signature
+//!                                                          ├─▶ human   approvals of open challenges
+//!                                                          └─▶ policy  clauses, runners' receipts
 //!                                                                └──▶ AuthorityDecision, capability
 //! ```
 //!
-//! A variant is who decides: the quorum of verifiers, persons, or the constitution's policy clauses. GREEN is the
-//! sentinel's consent. This file holds the checks that all variants share, which the diagram lists from left to right.
-//! Each variant has a file for its own evidence.
+//! This file holds the checks that all variants of `AuthorityVariant` share, which the diagram lists from left to
+//! right. Each variant has a file for its own evidence.
 
 mod change;
 mod human;
@@ -17,8 +16,8 @@ mod policy;
 mod quorum;
 mod recorded;
 
-pub use human::check_approval;
 pub(super) use human::open_challenge;
+pub use human::{ValidAnswer, check_approval};
 pub(super) use recorded::{record_approval, record_decline};
 
 use redlatch_types::event::{Accepted, Authorized, Basis, Event};
@@ -31,7 +30,7 @@ use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, Signed};
 
 use super::check_signer;
 use super::recheck::check_still_authorised;
-use crate::admit::{Authorization, HumanAuthorization, PolicyAuthorization};
+use crate::admit::{HumanAuthorization, PolicyAuthorization, QuorumAuthorization};
 use crate::authority::{Authority, Governance, IntentStage, TrackedIntent};
 use crate::fence::{fence, one_step_per_entry};
 use crate::guard::{Decision, governance};
@@ -48,17 +47,17 @@ struct VariantDecision {
 }
 
 /// Decides an intent by its quorum and issues its capability.
-pub(super) fn by_quorum(state: &Authority, submitted: &Authorization) -> Decision {
+pub(super) fn by_quorum(state: &Authority, submitted: &QuorumAuthorization) -> Decision {
     let governance = governance(state)?;
     let digest = submitted.intent_digest;
     let green = &submitted.green;
-    let live = live(state, &digest)?;
-    if let Some(repeat) = first_outcome(live, |first_decision| first_decision == submitted.decision.digest()) {
+    let tracked = find_intent(state, &digest)?;
+    if let Some(repeat) = first_outcome(tracked, |first_decision| first_decision == submitted.decision.digest()) {
         return repeat;
     }
-    check_common(state, governance, live, AuthorityVariant::AgentQuorum, digest, green)?;
-    let variant_decision = quorum::decide(governance, live, submitted)?;
-    Ok(issue_capability(state, &live.intent, digest, green, variant_decision, &[]))
+    check_common(state, governance, tracked, AuthorityVariant::AgentQuorum, digest, green)?;
+    let variant_decision = quorum::decide(governance, tracked, submitted)?;
+    issue_capability(state, &tracked.intent, digest, green, variant_decision, &[])
 }
 
 /// Decides an intent by persons and issues its capability.
@@ -66,15 +65,15 @@ pub(super) fn by_humans(state: &Authority, submitted: &HumanAuthorization) -> De
     let governance = governance(state)?;
     let digest = submitted.intent_digest;
     let green = &submitted.green;
-    let live = live(state, &digest)?;
+    let tracked = find_intent(state, &digest)?;
     // The first decision used up the challenges. So a repeat is recognised by its GREEN.
-    if let Some(repeat) = first_outcome_by_verdict(live, green) {
+    if let Some(repeat) = first_outcome_by_verdict(tracked, green) {
         return repeat;
     }
-    check_common(state, governance, live, AuthorityVariant::Human, digest, green)?;
-    let variant_decision = human::decide(state, governance, live, submitted)?;
-    change::check(governance, &live.intent, submitted)?;
-    Ok(issue_capability(state, &live.intent, digest, green, variant_decision, &submitted.confirmations))
+    check_common(state, governance, tracked, AuthorityVariant::Human, digest, green)?;
+    let variant_decision = human::decide(state, governance, tracked, submitted)?;
+    change::check(governance, &tracked.intent, submitted)?;
+    issue_capability(state, &tracked.intent, digest, green, variant_decision, &submitted.confirmations)
 }
 
 /// Decides an intent by the constitution's clauses and issues its capability.
@@ -82,24 +81,23 @@ pub(super) fn by_policy(state: &Authority, submitted: &PolicyAuthorization) -> D
     let governance = governance(state)?;
     let digest = submitted.intent_digest;
     let green = &submitted.green;
-    let live = live(state, &digest)?;
-    if let Some(repeat) = first_outcome_by_verdict(live, green) {
+    let tracked = find_intent(state, &digest)?;
+    if let Some(repeat) = first_outcome_by_verdict(tracked, green) {
         return repeat;
     }
-    check_common(state, governance, live, AuthorityVariant::Policy, digest, green)?;
-    let variant_decision = policy::decide(state, governance, live, submitted)?;
-    Ok(issue_capability(state, &live.intent, digest, green, variant_decision, &[]))
+    check_common(state, governance, tracked, AuthorityVariant::Policy, digest, green)?;
+    let variant_decision = policy::decide(state, governance, tracked, submitted)?;
+    issue_capability(state, &tracked.intent, digest, green, variant_decision, &[])
 }
 
-/// Looks up a *live* intent: one that the state still holds.
-fn live<'a>(state: &'a Authority, digest: &IntentDigest) -> Result<&'a TrackedIntent, Refusal> {
+fn find_intent<'a>(state: &'a Authority, digest: &IntentDigest) -> Result<&'a TrackedIntent, Refusal> {
     state.intents.get(digest).ok_or(Refusal::UnknownIntent)
 }
 
 /// Returns the answer for an intent that is decided already: the first outcome if the command repeats that decision and
 /// the capability is unspent, and otherwise a refusal. `None` if the intent is not decided yet.
-fn first_outcome(live: &TrackedIntent, is_same_decision: impl Fn(Digest) -> bool) -> Option<Decision> {
-    match &live.stage {
+fn first_outcome(tracked: &TrackedIntent, is_same_decision: impl Fn(Digest) -> bool) -> Option<Decision> {
+    match &tracked.stage {
         IntentStage::Frozen => None,
         IntentStage::Authorized(permit) if is_same_decision(permit.decision.decision_digest) => {
             Some(Ok((Vec::new(), Accepted::Authorized(permit.capability.id()))))
@@ -111,37 +109,37 @@ fn first_outcome(live: &TrackedIntent, is_same_decision: impl Fn(Digest) -> bool
 }
 
 /// Like `first_outcome`, but a command counts as a repeat if it has the same GREEN as the first decision.
-fn first_outcome_by_verdict(live: &TrackedIntent, green: &Signed<SentinelVerdict>) -> Option<Decision> {
-    let verdict = match &live.stage {
+fn first_outcome_by_verdict(tracked: &TrackedIntent, green: &Signed<SentinelVerdict>) -> Option<Decision> {
+    let verdict = match &tracked.stage {
         IntentStage::Authorized(permit) => permit.decision.sentinel_verdict_digest,
         IntentStage::Frozen | IntentStage::InTransaction(_) => None,
     };
-    first_outcome(live, |_| verdict == Some(green.digest()))
+    first_outcome(tracked, |_| verdict == Some(green.digest()))
 }
 
 /// The checks that every variant must pass. Their order determines which refusal the caller gets.
 fn check_common(
     state: &Authority,
     governance: &Governance,
-    live: &TrackedIntent,
+    tracked: &TrackedIntent,
     variant: AuthorityVariant,
     digest: IntentDigest,
     green: &Signed<SentinelVerdict>,
 ) -> Result<(), Refusal> {
-    fence(state, Act::Intent(live))?;
+    fence(state, Act::Intent(tracked))?;
     one_step_per_entry(state, &digest)?;
-    check_still_authorised(state, live)?;
+    check_still_authorised(state, tracked)?;
     // The variant must be the one that the intent requires, and the mode in force must allow it.
-    let is_required_variant = live.intent.required_authority_variant == variant;
+    let is_required_variant = tracked.intent.required_authority_variant == variant;
     let allowed = (is_required_variant || Bug::VariantUnchecked.planted())
-        && mode_allows(governance.epoch.active_mode, live.intent.action, variant);
+        && mode_allows(governance.epoch.active_mode, tracked.intent.action, variant);
     if !allowed {
         return Err(Refusal::WrongVariant);
     }
     if Bug::GreenUnchecked.planted() {
         return Ok(());
     }
-    check_green(state, governance, live, digest, green)
+    check_green(state, governance, tracked, digest, green)
 }
 
 /// Checks that the GREEN is valid, current, signed by the pinned sentinel, and about
@@ -149,14 +147,14 @@ fn check_common(
 fn check_green(
     state: &Authority,
     governance: &Governance,
-    live: &TrackedIntent,
+    tracked: &TrackedIntent,
     digest: IntentDigest,
     green: &Signed<SentinelVerdict>,
 ) -> Result<(), Refusal> {
     let sentinel = &governance.roster.sentinel;
     check_signer(governance, green, &sentinel.key).map_err(|_| Refusal::SentinelRequired)?;
     let verdict = green.record();
-    let intent = &live.intent;
+    let intent = &tracked.intent;
     let is_valid_green = verdict.verdict == Verdict::Green
         && verdict.intent_digest == digest
         && verdict.intent_core_ref == digest
@@ -167,7 +165,7 @@ fn check_green(
         && verdict.candidate_digest == intent.candidate_digest
         && verdict.constitution_epoch == governance.constitution.constitution_epoch
         && verdict.autonomy_epoch == governance.epoch.autonomy_epoch
-        && (verdict.issued_at >= live.frozen_at || Bug::VerdictBeforeTheFreeze.planted());
+        && (verdict.issued_at >= tracked.frozen_at || Bug::VerdictBeforeTheFreeze.planted());
     if !is_valid_green {
         return Err(Refusal::SentinelRequired);
     }
@@ -182,7 +180,7 @@ fn issue_capability(
     green: &Signed<SentinelVerdict>,
     variant_decision: VariantDecision,
     confirmations: &[Signed<ChangeConfirmation>],
-) -> (Vec<Event>, Accepted) {
+) -> Decision {
     let binding = CommonBindingSet::of(intent, digest);
     let variant = intent.required_authority_variant;
     let now = state.clock.state_time;
@@ -213,7 +211,7 @@ fn issue_capability(
         basis: variant_decision.basis,
         confirmations: confirmations.iter().map(|it| it.envelope().clone()).collect(),
     }));
-    (vec![event], Accepted::Authorized(capability_id))
+    Ok((vec![event], Accepted::Authorized(capability_id)))
 }
 
 /// The capability of a final decision. It can be spent once.
@@ -239,14 +237,14 @@ fn capability_of(decision: &AuthorityDecision, intent: &Intent, budget: Option<u
     }
 }
 
-/// Refuses a record that has expired, that is dated in the future, or that is valid for longer than `max` milliseconds.
-fn check_lifetime(state: &Authority, issued: u64, expires: u64, max: u64) -> Result<(), Refusal> {
+/// Refuses a record that has expired, that is dated in the future, or that is valid for too long.
+fn check_lifetime(state: &Authority, issued: u64, expires: u64, lifetime_ms_max: u64) -> Result<(), Refusal> {
     let now = state.clock.state_time;
     if expires <= now {
         return Err(Refusal::Expired);
     }
     // A signer can only know a state time that the journal has had.
-    if issued > now || expires.saturating_sub(issued) > max {
+    if issued > now || expires.saturating_sub(issued) > lifetime_ms_max {
         return Err(Refusal::TimeStale);
     }
     Ok(())

@@ -1,9 +1,6 @@
-//! POLICY: the constitution's clauses decide, based on receipts of the runners that they name.
+//! POLICY: the constitution's clauses decide. Each clause requires passed checks, signed by the runners that it names.
 //!
-//! Here a *gate* is a named command that a clause requires, and a *receipt* is a runner's signed result of it.
-//!
-//! The command does not contain the decision record. Every replica matches the clauses and builds
-//! the record itself.
+//! The command does not contain the decision record. Every replica matches the clauses and builds the record itself.
 
 use std::collections::BTreeSet;
 
@@ -21,10 +18,10 @@ use crate::registry::matching_clauses;
 pub(super) fn decide(
     state: &Authority,
     governance: &Governance,
-    live: &TrackedIntent,
+    tracked: &TrackedIntent,
     submitted: &PolicyAuthorization,
 ) -> Result<VariantDecision, Refusal> {
-    let intent = &live.intent;
+    let intent = &tracked.intent;
     let constitution = &governance.constitution;
     let matched: Vec<&PolicyClause> = matching_clauses(&constitution.policy, &intent.payload, intent.risk).collect();
     if matched.is_empty() {
@@ -35,8 +32,8 @@ pub(super) fn decide(
         // If a stop has named the runner, only receipts from after the reset count. The journal has not seen the
         // receipt before, so only the runner's clock tells its age.
         let runner = governance.subject_by_key(receipt.key());
-        let trusted_since = runner.and_then(|it| state.trusted_since.get(&it.subject_id));
-        ensure(trusted_since.is_none_or(|it| receipt.record().generated_at_clock > *it), Refusal::Expired)?;
+        let trusted_since = runner.and_then(|runner| state.trusted_since.get(&runner.subject_id));
+        ensure(trusted_since.is_none_or(|since| receipt.record().generated_at_clock > *since), Refusal::Expired)?;
     }
     for clause in &matched {
         check_clause(clause, &submitted.receipts)?;
@@ -81,12 +78,13 @@ fn evidence_digest(receipt: &Signed<GateReceipt>) -> Digest {
     receipt.envelope().evidence_digest()
 }
 
-/// Checks that each gate that the clause requires has passed, on one of the clause's runners.
+/// Refuses unless every required check of the clause has passed, on one of the clause's runners.
 fn check_clause(clause: &PolicyClause, receipts: &[Signed<GateReceipt>]) -> Result<(), Refusal> {
-    // A clause without gates or without runners approves nothing.
+    // A clause without checks or without runners approves nothing.
     if clause.required_gates.is_empty() || clause.runners.is_empty() {
         return Err(Refusal::InsufficientQuorum);
     }
-    let passed = |gate: &Name| receipts.iter().any(|r| r.record().gate_id == *gate && clause.runners.contains(r.key()));
+    let passed =
+        |check: &Name| receipts.iter().any(|r| r.record().gate_id == *check && clause.runners.contains(r.key()));
     ensure(clause.required_gates.iter().all(passed), Refusal::InsufficientQuorum)
 }

@@ -1,11 +1,9 @@
-//! AGENT_QUORUM: the verifiers decide. The journal checks each of their votes. Three verifiers also sign the decision
-//! record with the quorum's shared key. This *group signature* is only a compact proof: the authority is in the votes.
+//! AGENT_QUORUM: the verifiers decide. Each verifier first publishes the seal (a hash) of its vote, and reveals the
+//! vote once the seal list is fixed. The journal checks each vote. Three verifiers also sign the decision record with
+//! the quorum's shared key. That signature is only a compact proof: the authority is in the votes.
 //!
-//! Each verifier first publishes a seal, which is the hash of its vote. The *sheet* lists these seals. Then the
-//! verifiers *open*, that is reveal, their votes. A seal whose vote is missing is *unopened*.
-//!
-//! The journal builds the decision record from the state and the votes. The signed record must have
-//! the same bytes. So a coordinator cannot get another record signed.
+//! The journal builds the decision record from the state and the votes. The signed record must have the same bytes. So
+//! a coordinator cannot get another record signed.
 
 use std::collections::BTreeSet;
 
@@ -17,28 +15,28 @@ use redlatch_types::records::{
 use redlatch_types::{Canonical, Digest, Envelope, IntentDigest, Refusal, Signed, SubjectId, VerifierId};
 
 use super::VariantDecision;
-use crate::admit::Authorization;
+use crate::admit::QuorumAuthorization;
 use crate::authority::{Governance, TrackedIntent};
 use crate::guard::{check_scope, require};
 use crate::planted::Bug;
 
-/// Decides by the opened votes of one sheet.
+/// Decides by the revealed votes of one seal list.
 pub(super) fn decide(
     governance: &Governance,
-    live: &TrackedIntent,
-    submitted: &Authorization,
+    tracked: &TrackedIntent,
+    submitted: &QuorumAuthorization,
 ) -> Result<VariantDecision, Refusal> {
     let digest = submitted.intent_digest;
-    let counted = count_votes(governance, &live.intent, digest, submitted)?;
-    check_floors(governance, &counted)?;
+    let counted = count_votes(governance, &tracked.intent, digest, submitted)?;
+    check_enough_approvals(governance, &counted)?;
     check_signers(&submitted.decision.record().signers, &counted)?;
-    let expected = rebuild(governance, &live.intent, digest, submitted, counted)?;
+    let expected = expected_decision(governance, &tracked.intent, digest, submitted, counted)?;
     check_signature(governance, &expected, &submitted.decision)?;
     Ok(VariantDecision {
         decision_digest: submitted.decision.digest(),
         basis: Basis::Quorum(Box::new(QuorumBasis {
             votes: recorded_votes(&submitted.votes),
-            sheet: submitted.sheet.clone(),
+            sheet: submitted.seal_list.clone(),
             decision: submitted.decision.envelope().clone(),
         })),
     })
@@ -52,27 +50,27 @@ fn recorded_votes(votes: &[Signed<VerifierVote>]) -> Vec<Envelope> {
     votes.map(|v| v.envelope().clone()).collect()
 }
 
-/// Whether the sheet holds distinct seals for this intent, in order, each by a different verifier
-/// of the roster. So every unopened seal belongs to a verifier that could still open it.
-fn is_valid_sheet(governance: &Governance, digest: IntentDigest, sheet: &SealList) -> bool {
-    let seals: BTreeSet<_> = sheet.seals.iter().map(|line| &line.seal).collect();
+/// Whether the list holds distinct seals for this intent, in order, each by a different verifier of the roster. So
+/// every missing vote belongs to a verifier that could still reveal it.
+fn is_valid_seal_list(governance: &Governance, digest: IntentDigest, seal_list: &SealList) -> bool {
+    let seals: BTreeSet<_> = seal_list.seals.iter().map(|line| &line.seal).collect();
     let enrolled = |line: &SealLine| governance.roster.verifier(&line.verifier_id).is_some();
-    sheet.intent_digest == digest
-        && sheet.is_sorted_set()
-        && seals.len() == sheet.seals.len()
-        && sheet.seals.iter().all(enrolled)
+    seal_list.intent_digest == digest
+        && seal_list.is_sorted_set()
+        && seals.len() == seal_list.seals.len()
+        && seal_list.seals.iter().all(enrolled)
 }
 
-/// Checks the opened votes, and returns them sorted. Each vote must be in the sheet, be signed with its voter's
-/// enrolled key, and have a different voter. A seal may stay unopened: the decision record then names it.
+/// Checks the revealed votes, and returns them sorted. Each vote must be in the seal list, be signed with its voter's
+/// enrolled key, and have a different voter. A vote may stay hidden: the decision record then names its seal.
 fn count_votes(
     governance: &Governance,
     intent: &Intent,
     digest: IntentDigest,
-    submitted: &Authorization,
+    submitted: &QuorumAuthorization,
 ) -> Result<Vec<CountedVote>, Refusal> {
-    let sheet = &submitted.sheet;
-    if !is_valid_sheet(governance, digest, sheet) {
+    let seal_list = &submitted.seal_list;
+    if !is_valid_seal_list(governance, digest, seal_list) {
         return Err(Refusal::InsufficientQuorum);
     }
     let key_epoch = governance.quorum_key.as_ref().map(|k| k.epoch).ok_or(Refusal::StaleRoster)?;
@@ -87,9 +85,9 @@ fn count_votes(
         if record.roster_epoch != governance.roster.roster_epoch || record.quorum_key_epoch != key_epoch {
             return Err(Refusal::StaleRoster);
         }
-        // Only votes of this one sheet count, each exactly as it was sealed. So no verifier
+        // Only votes of this one seal list count, each exactly as it was sealed. So no verifier
         // can vote after seeing another vote.
-        let sealed = sheet.seal_of(&record.verifier_id) == Some(&vote.digest());
+        let sealed = seal_list.seal_of(&record.verifier_id) == Some(&vote.digest());
         require(sealed, Refusal::InsufficientQuorum, Bug::VotesOutsideTheSheet)?;
         // Proposer, executor and promotion target do not vote.
         let voter: SubjectId = SubjectId(record.verifier_id.0.clone());
@@ -123,8 +121,8 @@ fn count_vote(governance: &Governance, vote: &Signed<VerifierVote>) -> Result<Co
 }
 
 /// Checks that there are enough approvals, from enough failure domains. The constitution sets both numbers, and the
-/// kernel sets a minimum (a *floor*) for each.
-fn check_floors(governance: &Governance, counted: &[CountedVote]) -> Result<(), Refusal> {
+/// kernel sets a minimum for each.
+fn check_enough_approvals(governance: &Governance, counted: &[CountedVote]) -> Result<(), Refusal> {
     let spec = &governance.constitution.independence_spec;
     let kernel = &governance.kernel;
     let threshold = spec.quorum_threshold.max(kernel.minimum_quorum_threshold);
@@ -144,17 +142,17 @@ fn check_signers(signers: &[VerifierId], counted: &[CountedVote]) -> Result<(), 
         let mut votes = counted.iter();
         votes.any(|v| v.verifier_id == *signer && v.verdict == VoteVerdict::Approve)
     };
-    let are_three_sorted = signers.len() == GROUP_SIGNERS && signers.windows(2).all(|it| it[0] < it[1]);
+    let are_three_sorted = signers.len() == GROUP_SIGNERS && signers.windows(2).all(|pair| pair[0] < pair[1]);
     let all_approved = are_three_sorted && signers.iter().all(approved);
     require(all_approved, Refusal::InsufficientQuorum, Bug::ThresholdUnchecked)
 }
 
 /// Builds the decision record that follows from these votes and this state.
-fn rebuild(
+fn expected_decision(
     governance: &Governance,
     intent: &Intent,
     digest: IntentDigest,
-    submitted: &Authorization,
+    submitted: &QuorumAuthorization,
     counted: Vec<CountedVote>,
 ) -> Result<QuorumDecision, Refusal> {
     let spec = &governance.constitution.independence_spec;
@@ -164,7 +162,7 @@ fn rebuild(
         binding: CommonBindingSet::of(intent, digest),
         executor_subject_id: executor,
         four_verifier_principals: spec.four_voting_verifier_principals.iter().map(|s| s.verifier_id.clone()).collect(),
-        unopened_seals: submitted.sheet.unopened(&counted),
+        unopened_seals: submitted.seal_list.unopened(&counted),
         signed_votes_dissents: counted,
         sentinel_verdict_digest: submitted.green.digest(),
         evidence_rollout_rollback_digest: intent.metric_evidence_rollout_rollback_digest,
@@ -174,7 +172,7 @@ fn rebuild(
         independence_spec_digest: spec.digest(),
         applicable_grant_id: intent.applicable_grant_id.ok_or(Refusal::Unauthorized)?,
         applicable_grant_digest: intent.applicable_grant_digest.ok_or(Refusal::Unauthorized)?,
-        seal_sheet_digest: submitted.sheet.digest(),
+        seal_sheet_digest: submitted.seal_list.digest(),
         roster_epoch: governance.roster.roster_epoch,
         quorum_key_epoch: key.epoch,
         expires_at: submitted.green.record().expires_at,

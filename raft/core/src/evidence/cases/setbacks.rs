@@ -1,8 +1,7 @@
 //! Finds setbacks in the journal's events, as a part of `Cases`.
 //!
-//! A *setback* is a fact that costs an agent one tier, such as a change outside its permitted paths. The *ladder*, in
-//! `evidence_rules/ladder.rs`, says which setback concerns which tiers. A setback is *due* until the agent is demoted
-//! for it, and *served* afterwards. Runners report due setbacks to the sentinel, as they report too many errors.
+//! A [`Setback`] costs an agent one tier, and `evidence_rules/ladder.rs` says which tiers it concerns. Runners report
+//! it to the sentinel until the agent is demoted, as they report too many errors.
 //!
 //! Only events at feature level 11 or above cause setbacks, so raising the level demotes no agent. Each setback rests
 //! on the agent's own report, on an answer of persons, on a stop that names the agent, or on the votes about its own
@@ -19,9 +18,9 @@ use redlatch_types::records::{
 };
 use redlatch_types::{IntentDigest, LatchNumber, MissionNumber, SubjectId};
 
-use super::{Action, Cases};
+use super::{Cases, DecidedAction};
 use crate::authority::Authority;
-use crate::evidence_rules::{Missing, Setback, demoted, has_too_many_errors, violation};
+use crate::evidence_rules::{MissingEvidence, Setback, demoted, has_too_many_errors, violation};
 use crate::registry::alone_from;
 
 /// A second stop with a rollback within this time is a setback.
@@ -31,11 +30,11 @@ const SHORT_QUORUM_DECISIONS: u64 = 10;
 /// The shortest time for which votes must be missing. It is longer than the restart or upgrade of a verifier.
 const SHORT_QUORUM_MS: u64 = HOUR_MS;
 
-/// What the ladder remembers of one agent.
+/// One agent's setbacks, and the events that can lead to one.
 #[derive(Debug, Clone, Default, Encode, Decode)]
 #[cbor(map)]
-struct Conduct {
-    /// Position of its last violation of scope or budget.
+struct AgentConduct {
+    /// The leaf of its last violation of scope or budget.
     #[n(0)]
     violated_at: u64,
     /// The last stop that has rolled back one of its actions, with the state time.
@@ -53,21 +52,30 @@ struct Conduct {
     demoted_for: Option<Setback>,
 }
 
-/// What the ladder remembers of the events so far.
+/// The setbacks in the events so far.
 #[derive(Debug, Clone, Default, Encode, Decode)]
 #[cbor(map)]
 pub(super) struct Setbacks {
     #[n(0)]
-    agents: BTreeMap<SubjectId, Conduct>,
-    /// The workers that have started a run, for each live mission.
+    agents: BTreeMap<SubjectId, AgentConduct>,
+    /// The workers that have started a run, for each mission that has not ended.
     #[n(1)]
     workers: BTreeMap<MissionNumber, BTreeSet<SubjectId>>,
+}
+
+/// The tier above that of a grant.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NextTier {
+    /// The tier.
+    pub tier: Tier,
+    /// All evidence that a promotion to that tier lacks.
+    pub missing: Vec<MissingEvidence>,
 }
 
 /// The agent's grants that have not expired.
 fn valid_grants<'a>(state: &'a Authority, agent: &'a SubjectId) -> impl Iterator<Item = &'a AutonomyGrant> {
     let grants = state.governance.iter().flat_map(|it| it.grants.values()).map(|it| &it.grant);
-    grants.filter(move |it| it.subject_id == *agent && state.clock.state_time < it.expires_at)
+    grants.filter(move |grant| grant.subject_id == *agent && state.clock.state_time < grant.expires_at)
 }
 
 /// The tier that a grant has, or that a restoration could return.
@@ -78,7 +86,7 @@ fn highest_tier(grant: &AutonomyGrant) -> Tier {
 /// Whether the agent has at least this tier, or could get it back by a restoration or by renewing an expired grant.
 fn has_tier(state: &Authority, agent: &SubjectId, tier: Tier) -> bool {
     let mut grants = state.governance.iter().flat_map(|it| it.grants.values()).map(|it| &it.grant);
-    grants.any(|it| it.subject_id == *agent && highest_tier(it) >= tier)
+    grants.any(|grant| grant.subject_id == *agent && highest_tier(grant) >= tier)
 }
 
 /// Whether this event lowers or revokes a grant that a setback concerns.
@@ -86,12 +94,12 @@ fn is_demotion_for(state: &Authority, event: &Event, setback: Setback) -> bool {
     let (Event::GrantDemoted(id, _) | Event::GrantRevoked(id)) = event else {
         return false;
     };
-    let held = state.governance.as_ref().and_then(|it| it.grants.get(id));
-    held.is_some_and(|it| highest_tier(&it.grant) >= setback.tier())
+    let stored = state.governance.as_ref().and_then(|it| it.grants.get(id));
+    stored.is_some_and(|stored| highest_tier(&stored.grant) >= setback.tier())
 }
 
 impl Setbacks {
-    fn conduct(&mut self, agent: &SubjectId) -> &mut Conduct {
+    fn conduct(&mut self, agent: &SubjectId) -> &mut AgentConduct {
         self.agents.entry(agent.clone()).or_default()
     }
 
@@ -104,7 +112,7 @@ impl Setbacks {
         }
     }
 
-    /// The position of the agent's last violation, or 0. Its earlier actions count only if they are errors.
+    /// The leaf of the agent's last violation, or 0. Its earlier actions count only if they are errors.
     pub(super) fn violated_at(&self, cohort: &Cohort) -> u64 {
         let conduct = self.agents.get(&cohort.subject_id).filter(|_| cohort.role == CaseRole::Agent);
         conduct.map_or(0, |it| it.violated_at)
@@ -120,13 +128,13 @@ impl Setbacks {
         }
     }
 
-    fn follow_violation(&mut self, state: &Authority, position: u64, event: &MissionEventRecord) -> Option<()> {
+    fn follow_violation(&mut self, state: &Authority, leaf_index: u64, event: &MissionEventRecord) -> Option<()> {
         let (agent, setback) = violation(state, event)?;
         // A forbidden path does not count if another worker has run in this mission. This run may have continued that
         // worker's change, which may have touched the path.
         let is_shared = self.workers.get(&event.mission).is_some_and(|all| all.iter().any(|it| it != agent));
         if setback != Setback::Scope || !is_shared {
-            self.conduct(agent).violated_at = position;
+            self.conduct(agent).violated_at = leaf_index;
             self.record(state, agent, setback);
         }
         Some(())
@@ -151,42 +159,47 @@ impl Setbacks {
 impl Cases {
     /// Updates the setbacks with the next event, after the cases have been updated with it. `None` is only an early
     /// return, not a failure.
-    pub(super) fn follow_setbacks(&mut self, state: &Authority, position: u64, event: &Event) -> Option<()> {
-        if let Event::Mission(it) = event {
-            self.setbacks.follow_workers(state, it);
+    pub(super) fn follow_setbacks(&mut self, state: &Authority, leaf_index: u64, event: &Event) -> Option<()> {
+        if let Event::Mission(mission_event) = event {
+            self.setbacks.follow_workers(state, mission_event);
         }
         let Some(rule) = state.governance.as_ref()?.ladder_rule() else {
             self.setbacks.agents.clear();
             return None;
         };
         if let Some(agent) = demoted(state, event) {
-            // A demotion clears the agent's conduct. A due setback is served only if the demoted grant has its tier.
+            // A demotion clears the agent's conduct. It settles a due setback only if the grant has its tier.
             let conduct = self.setbacks.conduct(agent);
-            let served = conduct.due.take_if(|it| is_demotion_for(state, event, *it));
-            *conduct = Conduct { due: conduct.due, demoted_for: served.or(conduct.demoted_for), ..Conduct::default() };
+            let settled = conduct.due.take_if(|it| is_demotion_for(state, event, *it));
+            *conduct = AgentConduct {
+                due: conduct.due,
+                demoted_for: settled.or(conduct.demoted_for),
+                ..AgentConduct::default()
+            };
         } else if let Event::GrantGiven(_, grant) = event {
             let conduct = self.setbacks.conduct(&grant.subject_id);
-            conduct.due = conduct.due.filter(|it| has_tier(state, &grant.subject_id, it.tier()));
+            conduct.due = conduct.due.filter(|setback| has_tier(state, &grant.subject_id, setback.tier()));
             conduct.demoted_for = None;
-        } else if let Event::Mission(it) = event {
-            self.setbacks.follow_violation(state, position, it)?;
-        } else if let Event::Authorized(it) = event {
-            self.setbacks.follow_votes(state, it)?;
+        } else if let Event::Mission(mission_event) = event {
+            self.setbacks.follow_violation(state, leaf_index, mission_event)?;
+        } else if let Event::Authorized(authorized) = event {
+            self.setbacks.follow_votes(state, authorized)?;
         } else if let Event::RollbackOrdered(order) = event {
             self.follow_rollback(state, rule, order)?;
         } else {
             // Continue only if persons reject an action with this event, and that is the action's first error.
-            let action = self.wrong_action(&refused_by_persons(event)?).filter(|it| it.error == Some(position))?;
+            let action =
+                self.wrong_action(&refused_by_persons(event)?).filter(|it| it.error_leaf == Some(leaf_index))?;
             self.follow_error(state, rule, &action);
         }
         Some(())
     }
 
     /// The action of an intent, if it is an error, and later than its agent's last demotion.
-    fn wrong_action(&self, intent: &IntentDigest) -> Option<Action> {
+    fn wrong_action(&self, intent: &IntentDigest) -> Option<DecidedAction> {
         let action = self.actions.get(*self.by_intent.get(intent)?)?;
-        let is_current = self.demoted.get(&action.agent).is_none_or(|at| *at <= action.position);
-        (is_current && action.error.is_some()).then(|| action.clone())
+        let is_current = self.demoted.get(&action.agent).is_none_or(|at| *at <= action.leaf_index);
+        (is_current && action.error_leaf.is_some()).then(|| action.clone())
     }
 
     /// Records the rollback of an agent's action, and a setback if another stop has recently ordered one too. Only a
@@ -194,7 +207,7 @@ impl Cases {
     fn follow_rollback(&mut self, state: &Authority, rule: &EvidenceRequirements, order: &RollbackOrder) -> Option<()> {
         let scopes = &state.latches.get(&order.latch_epoch)?.receipt.mandate.scopes;
         let action = self.wrong_action(&order.intent_digest);
-        let action = action.filter(|it| scopes.contains(&RedScope::Subject(it.agent.clone())))?;
+        let action = action.filter(|action| scopes.contains(&RedScope::Subject(action.agent.clone())))?;
         let now = state.clock.state_time;
         let earlier = self.setbacks.conduct(&action.agent).rollback.replace((order.latch_epoch, now));
         if earlier.is_some_and(|(stop, at)| stop != order.latch_epoch && now.saturating_sub(at) < ROLLBACKS_WINDOW_MS) {
@@ -206,7 +219,7 @@ impl Cases {
 
     /// Records the setbacks that a new error can cause. `Incident`: the action needs tier A4 or above, and has taken
     /// effect. `Drift`: a grant at A5 has too many recent errors for half of the rule's error bound.
-    fn follow_error(&mut self, state: &Authority, rule: &EvidenceRequirements, action: &Action) {
+    fn follow_error(&mut self, state: &Authority, rule: &EvidenceRequirements, action: &DecidedAction) {
         let agent = &action.agent;
         let needs_high_tier = alone_from(action.class).is_some_and(|(tier, _)| tier >= Setback::Incident.tier());
         if needs_high_tier && action.done_at.is_some() {
@@ -214,8 +227,8 @@ impl Cases {
         }
         let spec = RequiredMetrics { error_ppm_max: rule.agent_spec.error_ppm_max / 2, ..rule.agent_spec.clone() };
         let has_drifted = valid_grants(state, agent)
-            .filter(|it| highest_tier(it) >= Setback::Drift.tier())
-            .flat_map(|it| self.counts(&Cohort::of_grant(it), &spec, state.clock.state_time))
+            .filter(|grant| highest_tier(grant) >= Setback::Drift.tier())
+            .flat_map(|grant| self.counts(&Cohort::of_grant(grant), &spec, state.clock.state_time))
             .any(|it| has_too_many_errors(&spec, &it));
         if has_drifted {
             self.setbacks.record(state, agent, Setback::Drift);
@@ -229,17 +242,16 @@ impl Cases {
     }
 
     /// The agents that a setback has demoted, and that have got no new grant since.
-    pub fn served_setbacks(&self) -> BTreeMap<SubjectId, Setback> {
-        self.setbacks.agents.iter().filter_map(|(agent, it)| Some((agent.clone(), it.demoted_for?))).collect()
+    pub fn past_setbacks(&self) -> BTreeMap<SubjectId, Setback> {
+        self.setbacks.agents.iter().filter_map(|(agent, conduct)| Some((agent.clone(), conduct.demoted_for?))).collect()
     }
 
-    /// Returns the next higher tier for a grant, and all evidence that a promotion to that tier lacks. `None` at the
-    /// highest tier, and without an evidence rule.
-    pub fn next_tier(&self, state: &Authority, grant: &AutonomyGrant) -> Option<(Tier, Vec<Missing>)> {
+    /// Returns the next higher tier for a grant. `None` at the highest tier, and without an evidence rule.
+    pub fn next_tier(&self, state: &Authority, grant: &AutonomyGrant) -> Option<NextTier> {
         let rule = state.evidence_rule()?;
         let tier = Tier::ALL.iter().copied().find(|it| *it > grant.max_tier)?;
-        let counts = |it: &Cohort| self.counts(it, rule.spec(it.role), state.clock.state_time);
-        Some((tier, state.lacks_for_tier(grant, tier, counts)))
+        let counts = |cohort: &Cohort| self.counts(cohort, rule.spec(cohort.role), state.clock.state_time);
+        Some(NextTier { tier, missing: state.lacks_for_tier(grant, tier, counts) })
     }
 }
 
@@ -247,8 +259,8 @@ impl Cases {
 fn refused_by_persons(event: &Event) -> Option<IntentDigest> {
     if let Event::DeclineRecorded(intent, ..) = event {
         Some(*intent)
-    } else if let Event::Queue(it, _) = event {
-        it.sent_back().map(|(intent, _)| intent)
+    } else if let Event::Queue(queue_event, _) = event {
+        queue_event.sent_back().map(|(intent, _)| intent)
     } else if let Event::Evidence(act, _) = event
         && let EvidenceAct::MarkWrong(intent, ..) = &**act
     {

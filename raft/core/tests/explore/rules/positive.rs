@@ -149,7 +149,7 @@ impl AcceptedStep<'_> {
             return broken.unless(false, Rule::I2);
         };
         self.check_not_stopped(&intent.intent.digest(), Rule::I34, broken);
-        let TransactionStage::Committed(marker, effect) = &transaction.stage else {
+        let TransactionStage::Committed { marker, effect } = &transaction.stage else {
             return broken.unless(false, Rule::I2);
         };
         broken.unless(*effect == EffectStage::Unclaimed, Rule::Executor);
@@ -192,7 +192,7 @@ impl AcceptedStep<'_> {
         let reset = ResetPayload { grounds: grounds.to_vec(), cause: redlatch_types::records::Text::default() };
         broken.unless(names_all_grounds(self.before, &reset), Rule::Whole);
         let scopes: Vec<&RedScope> =
-            grounds.iter().filter_map(|n| self.before.grounds.get(n)).flat_map(|g| &g.scopes).collect();
+            grounds.iter().filter_map(|n| self.before.stops.get(n)).flat_map(|g| &g.scopes).collect();
         let governance = self.after.governance.as_ref();
         let lowered = governance.is_some_and(|g| {
             g.grants.values().all(|stored| {
@@ -228,12 +228,12 @@ impl AcceptedStep<'_> {
                         && intent.intent.autonomy_epoch.0 == epoch(state);
                     is_valid && !stopped.latched && !stopped.frozen && resource_is_unchanged(state, intent)
                 }
-                TransactionStage::Committed(marker, effect) => match effect {
+                TransactionStage::Committed { marker, effect } => match effect {
                     EffectStage::Unclaimed => {
                         let current = intent.intent.autonomy_epoch.0 == epoch(state);
                         current && now < marker.effect_deadline
                     }
-                    EffectStage::Claimed(..) | EffectStage::Unknown => true,
+                    EffectStage::Claimed { .. } | EffectStage::Unknown => true,
                     _ => false,
                 },
             };

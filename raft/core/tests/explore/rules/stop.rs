@@ -26,7 +26,7 @@ impl AcceptedStep<'_> {
                     .iter()
                     .all(|scope| ground.scopes.contains(scope) || ground.scopes.contains(&RedScope::Everything));
                 broken.unless(frozen, Rule::I34);
-                broken.unless(self.after.grounds.contains_key(&ground.number), Rule::I34);
+                broken.unless(self.after.stops.contains_key(&ground.number), Rule::I34);
             }
             Event::SafetyIntentStored(attempt) => self.check_attempt(attempt, broken),
             Event::SafetyPrepared(_, capability, envelope) => {
@@ -47,7 +47,7 @@ impl AcceptedStep<'_> {
         }
     }
 
-    fn is_valid(&self, attempt: &redlatch_journal::authority::Attempt) -> bool {
+    fn is_valid(&self, attempt: &redlatch_journal::authority::StopAttempt) -> bool {
         let now = self.before.clock.state_time;
         attempt.intent.expected_autonomy_epoch.0 == epoch(self.before)
             && now < attempt.stored_at + SAFETY_ATTEMPT_TTL_MS
@@ -143,7 +143,7 @@ impl AcceptedStep<'_> {
             };
             broken.unless(holds, Rule::I35);
         }
-        let removed_grounds = self.before.grounds.keys().filter(|n| !self.after.grounds.contains_key(n));
+        let removed_grounds = self.before.stops.keys().filter(|n| !self.after.stops.contains_key(n));
         let mut reset_grounds = self.events.iter().filter_map(|e| match e {
             Event::GroundsReset(grounds) => Some(grounds),
             _ => None,
