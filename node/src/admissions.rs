@@ -108,7 +108,7 @@ pub(crate) async fn complete_joinings<E: Engine>(context: Arc<NodeContext<E>>) {
 /// the step.
 fn pending_steps(authority: &Authority) -> Vec<(NodeId, Roster)> {
     let governance = authority.governance.as_ref();
-    let Some(governance) = governance.filter(|_| authority.grounds.is_empty()) else {
+    let Some(governance) = governance.filter(|_| authority.stops.is_empty()) else {
         return Vec::new();
     };
     let nodes = governance.roster.nodes.iter().map(|it| it.node_id);

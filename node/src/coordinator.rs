@@ -295,7 +295,7 @@ fn decision_step(authority: &Authority, support: &Support, digest: &IntentDigest
 fn transaction_step(authority: &Authority, id: &TransactionId, intent: &Intent) -> Option<Due> {
     match &authority.transactions.get(id)?.stage {
         TransactionStage::Prepared => Some(Due::Commit),
-        TransactionStage::Committed(marker, EffectStage::Unclaimed) => {
+        TransactionStage::Committed { marker, effect: EffectStage::Unclaimed } => {
             let now = authority.clock.state_time;
             let due = !intent.action.is_external()
                 && intent.payload.activates_at() <= now
@@ -303,7 +303,7 @@ fn transaction_step(authority: &Authority, id: &TransactionId, intent: &Intent) 
                 && !is_blocked(authority, id);
             due.then_some(Due::Activate)
         }
-        TransactionStage::Committed(..) => None,
+        TransactionStage::Committed { .. } => None,
     }
 }
 
@@ -331,7 +331,7 @@ fn next(authority: &Authority, digest: &IntentDigest) -> Option<RawCommand> {
         IntentStage::Authorized(permit) => Some(RawCommand::Prepare(*digest, permit.capability.id())),
         IntentStage::InTransaction(id) => match &authority.transactions.get(id)?.stage {
             TransactionStage::Prepared => Some(RawCommand::Commit(*id)),
-            TransactionStage::Committed(..) => Some(RawCommand::Activate(*id)),
+            TransactionStage::Committed { .. } => Some(RawCommand::Activate(*id)),
         },
     }
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use redlatch_base::world::Monotonic;
 use redlatch_journal::checks::CheckJob;
-use redlatch_journal::mission::{Duty, NextAct, Run};
+use redlatch_journal::mission::{Duty, NextAct, WorkerRun};
 use redlatch_journal::scope::Act;
 use redlatch_journal::{Authority, IndexKey};
 use redlatch_proto::v1;
@@ -197,7 +197,7 @@ impl Dispatch {
     ///
     /// An announcement can include the log of a program. The log is passed on only if it is about `run`, and comes from
     /// that run's worker or one of its reviewers.
-    pub(crate) fn crew(&self, run: Option<&Run>) -> Vec<v1::CrewMember> {
+    pub(crate) fn crew(&self, run: Option<&WorkerRun>) -> Vec<v1::CrewMember> {
         // After a restart, the earlier process still counts as alive for a while. Sort by time, so that the map keeps
         // the latest announcement for each name.
         let mut alive = Vec::from_iter(self.alive());

@@ -166,10 +166,10 @@ async fn receive_forwarded<E: Engine>(context: Arc<NodeContext<E>>, tick_wanted:
             }
             // The clock readings in the peer's tick can be as old as the last tick. So drop that tick, and let
             // `request_ticks` get a new one with fresh readings.
-            Ok(Command::Tick(..)) if context.raft.read(|state| ticks_on_demand(&state.authority)) => {
+            Ok(Command::Tick { .. }) if context.raft.read(|state| ticks_on_demand(&state.authority)) => {
                 tick_wanted.notify_one();
             }
-            Ok(Command::Tick(..)) if should_propose_tick(&context) => {
+            Ok(Command::Tick { .. }) if should_propose_tick(&context) => {
                 // One poll of the future passes the tick to the proposer. Do not wait for the
                 // outcome, because the next message may be a RED.
                 let proposed = context.raft.propose(Class::Safety, command, STEP_DEADLINE);
@@ -273,9 +273,10 @@ async fn propose_aborts<E: Engine>(context: &NodeContext<E>) -> Result<(), Propo
 pub fn void_transactions(authority: &Authority) -> Vec<(TransactionId, AbortReason)> {
     authority
         .prepared_transactions()
-        .filter_map(|(id, _, _)| {
+        .map(|prepared| prepared.id)
+.filter_map(|id| {
             let accepted = |reason: &&AbortReason| {
-                let command = Command::Abort(*id, (*reason).clone());
+                let command = Command::Abort { transaction: *id, reason: (*reason).clone() };
                 decide(authority, &command).reply.is_ok()
             };
             let reason = VOID_REASONS.iter().find(accepted)?;

@@ -59,9 +59,9 @@ fn passes(command: &Command) -> bool {
         | Command::Authorize(_)
         | Command::AuthorizeHuman(_)
         | Command::AuthorizePolicy(_)
-        | Command::Prepare(..)
+        | Command::Prepare { .. }
         | Command::Commit(_)
-        | Command::Abort(..)
+        | Command::Abort { .. }
         | Command::Activate(_)
         | Command::Withdraw(_)
         // Stops.
@@ -71,10 +71,10 @@ fn passes(command: &Command) -> bool {
         | Command::ClaimSafety(_)
         | Command::FinishSafety(_)
         | Command::AcknowledgeOutbox(_)
-        | Command::ProveStopPath(..)
+        | Command::ProveStopPath { .. }
         // The organism itself.
         | Command::Bootstrap(_)
-        | Command::Tick(..)
+        | Command::Tick { .. }
         | Command::Checkpoint
         | Command::ActivateQuorumKey(_)
         | Command::CountBoot(_)

@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet, btree_map};
 
 use redlatch_journal::Authority;
-use redlatch_journal::mission::Position;
+use redlatch_journal::mission::MissionPosition;
 pub use redlatch_promises::facts::{Fact, Step};
 use redlatch_types::checkpoint::Checkpoint;
 use redlatch_types::event::Event;
@@ -240,7 +240,7 @@ pub struct History {
     pub states: BTreeMap<u64, Observed<Digest>>,
     /// By mission and head: the mission's path in the state. The path is the current step, followed by the
     /// branches that interrupt it.
-    pub mission_paths: BTreeMap<(MissionNumber, u64), Vec<Position>>,
+    pub mission_paths: BTreeMap<(MissionNumber, u64), Vec<MissionPosition>>,
     /// By node: sizes of the heads that it cosigned. Heads right after a stop are left out, because every
     /// node cosigns those at any time.
     pub cosigned: BTreeMap<u64, BTreeSet<u64>>,
@@ -304,7 +304,7 @@ impl History {
     pub fn take_mission_path(&mut self, authority: &Authority) {
         let slot = authority.mission_in_slot();
         if let Some((number, mission)) = slot.and_then(|it| Some((it, authority.mission(it)?))) {
-            let paths = self.mission_paths.entry((number, mission.head));
+            let paths = self.mission_paths.entry((number, mission.event_number));
             paths.or_insert_with(|| mission.path.clone());
         }
     }

@@ -12,7 +12,7 @@
 //! the agent has claimed. A *branch* is an extra step. All signatures are real.
 
 use redlatch_journal::Authority;
-use redlatch_journal::mission::{Mission, Position};
+use redlatch_journal::mission::{Mission, MissionPosition};
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::MINUTE_MS;
 use redlatch_types::records::*;
@@ -156,7 +156,7 @@ impl Organism {
     }
 
     /// The next landing for the current step or branch. `None` while an earlier one may still take effect.
-    fn land_for_mission(&self, work: Work<'_>, position: &Position, rng: &mut Rng) -> Option<ObservedMissionAct> {
+    fn land_for_mission(&self, work: Work<'_>, position: &MissionPosition, rng: &mut Rng) -> Option<ObservedMissionAct> {
         let (state, now) = (work.state, work.state.clock.state_time);
         let earlier_landing = position.landing.and_then(|it| state.intents.get(&it));
         if earlier_landing.is_some_and(|it| now < it.frozen_at + LANDING_TIMEOUT_MS) {
@@ -187,7 +187,7 @@ impl Organism {
         let contract = steps.chain(branches).find(|it| it.digest() == contract)?;
         let readback = Readback {
             mission: work.number,
-            head: work.mission.head,
+            head: work.mission.event_number,
             scope_digest: work.mission.scope.scope_digest,
             contract_digest: contract.digest(),
             resolved_place: contract.place.clone(),
@@ -199,7 +199,7 @@ impl Organism {
         let signed = Envelope::seal(self.scope(), &self.party_key(RUNNER), &readback);
         let reading = ContractEvidence {
             mission: work.number,
-            head: work.mission.head,
+            head: work.mission.event_number,
             contract,
             evidence: RunnerEvidence::Readback(signed),
         };
@@ -210,7 +210,7 @@ impl Organism {
     fn answer_mission(&self, work: Work<'_>, decision: MissionDecision) -> Option<ObservedMissionAct> {
         let governance = work.state.governance.as_ref()?;
         let question = work.mission.question(&decision)?;
-        let (head, reason) = (work.mission.head, Text::lossy("simulated"));
+        let (head, reason) = (work.mission.event_number, Text::lossy("simulated"));
         let mut answer = MissionAnswer::unsigned(work.number, head, question, decision, reason);
         let value = answer.to_sign(&governance.scope());
         answer.assertion = self.assertion(governance, PERSON, ChallengeId(value), &value)?;
@@ -223,7 +223,7 @@ impl Organism {
     fn act(&self, work: Work<'_>, act: MissionAct, rng: &mut Rng) -> ObservedMissionAct {
         let command = MissionCommand {
             mission: work.number,
-            head: work.mission.head - u64::from(rng.percent(OLD_HEADS_PERCENT)),
+            head: work.mission.event_number - u64::from(rng.percent(OLD_HEADS_PERCENT)),
             act,
         };
         let agent = (work.mission.agent.as_str(), ActorKind::Agent);

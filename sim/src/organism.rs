@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use redlatch_journal::authority::Governance;
 use redlatch_journal::development::authenticator::SoftAuthenticator;
-use redlatch_journal::development::{Parties, Subject, genesis_at};
+use redlatch_journal::development::{DevParties, DevSubject, genesis_at};
 use redlatch_journal::{Authority, founding};
 use redlatch_model::settings::NodeSigningKeys;
 use redlatch_types::checkpoint::{Origin, Stage};
@@ -94,14 +94,14 @@ impl Organism {
         let pinned = |name: &str| {
             PinnedParty::new(parse_name(name), seed.key(name).public_key(), digest_of("builds"), digest_of("policy"))
         };
-        let mut subjects: Vec<Subject> =
+        let mut subjects: Vec<DevSubject> =
             (1..=AGENTS).map(|agent| subject(seed, &agent_name(agent), ActorKind::Agent)).collect();
         subjects.push(subject(seed, GATE, ActorKind::Gate));
         subjects.push(subject(seed, OFFICER, ActorKind::Operator));
         let humans = persons.iter();
         subjects.extend(humans.map(|name| subject(seed, name, ActorKind::Human)));
         subjects.push(subject(seed, RUNNER, ActorKind::Runner));
-        let parties = Parties {
+        let parties = DevParties {
             organism_name: parse_name("simulated"),
             created_at,
             nonce: seed.bytes("organism"),
@@ -477,8 +477,8 @@ impl Organism {
     }
 }
 
-fn subject(seed: Seed, name: &str, actor_kind: ActorKind) -> Subject {
-    Subject { subject_id: parse_name(name), actor_kind, public_key: seed.key(name).public_key() }
+fn subject(seed: Seed, name: &str, actor_kind: ActorKind) -> DevSubject {
+    DevSubject { subject_id: parse_name(name), actor_kind, public_key: seed.key(name).public_key() }
 }
 
 /// A person's authenticator with this signature counter.

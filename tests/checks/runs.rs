@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 
 use redlatch_fakes::model;
-use redlatch_journal::evidence::Ledger;
+use redlatch_journal::evidence::CaseLedger;
 use serde_json::json;
 
 use super::*;
@@ -483,9 +483,9 @@ fn only_an_intact_count_of_the_proven_leaves_is_used(clone: &Checkout) {
     let stored = std::fs::read(&path).expect("a stored count");
     let (old_digest, rest) = stored.split_at(32);
     let (label, ledger) = rest.split_at(rest.iter().position(|it| *it == b'\n').expect("a label") + 1);
-    let mut ledger = Ledger::from_bytes(ledger).expect("a ledger");
+    let mut ledger = CaseLedger::from_bytes(ledger).expect("a ledger");
     ledger.cases.false_reports.push((1, "planted".parse().expect("a name")));
-    let is_used = |ledger: &Ledger, digest: Option<&[u8]>| {
+    let is_used = |ledger: &CaseLedger, digest: Option<&[u8]>| {
         let rest = [label, &ledger.to_bytes()].concat();
         let intact = redlatch_types::Digest::of(&rest);
         std::fs::write(&path, [digest.unwrap_or(&intact.0), &rest].concat()).expect("writable");

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redlatch_journal::admit::SignedApproval;
 use redlatch_journal::authority::IntentStage;
+use redlatch_journal::decide::ValidAnswer;
 use redlatch_journal::{Authority, check_approval};
 use redlatch_types::limits::POLICY_RECEIPTS_MAX;
 use redlatch_types::records::{AuthorityVariant, GateReceipt, HumanApproval};
@@ -42,7 +43,7 @@ impl Support {
     /// The [`Refusal`] that a decision with this approval would get.
     pub(crate) fn approve(&mut self, authority: &Authority, approval: HumanApproval) -> Result<IntentDigest, Refusal> {
         let signed = SignedApproval::check(approval)?;
-        let (intent, person) = check_approval(authority, &signed)?;
+        let ValidAnswer { intent, person } = check_approval(authority, &signed)?;
         let challenge = signed.record().challenge_id;
         let evidence = self.intents.entry(intent).or_default();
         // There is one approval per challenge, and the journal limits the challenges of an intent.

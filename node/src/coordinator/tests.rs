@@ -286,12 +286,12 @@ fn leaves_the_hints_about_a_request_and_its_receipts_to_a_gate_that_sends_packs(
         let contents = LandingContents::new(land.new.clone(), None);
         let result = BuildResult::Commit(land.new.clone(), contents, Digest::ZERO);
         let build = CandidateBuild { onto: land.old.clone(), result };
-        let entry = redlatch_journal::queue::Entry {
+        let entry = redlatch_journal::queue::QueuedRequest {
             id: Digest::ZERO,
             agent: id("agent"),
             request: LandingRequest::new(land, LandingMethod::Exact, id("gate"), world.now()),
             requested_at: world.now(),
-            built: Some(redlatch_journal::queue::Built { build, is_ahead: false, epoch: AutonomyEpoch(1) }),
+            built: Some(redlatch_journal::queue::QueuedBuild { build, is_ahead: false, epoch: AutonomyEpoch(1) }),
             intent: None,
             review: None,
             earlier_review: None,

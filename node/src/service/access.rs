@@ -48,7 +48,7 @@ pub(super) fn check(authority: &Authority, caller: &PeerIdentity, access: Access
 /// Whether this gate has a rollback that is not done, or an effect without an outcome.
 fn has_work(authority: &Authority, gate: &SubjectId) -> bool {
     let mut open = authority.effects_in_world().filter_map(|(_, it)| match &it.stage {
-        TransactionStage::Committed(marker, EffectStage::Claimed(..) | EffectStage::Unknown) => {
+        TransactionStage::Committed { marker, effect: EffectStage::Claimed { .. } | EffectStage::Unknown } => {
             authority.intents.get(&marker.intent_digest)
         }
         _ => None,

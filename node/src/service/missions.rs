@@ -52,7 +52,7 @@ fn summary(authority: &Authority, missions: &Missions, number: MissionNumber, mi
     let proven = mission.proofs.iter().flatten();
     v1::LiveMission {
         mission: number.0,
-        head: mission.head,
+        head: mission.event_number,
         agent: mission.agent.to_string(),
         next: next.map_or("", |it| it.word()).to_owned(),
         stopped_by: stopped_by.map_or("", |it| it.code()).to_owned(),

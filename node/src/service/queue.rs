@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use redlatch_base::world::{self, Monotonic};
 use redlatch_base::{PeerIdentity, Role};
-use redlatch_journal::queue::Entry;
+use redlatch_journal::queue::QueuedRequest;
 use redlatch_model::gates;
 use redlatch_proto::v1;
 use redlatch_store::Engine;
@@ -38,8 +38,8 @@ impl StepErrors {
 
     /// Replaces the errors of the requests that `gate` carries in `repository` with the `reported` errors. Also forgets
     /// the errors of all requests that are not in `open`.
-    fn replace(&self, open: &[Entry], gate: &str, repository: &str, reported: &[v1::StepError]) {
-        let is_carried_by_gate = |it: &&Entry| {
+    fn replace(&self, open: &[QueuedRequest], gate: &str, repository: &str, reported: &[v1::StepError]) {
+        let is_carried_by_gate = |it: &&QueuedRequest| {
             it.request.executor_subject_id.as_str() == gate
                 && it.request.land.resource.repository.as_str() == repository
         };

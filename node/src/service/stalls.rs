@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use redlatch_base::world::Monotonic;
 use redlatch_journal::Authority;
-use redlatch_journal::queue::{Entry, Step};
+use redlatch_journal::queue::{QueuedRequest, Step};
 use redlatch_proto::v1;
 use redlatch_store::Engine;
 use redlatch_types::limits::EVALUATION_MS_MAX;
@@ -128,7 +128,7 @@ fn stall(step: &Step, facts: Facts) -> Option<&'static str> {
 }
 
 /// Whether the request has an open check job for which none of the check's runners is alive and willing.
-fn lacks_runner(authority: &Authority, dispatch: &Dispatch, entry: &Entry) -> bool {
+fn lacks_runner(authority: &Authority, dispatch: &Dispatch, entry: &QueuedRequest) -> bool {
     let landing = entry.landing();
     let mut jobs = authority.checks.values().filter(|it| Some(&it.request.land) == landing.as_ref());
     jobs.any(|job| {
@@ -225,7 +225,7 @@ pub(super) fn faults<E: Engine>(context: &NodeContext<E>) -> Vec<v1::Fault> {
 
 /// The waiting revocations that persons cannot approve now, because of a stop, or because they have no open intent.
 fn held_revocations(authority: &Authority) -> impl Iterator<Item = v1::Fault> {
-    let is_stopped = !authority.grounds.is_empty();
+    let is_stopped = !authority.stops.is_empty();
     authority.revocations.iter().filter(move |it| is_stopped || !authority.has_open_intent(it)).map(|revocation| {
         let intent = revocation.intent;
         let what = format!("the revocation that {} has proposed as intent {intent}", revocation.proposer);

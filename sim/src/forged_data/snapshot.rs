@@ -62,7 +62,7 @@ fn parts(stage: &Stage, raft: &Raft, wrong: Wrong) -> Option<Vec<v1::SnapshotPar
     let mut members = signers.clone();
     if wrong == Wrong::Signers {
         state.authority.latches.clear();
-        state.authority.grounds.clear();
+        state.authority.stops.clear();
         signers.clone_from(&only_leader);
     }
     let mut at = EntryId { index: state.log.last.index + 1, ..state.log.last };

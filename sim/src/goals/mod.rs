@@ -180,7 +180,7 @@ pub(crate) fn reset(state: &Authority) -> Option<NextStep> {
     if state.pending_latches().next().is_some() {
         return Some(NextStep::Wait);
     }
-    let grounds: Vec<_> = state.grounds.keys().copied().collect();
+    let grounds: Vec<_> = state.stops.keys().copied().collect();
     (!grounds.is_empty()).then(|| {
         NextStep::Change(ActionPayload::ResetFrozen(ResetPayload {
             grounds,
@@ -207,10 +207,10 @@ mod tests {
                 scopes: vec![RedScope::Everything],
                 cause: GroundCause::Latch(LatchNumber(number)),
             };
-            state.grounds.insert(ground.number, ground);
+            state.stops.insert(ground.number, ground);
         }
         let Some(NextStep::Change(ActionPayload::ResetFrozen(reset))) = reset(&state) else {
-            panic!("no reset of {:?}", state.grounds);
+            panic!("no reset of {:?}", state.stops);
         };
         assert_eq!(reset.grounds, [GroundNumber(2), GroundNumber(5)]);
     }

@@ -1,7 +1,7 @@
 //! `missions_return`: after a branch, the work returns to the position that the branch interrupted, with its attempt
 //! and its claim. If a ref of the mission moved meanwhile, the next attempt starts there.
 //!
-//! A *branch* is an extra step of a mission. A `Position` is the progress within one step or branch.
+//! A *branch* is an extra step of a mission. A `MissionPosition` is the progress within one step or branch.
 //! The mission's *path* has the position of the current step, followed by those of the branches that interrupt it.
 //!
 //! The check compares the path in the state before and after the branch. In the simulated world only a mission's
@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use redlatch_journal::mission::Position;
+use redlatch_journal::mission::MissionPosition;
 use redlatch_types::records::{BranchKind, MissionChange, RunChange};
 use redlatch_types::{IntentDigest, MissionNumber};
 
@@ -27,7 +27,7 @@ pub(super) const INVARIANT: Invariant = Invariant {
 struct Interruption {
     /// The path before the branch. `None` means that the return cannot be checked: either no node had exactly this
     /// state at the end of a Raft entry, or the journal has ended an attempt since.
-    path: Option<Vec<Position>>,
+    path: Option<Vec<MissionPosition>>,
     /// Whether a ref of the mission has moved since.
     has_moved: bool,
 }
@@ -86,15 +86,15 @@ impl Interruption {
     }
 
     /// Returns the path that is expected after the branch, and whether the interrupted work starts a new attempt.
-    fn expected(self) -> Option<(Vec<Position>, bool)> {
+    fn expected(self) -> Option<(Vec<MissionPosition>, bool)> {
         let mut path = self.path?;
         let last = path.last_mut()?;
         let restarts = self.has_moved && last.proof.is_none();
         if restarts {
-            *last = Position {
+            *last = MissionPosition {
                 branch: last.branch,
                 attempt: last.attempt + 1,
-                heads: None,
+                tips: None,
                 claim: None,
                 landing: None,
                 proof: None,
@@ -112,8 +112,8 @@ mod tests {
     use super::*;
     use crate::journal::testing::missions;
 
-    fn position(attempt: u64) -> Position {
-        Position { branch: None, attempt, heads: None, claim: None, landing: None, proof: None, failure: None }
+    fn position(attempt: u64) -> MissionPosition {
+        MissionPosition { branch: None, attempt, tips: None, claim: None, landing: None, proof: None, failure: None }
     }
 
     /// Checks a branch that interrupts the first attempt. Afterwards the work is at this attempt.

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use redlatch_base::world::JoinHandle;
-use redlatch_journal::mission::{Mission, PositionId, Run};
+use redlatch_journal::mission::{Mission, PositionId, WorkerRun};
 use redlatch_types::records::{MissionChange, RedScope, RunChange, RunEnd, RunPhase};
 
 use super::missions::count_complete;
@@ -107,7 +107,7 @@ impl Story<'_> {
     }
 
     /// Has the worker deliver a result that comes too late for its run, and checks that the journal refuses it.
-    async fn deliver_late(&mut self, run: Run) -> Result<(), Failure> {
+    async fn deliver_late(&mut self, run: WorkerRun) -> Result<(), Failure> {
         let deliver = |load: Workload, mut rng| async move { load.deliver(&run, &mut rng).await };
         let accepted = self.outside("a late result is answered", deliver).await?;
         expect(accepted.is_none(), || "a late result is accepted".to_owned())
@@ -115,8 +115,8 @@ impl Story<'_> {
 
     /// Waits until the run of this step has reached this phase, and then for a further random time. Returns the run as
     /// it was before that pause.
-    async fn reach(&mut self, step: u64, phase: RunPhase) -> Result<Run, Failure> {
-        let is_there = |it: &&Run| (it.position, it.phase) == (PositionId::Step(step), phase);
+    async fn reach(&mut self, step: u64, phase: RunPhase) -> Result<WorkerRun, Failure> {
+        let is_there = |it: &&WorkerRun| (it.position, it.phase) == (PositionId::Step(step), phase);
         let what = format!("step {step} is in the phase {phase}");
         let run = self.until(&what, |it| it.open_run().filter(is_there).cloned()).await?;
         let pause_ms = match phase {

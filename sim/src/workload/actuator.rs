@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use redlatch_base::world::sleep;
 use redlatch_journal::Authority;
-use redlatch_journal::authority::{Attempt, Latch, LatchState};
+use redlatch_journal::authority::{StopAttempt, Latch, LatchState};
 use redlatch_types::command::RawCommand;
 use redlatch_types::limits::SAFETY_ATTEMPT_TTL_MS;
 
@@ -60,7 +60,7 @@ fn next_command(organism: &Organism, state: &Authority, rng: &mut Rng) -> Option
 
 /// Returns the stored attempt at this latch's stop. `None` if there is no attempt, if the attempt has expired, or if
 /// its autonomy epoch has ended.
-fn current_attempt<'a>(state: &Authority, latch: &'a Latch) -> Option<&'a Attempt> {
+fn current_attempt<'a>(state: &Authority, latch: &'a Latch) -> Option<&'a StopAttempt> {
     let attempt = latch.attempt.as_ref()?;
     let epoch = state.governance.as_ref()?.epoch.autonomy_epoch;
     let is_in_time = state.clock.state_time < attempt.stored_at + SAFETY_ATTEMPT_TTL_MS;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join};
 use redlatch_base::Role;
 use redlatch_base::world::{JoinHandle, sleep, spawn, timeout};
-use redlatch_journal::evidence::{EvidenceJob, Ledger};
+use redlatch_journal::evidence::{EvidenceJob, CaseLedger};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;
@@ -39,7 +39,7 @@ pub(super) struct Attester {
     name: String,
     kind: ActorKind,
     nodes: Nodes,
-    ledger: Mutex<Ledger>,
+    ledger: Mutex<CaseLedger>,
 }
 
 impl Worker for Attester {
@@ -91,11 +91,11 @@ impl Attester {
     fn acts(&self, job: EvidenceJob) -> Vec<EvidenceAct> {
         let (digest, files) = (manifest().digest(), manifest().file_digests());
         match job {
-            EvidenceJob::Measure(cohort, request) => {
+            EvidenceJob::Measure { cohort, request } => {
                 let answer = self.caught_up().cases.answer(&cohort, request).cloned();
                 Vec::from_iter(answer.map(|it| EvidenceAct::Measure(Box::new(it))))
             }
-            EvidenceJob::Gate(mission, gate) => {
+            EvidenceJob::Test { mission, name: gate } => {
                 let act = |candidate, files: &[Digest]| {
                     let receipt = GateReceipt {
                         gate_id: gate.clone(),
@@ -109,12 +109,12 @@ impl Attester {
             EvidenceJob::Review(mission) => {
                 vec![EvidenceAct::Review(mission, digest, review_with(ReviewVerdict::Approve))]
             }
-            EvidenceJob::Seal(_) | EvidenceJob::Reveal(_) | EvidenceJob::Build(..) => Vec::new(),
+            EvidenceJob::Seal(_) | EvidenceJob::Reveal(_) | EvidenceJob::Build { .. } => Vec::new(),
         }
     }
 
     /// Adds the leader's new leaves to the ledger, and returns the ledger.
-    fn caught_up(&self) -> MutexGuard<'_, Ledger> {
+    fn caught_up(&self) -> MutexGuard<'_, CaseLedger> {
         let mut ledger = self.ledger.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, raft)) = leader_of(self.load.seats.iter()) {
             let (first, size) = (ledger.size(), raft.applied_position().size);

@@ -157,7 +157,7 @@ impl<'a> Careless<'a> {
             let is_current = it.intent.autonomy_epoch == self.governance.epoch.autonomy_epoch;
             match self.effect_of(it) {
                 None | Some(EffectStage::Unclaimed) => is_current,
-                Some(effect) => matches!(effect, EffectStage::Claimed(..)),
+                Some(effect) => matches!(effect, EffectStage::Claimed { .. }),
             }
         };
         let intents = self.state.unfinished_intents();
@@ -170,7 +170,7 @@ impl<'a> Careless<'a> {
             return None;
         };
         match &self.state.transactions.get(id)?.stage {
-            TransactionStage::Committed(_, effect) => Some(effect),
+            TransactionStage::Committed { effect, .. } => Some(effect),
             TransactionStage::Prepared => None,
         }
     }
@@ -219,7 +219,7 @@ impl<'a> Careless<'a> {
             (IntentStage::Authorized(it), _) => ("prepare", RawCommand::Prepare(*digest, it.capability.id())),
             (IntentStage::InTransaction(id), None) => ("commit", RawCommand::Commit(*id)),
             (IntentStage::InTransaction(id), Some(effect)) => {
-                let TransactionStage::Committed(marker, _) = &state.transactions.get(id)?.stage else {
+                let TransactionStage::Committed { marker, .. } = &state.transactions.get(id)?.stage else {
                     return None;
                 };
                 let claim = build_claim(&resource, *id, marker.marker);
@@ -419,7 +419,7 @@ impl<'a> Careless<'a> {
         // A mission also gives up now and then if a rollback has undone the commit of its release.
         if gives_up_at_reset || self.state.open_candidate().is_some_and(|it| it.is_undone) && self.rng.percent(20) {
             let give_up = MissionAct::GiveUp(Text::lossy("simulated"));
-            return self.act("give up", agent, &command(mission.head, give_up));
+            return self.act("give up", agent, &command(mission.event_number, give_up));
         }
         match self.state.mission_next_act(number)? {
             NextAct::Run | NextAct::Clean => {
@@ -511,7 +511,7 @@ impl<'a> Careless<'a> {
         let candidate = self.state.open_candidate()?;
         let (mission, manifest) = (candidate.mission, &candidate.manifest);
         let mut gates = manifest.terms.gates.iter();
-        let (kind, by, act) = match gates.find(|it| !candidate.gates.contains_key(&it.name)) {
+        let (kind, by, act) = match gates.find(|it| !candidate.tests.contains_key(&it.name)) {
             Some(gate) => {
                 let receipt = GateReceipt {
                     gate_id: gate.name.clone(),

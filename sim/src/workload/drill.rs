@@ -139,7 +139,7 @@ impl Drill {
             }
             self.raced.clear();
             // `grounds` has the stops that persons have not reset yet.
-            while self.holds(|it| !it.grounds.is_empty()) {
+            while self.holds(|it| !it.stops.is_empty()) {
                 self.turn(|it| it.reset().or_else(|| govern(it))).await;
             }
             load.count("resets");
@@ -249,7 +249,7 @@ fn scope(word: &str, parties: &Careless<'_>) -> Option<(RedScope, Option<Digest>
     let state = parties.state;
     let scope = match word {
         "mission" => RedScope::Mission(state.missions.as_ref()?.last.id()),
-        "intent" => RedScope::Intent(state.prepared_transactions().next()?.2.intent.digest()),
+        "intent" => RedScope::Intent(state.prepared_transactions().next()?.intent.digest()),
         "rollback" => {
             let landing = parties.released_landing()?;
             let plan = landing.rollback.digest(&landing.payload);

@@ -86,7 +86,7 @@ impl Story {
         let (intent, agent) = (self.land(4).await?, parse_name(&agent_name(AGENT)));
         self.record(EvidenceAct::MarkWrong(intent, agent, Text::lossy("simulated"))).await?;
         self.load.wait_for(|it| (grant(it).max_tier == Tier::A2).then_some(())).await;
-        let reset = |it: &Authority| match it.grounds.is_empty() {
+        let reset = |it: &Authority| match it.stops.is_empty() {
             true => NextStep::Done,
             false => Goal::Reset.next_step(&self.load.stage.organism, it),
         };
@@ -114,7 +114,7 @@ impl Story {
             ActionPayload::ReleasePromote(SwapPayload { resource, old: Bytes::default(), new })
         });
         let rehearsal = &manifest.terms.rehearsal;
-        self.load.wait_for(|it| it.open_candidate()?.gates.get(rehearsal).cloned()).await;
+        self.load.wait_for(|it| it.open_candidate()?.tests.get(rehearsal).cloned()).await;
         expect_refusal(self.propose(&canary).await, Refusal::NotProven)?;
         Attester::start(&self.load, &agent_name(REVIEWER), ActorKind::Agent, &mut self.rng);
         self.load.wait_for(|it| it.open_candidate()?.check_passed().ok()).await;
@@ -167,7 +167,7 @@ impl Story {
 
     async fn wait_for_reports(&self, runners: usize) {
         let has_reports =
-            |it: &Authority| (it.evidence.measurings.values().next()?.reports.len() == runners).then_some(());
+            |it: &Authority| (it.evidence.measurement_requests.values().next()?.reports.len() == runners).then_some(());
         self.load.wait_for(has_reports).await;
     }
 

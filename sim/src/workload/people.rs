@@ -351,7 +351,7 @@ fn marker(state: &Authority, intent: &IntentDigest) -> Option<(TransactionId, Ma
         return None;
     };
     match &state.transactions.get(&id)?.stage {
-        TransactionStage::Committed(marker, _) => Some((id, marker.marker)),
+        TransactionStage::Committed { marker, .. } => Some((id, marker.marker)),
         TransactionStage::Prepared => None,
     }
 }

@@ -14,7 +14,7 @@ use redlatch_base::Ignore;
 use redlatch_base::Role;
 use redlatch_base::world::{Monotonic, sleep};
 use redlatch_journal::Authority;
-use redlatch_journal::queue::{Entry, Step};
+use redlatch_journal::queue::{QueuedRequest, Step};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1::QueueRequest;
 use redlatch_types::command::RawCommand;
@@ -41,7 +41,7 @@ const DECISION_WAIT: Duration = Duration::from_secs(15);
 
 /// Returns the open requests, each with its next step. Empty if no leader answers. The gate's service sets
 /// `is_carrying`.
-async fn list(nodes: &Nodes, is_carrying: bool) -> Vec<(Entry, Step)> {
+async fn list(nodes: &Nodes, is_carrying: bool) -> Vec<(QueuedRequest, Step)> {
     let answer = nodes
         .queue(
             QueueRequest { repository: REPOSITORY.to_owned(), is_carrying, ..QueueRequest::default() },
@@ -139,7 +139,7 @@ impl Workload {
     ///
     /// For an exact request, it first sends two reports that the journal must refuse. The gate reports a different
     /// commit, and the agent reports the build in the gate's place.
-    async fn build_entry(&self, entry: &Entry, onto: Bytes, parent: Option<&Bytes>, rng: &mut Rng) -> QueueAct {
+    async fn build_entry(&self, entry: &QueuedRequest, onto: Bytes, parent: Option<&Bytes>, rng: &mut Rng) -> QueueAct {
         let report = |result| QueueAct::Build(entry.id, CandidateBuild { onto: onto.clone(), result });
         let request = entry.requested();
         let mut result = build(&request, &onto);

@@ -16,7 +16,7 @@ use redlatch_base::Role;
 use redlatch_base::world::{JoinHandle, sleep, spawn};
 use redlatch_journal::Authority;
 use redlatch_journal::authority::{EffectStage, IntentStage, TransactionStage};
-use redlatch_journal::mission::{NextAct, Run};
+use redlatch_journal::mission::{NextAct, WorkerRun};
 use redlatch_link::nodes::Nodes;
 use redlatch_proto::v1;
 use redlatch_proto::v1::job::Kind;
@@ -117,7 +117,7 @@ impl Member {
             DutyKind::Land => load.propose_run(agent, &run?, rng).await,
             DutyKind::Clean => load.report(agent, id, RunAct::Clean, rng).await,
             DutyKind::TakeOver => load.report(agent, id, RunAct::TakeOver(mission.agent), rng).await,
-            DutyKind::Complete => load.act(agent, mission.head, MissionAct::Complete(Vec::new()), rng).await,
+            DutyKind::Complete => load.act(agent, mission.event_number, MissionAct::Complete(Vec::new()), rng).await,
             DutyKind::Seal | DutyKind::Reveal | DutyKind::Choose | DutyKind::Claim | DutyKind::Prepare => None,
         }
     }
@@ -134,7 +134,7 @@ impl Member {
 
     /// Starts a run and delivers its commit. It sends the start and the result twice, and the journal must refuse each
     /// repeat.
-    async fn execute(&self, run: &Run, rng: &mut Rng) -> Option<()> {
+    async fn execute(&self, run: &WorkerRun, rng: &mut Rng) -> Option<()> {
         let (load, agent) = (&self.load, self.agent);
         if run.phase == RunPhase::Executing {
             // The run was started before this duty began, for example by a process that was killed. Report it as lost.
@@ -212,7 +212,7 @@ impl Workload {
     }
 
     /// The worker of a run reports a new commit as its result.
-    pub(crate) async fn deliver(&self, run: &Run, rng: &mut Rng) -> Option<()> {
+    pub(crate) async fn deliver(&self, run: &WorkerRun, rng: &mut Rng) -> Option<()> {
         let candidate = match run.attempt {
             BROKEN_ATTEMPT => Candidate::Broken,
             _ => Candidate::Good,
@@ -222,7 +222,7 @@ impl Workload {
     }
 
     /// Proposes the commit of a run, unless its landing is proposed already.
-    async fn propose_run(&self, agent: u64, run: &Run, rng: &mut Rng) -> Option<()> {
+    async fn propose_run(&self, agent: u64, run: &WorkerRun, rng: &mut Rng) -> Option<()> {
         let land = run.landing()?;
         let (version, mut evidence) = self.read_state(|state| {
             let check_jobs = state.checks.values().filter(|it| it.request.land == land);
@@ -283,7 +283,7 @@ fn next_decision(organism: &Organism, state: &Authority, rng: &mut Rng) -> Optio
         }
         IntentStage::InTransaction(id) => *id,
     };
-    let TransactionStage::Committed(marker, effect) = &state.transactions.get(&id)?.stage else {
+    let TransactionStage::Committed { marker, effect } = &state.transactions.get(&id)?.stage else {
         return Some(RawCommand::Commit(id));
     };
     let payload = &live.intent.payload;
@@ -298,7 +298,7 @@ pub(super) fn review_with(verdict: ReviewVerdict) -> ReviewAnswer {
     ReviewAnswer { verdict, summary: LongText::lossy("simulated"), findings: Vec::new(), release: None }
 }
 
-pub(super) fn review(run: &Run, verdict: ReviewVerdict) -> Option<RunAct> {
+pub(super) fn review(run: &WorkerRun, verdict: ReviewVerdict) -> Option<RunAct> {
     Some(RunAct::Review(run.commit.clone()?, run.packet.as_ref()?.digest(), review_with(verdict)))
 }
 

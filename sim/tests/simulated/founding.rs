@@ -10,7 +10,7 @@ use redlatch_base::Ignore;
 use redlatch_base::transport::{Credentials, Dialer};
 use redlatch_base::world::{now_unix_ms, sleep};
 use redlatch_base::{PeerIdentity, Role};
-use redlatch_journal::development::{Parties, genesis_at};
+use redlatch_journal::development::{DevParties, genesis_at};
 use redlatch_kit::{ROOT, key, node_key, production};
 use redlatch_link::founding::{FoundingNode, ConsentingParty};
 use redlatch_model::settings::{DiskLimits, NodeSigningKeys, Timing};
@@ -154,7 +154,7 @@ fn machine(here: &Handle, id: u8) -> NodeBuilder<'_> {
 }
 
 async fn run() {
-    let parties = Parties { created_at: now_unix_ms() - 1_000, ..redlatch_kit::parties() };
+    let parties = DevParties { created_at: now_unix_ms() - 1_000, ..redlatch_kit::parties() };
     let genesis = Arc::new(production(genesis_at(parties, LATEST_LEVEL)));
     let here = Handle::current();
     for id in 1..=3 {

@@ -1,7 +1,7 @@
 //! Development organisms with other parties than those of [`crate::parties`].
 
 use redlatch_journal::development::authenticator::SoftAuthenticator;
-use redlatch_journal::development::{Parties, Subject, genesis};
+use redlatch_journal::development::{DevParties, DevSubject, genesis};
 use redlatch_types::Digest;
 use redlatch_types::records::{ActorKind, Genesis, PinnedParty, RosterVerifier};
 
@@ -22,7 +22,7 @@ pub fn genesis_of_init() -> Genesis {
     let (mut subjects, mut human_keys) = (Vec::new(), Vec::new());
     for (n, (name, actor_kind)) in (200..).zip(SUBJECTS) {
         let subject =
-            Subject { subject_id: name.parse().expect("a name"), actor_kind, public_key: key(n).public_key() };
+            DevSubject { subject_id: name.parse().expect("a name"), actor_kind, public_key: key(n).public_key() };
         if actor_kind == ActorKind::Human {
             let device = SoftAuthenticator::es256(&[n; 32], vec![n; 16], 0).expect("a key");
             let record = device.enrolled(subject.subject_id.clone(), 0);
@@ -31,7 +31,7 @@ pub fn genesis_of_init() -> Genesis {
         subjects.push(subject);
     }
     let roster = rosters(&World::new()).roster().clone();
-    genesis(Parties {
+    genesis(DevParties {
         organism_name: "test".parse().expect("a name"),
         created_at: START,
         nonce: Digest::ZERO,
@@ -47,7 +47,7 @@ pub fn genesis_of_init() -> Genesis {
 }
 
 /// The parties for tests of a verifier: `v1` to `v4` in four failure domains, and one person.
-pub fn numbered_parties() -> Parties {
+pub fn numbered_parties() -> DevParties {
     let verifier = |n: u8| RosterVerifier {
         verifier_id: id(&format!("v{n}")),
         identifier: u16::from(n),
@@ -60,9 +60,9 @@ pub fn numbered_parties() -> Parties {
     };
     let pinned = |name: &str, n: u8| PinnedParty::new(id(name), key(n).public_key(), Digest::ZERO, Digest::ZERO);
     let subject =
-        |name: &str, actor_kind, n| Subject { subject_id: id(name), actor_kind, public_key: key(n).public_key() };
+        |name: &str, actor_kind, n| DevSubject { subject_id: id(name), actor_kind, public_key: key(n).public_key() };
     let authenticator = SoftAuthenticator::ed_dsa([15; 32], vec![15; 16], 0);
-    Parties {
+    DevParties {
         nonce: Digest::ZERO,
         verifiers: (1..=4).map(verifier).collect(),
         sentinel: pinned("sentinel", SENTINEL),

@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use redlatch_base::text::pasted_id;
 use redlatch_client::autonomy::NamedLandings;
 use redlatch_client::answer::{AutonomyReport, EvidenceRuleView, WrongLanding, AutonomyRow};
-use redlatch_client::autonomy::Ledger;
+use redlatch_client::autonomy::CaseLedger;
 use redlatch_client::propose::parse::duration_text;
 use redlatch_terminal::{Common, Done, output};
 use redlatch_types::SubjectId;
@@ -39,7 +39,7 @@ enum AutonomyCommand {
 pub(crate) async fn run(arguments: AutonomyArguments, common: &Common) -> Done {
     let client = common.client("operator")?;
     let Some(AutonomyCommand::Wrong { landing, reason }) = arguments.command else {
-        let answer = client.autonomy(&mut Ledger::default(), arguments.subject.as_ref()).await?;
+        let answer = client.autonomy(&mut CaseLedger::default(), arguments.subject.as_ref()).await?;
         return common.print(&answer, |it| common.repeat_dir_in(&text(it), &["propose"]));
     };
     let name = pasted_id(&landing).unwrap_or(landing);

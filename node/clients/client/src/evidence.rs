@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_journal::evidence::Measuring;
+use redlatch_journal::evidence::MeasurementRequest;
 use redlatch_proto::v1;
 use redlatch_types::limits::DAY_MS;
 use redlatch_types::records::{ActionPayload, Cohort, EvidenceAct, EvidenceRequirements, GrantPayload, Text};
@@ -55,7 +55,7 @@ impl Client {
         }
         let now = self.signed_status().await?.record().state_time;
         let needed_until = now.max(payload.activates_at()).saturating_add(DAY_MS);
-        let stay_valid = |measurings: &[Measuring]| {
+        let stay_valid = |measurings: &[MeasurementRequest]| {
             measurings.iter().flat_map(|it| &it.agreed).all(|it| it.expires_at > needed_until)
         };
         if response.missing.is_empty() && stay_valid(&decode_all(&response.measurings).map_err(unreadable)?) {
@@ -74,7 +74,7 @@ impl Client {
         loop {
             world::sleep(POLL_INTERVAL).await;
             let response = self.nodes.evidence(request.clone(), self.deadline()).await?;
-            let measurings: Vec<Measuring> = decode_all(&response.measurings).map_err(unreadable)?;
+            let measurings: Vec<MeasurementRequest> = decode_all(&response.measurings).map_err(unreadable)?;
             match measurings.iter().find(|it| it.is_open()) {
                 None => return check_complete(&response, &measurings, payload),
                 // A request is still open, but the agreed measurements are already enough.
@@ -98,7 +98,7 @@ pub(crate) fn lack_of_runners(rules: &InForce, rule: &EvidenceRequirements) -> O
 /// finished measurements that the caller has waited for.
 fn check_complete(
     response: &v1::EvidenceResponse,
-    closed: &[Measuring],
+    closed: &[MeasurementRequest],
     payload: &ActionPayload,
 ) -> Result<(), Failure> {
     if response.missing.is_empty() {
@@ -122,7 +122,7 @@ fn check_complete(
 }
 
 /// The failure for a request that is still open after the time limit. Names the runners that have not answered.
-fn unanswered(open: &Measuring, rules: &InForce) -> Failure {
+fn unanswered(open: &MeasurementRequest, rules: &InForce) -> Failure {
     let listed = rules.evidence_rule().into_iter().flat_map(|it| &it.runners);
     let silent = listed.filter(|runner| open.reports.iter().all(|(it, _)| it != *runner));
     let silent = Vec::from_iter(silent.map(|it| it.as_str())).join(", ");

@@ -11,7 +11,7 @@ use redlatch_base::Ignore;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::Failure;
 use redlatch_client::answer::AutonomyReport;
-use redlatch_journal::evidence::Ledger;
+use redlatch_journal::evidence::CaseLedger;
 use redlatch_terminal::Common;
 use tokio::sync::{Notify, watch};
 
@@ -47,7 +47,7 @@ impl SharedCases {
 
     /// Counts on demand until the process ends.
     pub(crate) async fn follow(self: Arc<Self>, common: Common) {
-        let mut ledger = Ledger::default();
+        let mut ledger = CaseLedger::default();
         loop {
             self.wanted.notified().await;
             let count = async { common.client("approver")?.autonomy(&mut ledger, None).await }.await;

@@ -12,7 +12,7 @@ use clap::Args;
 use redlatch_base::Ignore;
 use redlatch_base::file::FileError;
 use redlatch_base::world;
-use redlatch_client::autonomy::Ledger;
+use redlatch_client::autonomy::CaseLedger;
 use redlatch_client::client::random;
 use redlatch_client::{Client, ExitCode, Failure, Reporter};
 use redlatch_terminal::Common;
@@ -56,7 +56,7 @@ pub(crate) struct Door {
     /// The agent's latest activity, such as `land main`. The organism's manifest shows it.
     pub(crate) activity: watch::Sender<String>,
     /// The cases of track records that were counted so far, so that only the first count reads the whole journal.
-    pub(crate) ledger: Mutex<Ledger>,
+    pub(crate) ledger: Mutex<CaseLedger>,
     /// The global options, with absolute paths. The brain gets them too.
     pub(crate) options: Common,
     pub(crate) questions: Questions,

@@ -19,7 +19,7 @@ use redlatch_base::Ignore;
 use redlatch_base::failpoint;
 use redlatch_base::key_value::Store;
 use redlatch_base::world::{self, Monotonic};
-use redlatch_journal::evidence::{Candidate, ReleaseBuild};
+use redlatch_journal::evidence::{ReleaseCandidate, ReleaseBuild};
 use redlatch_proto::v1;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
@@ -175,7 +175,7 @@ pub async fn open_calls(gate: &Gate, state: &GateState<impl Store>) -> Result<Op
 pub async fn candidates(gate: &Gate) -> Result<Vec<CandidateManifest>, GateError> {
     let request = v1::EvidenceRequest { with_candidates: true, ..Default::default() };
     let answer = gate.roster_view.nodes.evidence(request, gate.bounds().deadline).await?;
-    let read = answer.candidates.iter().map(|it| Candidate::from_canonical(it).map(|it| it.manifest));
+    let read = answer.candidates.iter().map(|it| ReleaseCandidate::from_canonical(it).map(|it| it.manifest));
     Ok(read.collect::<Result<_, _>>().map_err(|_| Refusal::NotCanonical)?)
 }
 

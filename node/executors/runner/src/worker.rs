@@ -366,11 +366,11 @@ impl Worker for ClientWorker {
                 Kind::Check(key) => self.check(key).await,
                 Kind::Mission(number) => self.mission(MissionNumber(number)).await,
                 Kind::Evidence(job) => match EvidenceJob::from_canonical(&job) {
-                    Ok(EvidenceJob::Measure(cohort, request)) => {
+                    Ok(EvidenceJob::Measure { cohort, request }) => {
                         Box::pin(self.measuring.answer(cohort, request)).await.map(|()| true)
                     }
-                    Ok(EvidenceJob::Gate(mission, gate)) => Box::pin(self.release_gate(mission, &gate)).await,
-                    Ok(EvidenceJob::Build(order, _)) => Box::pin(self.release_build(order)).await,
+                    Ok(EvidenceJob::Test { mission, name: gate }) => Box::pin(self.release_gate(mission, &gate)).await,
+                    Ok(EvidenceJob::Build { order, .. }) => Box::pin(self.release_build(order)).await,
                     _ => return Err("a runner of this version has no such job".to_owned()),
                 },
                 Kind::Duty(_) => {

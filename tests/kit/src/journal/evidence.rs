@@ -1,7 +1,7 @@
 //! An organism with an evidence rule: cases, measurements and sealed verdicts.
 
 use redlatch_journal::authority::Grant;
-use redlatch_journal::evidence::Ledger;
+use redlatch_journal::evidence::CaseLedger;
 
 use super::runs::key_of;
 use super::*;
@@ -105,8 +105,8 @@ impl World {
     }
 
     /// What a runner knows after it has read all leaves.
-    pub fn ledger(&self) -> Ledger {
-        let mut ledger = Ledger::default();
+    pub fn ledger(&self) -> CaseLedger {
+        let mut ledger = CaseLedger::default();
         for leaf in &self.leaves {
             ledger.take(leaf).unwrap();
         }
@@ -116,7 +116,7 @@ impl World {
     /// Requests a measurement. Returns the true answer, which no runner has sent yet.
     pub fn request_measurement(&mut self, cohort: &Cohort) -> CohortMeasurement {
         self.attest("governor", &EvidenceAct::Request(cohort.clone())).unwrap();
-        let request = self.state.authority.evidence.measurings[&cohort.digest()].request_id;
+        let request = self.state.authority.evidence.measurement_requests[&cohort.digest()].request_id;
         self.ledger().cases.answer(&cohort.digest(), request).unwrap().clone()
     }
 

@@ -195,7 +195,7 @@ pub fn assert_nothing_positive_in_a_stopped_scope(before: &redlatch_journal::aut
             Event::Committed(marker) => marker.intent_digest,
             _ => continue,
         };
-        let stopped = before.grounds.values().flat_map(|ground| &ground.scopes);
+        let stopped = before.stops.values().flat_map(|ground| &ground.scopes);
         let intent = &before.intents[&intent].intent;
         // A reset passes the freeze, because it names the grounds.
         if matches!(intent.payload, ActionPayload::ResetFrozen(_)) {

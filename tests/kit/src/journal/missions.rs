@@ -1,6 +1,6 @@
 //! A mission with four steps, and everything that its parties sign.
 
-use redlatch_journal::development::{Subject, WEBAUTHN_ORIGIN, WEBAUTHN_RP_ID};
+use redlatch_journal::development::{DevSubject, WEBAUTHN_ORIGIN, WEBAUTHN_RP_ID};
 use redlatch_journal::mission::Mission;
 use redlatch_types::command::RawCommand;
 use redlatch_types::event::Accepted;
@@ -76,7 +76,7 @@ impl World {
 
     pub fn with_runner_at(feature_level: u64) -> World {
         let mut parties = parties();
-        parties.subjects.push(Subject {
+        parties.subjects.push(DevSubject {
             subject_id: id("runner"),
             actor_kind: ActorKind::Runner,
             public_key: key(RUNNER).public_key(),
@@ -92,7 +92,7 @@ impl World {
     /// A command of the subject with key `n` that names the mission's last event.
     pub fn act_command(&mut self, n: u8, subject: &str, mission: MissionNumber, act: MissionAct) -> RawCommand {
         let live = self.state.authority.mission(mission);
-        let head = live.map_or(0, |it| it.head);
+        let head = live.map_or(0, |it| it.event_number);
         self.mission_command(n, subject, &MissionCommand { mission, head, act })
     }
     /// This command, signed with key `n`.
@@ -160,7 +160,7 @@ impl World {
         person: &mut Person,
         decision: MissionDecision,
     ) -> MissionAnswer {
-        let head = self.mission(mission).head;
+        let head = self.mission(mission).event_number;
         let reason = Text::lossy("because");
         let mut answer = MissionAnswer::unsigned(mission, head, question, decision, reason);
         let value = answer.to_sign(&self.scope());
@@ -199,7 +199,7 @@ impl World {
     pub fn reading(&self, mission: MissionNumber, contract: &Contract, evidence: RunnerEvidence) -> RawCommand {
         RawCommand::VerifyMission(Box::new(ContractEvidence {
             mission,
-            head: self.mission(mission).head,
+            head: self.mission(mission).event_number,
             contract: contract.clone(),
             evidence,
         }))
@@ -237,7 +237,7 @@ impl World {
         let live = self.mission(mission);
         let mut record = Readback {
             mission,
-            head: live.head,
+            head: live.event_number,
             scope_digest: live.scope.scope_digest,
             contract_digest: contract.digest(),
             resolved_place: contract.place.clone(),

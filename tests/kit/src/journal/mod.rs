@@ -18,8 +18,8 @@
 use std::sync::OnceLock;
 
 use redlatch_journal::development::authenticator::SoftAuthenticator;
-use redlatch_journal::development::{Parties, Subject, genesis_at};
-use redlatch_journal::{Authority, EntryId, Outcome, State};
+use redlatch_journal::development::{DevParties, DevSubject, genesis_at};
+use redlatch_journal::{Authority, EntryId, CommandOutcome, State};
 use redlatch_types::command::{Authorization, RawCommand};
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::limits::{LATEST_LEVEL, PROOF_TEST_AGE_MS_MAX};
@@ -108,7 +108,7 @@ pub fn learner(n: u8) -> RosterNode {
     roster_node(n, Seat::Learner)
 }
 
-pub fn parties() -> Parties {
+pub fn parties() -> DevParties {
     let pinned =
         |name: &str, n: u8| PinnedParty::new(id(name), key(n).public_key(), digest("builds"), digest("policy"));
     let verifiers = VERIFIERS
@@ -126,8 +126,8 @@ pub fn parties() -> Parties {
         })
         .collect();
     let subject =
-        |name: &str, kind, n| Subject { subject_id: id(name), actor_kind: kind, public_key: key(n).public_key() };
-    Parties {
+        |name: &str, kind, n| DevSubject { subject_id: id(name), actor_kind: kind, public_key: key(n).public_key() };
+    DevParties {
         organism_name: id("test"),
         created_at: START,
         nonce: digest("nonce"),
@@ -253,11 +253,11 @@ impl World {
     }
 
     /// Applies the commands in one entry.
-    pub fn apply_together(&mut self, commands: Vec<RawCommand>) -> Vec<Outcome> {
+    pub fn apply_together(&mut self, commands: Vec<RawCommand>) -> Vec<CommandOutcome> {
         let bytes: Vec<_> = commands.iter().map(Canonical::to_canonical).collect();
         self.apply_bytes(bytes)
     }
-    pub fn apply_bytes(&mut self, bytes: Vec<Vec<u8>>) -> Vec<Outcome> {
+    pub fn apply_bytes(&mut self, bytes: Vec<Vec<u8>>) -> Vec<CommandOutcome> {
         self.entries.push(bytes.clone());
         let entry_id = EntryId { term: 1, leader: 1, index: self.entries.len() as u64 };
         let applied = self.state.apply(entry_id, &bytes);
@@ -277,7 +277,7 @@ impl World {
             self.ok(self.pulse(self.now()));
         }
     }
-    pub fn apply(&mut self, command: RawCommand) -> Outcome {
+    pub fn apply(&mut self, command: RawCommand) -> CommandOutcome {
         self.apply_together(vec![command]).remove(0)
     }
     /// Applies a command that must be accepted.
@@ -371,10 +371,10 @@ impl World {
     /// Takes steps as a node would that has not latched any RED yet. So a stopped subject gets an intent, which the
     /// later checks must refuse.
     pub fn unaware_of_stops<T>(&mut self, steps: impl FnOnce(&mut World) -> T) -> T {
-        let grounds = std::mem::take(&mut self.state.authority.grounds);
+        let grounds = std::mem::take(&mut self.state.authority.stops);
         let latches = std::mem::take(&mut self.state.authority.latches);
         let result = steps(self);
-        self.state.authority.grounds = grounds;
+        self.state.authority.stops = grounds;
         self.state.authority.latches = latches;
         result
     }

@@ -1,6 +1,6 @@
 //! A release candidate, its gates, its review and its promotions.
 
-use redlatch_journal::evidence::Candidate;
+use redlatch_journal::evidence::ReleaseCandidate;
 
 use super::*;
 
@@ -48,7 +48,7 @@ impl World {
         self.start_mission(MissionBrief { budget: 10, ..manifest.brief(id("agent"), Some(600)) })
     }
 
-    pub fn open_candidate(&self) -> Candidate {
+    pub fn open_candidate(&self) -> ReleaseCandidate {
         self.state.authority.open_candidate().expect("a release must be open").clone()
     }
 

@@ -1,6 +1,6 @@
 //! A mission whose landing workers make, and what its parties do in each phase of a run.
 
-use redlatch_journal::mission::Run;
+use redlatch_journal::mission::WorkerRun;
 
 use super::*;
 
@@ -74,7 +74,7 @@ impl World {
         let mut parties = parties();
         let agents = CREW.into_iter().map(|(name, _)| (name, ActorKind::Agent));
         for (name, actor_kind) in agents.chain([("runner", ActorKind::Runner)]) {
-            parties.subjects.push(Subject {
+            parties.subjects.push(DevSubject {
                 subject_id: id(name),
                 actor_kind,
                 public_key: key(key_of(name)).public_key(),
@@ -98,7 +98,7 @@ impl World {
     }
 
     /// The last run of the mission in the slot.
-    pub fn last_run(&self) -> Run {
+    pub fn last_run(&self) -> WorkerRun {
         let run = self.mission(self.working()).work.run.clone();
         run.expect("a run must be dispatched")
     }
@@ -190,7 +190,7 @@ impl World {
         for step in RunPhase::ALL.iter().filter(|it| (first.phase..phase).contains(*it)) {
             let done = match step {
                 RunPhase::Dispatching => self.report_as(worker, RunAct::Start(self.run_base())),
-                RunPhase::Executing => self.report_as(worker, run_result(self.mission(self.working()).head as u8)),
+                RunPhase::Executing => self.report_as(worker, run_result(self.mission(self.working()).event_number as u8)),
                 RunPhase::Gate => {
                     self.checked(self.run_proposal(self.run_commit()), |_| {});
                     Ok(())

@@ -7,7 +7,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::world;
 use redlatch_client::propose::key_record;
 use redlatch_client::{Failure, authenticator};
-use redlatch_journal::development::{Parties, Subject};
+use redlatch_journal::development::{DevParties, DevSubject};
 use redlatch_types::pins::{any_build, any_policy};
 use redlatch_types::records::{EnrolledKey, PinnedParty};
 use redlatch_types::{Name, PublicKey};
@@ -111,7 +111,7 @@ impl PartyKeys {
     }
 
     /// The parties as the genesis lists them. No build and no policy is pinned, so each process may run any.
-    pub(super) fn for_genesis(&self, options: &InitOptions, root: PublicKey) -> Result<Parties, Failure> {
+    pub(super) fn for_genesis(&self, options: &InitOptions, root: PublicKey) -> Result<DevParties, Failure> {
         let nodes = self.nodes.iter().zip(1..).map(|(node, number)| genesis::node(&node.enrolment, number));
         let verifiers = self.verifiers.iter().zip(1..);
         let verifiers = verifiers
@@ -120,10 +120,10 @@ impl PartyKeys {
         for DevParty { enrolment, .. } in self.parties() {
             if let Some(actor_kind) = enrolment.role.actor_kind() {
                 let public_key = genesis::key(enrolment, "signing")?;
-                subjects.push(Subject { subject_id: genesis::name(enrolment)?, actor_kind, public_key });
+                subjects.push(DevSubject { subject_id: genesis::name(enrolment)?, actor_kind, public_key });
             }
         }
-        Ok(Parties {
+        Ok(DevParties {
             organism_name: options.name.clone(),
             created_at: world::now_unix_ms(),
             nonce: redlatch_client::client::random(),

@@ -362,7 +362,7 @@ impl Bench {
         let of_intent = |it: &&redlatch_journal::authority::Transaction| it.transaction.binding.intent_digest == intent;
         let found = shared.world.state.authority.transactions.values().find(of_intent);
         match found.map(|it| &it.stage) {
-            Some(redlatch_journal::authority::TransactionStage::Committed(_, effect)) => {
+            Some(redlatch_journal::authority::TransactionStage::Committed { effect, .. }) => {
                 let text = format!("{effect:?}");
                 text.split(['(', ' ']).next().unwrap_or_default().to_owned()
             }

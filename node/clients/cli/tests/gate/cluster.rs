@@ -2,7 +2,7 @@
 
 use redlatch_fakes::cluster::View;
 pub use redlatch_fakes::cluster::{Cluster, NodeBehaviour};
-use redlatch_journal::development::{self, Subject};
+use redlatch_journal::development::{self, DevSubject};
 use redlatch_kit::{id, key, parties};
 use redlatch_model::view;
 use redlatch_types::records::{ActorKind, Genesis};
@@ -13,7 +13,7 @@ pub const RUNNER: u8 = 13;
 /// The genesis of the shared test world, with a runner in addition.
 fn genesis(feature_level: u64) -> Genesis {
     let mut parties = parties();
-    parties.subjects.push(Subject {
+    parties.subjects.push(DevSubject {
         subject_id: id("runner"),
         actor_kind: ActorKind::Runner,
         public_key: key(RUNNER).public_key(),

@@ -3,7 +3,7 @@
 use std::os::unix::fs::PermissionsExt;
 
 use redlatch_journal::Authority;
-use redlatch_journal::authority::Resource;
+use redlatch_journal::authority::TrackedResource;
 use redlatch_model::gates;
 use redlatch_proto::v1;
 use redlatch_types::limits::{MINUTE_MS, MOVED_REFS_MAX};
@@ -331,7 +331,7 @@ fn many_heads(authority: &Authority, name: &Name, asked: &v1::GateWorkRequest) -
             repository: name.clone(),
             reference: Text::lossy(&format!("refs/heads/b{number:04}")),
         });
-        let state = Resource { resource, head: Some(Bytes(vec![1; 20])), store_version: 1, reserved_by: None };
+        let state = TrackedResource { resource, head: Some(Bytes(vec![1; 20])), store_version: 1, reserved_by: None };
         authority.resources.insert(state.resource.id(), state);
     }
     let rules = &authority.governance.as_ref().expect("started").constitution;

@@ -2,10 +2,10 @@
 //! wrong actions.
 //!
 //! ```text
-//!   nodes ══ leaves, signed tree head ══▶ Ledger ──▶ report: cases, errors, what is missing, the next command
+//!   nodes ══ leaves, signed tree head ══▶ CaseLedger ──▶ report: cases, errors, what is missing, the next command
 //! ```
 //!
-//! The client trusts no number from a node or a runner. It replays the journal's leaves into a `Ledger` with the cases
+//! The client trusts no number from a node or a runner. It replays the journal's leaves into a `CaseLedger` with the cases
 //! and errors of each subject, and checks the ledger's hash against a tree head that the nodes have signed.
 
 mod mark;
@@ -16,7 +16,7 @@ mod tests;
 
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
-pub use redlatch_journal::evidence::Ledger;
+pub use redlatch_journal::evidence::CaseLedger;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::SubjectId;
 use redlatch_types::event::Event;
@@ -40,7 +40,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if the subject is not measured, or as from [`Client::catch_up`].
-    pub async fn autonomy(&self, ledger: &mut Ledger, subject: Option<&SubjectId>) -> Result<AutonomyReport, Failure> {
+    pub async fn autonomy(&self, ledger: &mut CaseLedger, subject: Option<&SubjectId>) -> Result<AutonomyReport, Failure> {
         let rules = self.for_call().await?.in_force().await?;
         if rules.evidence_rule().is_none() {
             return Ok(report::unmeasured(&rules));
@@ -65,12 +65,12 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if no node answers, or if the leaves do not match the tree head.
-    pub async fn catch_up(&self, ledger: &mut Ledger) -> Result<(), Failure> {
+    pub async fn catch_up(&self, ledger: &mut CaseLedger) -> Result<(), Failure> {
         self.update_ledger(ledger).await.map(drop)
     }
 
     /// Like [`Client::catch_up`]. Returns how many leaves it has read.
-    pub(crate) async fn update_ledger(&self, ledger: &mut Ledger) -> Result<u64, Failure> {
+    pub(crate) async fn update_ledger(&self, ledger: &mut CaseLedger) -> Result<u64, Failure> {
         let client = self.for_call().await?;
         let folder = client.config().state.clone();
         let journal = client.journal();
@@ -93,7 +93,7 @@ impl Client {
 
     /// Reads and proves the leaves that `ledger` lacks, and returns the position of the first new leaf. Calls `observe`
     /// for each new event, after the ledger has applied that event.
-    async fn read_leaves(&self, ledger: &mut Ledger, mut observe: impl FnMut(&Ledger, &Event)) -> Result<u64, Failure> {
+    async fn read_leaves(&self, ledger: &mut CaseLedger, mut observe: impl FnMut(&CaseLedger, &Event)) -> Result<u64, Failure> {
         let client = self.for_call().await?;
         let tree_head = client.fresh_tree_head().await?;
         loop {
@@ -118,7 +118,7 @@ impl Client {
                 return Ok(first);
             }
             // The ledger does not match the tree head. Read again from leaf 0, unless this replay began there.
-            *ledger = Ledger::default();
+            *ledger = CaseLedger::default();
             if first == 0 {
                 client.nodes.prefer_next_node();
                 return Err(unproven("the signed head covers other leaves"));

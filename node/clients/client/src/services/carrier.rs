@@ -26,7 +26,7 @@ use redlatch_base::routine::Routine;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_gate::GateError;
 use redlatch_gate::push::{CANDIDATES, EVIDENCE};
-use redlatch_journal::queue::{Entry, Step};
+use redlatch_journal::queue::{QueuedRequest, Step};
 use redlatch_link::fetch_checks::{checked_fetch, reports_missing_or_bad_objects};
 use redlatch_link::rebuild::{BuildError, Rebuild, has_conflict};
 use redlatch_proto::v1;
@@ -336,7 +336,7 @@ struct Carried<'a> {
     lines: &'a LastLines,
     packs: &'a PackSender,
     unmoved: &'a Unmoved,
-    entry: &'a Entry,
+    entry: &'a QueuedRequest,
 }
 
 impl Carried<'_> {

@@ -21,7 +21,7 @@ use redlatch_base::exit::ExitCode;
 use redlatch_base::text::cut_list;
 use redlatch_base::world;
 use redlatch_journal::IndexKey;
-use redlatch_journal::mission::Run;
+use redlatch_journal::mission::WorkerRun;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::{Accepted, Event};
 use redlatch_types::records::{
@@ -146,7 +146,7 @@ impl Assignment {
     ///
     /// # Errors
     /// [`Failure`] if it has ended.
-    pub fn run(&self) -> Result<&Run, Failure> {
+    pub fn run(&self) -> Result<&WorkerRun, Failure> {
         self.facts.state.open_run().filter(|it| it.id == self.id).ok_or_else(|| refused(Refusal::WrongState))
     }
 

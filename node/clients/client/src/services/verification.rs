@@ -144,7 +144,7 @@ impl Verification<'_> {
         };
         let submitted = async {
             let head = match &evidence {
-                RunnerEvidence::Readback(_) => self.facts.state.head,
+                RunnerEvidence::Readback(_) => self.facts.state.event_number,
                 // A receipt is about a commit, so it stays valid if the mission has had further events meanwhile.
                 // Submit it with the number of the mission's newest event.
                 _ => fetch_head(client, mission).await?,
@@ -388,7 +388,7 @@ fn readback(facts: &MissionFacts, contract: &Contract, claimed: Digest, seen: &S
     }
     Ok(Readback {
         mission: facts.number,
-        head: facts.state.head,
+        head: facts.state.event_number,
         scope_digest: facts.state.scope.scope_digest,
         contract_digest: contract.digest(),
         resolved_place: contract.place.clone(),

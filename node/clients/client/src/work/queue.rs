@@ -22,7 +22,7 @@ use redlatch_types::time::rfc3339;
 use redlatch_types::{Canonical, Digest, IntentDigest, Refusal, SubjectId};
 
 pub use crate::intent::request_end::describe_end;
-pub use redlatch_journal::queue::{Entry, Step};
+pub use redlatch_journal::queue::{QueuedRequest, Step};
 
 use crate::answer::{Queue, QueueEntry};
 use crate::checks::{candidate_of, running_time};
@@ -43,7 +43,7 @@ const SHORT_DIGITS: usize = 12;
 /// The leader's view of the queue. Nothing proves it.
 #[derive(Default)]
 pub(crate) struct Listing {
-    pub(crate) entries: Vec<(Entry, Step)>,
+    pub(crate) entries: Vec<(QueuedRequest, Step)>,
     /// The gates whose service runs.
     carriers: Vec<String>,
     /// Identifies this state of the queue, so that the next call can wait for a change.
@@ -57,7 +57,7 @@ impl Listing {
         self.carriers.iter().any(|it| it == gate.as_str())
     }
 
-    pub(crate) fn find(&self, id: Digest) -> Option<&(Entry, Step)> {
+    pub(crate) fn find(&self, id: Digest) -> Option<&(QueuedRequest, Step)> {
         self.entries.iter().find(|(it, _)| it.id == id)
     }
 
@@ -66,7 +66,7 @@ impl Listing {
         self.errors.iter().find(|it| it.request_id == id.0).map(|it| it.text.as_str())
     }
 
-    pub(crate) fn describe(&self, (entry, step): &(Entry, Step)) -> QueueEntry {
+    pub(crate) fn describe(&self, (entry, step): &(QueuedRequest, Step)) -> QueueEntry {
         fn names(all: &[impl ToString]) -> Vec<String> {
             all.iter().map(ToString::to_string).collect()
         }

@@ -28,7 +28,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use redlatch_base::exit::ExitCode;
-use redlatch_journal::evidence::Candidate;
+use redlatch_journal::evidence::ReleaseCandidate;
 use redlatch_journal::mission::Mission;
 use redlatch_types::records::{CandidateManifest, ReleaseChannel, Text};
 use redlatch_types::{MissionNumber, Name};
@@ -183,7 +183,7 @@ async fn earlier(
 
 /// The candidate with this version that has reached stable. The nodes' state keeps only the latest candidate of each
 /// product, so this searches the briefs of earlier missions.
-async fn released(client: &Client, name: &Name, version: &Text) -> Result<Option<Candidate>, Failure> {
+async fn released(client: &Client, name: &Name, version: &Text) -> Result<Option<ReleaseCandidate>, Failure> {
     let last = fetch_live(client, None).await?.last;
     let missions = Vec::from_iter((1..=last).rev().take(SEARCHED_MISSIONS_MAX).map(MissionNumber));
     for missions in missions.chunks(MISSIONS_PER_READ) {

@@ -133,14 +133,14 @@ fn numbers(it: &AutonomyRow, spec: &MetricSpec) -> Html {
 #[cfg(test)]
 mod tests {
     use redlatch_client::{ExitCode, Failure, autonomy};
-    use redlatch_journal::evidence::Ledger;
+    use redlatch_journal::evidence::CaseLedger;
     use redlatch_types::records::EvidenceRequirements;
 
     use super::*;
 
     #[test]
     fn a_grant_without_cases_is_not_proven_and_a_missing_count_shows_no_number() {
-        let mut ledger = Ledger { state: redlatch_kit::World::new().state.clone(), ..Ledger::default() };
+        let mut ledger = CaseLedger { state: redlatch_kit::World::new().state.clone(), ..CaseLedger::default() };
         let governance = ledger.state.authority.governance.as_mut().unwrap();
         governance.constitution.evidence = Some(Box::new(EvidenceRequirements::new(Vec::new())));
         let report = autonomy::report(&ledger).unwrap();

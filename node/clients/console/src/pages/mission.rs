@@ -56,7 +56,7 @@ pub(super) async fn live(State(context): Context, Path(id): Path<String>, uri: U
                 // The question is over if the mission has ended or asks a newer question. It also counts as over if the
                 // state is older than the timeline, because then a newer question cannot be ruled out.
                 let is_over =
-                    state.is_none_or(|(_, now)| now.question_head() > head || now.head < latest.entries.len() as u64);
+                    state.is_none_or(|(_, now)| now.question_event_number() > head || now.event_number < latest.entries.len() as u64);
                 let parts = html! {
                     (run::waiting(latest.report.waiting.as_ref())) (run::usage(latest.report.usage.as_ref()))
                     (byline(&latest.report)) (timeline::steps(&latest)) (timeline::events(&context, number, &latest))
@@ -120,7 +120,7 @@ async fn page_of(context: &ConsoleContext, id: &str) -> Result<Response, Failure
     let (delivery, mut concerns) = delivery(context, number, &timeline, candidate.is_some()).await;
     concerns.extend(candidate.iter().flatten().flat_map(release::concerns));
     concerns.splice(0..0, setbacks(&timeline, next.as_ref()));
-    let head = facts.as_ref().map_or(0, |it| it.state.head);
+    let head = facts.as_ref().map_or(0, |it| it.state.event_number);
     let is_incomplete = (timeline.entries.len() as u64) < head;
     let terms = html! {
         @if let Some(reading) = &reading {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures::future::LocalBoxFuture;
 use redlatch_client::carrier::{GatedRepository, PullRequests};
-use redlatch_client::queue::{Entry, Step};
+use redlatch_client::queue::{QueuedRequest, Step};
 use redlatch_client::{ExitCode, Failure};
 use redlatch_terminal::output::note;
 use redlatch_types::MissionId;
@@ -28,7 +28,7 @@ pub(super) struct QueuedPulls {
 
 impl Api {
     /// The first objection to an entry of the queue.
-    pub(crate) async fn objection_to(&self, entry: &Entry, demand: &Demand) -> Result<Option<Objection>, ApiError> {
+    pub(crate) async fn objection_to(&self, entry: &QueuedRequest, demand: &Demand) -> Result<Option<Objection>, ApiError> {
         let land = &entry.request.land;
         let pull_request = entry.pull_request();
         let requested = entry.requested();
@@ -40,7 +40,7 @@ impl Api {
 impl PullRequests for QueuedPulls {
     fn before<'a>(
         &'a self,
-        entry: &'a Entry,
+        entry: &'a QueuedRequest,
         step: &'a Step,
         rules: &'a Constitution,
     ) -> LocalBoxFuture<'a, Result<Option<QueueAct>, Failure>> {
@@ -66,7 +66,7 @@ impl PullRequests for QueuedPulls {
 impl QueuedPulls {
     /// Whether the built commit has merge commits although the branch demands a linear history. That can happen because
     /// an agent that signs its own request may choose any landing method.
-    async fn breaks_linear_history(&self, entry: &Entry) -> Result<bool, Failure> {
+    async fn breaks_linear_history(&self, entry: &QueuedRequest) -> Result<bool, Failure> {
         let Some(land) = entry.landing().filter(|it| self.api.config.kind == Kind::Github && !it.old.0.is_empty())
         else {
             return Ok(false);
@@ -77,7 +77,7 @@ impl QueuedPulls {
     /// Decides whether an entry is ready on the forge, so that it can take its turn in the queue. For a mission, this
     /// first opens the pull request. Returns the act that reports the progress or ends the request. Returns `None`
     /// while the entry waits for approvals, or for the forge to show its head.
-    async fn admit(&self, entry: &Entry, rules: &Constitution, demand: &Demand) -> Result<Option<QueueAct>, Failure> {
+    async fn admit(&self, entry: &QueuedRequest, rules: &Constitution, demand: &Demand) -> Result<Option<QueueAct>, Failure> {
         let report = |opened, is_ready| QueueAct::Forge(entry.id, ForgeObservation { opened, is_ready });
         if let Some(mission) = entry.request.mission_id.as_ref().filter(|_| entry.pull_request().is_none())
             && let Some(opened) = self.open(entry, mission, rules).await?
@@ -98,7 +98,7 @@ impl QueuedPulls {
     /// `None` if the repository allows no such pull request.
     async fn open(
         &self,
-        entry: &Entry,
+        entry: &QueuedRequest,
         mission: &MissionId,
         rules: &Constitution,
     ) -> Result<Option<PullRequest>, Failure> {

@@ -23,7 +23,7 @@ use std::time::Duration;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_client::answer::QueueEntry;
 use redlatch_client::carrier::GatedRepository;
-use redlatch_client::queue::Entry;
+use redlatch_client::queue::QueuedRequest;
 use redlatch_client::tail::{Next, Tail};
 use redlatch_client::{Client, Failure};
 use redlatch_types::event::Event;
@@ -62,7 +62,7 @@ struct Round<'a> {
     rules: Constitution,
     /// When the present epoch began. Each stop and each reset begins one.
     epoch_since: u64,
-    entries: Vec<(Entry, QueueEntry)>,
+    entries: Vec<(QueuedRequest, QueueEntry)>,
 }
 
 impl Round<'_> {
@@ -75,7 +75,7 @@ impl Round<'_> {
     }
 
     /// The open requests for a pull request.
-    fn entries_of(&self, number: u64) -> impl Iterator<Item = &Entry> {
+    fn entries_of(&self, number: u64) -> impl Iterator<Item = &QueuedRequest> {
         let all = self.entries.iter().map(|(entry, _)| entry);
         all.filter(move |it| it.pull_request().is_some_and(|pull| pull.number == number))
     }

@@ -12,7 +12,7 @@ use redlatch_types::event::Event;
 use redlatch_types::records::{EvidenceAct, OutcomeKind, Text};
 use redlatch_types::{Canonical, IntentDigest, Refusal};
 
-use super::Ledger;
+use super::CaseLedger;
 use crate::answer::WrongLanding;
 use crate::client::Client;
 use crate::failure::Failure;
@@ -29,7 +29,7 @@ pub struct NamedLandings {
     /// The named intent, or all landings of the named commit.
     pub intents: Vec<IntentDigest>,
     /// Has the leaves that the search has read, so that the caller need not read them again.
-    pub ledger: Ledger,
+    pub ledger: CaseLedger,
 }
 
 impl Client {
@@ -40,7 +40,7 @@ impl Client {
     /// # Errors
     /// [`Failure`] if the name matches no intent and no landed commit, or if it is ambiguous.
     pub async fn landings_named(&self, name: &str, folder: &Path) -> Result<NamedLandings, Failure> {
-        let mut ledger = Ledger::default();
+        let mut ledger = CaseLedger::default();
         let client = self.for_call().await?;
         if let Ok(intent) = name.parse()
             && client.event_by_key(IndexKey::Frozen(intent)).await?.is_some()
@@ -54,7 +54,7 @@ impl Client {
         // description for the error about an ambiguous name.
         let mut found: BTreeMap<(String, String), BTreeSet<IntentDigest>> = BTreeMap::new();
         if let Some(commit) = &commit {
-            let observe = |ledger: &Ledger, event: &Event| {
+            let observe = |ledger: &CaseLedger, event: &Event| {
                 if let Some(CompletedLanding { commit_id, intent }) = completed_landing(ledger, event)
                     && commit.matches(&commit_id)
                 {
@@ -137,7 +137,7 @@ struct CompletedLanding {
 }
 
 /// The landing that this event completes. `None` for any other event.
-fn completed_landing(ledger: &Ledger, event: &Event) -> Option<CompletedLanding> {
+fn completed_landing(ledger: &CaseLedger, event: &Event) -> Option<CompletedLanding> {
     let (Event::EffectReported(id, OutcomeKind::Done, ..) | Event::EffectResolved(id, OutcomeKind::Done, _)) = event
     else {
         return None;

@@ -3,7 +3,7 @@
 //! The answer has one row for each subject, action and set of resources, so one grant can have several rows.
 
 use redlatch_journal::authority::{Grant, IntentStage};
-use redlatch_journal::evidence::{self, Ledger, percent};
+use redlatch_journal::evidence::{self, CaseLedger, percent};
 use redlatch_journal::registry::alone_from;
 use redlatch_model::view;
 use redlatch_types::reach::Reach;
@@ -31,10 +31,10 @@ pub(super) fn unmeasured(rules: &InForce) -> AutonomyReport {
 }
 
 /// The numbers of all agents and reviewers after the leaves of a ledger. `None` without an evidence rule.
-pub fn report(ledger: &Ledger) -> Option<AutonomyReport> {
+pub fn report(ledger: &CaseLedger) -> Option<AutonomyReport> {
     let state = &ledger.state.authority;
     let rules = InForce::read(&view::in_force(state)?).ok()?;
-    let mut rows = ledger.cases.standings(state);
+    let mut rows = ledger.cases.track_records(state);
     // Drop the rows without a grant in the realm of an effector, because nothing can land there.
     rows.retain(|row| row.grant.is_some() || rules.effector_address(&row.resources.repository).is_none());
     // A hint if a change of the mode is decided, and only waits for its delay to pass.
@@ -71,7 +71,7 @@ pub fn report(ledger: &Ledger) -> Option<AutonomyReport> {
         Vec::from_iter([stop_hint, delayed_mode, lack_of_runners(&rules, context.rule)].into_iter().flatten());
     hints.extend(demotion_hints(ledger));
     if context.needs_drill && rules.grounds.is_empty() && rules.epoch.active_mode == Mode::HumanGated {
-        hints.push(evidence::Missing::Rollback.to_string());
+        hints.push(evidence::MissingEvidence::Rollback.to_string());
     }
     hints.extend(ledger.cases.false_reports.last().map(|(position, runner)| {
         format!("the measurement of {runner} in leaf {position} does not follow from the journal")
@@ -86,23 +86,23 @@ pub fn report(ledger: &Ledger) -> Option<AutonomyReport> {
 }
 
 /// A hint for each agent whose demotion is due, and for each agent that a setback has already demoted, with the cause.
-fn demotion_hints(ledger: &Ledger) -> Vec<String> {
+fn demotion_hints(ledger: &CaseLedger) -> Vec<String> {
     let state = &ledger.state.authority;
     let setbacks = ledger.cases.due_setbacks(state);
     let due = ledger.cases.demotions(state).into_keys().map(|agent| {
         let cause = setbacks.get(&agent).map_or_else(|| "has too many errors".to_owned(), |setback| format!("loses a tier, because {setback}"));
         format!("{agent} {cause}. If no stop follows within a minute, check the runners and the sentinel's signal, and run redlatch propose grant demote")
     });
-    let demoted = ledger.cases.served_setbacks().into_iter();
+    let demoted = ledger.cases.past_setbacks().into_iter();
     due.chain(demoted.map(|(agent, setback)| format!("{agent} has lost a tier, because {setback}"))).collect()
 }
 
 /// What is needed to describe one row.
 struct RowContext<'a> {
-    ledger: &'a Ledger,
+    ledger: &'a CaseLedger,
     rules: &'a InForce,
     rule: &'a EvidenceRequirements,
-    rows: &'a [evidence::Standing],
+    rows: &'a [evidence::TrackRecord],
     now: u64,
     /// Whether to suggest a next command. False during a stop. Also false while a change of the mode waits for its
     /// delay, because any other change would cancel it.
@@ -112,7 +112,7 @@ struct RowContext<'a> {
 }
 
 impl RowContext<'_> {
-    fn row_answer(&self, row: &evidence::Standing) -> AutonomyRow {
+    fn row_answer(&self, row: &evidence::TrackRecord) -> AutonomyRow {
         let grant = row.grant.as_ref().map(|it| &it.grant);
         let counts = &row.counts;
         let mut missing = Vec::from_iter(row.missing.iter().map(ToString::to_string));
@@ -129,7 +129,7 @@ impl RowContext<'_> {
             (_, Ok(canary_note)) => (true, format!("acts alone{canary_note}, but is not proven")),
         };
         let (next_tier, lacks) =
-            grant.and_then(|grant| self.ledger.cases.next_tier(&self.ledger.state.authority, grant)).unzip();
+            grant.and_then(|grant| self.ledger.cases.next_tier(&self.ledger.state.authority, grant)).map(|next| (next.tier, next.missing)).unzip();
         AutonomyRow {
             subject: row.subject.to_string(),
             role: row.role.to_string(),
@@ -159,7 +159,7 @@ impl RowContext<'_> {
 
     /// Whether the row's agent may act alone. `Ok` has a note about the grant's canary, which is empty if no canary is
     /// running. `Err` has the reason why the agent may not act alone.
-    fn may_act_alone(&self, row: &evidence::Standing) -> Result<String, String> {
+    fn may_act_alone(&self, row: &evidence::TrackRecord) -> Result<String, String> {
         let stored = row.grant.as_ref().ok_or("it has no grant")?;
         let (needed_tier, needed_mode) = alone_from(row.action).ok_or("persons always decide this action")?;
         let grant = &stored.grant;
@@ -193,7 +193,7 @@ impl RowContext<'_> {
 
     /// The command that brings the row's subject closer to acting alone or, for a reviewer, to meeting the rule. `None`
     /// if no command helps now.
-    fn next_command(&self, row: &evidence::Standing) -> Option<String> {
+    fn next_command(&self, row: &evidence::TrackRecord) -> Option<String> {
         if row.role == CaseRole::Reviewer {
             return (!self.rule.hides_verdicts && !row.missing.is_empty())
                 .then(|| "redlatch propose evidence --hide-verdicts".to_owned());
@@ -253,7 +253,7 @@ impl RowContext<'_> {
         } else if !is_proven && grant.max_tier > Tier::A0 {
             None
         } else if grant.max_tier < tier {
-            let (_, lacks) = self.ledger.cases.next_tier(&self.ledger.state.authority, grant)?;
+            let lacks = self.ledger.cases.next_tier(&self.ledger.state.authority, grant)?.missing;
             lacks.is_empty().then(|| format!("{PROMOTE} --replaces {name}"))
         } else if has_ended {
             Some(format!("redlatch propose grant renew {name}"))

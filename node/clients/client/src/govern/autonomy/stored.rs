@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use redlatch_base::build_id::build_id;
 use redlatch_base::file::{self, Access, FileError};
-use redlatch_journal::evidence::Ledger;
+use redlatch_journal::evidence::CaseLedger;
 use redlatch_types::Digest;
 
 /// Name of the file in the state folder.
@@ -50,13 +50,13 @@ impl StoredLedger {
 
     /// Returns `None` if the file is missing or damaged, or has another label. The caller must prove the ledger by a
     /// fresh tree head.
-    pub(super) fn read(&self) -> Option<Ledger> {
+    pub(super) fn read(&self) -> Option<CaseLedger> {
         let bytes = file::read_if_exists(&self.path).ok()??;
         let (digest, rest) = bytes.split_first_chunk()?;
         if Digest::of(rest) != Digest(*digest) {
             return None;
         }
-        Ledger::from_bytes(rest.strip_prefix(self.label.as_bytes())?).ok()
+        CaseLedger::from_bytes(rest.strip_prefix(self.label.as_bytes())?).ok()
     }
 
     /// Replaces the file with the bytes of a proven ledger.
@@ -88,10 +88,10 @@ mod tests {
         let cases = world.land_cases(1..=3);
         world.measure("agent");
         world.mark_wrong(cases[0]);
-        let mut ledger = Ledger::default();
+        let mut ledger = CaseLedger::default();
         for leaf in &world.leaves {
             ledger.take(leaf).unwrap();
-            ledger = Ledger::from_bytes(&ledger.to_bytes()).unwrap();
+            ledger = CaseLedger::from_bytes(&ledger.to_bytes()).unwrap();
         }
         let replayed = world.ledger();
         assert_eq!(ledger.state, replayed.state);
@@ -104,7 +104,7 @@ mod tests {
         let open = |journal, build| StoredLedger::of_build(folder.path(), journal, Digest([build; 32]));
         let is_used = |journal, build| open(journal, build).and_then(|it| it.read()).is_some();
         let stored = open("a/1", 1).unwrap();
-        stored.write(&Ledger::default().to_bytes()).unwrap();
+        stored.write(&CaseLedger::default().to_bytes()).unwrap();
         assert_eq!([is_used("a/1", 2), is_used("b/1", 1), is_used("a/2", 1)], [false; 3]);
 
         let good = fs::read(&stored.path).unwrap();

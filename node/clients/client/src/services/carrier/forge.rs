@@ -6,7 +6,7 @@
 
 use futures::future::LocalBoxFuture;
 use redlatch_gate::push::{EVIDENCE, LOG_BYTES_MAX, LOGS};
-use redlatch_journal::queue::{Entry, Step};
+use redlatch_journal::queue::{QueuedRequest, Step};
 use redlatch_types::limits::REQUEST_TTL_MS_MAX;
 use redlatch_types::records::{
     Constitution, ForgeRequester, GitRef, LandPayload, LandingMethod, LandingRequest, PullRequestLink, QueueAct,
@@ -31,7 +31,7 @@ pub trait PullRequests: Send + Sync {
     /// the request. `None` means that the step can proceed.
     fn before<'a>(
         &'a self,
-        entry: &'a Entry,
+        entry: &'a QueuedRequest,
         step: &'a Step,
         rules: &'a Constitution,
     ) -> LocalBoxFuture<'a, Result<Option<QueueAct>, Failure>>;
@@ -71,7 +71,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure`] if no leader answers.
-    pub async fn queue_entries(&self, repository: &str) -> Result<Vec<(Entry, QueueEntry)>, Failure> {
+    pub async fn queue_entries(&self, repository: &str) -> Result<Vec<(QueuedRequest, QueueEntry)>, Failure> {
         let is_carrying = false;
         let listing = self.for_call().await?.listing(repository, is_carrying).await?;
         Ok(listing.entries.iter().map(|it| (it.0.clone(), listing.describe(it))).collect())

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use redlatch_journal::evidence::{EvidenceJob, Ledger};
+use redlatch_journal::evidence::{EvidenceJob, CaseLedger};
 use redlatch_proto::v1;
 use redlatch_types::records::{CaseRole, DEMOTION_SIGNAL, EvidenceAct, EvidenceRequirements};
 use redlatch_types::{Digest, EventId, Refusal, SubjectId};
@@ -25,7 +25,7 @@ const OUTDATED: [Refusal; 4] =
 pub struct Measurer {
     client: Client,
     runner: SubjectId,
-    ledger: Ledger,
+    ledger: CaseLedger,
     leaves_read: u64,
 }
 
@@ -39,7 +39,7 @@ impl Measurer {
         Ok(Measurer {
             runner: runner.map_err(|error| Failure::usage(format!("the name in the certificate: {error}")))?,
             client,
-            ledger: Ledger::default(),
+            ledger: CaseLedger::default(),
             leaves_read: 0,
         })
     }
@@ -87,7 +87,7 @@ impl Measurer {
         let runner = state.governance.as_ref().and_then(|it| it.enrolled(&self.runner));
         let mut probe = Ok(());
         for job in runner.map(|it| state.evidence_jobs(it)).unwrap_or_default() {
-            if let EvidenceJob::Measure(cohort, request) = job
+            if let EvidenceJob::Measure { cohort, request } = job
                 && let Some(measurement) = cases.answer(&cohort, request)
             {
                 if measurement.cohort.role == CaseRole::Agent {

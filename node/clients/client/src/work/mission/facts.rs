@@ -17,7 +17,7 @@ use std::slice;
 use futures::future::join_all;
 use redlatch_base::exit::ExitCode;
 use redlatch_journal::IndexKey;
-use redlatch_journal::evidence::Candidate;
+use redlatch_journal::evidence::ReleaseCandidate;
 use redlatch_journal::mission::Mission;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1;
@@ -56,10 +56,10 @@ pub struct MissionFacts {
 }
 
 /// The latest candidate of each release, unproven.
-pub(crate) async fn candidates(client: &Client) -> Result<Vec<Candidate>, Failure> {
+pub(crate) async fn candidates(client: &Client) -> Result<Vec<ReleaseCandidate>, Failure> {
     let request = v1::EvidenceRequest { with_candidates: true, ..Default::default() };
     let answer = client.ask(async |time_left| client.nodes.evidence(request, time_left).await).await?;
-    answer.candidates.iter().map(|it| Candidate::from_canonical(it).map_err(|fault| unreadable(&fault))).collect()
+    answer.candidates.iter().map(|it| ReleaseCandidate::from_canonical(it).map_err(|fault| unreadable(&fault))).collect()
 }
 
 /// Lists the live missions, or only the mission `only`. The answer also says how many missions have ended.
@@ -118,7 +118,7 @@ impl MissionFacts {
     pub async fn fetch(client: &Client, number: MissionNumber) -> Result<MissionFacts, Failure> {
         let (summary, state) = fetch_live_state(client, number).await?;
         let mut events = fetch_events(client, number).await?;
-        if events.last().is_none_or(|it| it.head < state.head) {
+        if events.last().is_none_or(|it| it.head < state.event_number) {
             let text = "a node does not have all events of the mission yet";
             return Err(Failure::new(ExitCode::Unavailable, text).hint("run the command again"));
         }

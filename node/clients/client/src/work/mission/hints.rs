@@ -307,7 +307,7 @@ fn of_wrong_state(act: &MissionAct, summary: &v1::LiveMission, state: &Mission) 
 /// Says which of a mission's limits an act has exceeded.
 fn of_limit(act: &MissionAct, summary: &v1::LiveMission, state: &Mission) -> String {
     let id = MissionNumber(summary.mission).id();
-    let events = state.head;
+    let events = state.event_number;
     let open = state.branches.len();
     if events >= MISSION_EVENTS_MAX {
         return format!(

@@ -218,7 +218,7 @@ async fn build_act(
             if let Some(commit) = it.commit.as_deref().filter(|_| contract.method == ProofMethod::Command) {
                 push_claimed_commit(client, signer, &contract.place, commit).await?;
             }
-            return Ok((MissionAct::Claim(claim), facts.state.head));
+            return Ok((MissionAct::Claim(claim), facts.state.event_number));
         }
         Act::Branch(it) => {
             let rules = client.in_force().await?;
@@ -256,7 +256,7 @@ async fn branch_act(
     branch: impl FnOnce(&Mission) -> Result<MissionBranch, Failure>,
 ) -> Result<(MissionAct, u64), Failure> {
     let (_, state) = fetch_live_state(client, mission).await?;
-    Ok((MissionAct::Branch(Box::new(branch(&state)?)), state.head))
+    Ok((MissionAct::Branch(Box::new(branch(&state)?)), state.event_number))
 }
 
 /// Builds and checks the branch that the agent asks for with `mission branch`.
@@ -424,7 +424,7 @@ pub(crate) async fn submit_once(
     };
     if matches!(refusal, Refusal::StaleHead | Refusal::UnknownMission) {
         // An ended mission has no state, so the number of its last event is unknown.
-        let last = fetch_state(client, mission).await?.map_or(u64::MAX, |(_, it)| it.head.max(head + 1));
+        let last = fetch_state(client, mission).await?.map_or(u64::MAX, |(_, it)| it.event_number.max(head + 1));
         for next in head + 1..=last {
             let (_, leaf) = client.leaf(&IndexKey::Mission(mission, next)).await?;
             if is_recorded(&leaf, command) {

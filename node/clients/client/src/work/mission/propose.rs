@@ -242,7 +242,7 @@ async fn renew(
     }
     check_readiness(readiness, state.budget)?;
     let ready = |now| ready(readiness, now);
-    let submitted = attempt.send(&attempt.request, mission, state.head, ready);
+    let submitted = attempt.send(&attempt.request, mission, state.event_number, ready);
     let submitted = submitted.await?;
     // This copy only selects the hint of a refusal, so its time does not matter.
     let act = ready(0);

@@ -48,7 +48,7 @@ impl Reading {
         let present = &mission.state.agent;
         Reading {
             authors: if first == present { first.to_string() } else { format!("{first} or {present}") },
-            facts: vec![("mission", mission.number.id().to_string()), (LAST_EVENT, mission.state.head.to_string())],
+            facts: vec![("mission", mission.number.id().to_string()), (LAST_EVENT, mission.state.event_number.to_string())],
             texts: vec![("goal".to_owned(), mission.brief.goal.to_string())],
         }
     }
@@ -169,7 +169,7 @@ impl Reading {
         let mut facts = self.facts.clone();
         let mut texts = self.texts.clone();
         facts.retain(|(name, _)| ![LAST_EVENT, SPENT, UNCLEANED_HOSTS, OPEN_CLEANUP].contains(name));
-        facts.push(("asked at", mission.state.question_head().to_string()));
+        facts.push(("asked at", mission.state.question_event_number().to_string()));
         // Unless the mission waits for a judgement, leave out the findings too. Running programs keep adding findings,
         // and meanwhile a person can only end the mission or unblock a branch.
         if mission.summary.next != "judge" {
@@ -310,7 +310,7 @@ pub fn unsigned_answer(
     let question = mission.state.question(&decision);
     Ok(MissionAnswer::unsigned(
         mission.number,
-        state.question_head(),
+        state.question_event_number(),
         question.ok_or_else(not_asked)?,
         decision,
         reason,
@@ -376,7 +376,7 @@ pub(super) mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
     use redlatch_base::exit::ExitCode;
-    use redlatch_journal::mission::{Mission, Position, Readiness};
+    use redlatch_journal::mission::{Mission, MissionPosition, StoredReadiness};
     use redlatch_proto::v1;
     use redlatch_types::MissionNumber;
     use redlatch_types::records::{BranchKind, MissionBrief, MissionChange, MissionEventRecord, OpenBranch};
@@ -409,9 +409,9 @@ pub(super) mod tests {
     pub(in crate::work::mission) fn mission(is_open: bool) -> MissionFacts {
         let brief = brief();
         let position =
-            Position { branch: None, attempt: 1, heads: None, claim: None, landing: None, proof: None, failure: None };
+            MissionPosition { branch: None, attempt: 1, tips: None, claim: None, landing: None, proof: None, failure: None };
         let state = Mission {
-            head: 2,
+            event_number: 2,
             scope: MissionScope {
                 scope_digest: brief.digest(),
                 steps: brief.steps.iter().map(Contract::frozen).collect(),
@@ -422,7 +422,7 @@ pub(super) mod tests {
                 supersedes: None,
             },
             agent: brief.agent.clone(),
-            readiness: Some(Readiness { digest: Digest::ZERO, expires_at: 1_000 }),
+            readiness: Some(StoredReadiness { digest: Digest::ZERO, expires_at: 1_000 }),
             confirmed_by: BTreeSet::new(),
             proofs: vec![None],
             path: is_open.then_some(position).into_iter().collect(),
@@ -467,7 +467,7 @@ pub(super) mod tests {
     fn a_note_changes_neither_the_answer_nor_its_binding_text() {
         let signed = |head, asked_at| {
             let mut mission = mission(true);
-            (mission.state.head, mission.state.asked_at) = (head, asked_at);
+            (mission.state.event_number, mission.state.asked_at) = (head, asked_at);
             let answer = unsigned_answer(&mission, MissionDecision::Approve, Text::default()).expect("a question");
             (answer, Reading::new(&mission).binding_text(&mission))
         };

@@ -5,7 +5,7 @@
 //! A *stall* is a condition in which the work cannot go on, such as a used-up budget. The journal then opens a branch
 //! of the mission, in which it asks a founder whether to continue.
 
-use redlatch_journal::mission::{Mission, PanelStage, PositionId, Progress};
+use redlatch_journal::mission::{Mission, PanelStage, PositionId, PositionProgress};
 use redlatch_types::endpoint::as_typed;
 use redlatch_types::records::{
     BranchKind, Debrief, GateFindings, GateReceipt, MissionAct, MissionChange, MissionEventRecord, OpenBranch,
@@ -127,7 +127,7 @@ pub(super) fn asked_amount(state: &Mission) -> Option<u64> {
 }
 
 /// The progress at the current step or branch. During a stall, the progress at the step or branch that has stalled.
-fn progress(state: &Mission) -> Option<&Progress> {
+fn progress(state: &Mission) -> Option<&PositionProgress> {
     let mut positions = state.path.iter().rev();
     if stall(state).is_some() {
         // Skip the branch that the journal has opened for the stall.

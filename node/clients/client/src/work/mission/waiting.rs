@@ -5,7 +5,7 @@
 //! The *crew* is the workers and reviewers that currently ask the leader for work.
 
 use redlatch_journal::IndexKey;
-use redlatch_journal::evidence::Missing;
+use redlatch_journal::evidence::MissingEvidence;
 use redlatch_journal::mission::Mission;
 use redlatch_proto::v1;
 use redlatch_types::event::Event;
@@ -36,7 +36,7 @@ struct Details {
     /// The mission that has the slot, or prepares for it.
     ahead: Option<MissionNumber>,
     /// For a release, the result that its candidate still lacks, such as a release gate or the review.
-    missing: Option<Missing>,
+    missing: Option<MissingEvidence>,
     /// Why the last try has given no verdict.
     failure: Option<String>,
 }
@@ -75,7 +75,7 @@ pub async fn fetch(client: &Client, summary: &v1::LiveMission, state: &Mission, 
         situation.details.crew = watch::crew(client).await;
     }
     if next == "unready" || awaited.iter().any(|it| situation.failed_tries(it).is_some()) {
-        situation.details.failure = last_failure(client, number, state.head).await;
+        situation.details.failure = last_failure(client, number, state.event_number).await;
     }
     let wait = situation.describe();
     MissionWait { command: wait.command.map(|it| command_for_person(client.genesis.kind, it)), ..wait }
@@ -161,8 +161,8 @@ impl Situation<'_> {
                 format!("{ahead}, as number {} in the queue", self.summary.queue)
             }
             ("land", _) | ("run", Some(RunPhase::MergeWait)) => match &self.details.missing {
-                Some(Missing::GateNotRun(gate)) => format!("a runner to run release gate {gate}"),
-                Some(Missing::ReviewNotRun) => format!("{one} to review the release"),
+                Some(MissingEvidence::TestNotRun(gate)) => format!("a runner to run release gate {gate}"),
+                Some(MissingEvidence::ReviewNotRun) => format!("{one} to review the release"),
                 Some(_) => format!("{one} to end the release, which cannot be promoted"),
                 None => format!("{one} to make the {effect} of {position}"),
             },
@@ -206,7 +206,7 @@ impl Situation<'_> {
             ("claim" | "complete", _) if state.is_unattended() => vec![state.agent.clone()],
             ("prepare" | "unready", _) => state.awaited_workers(),
             (next @ ("panel" | "run" | "clean"), _) => services(next, state, self.rules),
-            _ if self.details.missing == Some(Missing::ReviewNotRun) => {
+            _ if self.details.missing == Some(MissingEvidence::ReviewNotRun) => {
                 state.manifest().map(|it| it.terms.reviewers.clone()).unwrap_or_default()
             }
             _ => Vec::new(),
@@ -247,7 +247,7 @@ fn either(names: &[String], otherwise: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use redlatch_journal::mission::Closing;
+    use redlatch_journal::mission::PendingClose;
     use redlatch_kit::id;
     use redlatch_types::records::MissionDisposition;
 
@@ -283,7 +283,7 @@ mod tests {
         let mut facts = running("");
         facts.summary.next = "clean".to_owned();
         facts.state.work.uncleaned.insert(redlatch_types::Digest::ZERO, id("ada"));
-        facts.state.closing = Some(Closing { disposition: MissionDisposition::Failed, open_branches: Vec::new() });
+        facts.state.closing = Some(PendingClose { disposition: MissionDisposition::Failed, open_branches: Vec::new() });
         let text = "m7 waits for ada to remove checkouts and processes; after its cleanup it ends as failed";
         assert_eq!(wait(&facts).text, text);
     }

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use redlatch_journal::IndexKey;
-use redlatch_journal::evidence::Candidate;
+use redlatch_journal::evidence::ReleaseCandidate;
 use redlatch_link::nodes::CallError;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::event::Event;
@@ -25,7 +25,7 @@ use crate::work::mission::facts::fetch_events;
 
 /// A candidate with the details of its results.
 pub(super) struct Record {
-    pub(super) candidate: Candidate,
+    pub(super) candidate: ReleaseCandidate,
     /// Position and kind of each leaf that `add` has accepted.
     pub(super) leaves: Vec<(u64, &'static str)>,
     /// Whether an evidence rule applied to the last proposed promotion.
@@ -39,7 +39,7 @@ pub(super) struct Record {
 impl Record {
     pub(super) fn new(mission: MissionNumber, manifest: CandidateManifest) -> Record {
         Record {
-            candidate: Candidate::new(mission, manifest),
+            candidate: ReleaseCandidate::new(mission, manifest),
             leaves: Vec::new(),
             has_rule: false,
             proposer: None,
@@ -128,7 +128,7 @@ impl Record {
             state: self.candidate.gate(&gate.name).word().to_owned(),
             is_required: gate.command.is_some(),
             about: gate.about.to_string(),
-            by: self.candidate.gates.get(&gate.name).map(|(runner, _)| runner.to_string()),
+            by: self.candidate.tests.get(&gate.name).map(|(runner, _)| runner.to_string()),
             findings: found.iter().flat_map(|it| &it.findings).map(Text::to_string).collect(),
             log_digest: found.map(|it| it.log_digest.to_string()),
             value: found.and_then(|it| it.metric.as_ref()).map(Text::to_string),
@@ -186,9 +186,9 @@ pub(super) fn shown(manifest: &CandidateManifest) -> ReleaseManifest {
 /// A stop of a runner or reviewer voids its results, but their leaves remain. `kept` is the candidate in the nodes'
 /// state, which has only the valid results, so only their keys are returned. If the state does not have the candidate,
 /// all possible keys are returned.
-fn result_keys(mission: MissionNumber, manifest: &CandidateManifest, kept: Option<&Candidate>) -> Vec<IndexKey> {
+fn result_keys(mission: MissionNumber, manifest: &CandidateManifest, kept: Option<&ReleaseCandidate>) -> Vec<IndexKey> {
     let terms = &manifest.terms;
-    let has_gate = |name: &Name| kept.is_none_or(|candidate| candidate.gates.contains_key(name));
+    let has_gate = |name: &Name| kept.is_none_or(|candidate| candidate.tests.contains_key(name));
     let has_review = |name: &SubjectId| kept.is_none_or(|candidate| candidate.reviews.contains_key(name));
     let has_built = |name: &SubjectId| match kept {
         Some(candidate) => candidate.builders.contains(name),

@@ -4,7 +4,7 @@
 //! agent then sends.
 
 use redlatch_base::exit::ExitCode;
-use redlatch_journal::evidence::{Candidate, Missing};
+use redlatch_journal::evidence::{ReleaseCandidate, MissingEvidence};
 use redlatch_types::reach::Reach;
 use redlatch_types::records::{CandidateManifest, MissionChange, ReleaseChannel};
 use redlatch_types::{IntentDigest, MissionNumber, Refusal};
@@ -83,10 +83,10 @@ impl Stage {
         let candidate = candidates(client).await?.into_iter().find(|it| it.mission == mission);
         let step = state.path.last().filter(|it| it.branch.is_none());
         Ok(match (summary.next.as_str(), candidate, step) {
-            (_, None, _) if !is_built => Stage::Failed(Missing::Build.to_string()),
+            (_, None, _) if !is_built => Stage::Failed(MissingEvidence::Build.to_string()),
             ("ready", ..) => match last_no(&fetch_events(client, mission).await?) {
                 Some(reason) => Stage::Failed(format!("declined by {reason}")),
-                None => Stage::Ready(state.head),
+                None => Stage::Ready(state.event_number),
             },
             ("confirm", ..) => person("waiting for a person", "confirm"),
             ("judge", ..) => person("the journal has called a founder", "answer"),
@@ -135,16 +135,16 @@ async fn is_rolled_back(client: &Client, mission: MissionNumber) -> Result<bool,
 }
 
 /// The stage while a required release gate or the review is missing or has failed. `None` once they have all passed.
-fn of_results(candidate: &Candidate) -> Option<Stage> {
+fn of_results(candidate: &ReleaseCandidate) -> Option<Stage> {
     let terms = &candidate.manifest.terms;
     Some(match candidate.check_passed().err()? {
-        Missing::GateNotRun(gate) => Stage::Waiting(format!(
+        MissingEvidence::TestNotRun(gate) => Stage::Waiting(format!(
             "waiting for release gate {gate} ({} of {}) on {}",
-            candidate.gates.len() + 1,
+            candidate.tests.len() + 1,
             terms.required().count(),
             join(&terms.runners)
         )),
-        Missing::ReviewNotRun => Stage::Waiting(format!(
+        MissingEvidence::ReviewNotRun => Stage::Waiting(format!(
             "waiting for the review by {}; to see failed tries: redlatch mission show {}",
             join(&terms.reviewers),
             candidate.mission.id()

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use redlatch_base::world::Monotonic;
 use redlatch_client::answer::IntentReport;
-use redlatch_client::queue::Entry;
+use redlatch_client::queue::QueuedRequest;
 use redlatch_client::{Client, Failure};
 use redlatch_terminal::output::note;
 use redlatch_types::event::Event;
@@ -124,7 +124,7 @@ impl Attempts {
     }
 
     /// Follows an open request, even if its leaves are older than those that the relay has read.
-    pub(super) fn adopt(&mut self, entry: &Entry) {
+    pub(super) fn adopt(&mut self, entry: &QueuedRequest) {
         let is_followed = |number| self.0.get(&number).is_some_and(|it| !it.is_over);
         if let Some(request) = entry.pull_request().filter(|it| !is_followed(it.number)) {
             let land = entry.landing().unwrap_or_else(|| entry.request.land.clone());

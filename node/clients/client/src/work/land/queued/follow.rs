@@ -12,7 +12,7 @@ use redlatch_base::Ignore;
 use redlatch_base::exit::ExitCode;
 use redlatch_base::world::{self, Monotonic};
 use redlatch_journal::IndexKey;
-use redlatch_journal::queue::{Entry, Step};
+use redlatch_journal::queue::{QueuedRequest, Step};
 use redlatch_proto::v1;
 use redlatch_proto::v1::leaf_at::At;
 use redlatch_types::limits::DAY_MS;
@@ -198,7 +198,7 @@ impl<'a> Follower<'a> {
 
     /// Moves the ref in place of a service that has stopped. Errors are ignored, because the journal shows whether the
     /// ref has moved. On a forge this does nothing, because only the relay moves refs there.
-    fn push(&self, entry: &Entry, intent: IntentDigest) {
+    fn push(&self, entry: &QueuedRequest, intent: IntentDigest) {
         let Plan { git, remote, .. } = self.plan;
         if self.plan.is_relayed {
             return;

@@ -1,6 +1,6 @@
 //! Tests of what people and agents read about a mission with runs.
 
-use redlatch_journal::mission::{Panel, Position, Run};
+use redlatch_journal::mission::{OpenPanel, MissionPosition, WorkerRun};
 use redlatch_kit::id;
 use redlatch_types::records::{Contract, LongText, MissionBasis, MissionDecision, ReviewVerdict, RunEnd, RunOrder};
 use redlatch_types::{IntentDigest, MissionNumber};
@@ -21,7 +21,7 @@ pub(in crate::work::mission) fn running(keys: &str) -> MissionFacts {
     state.scope.places = facts.brief.places.clone();
     (state.proofs, state.readiness) = (vec![None; facts.brief.steps.len()], None);
     (state.agent, state.work.principal) = (id("zed"), Some(id("agent")));
-    state.work.run = Some(Run {
+    state.work.run = Some(WorkerRun {
         id: Digest::ZERO,
         position: PositionId::Step(0),
         attempt: 1,
@@ -72,7 +72,7 @@ fn a_founder_reads_the_findings_and_only_the_cause_that_the_answer_signs() {
     let mut facts = running("");
     let mut contract = facts.brief.steps[1].frozen();
     contract.digest = Stall::Attempts.digest();
-    let position = Position { branch: Some(1), ..facts.state.path[0].clone() };
+    let position = MissionPosition { branch: Some(1), ..facts.state.path[0].clone() };
     facts.state.path.push(position);
     facts.state.work.progress.entry(PositionId::Step(0)).or_default().findings = vec![5, 6, 7, 8, 9];
     facts.events = vec![ended(9)];
@@ -131,7 +131,7 @@ fn next_names_the_phase_and_its_party_and_no_act_of_the_worker_service() {
     facts.summary.next = "complete".to_owned();
     next(&facts);
     facts.summary.next = "panel".to_owned();
-    facts.state.work.progress.entry(PositionId::Step(0)).or_default().panel = Some(Panel {
+    facts.state.work.progress.entry(PositionId::Step(0)).or_default().panel = Some(OpenPanel {
         id: Digest::ZERO,
         stage: PanelStage::Sealing,
         since: 0,
