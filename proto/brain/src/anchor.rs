@@ -1,5 +1,5 @@
-//! An *anchor* is the place in a repository to which one of the brain's answers or records points: a range of lines in
-//! one file at one commit. Its digest reveals whether these lines have changed since.
+//! The lines to which one of the brain's answers or records points, in one file at one commit. Their digest reveals
+//! whether they have changed since.
 
 use std::fmt;
 

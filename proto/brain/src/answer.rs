@@ -1,9 +1,6 @@
 //! What the brain answers. An answer is unsigned advice, and permits nothing.
 //!
-//! All requests share one answer type, and each fills only the members that apply to it. `seek` (a search), `north`
-//! (the orientation at the start of a task) and `impact` (what depends on a file or symbol) are requests in
-//! `request.rs`.
-//! A *hit* is one place that the brain has found, and the *verdict* says how far the caller can rely on the hits.
+//! All requests in `request.rs` share one answer type, and each fills only the members that apply to it.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -12,9 +9,10 @@ use crate::anchor::Anchor;
 
 /// The answer to any request. It comes from one snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Answer {
+#[serde(rename = "Answer")]
+pub struct BrainAnswer {
     /// How far the caller can rely on the hits.
-    pub verdict: Verdict,
+    pub verdict: Confidence,
     /// Why.
     pub reason: String,
     /// For `seek` and `north`: how often this verdict was right in the repository's history.
@@ -63,19 +61,19 @@ pub struct Answer {
     pub soul: Option<crate::record::Soul>,
     /// The proof mark.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub mark: Option<crate::record::Mark>,
+    pub mark: Option<crate::record::ProofMark>,
     /// What a patch does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub candidate: Option<crate::record::Candidate>,
     /// What the check of documents has found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub truth: Option<crate::report::Truth>,
+    pub truth: Option<crate::report::CitationReport>,
     /// How much has gone stale.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub garden: Option<crate::garden::Garden>,
     /// Suggested blocks and drift.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub xray: Option<crate::report::Xray>,
+    pub xray: Option<crate::report::BlockReport>,
     /// The jobs that the caller has asked about, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jobs: Vec<crate::job::Job>,
@@ -86,8 +84,8 @@ pub struct Answer {
 
 /// How far a caller can rely on an answer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum Verdict {
+#[serde(rename = "Verdict", rename_all = "snake_case")]
+pub enum Confidence {
     /// The first hits are the right ones.
     Act,
     /// The hits are likely. Read them before you rely on them.
@@ -97,13 +95,13 @@ pub enum Verdict {
     Abstain,
 }
 
-impl Verdict {
+impl Confidence {
     /// The word in JSON.
     pub fn word(self) -> &'static str {
         match self {
-            Verdict::Act => "act",
-            Verdict::Verify => "verify",
-            Verdict::Abstain => "abstain",
+            Confidence::Act => "act",
+            Confidence::Verify => "verify",
+            Confidence::Abstain => "abstain",
         }
     }
 }

@@ -1,6 +1,5 @@
-//! An *extraction* is what the brain reads from one file: its definitions, used names, imports and citations. The
-//! brain builds its graph of a repository from these. A *provider* here is the parser for one kind of file, such as
-//! Rust or PDF.
+//! What a parser reads from one file: its definitions, used names, imports and citations. The brain builds its graph of
+//! a repository from these.
 
 use minicbor::{Decode, Encode};
 use schemars::JsonSchema;
@@ -12,8 +11,8 @@ pub const FILE_BYTES_MAX: u64 = 16 << 20;
 /// How much of a file the brain has understood.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[cbor(index_only)]
-#[serde(rename_all = "UPPERCASE")]
-pub enum Outcome {
+#[serde(rename = "Outcome", rename_all = "UPPERCASE")]
+pub enum ExtractionOutcome {
     /// Read completely.
     #[n(0)]
     Ingested,
@@ -28,10 +27,10 @@ pub enum Outcome {
     Failed,
 }
 
-impl Outcome {
+impl ExtractionOutcome {
     /// Whether the file's content is in the graph.
     pub fn is_read(self) -> bool {
-        self <= Outcome::Degraded
+        self <= ExtractionOutcome::Degraded
     }
 }
 
@@ -91,7 +90,7 @@ pub struct Symbol {
     /// The whole definition.
     #[n(2)]
     pub lines: Lines,
-    /// The head of the definition on one line, at most 200 bytes.
+    /// The start of the definition on one line, at most 200 bytes.
     #[n(3)]
     pub signature: String,
 }
@@ -147,12 +146,12 @@ pub struct Citation {
     pub line: u32,
 }
 
-/// What a provider has read from one file.
+/// What a parser has read from one file.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Extraction {
     /// How much was understood.
     #[n(0)]
-    pub outcome: Outcome,
+    pub outcome: ExtractionOutcome,
     /// Why, for people.
     #[n(1)]
     pub reason: String,
@@ -176,7 +175,7 @@ pub struct Extraction {
 
 impl Extraction {
     /// An extraction without content.
-    pub fn empty(outcome: Outcome, reason: impl Into<String>) -> Extraction {
+    pub fn empty(outcome: ExtractionOutcome, reason: impl Into<String>) -> Extraction {
         Extraction {
             outcome,
             reason: reason.into(),
@@ -191,11 +190,11 @@ impl Extraction {
 
 /// Reads files. Several threads may call it at once.
 pub trait Extractor: Sync {
-    /// The name and version of the provider for a path, such as `rust/1`. The same provider and the same bytes give the
+    /// The name and version of the parser for a path, such as `rust/1`. The same parser and the same bytes give the
     /// same extraction.
     fn provider(&self, path: &str) -> &'static str;
 
-    /// Reads one file. A provider that crashes or times out gives the outcome [`Outcome::Failed`].
+    /// Reads one file. A parser that crashes or times out gives the outcome [`ExtractionOutcome::Failed`].
     ///
     /// # Errors
     /// If no file can be read, for example because the parser's process does not start.

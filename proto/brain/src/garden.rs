@@ -1,6 +1,5 @@
-//! Two requests to the brain about what is out of date. `Survey` counts what has gone stale in a repository, and
-//! `Garden` holds these counts. `FreshNotes` lists the notes that still hold. A note is *stale* if the lines to which
-//! it is anchored have changed or are gone. In `Garden`, `None` means that a count is unknown, not that it is zero.
+//! Two requests about what is out of date in a repository, and the counts that answer the first one. A note goes stale
+//! when the lines to which it is anchored change or disappear.
 
 use std::fmt;
 

@@ -1,5 +1,4 @@
-//! The request and the answer about the *jobs* of the brain's service. A job is work that can take long: an *ingest*,
-//! which reads a branch into the brain's index, or the call of a tool.
+//! The request and the answer about slow work of the brain's service, such as indexing a branch or running a tool.
 //!
 //! Agents see the doc comments of `Jobs` as the description of their tool.
 

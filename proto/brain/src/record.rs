@@ -1,8 +1,6 @@
-//! The requests and answers with which agents write to the brain, and read back what was written.
-//!
-//! A *record* is something that an author has signed and the brain keeps, such as a note or a lock. Its *anchors* are
-//! the places in the repository that it is about. The *impact* of a file is what depends on that file. A *proof mark*
-//! shows that an agent was told this impact, and `Apply` needs such a mark for each file that it changes.
+//! The requests and answers with which agents store signed notes, locks and other records in the brain, and read them
+//! back. `Prove` shows an agent what depends on a file, and `Apply` changes only files for which the agent has seen
+//! that.
 //!
 //! Agents see the doc comments of the requests as the descriptions of their tools.
 
@@ -19,7 +17,7 @@ pub struct Remember {
     /// query, and a soul is the handover document. A report names a wrong answer, and a reply settles it. A promotion
     /// shares a note with all repositories.
     #[serde(default)]
-    pub kind: Kind,
+    pub kind: RecordKind,
     /// The claim, remark or reason, in Markdown. For a perspective, the input of its query.
     #[serde(default)]
     pub text: String,
@@ -49,7 +47,7 @@ pub struct Recall {
     pub id: Option<String>,
     /// Lists only this kind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub kind: Option<Kind>,
+    pub kind: Option<RecordKind>,
     /// Also lists superseded, settled and expired records.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub all: bool,
@@ -78,10 +76,10 @@ pub struct Apply {
 // The variants have no comments, so that the schema is a plain list of words.
 #[allow(missing_docs)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, strum::IntoStaticStr)]
-#[serde(rename_all = "snake_case")]
+#[serde(rename = "Kind", rename_all = "snake_case")]
 #[cfg_attr(test, derive(strum::VariantNames))]
 #[strum(serialize_all = "snake_case")]
-pub enum Kind {
+pub enum RecordKind {
     #[default]
     Note,
     Promotion,
@@ -94,18 +92,18 @@ pub enum Kind {
     Soul,
 }
 
-impl Kind {
+impl RecordKind {
     /// All kinds.
-    pub const ALL: [Kind; 9] = [
-        Kind::Note,
-        Kind::Promotion,
-        Kind::Rejection,
-        Kind::Report,
-        Kind::Reply,
-        Kind::Trail,
-        Kind::Perspective,
-        Kind::Lock,
-        Kind::Soul,
+    pub const ALL: [RecordKind; 9] = [
+        RecordKind::Note,
+        RecordKind::Promotion,
+        RecordKind::Rejection,
+        RecordKind::Report,
+        RecordKind::Reply,
+        RecordKind::Trail,
+        RecordKind::Perspective,
+        RecordKind::Lock,
+        RecordKind::Soul,
     ];
 
     /// The word in JSON.
@@ -132,9 +130,9 @@ pub struct Record {
     /// The start of its digest. It names this revision.
     pub id: String,
     /// Its kind.
-    pub kind: Kind,
+    pub kind: RecordKind,
     /// What has become of it.
-    pub state: State,
+    pub state: RecordState,
     /// The subject that has signed it. For a carry-forward, the mission.
     pub author: String,
     /// When it was written, in seconds since 1970.
@@ -169,10 +167,10 @@ pub struct Record {
 
 /// What has become of a record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, strum::IntoStaticStr)]
-#[serde(rename_all = "snake_case")]
+#[serde(rename = "State", rename_all = "snake_case")]
 #[cfg_attr(test, derive(strum::VariantNames))]
 #[strum(serialize_all = "snake_case")]
-pub enum State {
+pub enum RecordState {
     /// It holds, and its anchors are unchanged.
     #[default]
     Fresh,
@@ -190,7 +188,7 @@ pub enum State {
     Expired,
 }
 
-impl State {
+impl RecordState {
     /// The word in JSON.
     pub fn word(self) -> &'static str {
         self.into()
@@ -214,7 +212,8 @@ pub struct Soul {
 
 /// A proof mark. It shows that the agent was informed, not that an edit is right. The brain keeps it until `apply`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Mark {
+#[serde(rename = "Mark")]
+pub struct ProofMark {
     /// The subject that has asked.
     pub agent: String,
     /// The digest of the repository's name, its served paths and the agent's mission.
@@ -233,7 +232,7 @@ pub struct Mark {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Candidate {
     /// The touched files. A renamed file has two entries.
-    pub files: Vec<Touched>,
+    pub files: Vec<TouchedFile>,
     /// The new commit. A preview has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
@@ -244,7 +243,8 @@ pub struct Candidate {
 
 /// A file that a patch touches.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Touched {
+#[serde(rename = "Touched")]
+pub struct TouchedFile {
     /// The file.
     pub path: String,
     /// `added`, `changed` or `deleted`.
@@ -263,12 +263,12 @@ mod tests {
     #[test]
     fn the_words_of_kinds_are_stable() {
         let words = ["note", "promotion", "rejection", "report", "reply", "trail", "perspective", "lock", "soul"];
-        assert_eq!(Kind::VARIANTS, words);
+        assert_eq!(RecordKind::VARIANTS, words);
     }
 
     #[test]
     fn the_words_of_states_are_stable() {
         let words = ["fresh", "stale", "unchecked", "superseded", "open", "settled", "expired"];
-        assert_eq!(State::VARIANTS, words);
+        assert_eq!(RecordState::VARIANTS, words);
     }
 }

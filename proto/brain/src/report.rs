@@ -1,8 +1,7 @@
-//! Two reports of the brain about a whole snapshot, which is its index of one commit or work tree.
+//! Two reports about a whole commit or work tree, with their requests.
 //!
-//! The request `Documents` gets the answer `Truth`: whether the paths, symbols and links that documents mention (their
-//! *citations*) still exist unchanged. The request `Blocks` gets the answer `Xray`: which files could form new blocks,
-//! and where the code has drifted from the ratified blocks.
+//! `Documents` asks whether the paths, symbols and links that documents cite still exist unchanged. `Blocks` asks which
+//! files could form new blocks, and where the code has drifted from the ratified blocks.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -21,7 +20,8 @@ pub struct Documents {
 
 /// What the check of documents has found.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Truth {
+#[serde(rename = "Truth")]
+pub struct CitationReport {
     /// The number of checked documents.
     pub documents: u32,
     /// Citations of something that is as it was when the document last changed.
@@ -35,14 +35,15 @@ pub struct Truth {
     /// Inline code that names nothing of this repository.
     pub unchecked: u32,
     /// The citations that are not fresh: the missing ones, then the changed ones, then the ambiguous ones.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<CitationProblem>,
 }
 
 /// A citation that is not fresh.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Finding {
+#[serde(rename = "Finding")]
+pub struct CitationProblem {
     /// What is wrong.
-    pub state: FindingState,
+    pub state: CitationFault,
     /// The document.
     pub document: String,
     /// The line of the citation.
@@ -55,8 +56,8 @@ pub struct Finding {
 
 /// What is wrong with a citation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum FindingState {
+#[serde(rename = "FindingState", rename_all = "snake_case")]
+pub enum CitationFault {
     /// The cited thing is gone.
     Missing,
     /// The cited thing has changed after the document last did.
@@ -76,7 +77,8 @@ pub struct Blocks {
 
 /// Suggested blocks, and the drift of ratified blocks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Xray {
+#[serde(rename = "Xray")]
+pub struct BlockReport {
     /// Candidates for the source files that no ratified block has, largest first.
     pub suggestions: Vec<Suggestion>,
     /// Where the snapshot and the ratified blocks disagree.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   policy file ── parsed, validated against the caller's schema ─▶ Policies ─┐
-//!   Question: the frozen intent, and what else the caller knows ──────────────┴▶ Answer
+//!   PolicyQuestion: the frozen intent, and what else the caller knows ────────┴▶ PolicyAnswer
 //! ```
 //!
 //! Verifiers and the sentinel use this crate. Each has its own policies, and a schema that names the facts it knows.
@@ -15,6 +15,6 @@ mod policies;
 mod request;
 pub mod value;
 
-pub use policies::{Answer, BadPolicies, Policies};
-pub use request::Question;
+pub use policies::{BadPolicies, Policies, PolicyAnswer};
+pub use request::PolicyQuestion;
 pub use value::Value;

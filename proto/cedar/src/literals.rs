@@ -20,9 +20,8 @@ use crate::value::tier_number;
 /// A comparison with a literal that never occurs.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ImpossibleLiteral {
-    /// Whether the comparison can never be true. If `false`, the comparison still works, and only this literal is
-    /// useless.
-    pub(crate) is_never: bool,
+    /// If `false`, the comparison still works, and only this literal is useless.
+    pub(crate) is_always_false: bool,
     /// The comparison, the literal, and the values that can occur.
     pub(crate) text: String,
 }
@@ -35,8 +34,8 @@ pub(crate) fn impossible_literals(policy: &Policy) -> Result<Vec<ImpossibleLiter
     let syntax = policy.to_pst().map_err(|fault| fault.to_string())?;
     let template = syntax.body();
     let mut found = Vec::new();
-    for text in entities_in_head(template).into_iter().filter_map(invalid_entity) {
-        found.push(ImpossibleLiteral { is_never: true, text });
+    for text in principal_and_resource(template).into_iter().filter_map(invalid_entity) {
+        found.push(ImpossibleLiteral { is_always_false: true, text });
     }
     for clause in template.clauses() {
         let (Clause::When(condition) | Clause::Unless(condition)) = clause;
@@ -45,8 +44,7 @@ pub(crate) fn impossible_literals(policy: &Policy) -> Result<Vec<ImpossibleLiter
     Ok(found)
 }
 
-/// Entities in the head of a policy: its principal and its resource.
-fn entities_in_head(template: &Template) -> Vec<&EntityUID> {
+fn principal_and_resource(template: &Template) -> Vec<&EntityUID> {
     use PrincipalConstraint as Principal;
     use ResourceConstraint as Resource;
     let principal = match &template.principal {
@@ -59,7 +57,7 @@ fn entities_in_head(template: &Template) -> Vec<&EntityUID> {
     };
     let named = [principal, resource].into_iter().flatten();
     named
-        .filter_map(|it| match it {
+        .filter_map(|target| match target {
             EntityOrSlot::Entity(entity) => Some(entity),
             EntityOrSlot::Slot(_) => None,
         })
@@ -87,17 +85,17 @@ fn collect_faults(expression: &Expr, found: &mut Vec<ImpossibleLiteral>) {
         Expr::Like { expr, pattern } => check_pattern(expr, pattern),
         _ => None,
     };
-    found.extend(fault.map(|ImpossibleLiteral { is_never, text }| ImpossibleLiteral {
-        is_never,
+    found.extend(fault.map(|ImpossibleLiteral { is_always_false, text }| ImpossibleLiteral {
+        is_always_false,
         text: format!("in `{expression}` {text}"),
     }));
-    for part in parts(expression) {
+    for part in subexpressions(expression) {
         collect_faults(part, found);
     }
 }
 
-/// The direct subexpressions.
-fn parts(expression: &Expr) -> Vec<&Arc<Expr>> {
+/// Only the direct ones.
+fn subexpressions(expression: &Expr) -> Vec<&Arc<Expr>> {
     match expression {
         Expr::UnaryOp { expr, .. }
         | Expr::GetAttr { expr, .. }
@@ -132,7 +130,7 @@ fn check_comparison(operator: BinaryOp, left: &Expr, right: &Expr) -> Option<Imp
     let check = |value: &Expr, literals: &Expr, needs_all: bool| {
         let attribute = Attribute::of(value);
         let all_literals = literals_in(literals);
-        let faults = all_literals.iter().filter_map(|it| match it {
+        let faults = all_literals.iter().filter_map(|literal| match literal {
             Literal::EntityUID(entity) => invalid_entity(entity),
             other => attribute.as_ref()?.check_literal(other),
         });
@@ -140,9 +138,9 @@ fn check_comparison(operator: BinaryOp, left: &Expr, right: &Expr) -> Option<Imp
         let has_possible_literal = faults.len() < all_literals.len();
         let can_hold = operator == BinaryOp::NotEq || (has_possible_literal && !needs_all);
         let text = faults.into_iter().next()?;
-        Some(ImpossibleLiteral { is_never: !can_hold, text })
+        Some(ImpossibleLiteral { is_always_false: !can_hold, text })
     };
-    let is_equality_with_set = |it: &Expr| operator == BinaryOp::Eq && matches!(it, Expr::Set(_));
+    let is_equality_with_set = |side: &Expr| operator == BinaryOp::Eq && matches!(side, Expr::Set(_));
     let needs_all = operator == BinaryOp::ContainsAll || is_equality_with_set(right);
     check(left, right, needs_all).or_else(|| check(right, left, is_equality_with_set(left)))
 }
@@ -151,7 +149,7 @@ fn check_comparison(operator: BinaryOp, left: &Expr, right: &Expr) -> Option<Imp
 fn check_pattern(attribute: &Expr, pattern: &[PatternElem]) -> Option<ImpossibleLiteral> {
     let Attribute { name, values } = Attribute::of(attribute)?;
     (!values.any_matches(pattern))
-        .then(|| ImpossibleLiteral { is_never: true, text: format!("no value fits: context.{name} {values}") })
+        .then(|| ImpossibleLiteral { is_always_false: true, text: format!("no value fits: context.{name} {values}") })
 }
 
 /// Literals that an expression can evaluate to, or can have as elements.
@@ -166,13 +164,13 @@ fn literals_in(expression: &Expr) -> Vec<&Literal> {
     }
 }
 
-/// An attribute of `context` with a limited set of values. [`crate::Question`] fills it.
+/// An attribute of `context` with a limited set of values. [`crate::PolicyQuestion`] fills it.
 struct Attribute {
     name: String,
-    values: Values,
+    values: PossibleValues,
 }
 
-enum Values {
+enum PossibleValues {
     /// One of these words.
     Words(Vec<&'static str>),
     /// Text that consists of these characters.
@@ -188,8 +186,8 @@ impl Attribute {
     /// Returns the attribute that an expression reads, or `None` unless it reads an attribute with limited values. A
     /// set with one element is treated like that element.
     fn of(expression: &Expr) -> Option<Attribute> {
-        fn words<T: Copy>(all: &[T], word: fn(T) -> &'static str) -> Values {
-            Values::Words(all.iter().map(|it| word(*it)).collect())
+        fn words<T: Copy>(all: &[T], word: fn(T) -> &'static str) -> PossibleValues {
+            PossibleValues::Words(all.iter().map(|it| word(*it)).collect())
         }
         if let Expr::Set(all) = expression {
             return match &all[..] {
@@ -204,9 +202,9 @@ impl Attribute {
             "risk" => words(RiskClass::ALL, RiskClass::word),
             "ingress" => words(Ingress::ALL, Ingress::word),
             "effects" => words(Effect::ALL, Effect::word),
-            "tier" | "grant.tier" => Values::Numbers(0..=tier_number(Tier::A5)),
-            "intent" | "old" | "new" | "grant.id" => Values::Characters(HEX),
-            "audience" | "mission" | "grant.role" => Values::Characters(NAME),
+            "tier" | "grant.tier" => PossibleValues::Numbers(0..=tier_number(Tier::A5)),
+            "intent" | "old" | "new" | "grant.id" => PossibleValues::Characters(HEX),
+            "audience" | "mission" | "grant.role" => PossibleValues::Characters(NAME),
             _ => return None,
         };
         Some(Attribute { name, values })
@@ -219,7 +217,7 @@ impl Attribute {
             return None;
         }
         let near = match (values, literal) {
-            (Values::Words(words), Literal::String(text)) => nearest(text, words),
+            (PossibleValues::Words(words), Literal::String(text)) => nearest(text, words),
             _ => None,
         };
         let near = near.map_or_else(String::new, |it| format!("; did you mean {it:?}?"));
@@ -239,14 +237,14 @@ fn attribute_path(expression: &Expr) -> Option<String> {
     }
 }
 
-impl Values {
+impl PossibleValues {
     fn contains(&self, literal: &Literal) -> bool {
         match (self, literal) {
-            (Values::Words(words), Literal::String(text)) => words.contains(&text.as_str()),
-            (Values::Characters(all), Literal::String(text)) => {
+            (PossibleValues::Words(words), Literal::String(text)) => words.contains(&text.as_str()),
+            (PossibleValues::Characters(all), Literal::String(text)) => {
                 !text.is_empty() && text.chars().all(|it| all.contains(it))
             }
-            (Values::Numbers(range), Literal::Long(number)) => range.contains(number),
+            (PossibleValues::Numbers(range), Literal::Long(number)) => range.contains(number),
             // Cedar's validator has already rejected literals of another type.
             _ => true,
         }
@@ -254,22 +252,22 @@ impl Values {
 
     fn any_matches(&self, pattern: &[PatternElem]) -> bool {
         match self {
-            Values::Words(words) => words.iter().any(|word| matches_pattern(word, pattern)),
-            Values::Characters(all) => pattern.iter().all(|it| match it {
+            PossibleValues::Words(words) => words.iter().any(|word| matches_pattern(word, pattern)),
+            PossibleValues::Characters(all) => pattern.iter().all(|element| match element {
                 PatternElem::Char(character) => all.contains(*character),
                 PatternElem::Wildcard => true,
             }),
-            Values::Numbers(_) => true,
+            PossibleValues::Numbers(_) => true,
         }
     }
 }
 
-impl Display for Values {
+impl Display for PossibleValues {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Values::Words(words) => write!(f, "is one of {words:?}"),
-            Values::Characters(all) => write!(f, "contains only the characters {all}"),
-            Values::Numbers(range) => write!(f, "is {} to {}", range.start(), range.end()),
+            PossibleValues::Words(words) => write!(f, "is one of {words:?}"),
+            PossibleValues::Characters(all) => write!(f, "contains only the characters {all}"),
+            PossibleValues::Numbers(range) => write!(f, "is {} to {}", range.start(), range.end()),
         }
     }
 }
@@ -284,7 +282,7 @@ fn nearest<'a>(text: &str, words: &[&'a str]) -> Option<&'a str> {
 
 /// Whether the word matches the pattern. The parts between the wildcards must occur in this order.
 fn matches_pattern(word: &str, pattern: &[PatternElem]) -> bool {
-    let character = |it: &PatternElem| match it {
+    let character = |element: &PatternElem| match element {
         PatternElem::Char(character) => Some(*character),
         PatternElem::Wildcard => None,
     };

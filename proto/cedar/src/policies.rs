@@ -7,7 +7,7 @@ use std::fmt::{self, Display, Formatter};
 use cedar_policy::{Authorizer, Decision, PolicyId, PolicySet, Schema, ValidationMode, Validator};
 
 use crate::literals;
-use crate::request::Question;
+use crate::request::{CedarInput, PolicyQuestion};
 
 /// Largest policy file, in bytes.
 const BYTES_MAX: usize = 1 << 20;
@@ -47,21 +47,20 @@ pub enum BadPolicies {
 
 /// The result of an evaluation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answer {
+pub struct PolicyAnswer {
     /// Whether a policy permits the request and none forbids it.
     pub permitted: bool,
-    /// The policies that decided, by the annotation `@id("…")` or by position in the file. Empty if no policy applies,
-    /// which is a denial.
-    pub by: Vec<String>,
+    /// Each by its annotation `@id("…")` or its position in the file. Empty if no policy applies, which is a denial.
+    pub deciding_policies: Vec<String>,
     /// Policies whose evaluation failed, each with its reason. Cedar ignores such policies, so a failed `forbid` would
     /// let the request through. The caller must therefore treat any failure as a denial.
     pub failures: Vec<String>,
 }
 
-impl Display for Answer {
+impl Display for PolicyAnswer {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let by = self.by.join(", ");
-        match (self.permitted, self.by.is_empty()) {
+        let by = self.deciding_policies.join(", ");
+        match (self.permitted, self.deciding_policies.is_empty()) {
             (true, _) => write!(f, "permitted by {by}"),
             (false, false) => write!(f, "forbidden by {by}"),
             (false, true) => f.write_str("no policy permits it"),
@@ -98,11 +97,11 @@ impl Policies {
         }
         let (schema, warnings) = Schema::from_cedarschema_str(schema).expect("the build's own");
         debug_assert_eq!(warnings.count(), 0);
-        let found = Validator::new(schema.clone()).validate(&policies, ValidationMode::Strict);
-        let errors = found.validation_errors().map(ToString::to_string);
+        let validation = Validator::new(schema.clone()).validate(&policies, ValidationMode::Strict);
+        let errors = validation.validation_errors().map(ToString::to_string);
         // Treat warnings as errors. A warning can mean that a policy never applies, such as a `forbid` that forbids
         // nothing.
-        let warnings = found.validation_warnings().map(ToString::to_string);
+        let warnings = validation.validation_warnings().map(ToString::to_string);
         let first_fault = errors.min().or_else(|| warnings.min());
         if let Some(fault) = first_fault {
             return Err(BadPolicies::Invalid(fault));
@@ -122,7 +121,7 @@ impl Policies {
         }
         // Sort, because the library returns policies in no fixed order.
         impossible_literals.sort();
-        if let Some((policy, fault)) = impossible_literals.iter().find(|(_, it)| it.is_never) {
+        if let Some((policy, fault)) = impossible_literals.iter().find(|(_, it)| it.is_always_false) {
             return Err(BadPolicies::Never { policy: policy.clone(), fault: fault.text.clone() });
         }
         let remarks = impossible_literals.into_iter();
@@ -139,16 +138,16 @@ impl Policies {
     ///
     /// # Errors
     /// A message if the question does not fit the schema.
-    pub fn ask(&self, question: Question<'_>) -> Result<Answer, String> {
-        let (request, entities) = question.request(&self.schema)?;
+    pub fn ask(&self, question: PolicyQuestion<'_>) -> Result<PolicyAnswer, String> {
+        let CedarInput { request, entities } = question.into_input(&self.schema)?;
         let response = Authorizer::new().is_authorized(&request, &self.policies, &entities);
-        let found = response.diagnostics();
+        let diagnostics = response.diagnostics();
         // Collect into sorted sets, because the library returns reasons and errors in no fixed order.
-        let by: BTreeSet<String> = found.reason().map(|id| self.name(id)).collect();
-        let failures: BTreeSet<String> = found.errors().map(ToString::to_string).collect();
-        Ok(Answer {
+        let by: BTreeSet<String> = diagnostics.reason().map(|id| self.name(id)).collect();
+        let failures: BTreeSet<String> = diagnostics.errors().map(ToString::to_string).collect();
+        Ok(PolicyAnswer {
             permitted: response.decision() == Decision::Allow,
-            by: by.into_iter().collect(),
+            deciding_policies: by.into_iter().collect(),
             failures: failures.into_iter().collect(),
         })
     }

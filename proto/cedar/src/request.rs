@@ -11,23 +11,28 @@ use crate::value::{Value, entity, number, record, subject, text, tier, to_messag
 
 /// The facts that the policies judge.
 #[derive(Debug)]
-pub struct Question<'a> {
+pub struct PolicyQuestion<'a> {
     /// Digest of the intent.
     pub digest: IntentDigest,
     /// The frozen intent.
     pub intent: &'a Intent,
-    /// The state time at which the journal stored (froze) the intent, in milliseconds.
+    /// The state time at which the journal froze the intent, in milliseconds.
     pub frozen_at: u64,
     /// Facts that only this caller knows, by their names in its schema.
     pub known: Vec<(&'static str, Value)>,
 }
 
-impl Question<'_> {
-    /// Returns the request and its entities.
+pub(crate) struct CedarInput {
+    pub(crate) request: Request,
+    pub(crate) entities: Entities,
+}
+
+impl PolicyQuestion<'_> {
+    /// Converts the question into the input of Cedar.
     ///
     /// # Errors
     /// A message if a number is too large for Cedar, or if the question does not fit the schema.
-    pub(crate) fn request(self, schema: &Schema) -> Result<(Request, Entities), String> {
+    pub(crate) fn into_input(self, schema: &Schema) -> Result<CedarInput, String> {
         let intent = self.intent;
         let changed_resource = intent.payload.resource();
         let name = format!("{}:{}", changed_resource.realm(), changed_resource.path());
@@ -40,15 +45,15 @@ impl Question<'_> {
             Context::from_pairs(self.context()?).map_err(to_message)?,
             Some(schema),
         );
-        Ok((request.map_err(to_message)?, entities))
+        Ok(CedarInput { request: request.map_err(to_message)?, entities })
     }
 
     /// Returns the attributes of the schema's type `Intent`.
     fn context(self) -> Result<Vec<(String, Value)>, String> {
         let intent = self.intent;
-        let old_and_new_head = intent.payload.swap();
+        let old_and_new_head = intent.payload.old_and_new_head();
         let head = |bytes: &[u8]| (!bytes.is_empty()).then(|| text(&hex::encode(bytes)));
-        let optional_subject = |it: &Option<SubjectId>| it.as_ref().map(subject).transpose();
+        let optional_subject = |id: &Option<SubjectId>| id.as_ref().map(subject).transpose();
         let effects = intent.effects.iter().map(|it| text(it.word()));
         let mission = intent.mission_id.as_ref();
         let variant = intent.required_authority_variant;
@@ -105,8 +110,8 @@ fn entities(intent: &Intent, id: EntityUid, schema: &Schema) -> Result<Entities,
     let realm = entity("Realm", changed_resource.realm())?;
     let mut all = vec![Entity::new(id, attributes, HashSet::from([realm])).map_err(to_message)?];
     if let Some(GuardedCall { arguments, inputs, .. }) = intent.payload.call().map(|it| &it.call) {
-        let arguments = arguments.iter().map(|it| (it.name.to_string(), text(it.value.as_str())));
-        let inputs = inputs.iter().map(|it| (it.name.to_string(), text(&it.digest.to_string())));
+        let arguments = arguments.iter().map(|argument| (argument.name.to_string(), text(argument.value.as_str())));
+        let inputs = inputs.iter().map(|input| (input.name.to_string(), text(&input.digest.to_string())));
         all.extend([values(ARGUMENTS, arguments)?, values(INPUTS, inputs)?]);
     }
     Entities::from_entities(all, Some(schema)).map_err(to_message)

@@ -1,6 +1,5 @@
-//! Finds the *acts* among the events of a journal, and the stops that cover each act. An act here is any event that
-//! permits or advances something, so that a stop must prevent it. It is not an act of the root. `latches.rs` then
-//! checks that no act has happened while one of its stops was in force.
+//! Finds the events of a journal that permit or advance something ([`StoppableAct`]), and the stops that cover each.
+//! `latches.rs` then checks that none has happened while one of its stops was in force.
 //!
 //! This file defines the scope of a stop a second time, from the events alone. It never calls the product's `Reach` or
 //! `covers`, so that a gap in those functions is detected.
@@ -8,20 +7,19 @@
 //! | act | stopped by `everything`, and by a RED on |
 //! |---|---|
 //! | a step of an intent | the intent, its class, its subjects, its realm, the source of its release, and its mission |
-//! | a step of a mission | the mission, its proposer and agents, its places, and the class of promotions if it is a release |
+//! | a step of a mission | the mission, its proposer, agents and repositories; for a release, all promotions |
 //! | a step of a run | its mission, the class of landings, and the worker or reviewer |
-//! | a proof, a gate, a review | its mission, and the signer |
+//! | a proof, a release test, a review | its mission, and the signer |
 //! | a check | its repository, the class of landings, and the signer |
 //!
-//! A person's approval is stopped only by a RED on that person. An act can also *rest on* earlier results and
-//! approvals, such as a passed check. A RED on a signer *voids* all earlier results and approvals of that signer, so no
-//! later act may rest on them.
+//! A person's approval is stopped only by a RED on that person. A RED on a signer also voids the signer's earlier
+//! results and approvals, such as a passed check, so no later act may rely on them.
 //!
 //! Below [`SCOPE_LEVEL`] the journal promises less, so only the steps of intents and missions are acts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use redlatch_types::event::{Basis, Event};
+use redlatch_types::event::{DecisionBasis, Event};
 use redlatch_types::limits::SCOPE_LEVEL;
 use redlatch_types::records::{
     ActionClass, ActionPayload, EnrolledKey, EvidenceAct, GateReceipt, GateVerdict, Intent, MissionBasis,
@@ -29,141 +27,161 @@ use redlatch_types::records::{
     RunnerEvidence,
 };
 use redlatch_types::{
-    Digest, GroundNumber, HumanKeyId, IntentDigest, MissionNumber, Name, PublicKey, SubjectId, TransactionId,
+    Digest, HumanKeyId, IntentDigest, MissionNumber, Name, PublicKey, StopNumber, SubjectId, TransactionId,
 };
 
 use crate::facts::{covering_scopes, involved_subjects};
 
 /// An event that a stop must prevent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Act {
-    /// A description of the act, for error messages.
-    pub what: String,
+pub struct StoppableAct {
+    /// For error messages.
+    pub description: String,
     /// The stops that cover it.
-    pub cover: Cover,
-    /// If the act rests on a void result or approval: its signer and its position. That is a violation.
-    pub void: Option<Signed>,
+    pub cover: CoveringStops,
+    /// A void result or approval on which the act relies. That is a violation.
+    pub void_prerequisite: Option<SignedLeaf>,
 }
 
 /// The stops that cover an act.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Cover {
+pub enum CoveringStops {
     /// A stop of one of these scopes.
     Scopes(BTreeSet<RedScope>),
     /// Every stop. The act changes the organism, or its intent is unknown.
     AnyStop,
-    /// The act is a step of a reset that names these grounds.
-    Reset(BTreeSet<GroundNumber>),
-    /// The act is a person's approval of a reset. Holds that person, the number of approvals that the reset needs, and
-    /// all persons who could approve. A stop of the person covers the act only if enough other persons are not stopped.
-    ResetApproval(SubjectId, u64, BTreeSet<SubjectId>),
+    /// The act is a step of a reset that ends these stops.
+    Reset(BTreeSet<StopNumber>),
+    /// The act is a person's approval of a reset. A stop of the person covers it only if enough others are not stopped.
+    ResetApproval {
+        /// The person who approves.
+        person: SubjectId,
+        /// The number of approvals that the reset needs.
+        required: u64,
+        /// All persons who could approve.
+        eligible: BTreeSet<SubjectId>,
+    },
 }
 
-/// The signer of a result or approval, and its position.
-pub type Signed = (SubjectId, u64);
+/// A result or approval in the journal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SignedLeaf {
+    /// Who has signed it.
+    pub signer: SubjectId,
+    /// The position of its leaf.
+    pub position: u64,
+}
 
 /// Reads the acts of a journal.
 #[derive(Clone, Debug, Default)]
-pub struct Acts {
+pub struct ActTracker {
     /// The acts so far.
-    pub by_position: BTreeMap<u64, Act>,
+    pub by_position: BTreeMap<u64, StoppableAct>,
     /// The journal's feature level. It starts at 0 if the events begin after the genesis.
     feature_level: u64,
     approvals_required: u64,
     subjects: BTreeMap<PublicKey, SubjectId>,
     passkeys: BTreeMap<HumanKeyId, EnrolledKey>,
     /// By subject: the position of the last latch that names it.
-    latched: BTreeMap<SubjectId, u64>,
+    last_latched_at: BTreeMap<SubjectId, u64>,
     intents: BTreeMap<IntentDigest, ObservedIntent>,
     transactions: BTreeMap<TransactionId, IntentDigest>,
     /// By digest of a passed check's receipt: the runner and the position of its first report.
-    checks: BTreeMap<Digest, Signed>,
+    checks: BTreeMap<Digest, SignedLeaf>,
     /// By digest of a check's definition: its repository.
     repositories: BTreeMap<Digest, Name>,
-    missions: BTreeMap<MissionNumber, Mission>,
+    missions: BTreeMap<MissionNumber, ObservedMission>,
 }
 
-/// The results and approvals on which an act rests. Each entry lists alternatives, and at least one of them must not be
-/// void.
-type Results = Vec<Vec<Signed>>;
+/// The results and approvals on which an act relies. Each entry lists alternatives, of which one must not be void.
+type Prerequisites = Vec<Vec<SignedLeaf>>;
+
+/// An act whose prerequisites are not checked yet.
+struct ObservedAct {
+    description: String,
+    cover: CoveringStops,
+    prerequisites: Prerequisites,
+}
 
 #[derive(Clone, Debug)]
 struct ObservedIntent {
-    cover: Cover,
+    cover: CoveringStops,
     involved: BTreeSet<SubjectId>,
     /// By person: the position of the last approval.
     approvals: BTreeMap<SubjectId, u64>,
-    rests_on: Results,
+    prerequisites: Prerequisites,
 }
 
 #[derive(Clone, Debug)]
-struct Mission {
+struct ObservedMission {
     scope: MissionScope,
     proposer: Option<SubjectId>,
     agent: SubjectId,
     /// The agent for which workers act.
     principal: Option<SubjectId>,
-    confirmations: Vec<Signed>,
-    /// The latest proof or person's answer. The mission's next opening or advance rests on it.
-    proof: Option<Signed>,
+    confirmations: Vec<SignedLeaf>,
+    /// The latest proof or person's answer. The mission's next opening or advance relies on it.
+    proof: Option<SignedLeaf>,
     /// The result of the open run, and its approval.
-    run: Vec<Signed>,
-    /// By gate of its release: the last pass.
-    gates: BTreeMap<Name, Signed>,
-    reviews: Vec<Signed>,
+    run: Vec<SignedLeaf>,
+    /// By test of its release: the last pass.
+    release_tests: BTreeMap<Name, SignedLeaf>,
+    reviews: Vec<SignedLeaf>,
 }
 
-impl Acts {
+impl ActTracker {
     /// Reads the next event of the journal. If the event is an act, adds it to `by_position`.
     pub fn take(&mut self, position: u64, event: &Event) {
-        self.follow_parties(position, event);
+        self.track_parties(position, event);
         let act = match event {
-            Event::Mission(it) => self.mission_act(position, it),
+            Event::Mission { record } => self.mission_act(position, record),
             _ => self
                 .intent_act(position, event)
-                .or_else(|| self.result_act(position, event).filter(|_| self.is_strict())),
+                .or_else(|| self.result_act(position, event).filter(|_| self.has_full_scopes())),
         };
-        let Some((what, cover, rests_on)) = act else {
+        let Some(ObservedAct { description, cover, prerequisites }) = act else {
             return;
         };
-        let is_void = |(signer, at): &Signed| self.latched.get(signer).is_some_and(|latched_at| latched_at > at);
-        let void_entries = rests_on.into_iter().filter(|alternatives| alternatives.iter().all(is_void));
-        let void = void_entries.flatten().next().filter(|_| self.is_strict());
-        self.by_position.insert(position, Act { what, cover, void });
+        let is_void = |leaf: &SignedLeaf| self.last_latched_at.get(&leaf.signer).is_some_and(|at| *at > leaf.position);
+        let void_entries = prerequisites.into_iter().filter(|alternatives| alternatives.iter().all(is_void));
+        let void_prerequisite = void_entries.flatten().next().filter(|_| self.has_full_scopes());
+        self.by_position.insert(position, StoppableAct { description, cover, void_prerequisite });
     }
 
     /// Whether the journal promises the full scope of stops, as in the table above.
-    fn is_strict(&self) -> bool {
+    fn has_full_scopes(&self) -> bool {
         self.feature_level >= SCOPE_LEVEL
     }
 
     /// Keeps the feature level, the required approvals, the keys and the stopped subjects up to date.
-    fn follow_parties(&mut self, position: u64, event: &Event) {
+    fn track_parties(&mut self, position: u64, event: &Event) {
         match event {
-            Event::Bootstrapped(genesis, _) => {
+            Event::Bootstrapped { genesis, .. } => {
                 self.feature_level = genesis.feature_level;
                 self.approvals_required = genesis.constitution.human_approvals_required;
                 let subjects = genesis.subjects.iter();
                 let keys = genesis.human_keys.iter();
-                self.subjects = subjects.map(|it| (it.public_key, it.subject_id.clone())).collect();
-                self.passkeys = keys.map(|it| (it.id(), it.clone())).collect();
+                self.subjects = subjects.map(|subject| (subject.public_key, subject.subject_id.clone())).collect();
+                self.passkeys = keys.map(|key| (key.id(), key.clone())).collect();
             }
-            Event::FeatureLevelRaised(level, _) => {
+            Event::FeatureLevelRaised { level, .. } => {
                 // A latch from below `SCOPE_LEVEL` voids no results, so forget those latches.
-                if !self.is_strict() {
-                    self.latched.clear();
+                if !self.has_full_scopes() {
+                    self.last_latched_at.clear();
                 }
                 self.feature_level = *level;
             }
-            Event::ConstitutionAmended(it) => self.approvals_required = it.human_approvals_required,
-            Event::SubjectChanged(it) => {
-                self.subjects.insert(it.public_key, it.subject_id.clone());
+            Event::ConstitutionAmended { constitution } => {
+                self.approvals_required = constitution.human_approvals_required
             }
-            Event::HumanKeyChanged(it) => drop(self.passkeys.insert(it.id(), (**it).clone())),
-            Event::RedLatched(_, _, ground, _) => {
-                for scope in &ground.scopes {
-                    if let RedScope::Subject(it) = scope {
-                        self.latched.insert(it.clone(), position);
+            Event::SubjectChanged { subject } => {
+                self.subjects.insert(subject.public_key, subject.subject_id.clone());
+            }
+            Event::HumanKeyChanged { key } => drop(self.passkeys.insert(key.id(), (**key).clone())),
+            Event::RedLatched { stop, .. } => {
+                for scope in &stop.scopes {
+                    if let RedScope::Subject(subject) = scope {
+                        self.last_latched_at.insert(subject.clone(), position);
                     }
                 }
             }
@@ -171,101 +189,110 @@ impl Acts {
         }
     }
 
-    /// If the event is a step or an approval of an intent, returns the act's description, the stops that cover it, and
-    /// the results on which it rests.
-    fn intent_act(&mut self, position: u64, event: &Event) -> Option<(String, Cover, Results)> {
+    /// The act, if the event is a step or an approval of an intent.
+    fn intent_act(&mut self, position: u64, event: &Event) -> Option<ObservedAct> {
         let digest = match event {
-            Event::Frozen(digest, _, intent, _) => {
+            Event::Frozen { digest, intent, .. } => {
                 let intent = self.read_intent(*digest, intent);
-                let rests_on = intent.rests_on.clone();
+                let prerequisites = intent.prerequisites.clone();
                 self.intents.insert(*digest, intent);
                 // A freeze permits nothing, so no stop covers it. It is still listed as an act, because the journal
                 // checks the intent's results at the freeze, and must refuse void ones.
-                let what = format!("the freeze of {digest}");
-                return Some((what, Cover::Scopes(BTreeSet::new()), rests_on));
+                let description = format!("the freeze of {digest}");
+                return Some(ObservedAct { description, cover: CoveringStops::Scopes(BTreeSet::new()), prerequisites });
             }
-            Event::ApprovalRecorded(digest, person, _) => {
+            Event::ApprovalRecorded { intent_digest: digest, person, .. } => {
                 let cover = self.approval_cover(position, digest, person);
-                let what = format!("the approval of {digest} by {person}");
-                return self.is_strict().then_some((what, cover?, Vec::new()));
+                let description = format!("the approval of {digest} by {person}");
+                return self.has_full_scopes().then_some(ObservedAct {
+                    description,
+                    cover: cover?,
+                    prerequisites: Vec::new(),
+                });
             }
-            Event::Authorized(it) => {
-                let digest = it.decision.binding.intent_digest;
-                if let Basis::Human(decision, _) = &it.basis
+            Event::Authorized { authorization } => {
+                let digest = authorization.decision.binding.intent_digest;
+                if let DecisionBasis::Human { decision, .. } = &authorization.basis
                     && let Some(intent) = self.intents.get_mut(&digest)
                 {
-                    let counted = intent.approvals.clone().into_iter();
-                    let counted = counted.filter(|(it, _)| decision.approvers.contains(it));
-                    intent.rests_on.extend(counted.map(|it| vec![it]));
+                    let approvals = intent.approvals.clone().into_iter();
+                    let counted = approvals.filter(|(person, _)| decision.approvers.contains(person));
+                    intent
+                        .prerequisites
+                        .extend(counted.map(|(signer, position)| vec![SignedLeaf { signer, position }]));
                 }
                 Some(digest)
             }
-            Event::Prepared(id, it) => {
-                self.transactions.insert(*id, it.binding.intent_digest);
-                Some(it.binding.intent_digest)
+            Event::Prepared { transaction_id, transaction } => {
+                self.transactions.insert(*transaction_id, transaction.binding.intent_digest);
+                Some(transaction.binding.intent_digest)
             }
-            Event::Committed(it) => Some(it.intent_digest),
-            Event::EffectClaimed(id, ..) | Event::Activated(id, ..) => self.transactions.get(id).copied(),
+            Event::Committed { marker } => Some(marker.intent_digest),
+            Event::EffectClaimed { transaction_id, .. } | Event::Activated { transaction_id, .. } => {
+                self.transactions.get(transaction_id).copied()
+            }
             _ => return None,
         };
         let name = digest.map_or("an unknown intent".to_owned(), |it| it.to_string());
-        let what = format!("the step {} of {name}", event.word());
+        let description = format!("the step {} of {name}", event.word());
         Some(match digest.and_then(|it| self.intents.get(&it)) {
-            Some(it) => (what, it.cover.clone(), it.rests_on.clone()),
-            None => (what, Cover::AnyStop, Vec::new()),
+            Some(intent) => {
+                ObservedAct { description, cover: intent.cover.clone(), prerequisites: intent.prerequisites.clone() }
+            }
+            None => ObservedAct { description, cover: CoveringStops::AnyStop, prerequisites: Vec::new() },
         })
     }
 
     fn read_intent(&self, digest: IntentDigest, intent: &Intent) -> ObservedIntent {
         let mut scopes = covering_scopes(digest, intent);
         let checks = intent.evidence.iter().filter_map(|it| self.checks.get(it));
-        let mut rests_on: Results = checks.map(|it| vec![it.clone()]).collect();
+        let mut prerequisites: Prerequisites = checks.map(|it| vec![it.clone()]).collect();
         let number = intent.mission_id.as_ref();
         if let Some(number) = number.and_then(|it| it.number())
-            && let Some(mission) = self.missions.get(&number).filter(|_| self.is_strict())
+            && let Some(mission) = self.missions.get(&number).filter(|_| self.has_full_scopes())
         {
-            scopes.extend(mission.scopes(number, true));
+            scopes.extend(mission.full_scopes(number));
             if intent.promoted_manifest().is_some() {
-                rests_on.extend(mission.gates.values().map(|it| vec![it.clone()]));
-                rests_on.push(mission.reviews.clone());
+                prerequisites.extend(mission.release_tests.values().map(|it| vec![it.clone()]));
+                prerequisites.push(mission.reviews.clone());
             } else if intent.payload.land().is_some() {
-                rests_on.extend(mission.run.iter().map(|it| vec![it.clone()]));
+                prerequisites.extend(mission.run.iter().map(|it| vec![it.clone()]));
             }
         }
-        let review = intent.approved_review().and_then(|it| self.intents.get(&it.intent_digest));
+        let review = intent.approved_review().and_then(|approved| self.intents.get(&approved.intent_digest));
         ObservedIntent {
             cover: match &intent.payload {
-                ActionPayload::ResetFrozen(it) => Cover::Reset(it.grounds.iter().copied().collect()),
-                _ if intent.action.is_operational() => Cover::Scopes(scopes),
-                _ => Cover::AnyStop,
+                ActionPayload::ResetFrozen(it) => CoveringStops::Reset(it.grounds.iter().copied().collect()),
+                _ if intent.action.is_operational() => CoveringStops::Scopes(scopes),
+                _ => CoveringStops::AnyStop,
             },
             involved: involved_subjects(intent),
             approvals: review.map(|it| it.approvals.clone()).unwrap_or_default(),
-            rests_on,
+            prerequisites,
         }
     }
 
     /// Records a person's approval, and returns the stops that cover it. `None` if the intent is unknown.
-    fn approval_cover(&mut self, position: u64, digest: &IntentDigest, person: &SubjectId) -> Option<Cover> {
+    fn approval_cover(&mut self, position: u64, digest: &IntentDigest, person: &SubjectId) -> Option<CoveringStops> {
         let intent = self.intents.get_mut(digest)?;
         intent.approvals.insert(person.clone(), position);
-        if !matches!(intent.cover, Cover::Reset(_)) {
+        if !matches!(intent.cover, CoveringStops::Reset(_)) {
             return Some(stop_of_person(person));
         }
-        let able = self.passkeys.values().filter(|it| {
-            it.revoked_at.is_none()
-                && it.scopes.contains(&ActionClass::ResetFrozen)
-                && !intent.involved.contains(&it.subject_id)
+        let eligible = self.passkeys.values().filter(|key| {
+            key.revoked_at.is_none()
+                && key.scopes.contains(&ActionClass::ResetFrozen)
+                && !intent.involved.contains(&key.subject_id)
         });
-        let able = able.map(|it| it.subject_id.clone()).collect();
+        let eligible = eligible.map(|it| it.subject_id.clone()).collect();
         let required = self.approvals_required;
-        Some(Cover::ResetApproval(person.clone(), required, able))
+        Some(CoveringStops::ResetApproval { person: person.clone(), required, eligible })
     }
 
-    /// Like `intent_act`, for a requested or passed check, and for a passed gate or an approving review of a release. A
+    /// Like `intent_act`, for a requested or passed check, and for a passed test or an approving review of a release. A
     /// failed result permits nothing, so it is not an act.
-    fn result_act(&mut self, position: u64, event: &Event) -> Option<(String, Cover, Results)> {
-        let has_passed = |it: &GateReceipt| it.verdict_and_findings.verdict == GateVerdict::Passed;
+    fn result_act(&mut self, position: u64, event: &Event) -> Option<ObservedAct> {
+        let has_passed = |receipt: &GateReceipt| receipt.verdict_and_findings.verdict == GateVerdict::Passed;
         let check_scopes = |repository: &Name| {
             BTreeSet::from([
                 RedScope::Everything,
@@ -274,23 +301,23 @@ impl Acts {
             ])
         };
         let (signer, mut scopes) = match event {
-            Event::CheckRequested(job, by) => {
+            Event::CheckRequested { job, origination } => {
                 let repository = &job.check.repository;
                 self.repositories.insert(job.check.digest(), repository.clone());
-                (&by.subject_id, check_scopes(repository))
+                (&origination.subject_id, check_scopes(repository))
             }
-            Event::CheckReported(runner, receipt, signed) if has_passed(receipt) => {
-                let report = self.checks.entry(signed.evidence_digest());
-                report.or_insert((runner.clone(), position));
+            Event::CheckReported { runner, receipt, envelope } if has_passed(receipt) => {
+                let report = self.checks.entry(envelope.evidence_digest());
+                report.or_insert(SignedLeaf { signer: runner.clone(), position });
                 let definition = &receipt.check.as_ref()?.definition_digest;
                 (runner, check_scopes(self.repositories.get(definition)?))
             }
-            Event::Evidence(act, by) => {
-                let signed = (by.subject_id.clone(), position);
+            Event::Evidence { act, origination } => {
+                let signed = SignedLeaf { signer: origination.subject_id.clone(), position };
                 let number = match &**act {
-                    EvidenceAct::Gate(number, it) if has_passed(it) => {
-                        let gates = &mut self.missions.get_mut(number)?.gates;
-                        gates.insert(it.gate_id.clone(), signed);
+                    EvidenceAct::Gate(number, receipt) if has_passed(receipt) => {
+                        let release_tests = &mut self.missions.get_mut(number)?.release_tests;
+                        release_tests.insert(receipt.gate_id.clone(), signed);
                         number
                     }
                     EvidenceAct::Review(number, _, it) if it.verdict == ReviewVerdict::Approve => {
@@ -300,65 +327,66 @@ impl Acts {
                     _ => return None,
                 };
                 let mission = self.missions.get(number)?;
-                (&by.subject_id, mission.scopes(*number, true))
+                (&origination.subject_id, mission.full_scopes(*number))
             }
             _ => return None,
         };
         scopes.insert(RedScope::Subject(signer.clone()));
-        let what = format!("{} by {signer}", event.word());
-        Some((what, Cover::Scopes(scopes), Vec::new()))
+        let description = format!("{} by {signer}", event.word());
+        Some(ObservedAct { description, cover: CoveringStops::Scopes(scopes), prerequisites: Vec::new() })
     }
 
     /// Like `intent_act`, for an event of a mission. Also applies the event to the mission's state here.
-    fn mission_act(&mut self, position: u64, event: &MissionEventRecord) -> Option<(String, Cover, Results)> {
+    fn mission_act(&mut self, position: u64, event: &MissionEventRecord) -> Option<ObservedAct> {
         let signer = self.signer_of(&event.basis);
-        let is_strict = self.is_strict();
+        let has_full_scopes = self.has_full_scopes();
         if let MissionChange::Drafted(scope) = &event.change {
-            let mission = Mission::new(scope, signer.clone());
+            let mission = ObservedMission::new(scope, signer.clone());
             self.missions.insert(event.mission, mission);
         }
-        let signed = signer.clone().map(|it| (it, position));
+        let signed = signer.clone().map(|signer| SignedLeaf { signer, position });
         let mission = self.missions.get_mut(&event.mission)?;
-        let mut rests_on = mission.follow(&event.change, signed);
-        let mut scopes = mission.scopes(event.mission, is_strict);
-        let what = format!("{} of mission {}", event.change.word(), event.mission);
+        let mut prerequisites = mission.apply(&event.change, signed);
+        let mut scopes =
+            if has_full_scopes { mission.full_scopes(event.mission) } else { mission.basic_scopes(event.mission) };
+        let description = format!("{} of mission {}", event.change.word(), event.mission);
         // An arm that does not return makes the event an act that the scopes of the mission and of the signer cover.
         match (&event.change, &event.basis) {
             (MissionChange::Opened | MissionChange::Advanced(_), _) => {}
             (MissionChange::Closed(it), _) if it.disposition == MissionDisposition::Complete => {}
             (MissionChange::Run(_, change), _) if is_progress(change) => {
-                scopes.extend(is_strict.then_some(RedScope::ActionClass(ActionClass::Land)));
+                scopes.extend(has_full_scopes.then_some(RedScope::ActionClass(ActionClass::Land)));
                 if let RunChange::Checked(receipts) = change {
                     let checks = receipts.iter().filter_map(|it| self.checks.get(it));
-                    rests_on.extend(checks.map(|it| vec![it.clone()]));
+                    prerequisites.extend(checks.map(|it| vec![it.clone()]));
                 }
             }
             // The remaining changes can be acts only from `SCOPE_LEVEL` on.
-            _ if !is_strict => return None,
+            _ if !has_full_scopes => return None,
             (MissionChange::Spent(_) | MissionChange::Run(_, RunChange::Reserved(..) | RunChange::Ready(_)), _)
             | (MissionChange::Proven(_), MissionBasis::Reading(_)) => {}
             (
                 MissionChange::Confirmed(..) | MissionChange::Proven(_) | MissionChange::BranchUnblocked(_),
                 MissionBasis::Answer(_),
-            ) => return Some((what, stop_of_person(&signer?), rests_on)),
+            ) => return Some(ObservedAct { description, cover: stop_of_person(&signer?), prerequisites }),
             (MissionChange::Run(_, RunChange::ReadinessWaived(_)), _) => {
-                return Some((what, stop_of_person(&signer?), rests_on));
+                return Some(ObservedAct { description, cover: stop_of_person(&signer?), prerequisites });
             }
             _ => return None,
         }
         scopes.extend(signer.map(RedScope::Subject));
-        Some((what, Cover::Scopes(scopes), rests_on))
+        Some(ObservedAct { description, cover: CoveringStops::Scopes(scopes), prerequisites })
     }
 
     fn signer_of(&self, basis: &MissionBasis) -> Option<SubjectId> {
         let signer = match basis {
             MissionBasis::Journal => return None,
-            MissionBasis::Command(by) => &by.subject_id,
+            MissionBasis::Command(origination) => &origination.subject_id,
             MissionBasis::Answer(it) => &self.passkeys.get(&it.assertion.key_id)?.subject_id,
-            MissionBasis::Reading(it) => {
+            MissionBasis::Reading(reading) => {
                 let (RunnerEvidence::Receipt(signed)
                 | RunnerEvidence::Readback(signed)
-                | RunnerEvidence::Failure(signed)) = &it.evidence;
+                | RunnerEvidence::Failure(signed)) = &reading.evidence;
                 self.subjects.get(&signed.key)?
             }
         };
@@ -366,9 +394,9 @@ impl Acts {
     }
 }
 
-impl Mission {
-    fn new(scope: &MissionScope, proposer: Option<SubjectId>) -> Mission {
-        Mission {
+impl ObservedMission {
+    fn new(scope: &MissionScope, proposer: Option<SubjectId>) -> ObservedMission {
+        ObservedMission {
             scope: scope.clone(),
             proposer,
             agent: scope.first_agent.clone(),
@@ -376,14 +404,14 @@ impl Mission {
             confirmations: Vec::new(),
             proof: None,
             run: Vec::new(),
-            gates: BTreeMap::new(),
+            release_tests: BTreeMap::new(),
             reviews: Vec::new(),
         }
     }
 
     /// Applies a change, whose signer and position are in `signed`. Returns the earlier results and approvals on which
-    /// the change rests.
-    fn follow(&mut self, change: &MissionChange, signed: Option<Signed>) -> Results {
+    /// the change relies.
+    fn apply(&mut self, change: &MissionChange, signed: Option<SignedLeaf>) -> Prerequisites {
         match change {
             MissionChange::Opened => {
                 return vec![self.confirmations.clone(), Vec::from_iter(self.proof.take())];
@@ -419,19 +447,21 @@ impl Mission {
         work.any(|it| it.workers.contains(agent))
     }
 
-    /// The scopes whose stop covers a step of the mission. `is_strict` adds those that count only from `SCOPE_LEVEL`
-    /// on.
-    fn scopes(&self, number: MissionNumber, is_strict: bool) -> BTreeSet<RedScope> {
+    /// The scopes whose stop covers a step of the mission below `SCOPE_LEVEL`.
+    fn basic_scopes(&self, number: MissionNumber) -> BTreeSet<RedScope> {
         let agents = self.principal.iter().chain([&self.agent]).cloned();
         let mut scopes = BTreeSet::from([RedScope::Everything, RedScope::Mission(number.id())]);
         scopes.extend(agents.map(RedScope::Subject));
-        if is_strict {
-            let mut steps = self.scope.steps.iter();
-            let is_release = steps.any(|it| it.terms.release.is_some());
-            scopes.extend(is_release.then_some(RedScope::ActionClass(ActionClass::ReleasePromote)));
-            scopes.extend(self.scope.places.iter().cloned().map(RedScope::Repository));
-            scopes.extend(self.proposer.clone().map(RedScope::Subject));
-        }
+        scopes
+    }
+
+    /// The scopes whose stop covers a step of the mission from `SCOPE_LEVEL` on.
+    fn full_scopes(&self, number: MissionNumber) -> BTreeSet<RedScope> {
+        let mut scopes = self.basic_scopes(number);
+        let is_release = self.scope.steps.iter().any(|it| it.terms.release.is_some());
+        scopes.extend(is_release.then_some(RedScope::ActionClass(ActionClass::ReleasePromote)));
+        scopes.extend(self.scope.places.iter().cloned().map(RedScope::Repository));
+        scopes.extend(self.proposer.clone().map(RedScope::Subject));
         scopes
     }
 }
@@ -449,6 +479,6 @@ fn is_progress(change: &RunChange) -> bool {
     )
 }
 
-fn stop_of_person(person: &SubjectId) -> Cover {
-    Cover::Scopes(BTreeSet::from([RedScope::Subject(person.clone())]))
+fn stop_of_person(person: &SubjectId) -> CoveringStops {
+    CoveringStops::Scopes(BTreeSet::from([RedScope::Subject(person.clone())]))
 }

@@ -1,13 +1,13 @@
-//! Reduces each event of a journal to a *fact*: what the event says about intents and stops. The checks of this crate
-//! and their callers work with these facts. A *ground* is one reason for a stop, which stays until a reset names it.
+//! Reduces each event of a journal to what it says about intents and stops. The checks of this crate and their callers
+//! work with these [`Fact`]s.
 
 use std::collections::BTreeSet;
 
 use redlatch_types::event::Event;
 use redlatch_types::records::{Intent, RedScope};
-use redlatch_types::{Digest, EventId, GroundNumber, IntentDigest, LatchNumber, SubjectId, TransactionId};
+use redlatch_types::{Digest, EventId, IntentDigest, LatchNumber, StopNumber, SubjectId, TransactionId};
 
-/// What a leaf of the journal says, as far as the checks need it. A leaf is one event.
+/// What a leaf of the journal says, as far as the checks need it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fact {
     /// An intent was frozen.
@@ -43,22 +43,22 @@ pub enum Fact {
         record: Digest,
         /// Number of the latch.
         number: LatchNumber,
-        /// Number of its ground: the reason that keeps the scopes frozen until a reset.
-        ground: GroundNumber,
-        /// The scopes that its ground freezes.
+        /// Number of its stop, which lasts until a reset names it.
+        stop: StopNumber,
+        /// The stopped scopes.
         scopes: BTreeSet<RedScope>,
     },
     /// The stop of a latch is complete.
     Terminal(LatchNumber),
-    /// An act of the root froze these scopes.
+    /// An act of the root stopped these scopes.
     RootActed {
-        /// Number of its ground.
-        ground: GroundNumber,
-        /// The scopes that its ground freezes.
+        /// Number of its stop.
+        stop: StopNumber,
+        /// The stopped scopes.
         scopes: BTreeSet<RedScope>,
     },
-    /// These grounds were reset: their scopes are no longer frozen.
-    Reset(BTreeSet<GroundNumber>),
+    /// A reset ended these stops.
+    Reset(BTreeSet<StopNumber>),
     /// A change of the organism took effect.
     Activated(TransactionId),
     /// Any other event, by its name.
@@ -79,36 +79,40 @@ pub enum Step {
 /// What an event says.
 pub fn fact_of_event(event: &Event) -> Fact {
     match event {
-        Event::Frozen(digest, _, intent, _) => {
+        Event::Frozen { digest, intent, .. } => {
             Fact::Frozen { event: intent.idempotency_key, intent: *digest, scopes: covering_scopes(*digest, intent) }
         }
-        Event::Withdrawn(intent, origin) => Fact::Withdrawn { event: origin.event_id, intent: *intent },
-        Event::Authorized(authorized) => Fact::Positive {
+        Event::Withdrawn { intent_digest, origination } => {
+            Fact::Withdrawn { event: origination.event_id, intent: *intent_digest }
+        }
+        Event::Authorized { authorization } => Fact::Positive {
             step: Step::Authorized,
-            intent: authorized.decision.binding.intent_digest,
+            intent: authorization.decision.binding.intent_digest,
             transaction: None,
         },
-        Event::Prepared(id, transaction) => {
-            Fact::Positive { step: Step::Prepared, intent: transaction.binding.intent_digest, transaction: Some(*id) }
-        }
-        Event::Committed(marker) => Fact::Positive {
+        Event::Prepared { transaction_id, transaction } => Fact::Positive {
+            step: Step::Prepared,
+            intent: transaction.binding.intent_digest,
+            transaction: Some(*transaction_id),
+        },
+        Event::Committed { marker } => Fact::Positive {
             step: Step::Committed,
             intent: marker.intent_digest,
             transaction: Some(marker.transaction_id),
         },
-        Event::EffectClaimed(id, ..) => Fact::Claimed(*id),
-        Event::RedLatched(receipt, _, ground, record) => Fact::Latched {
-            record: record.digest(),
+        Event::EffectClaimed { transaction_id, .. } => Fact::Claimed(*transaction_id),
+        Event::RedLatched { receipt, stop, envelope, .. } => Fact::Latched {
+            record: envelope.digest(),
             number: receipt.latch_epoch,
-            ground: ground.number,
-            scopes: ground.scopes.iter().cloned().collect(),
+            stop: stop.number,
+            scopes: stop.scopes.iter().cloned().collect(),
         },
-        Event::RootActed(_, Some(ground), _) => {
-            Fact::RootActed { ground: ground.number, scopes: ground.scopes.iter().cloned().collect() }
+        Event::RootActed { stop: Some(stop), .. } => {
+            Fact::RootActed { stop: stop.number, scopes: stop.scopes.iter().cloned().collect() }
         }
-        Event::SafetyTerminal(latch, _) => Fact::Terminal(*latch),
-        Event::GroundsReset(grounds) => Fact::Reset(grounds.iter().copied().collect()),
-        Event::Activated(id, ..) => Fact::Activated(*id),
+        Event::SafetyTerminal { latch, .. } => Fact::Terminal(*latch),
+        Event::StopsReset { stops } => Fact::Reset(stops.iter().copied().collect()),
+        Event::Activated { transaction_id, .. } => Fact::Activated(*transaction_id),
         other => Fact::Other(other.word()),
     }
 }

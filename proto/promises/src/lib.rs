@@ -1,5 +1,5 @@
-//! `redlatch-promises`, the checks of a journal that the simulator and `redlatch chaos` share. A *promise* is a rule
-//! that the events of every journal must obey. The crate is pure: it does no I/O.
+//! `redlatch-promises`, checks of the rules that the events of every journal must obey. The simulator and
+//! `redlatch chaos` share them. The crate does no I/O.
 //!
 //! ```text
 //!   events ─┬─▶ facts, acts ─▶ latches: nothing positive in a stopped scope

@@ -34,33 +34,33 @@ impl IntentStep {
     pub fn of(event: &Event, transactions: &BTreeMap<TransactionId, IntentDigest>) -> Option<IntentStep> {
         let intent_of = |transaction| transactions.get(transaction).copied();
         let (intent, consumes, produces, until_ms) = match event {
-            Event::Frozen(digest, _, it, _) => (Some(*digest), None, digest.0, it.expires_at),
-            Event::Authorized(it) => {
-                let intent = it.decision.binding.intent_digest;
-                let until = it.capability.expires_at.min(it.verdict_expires_at);
-                (Some(intent), Some(intent.0), it.capability_id.0, until)
+            Event::Frozen { digest, intent, .. } => (Some(*digest), None, digest.0, intent.expires_at),
+            Event::Authorized { authorization } => {
+                let intent = authorization.decision.binding.intent_digest;
+                let until = authorization.capability.expires_at.min(authorization.verdict_expires_at);
+                (Some(intent), Some(intent.0), authorization.capability_id.0, until)
             }
-            Event::Prepared(id, it) => {
-                let intent = Some(it.binding.intent_digest);
-                (intent, Some(it.capability_id.0), id.0, it.expires_at)
+            Event::Prepared { transaction_id, transaction } => {
+                let intent = Some(transaction.binding.intent_digest);
+                (intent, Some(transaction.capability_id.0), transaction_id.0, transaction.expires_at)
             }
-            Event::Committed(it) => {
-                let produces = marker(&it.transaction_id, it.marker);
-                let consumes = Some(it.transaction_id.0);
-                (Some(it.intent_digest), consumes, produces, it.effect_deadline)
+            Event::Committed { marker } => {
+                let produces = marker_token(&marker.transaction_id, marker.marker);
+                let consumes = Some(marker.transaction_id.0);
+                (Some(marker.intent_digest), consumes, produces, marker.effect_deadline)
             }
-            Event::EffectClaimed(id, number, _, claim) => {
-                let consumes = Some(marker(id, *number));
-                (intent_of(id), consumes, claim.digest(), u64::MAX)
+            Event::EffectClaimed { transaction_id, marker, envelope, .. } => {
+                let consumes = Some(marker_token(transaction_id, *marker));
+                (intent_of(transaction_id), consumes, envelope.digest(), u64::MAX)
             }
-            Event::RollbackOrdered(it) => {
-                let produces = marker(&it.transaction_id, it.marker);
-                (Some(it.intent_digest), None, produces, u64::MAX)
+            Event::RollbackOrdered { order } => {
+                let produces = marker_token(&order.transaction_id, order.marker);
+                (Some(order.intent_digest), None, produces, u64::MAX)
             }
-            Event::EffectReported(id, _, _, outcome) => {
-                let record = outcome.open::<EffectOutcome>().ok()?;
-                let consumes = Some(marker(id, record.record().marker));
-                (intent_of(id), consumes, outcome.digest(), u64::MAX)
+            Event::EffectReported { transaction_id, envelope, .. } => {
+                let outcome = envelope.open::<EffectOutcome>().ok()?;
+                let consumes = Some(marker_token(transaction_id, outcome.record().marker));
+                (intent_of(transaction_id), consumes, envelope.digest(), u64::MAX)
             }
             _ => return None,
         };
@@ -73,8 +73,8 @@ impl IntentStep {
     }
 }
 
-/// The token of a marker. A claim names both the transaction and the marker's number, so the token has both.
-fn marker(transaction: &TransactionId, marker: MarkerNumber) -> Digest {
+/// A claim names both the transaction and the marker's number, so the token has both.
+fn marker_token(transaction: &TransactionId, marker: MarkerNumber) -> Digest {
     Digest::of(&(*transaction, marker).to_canonical())
 }
 

@@ -1,5 +1,5 @@
 //! The list of builds that a party may run: a text file with one SHA-256 per line, in lower-case
-//! hexadecimal and ascending order. A *build* is one executable, named by its SHA-256.
+//! hexadecimal and ascending order. Each line is the hash of one executable.
 //!
 //! For the sentinel and the actuator, the roster pins the SHA-256 of that file, and acts of the root can add later
 //! lists. For nodes, verifiers and other services, the roster can hold the lists themselves (`AllowedBuilds`).
@@ -42,7 +42,7 @@ pub fn print(mut builds: Vec<Digest>) -> String {
 
 /// How the build of a node or verifier compares with the roster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Listing {
+pub enum BuildListing {
     /// The roster has no list.
     NoList,
     /// The build is in its list.
@@ -54,12 +54,12 @@ pub enum Listing {
     Unknown,
 }
 
-impl Listing {
-    fn of(list: &[Digest], build: &Digest) -> Listing {
+impl BuildListing {
+    fn of(list: &[Digest], build: &Digest) -> BuildListing {
         match list {
-            [] => Listing::NoList,
-            _ if list.contains(build) => Listing::Listed,
-            _ => Listing::Unlisted,
+            [] => BuildListing::NoList,
+            _ if list.contains(build) => BuildListing::Listed,
+            _ => BuildListing::Unlisted,
         }
     }
 }
@@ -93,8 +93,8 @@ impl BootPolicy {
 
     /// Whether this policy refuses a build. `Refuse` also refuses if there is no list. So removing the list does not
     /// switch the policy off, and only the root can do that.
-    pub fn refuses(self, listing: Listing) -> bool {
-        self == BootPolicy::Refuse && listing != Listing::Listed
+    pub fn refuses(self, listing: BuildListing) -> bool {
+        self == BootPolicy::Refuse && listing != BuildListing::Listed
     }
 }
 
@@ -108,12 +108,12 @@ impl AllowedBuilds {
     pub fn is_valid(&self) -> bool {
         [&self.nodes, &self.verifiers, &self.services]
             .iter()
-            .all(|it| it.len() <= BUILDS_MAX && it.is_sorted_by(|a, b| a < b))
+            .all(|list| list.len() <= BUILDS_MAX && list.is_sorted_by(|a, b| a < b))
     }
 
     /// Looks up a build in the list for nodes.
-    pub fn of_node(&self, build: &Digest) -> Listing {
-        Listing::of(&self.nodes, build)
+    pub fn of_node(&self, build: &Digest) -> BuildListing {
+        BuildListing::of(&self.nodes, build)
     }
 
     /// Whether there is a list for services, and the build is not in it. Calls `build` only if there is a list, because
@@ -124,13 +124,13 @@ impl AllowedBuilds {
 
     /// Looks up a build in the list for verifiers. If there is no such list, uses the digest of a list that the
     /// verifier's `seat` in the roster pins. That digest can confirm the build only if its list has no other build.
-    pub fn of_verifier(&self, seat: &RosterVerifier, build: &Digest) -> Listing {
+    pub fn of_verifier(&self, seat: &RosterVerifier, build: &Digest) -> BuildListing {
         if !self.verifiers.is_empty() || seat.builds_digest == any_build() {
-            Listing::of(&self.verifiers, build)
+            BuildListing::of(&self.verifiers, build)
         } else if seat.builds_digest == Digest::of(print(vec![*build]).as_bytes()) {
-            Listing::Listed
+            BuildListing::Listed
         } else {
-            Listing::Unknown
+            BuildListing::Unknown
         }
     }
 }
@@ -154,15 +154,15 @@ impl Roster {
     pub fn with_added_pins(&self, builds: &[AddedPin], policies: &[AddedPin]) -> Option<Roster> {
         let mut next = self.clone();
         next.roster_epoch = self.roster_epoch.next();
-        for it in builds {
-            let party = next.pinned_party_mut(&it.party)?;
+        for pin in builds {
+            let party = next.pinned_party_mut(&pin.party)?;
             let latest = party.latest_builds();
-            add(&mut party.added_builds, latest, it)?;
+            add_pin(&mut party.added_builds, latest, pin)?;
         }
-        for it in policies {
-            let party = next.pinned_party_mut(&it.party)?;
+        for pin in policies {
+            let party = next.pinned_party_mut(&pin.party)?;
             let latest = party.latest_policy();
-            add(&mut party.added_policies, latest, it)?;
+            add_pin(&mut party.added_policies, latest, pin)?;
         }
         Some(next)
     }
@@ -175,7 +175,7 @@ impl Roster {
 }
 
 /// Pins the later text. Returns `None` if the earlier text is not `latest`, or if `pins` is full.
-fn add(pins: &mut Vec<Digest>, latest: Digest, added: &AddedPin) -> Option<()> {
+fn add_pin(pins: &mut Vec<Digest>, latest: Digest, added: &AddedPin) -> Option<()> {
     let follows = latest == Digest::of(&added.earlier.0);
     if !follows || pins.len() >= ADDED_PINS_MAX {
         return None;
@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn the_refusing_boot_policy_allows_only_a_listed_build() {
-        let all = [Listing::Listed, Listing::Unlisted, Listing::Unknown, Listing::NoList];
+        let all = [BuildListing::Listed, BuildListing::Unlisted, BuildListing::Unknown, BuildListing::NoList];
         assert_eq!(all.map(|it| BootPolicy::Refuse.refuses(it)), [false, true, true, true]);
         assert_eq!(all.map(|it| BootPolicy::Alarm.refuses(it)), [false; 4]);
     }

@@ -1,23 +1,21 @@
-//! Follows roster changes from a trusted roster to the roster in force. A roster lists the nodes,
-//! verifiers, sentinel and actuator with their keys.
+//! Follows roster changes from a trusted roster to the roster in force.
 //!
 //! ```text
 //!   genesis ──▶ roster 1 ──▶ roster 2 ──▶ … ──▶ roster in force
-//!                    each link: a change, receipted under the previous roster,
-//!                    or an act of the offline root, receipted under the roster that it names
+//!                    each link is a receipt: of a change, under the previous roster,
+//!                    or of an act of the offline root, under the roster that it names
 //!
 //!   history 0   roster 1 ──▶ roster 2 ┄┄▶ roster 3 (lost)
 //!                                └── recovery ──▶ roster 1001 ──▶ …   history 1
 //! ```
 //!
-//! A *link* is the receipt of an event that changes the roster. For `RosterChanged` and `NodeRejoined`, the nodes of
-//! the previous roster have signed the head. For `RootActed`, the root in force has signed the envelope as its next
-//! act, and the nodes that the act names have signed the head. Within one history, versions have no gaps, so neither an
-//! old change nor a later one can pose as the next change. A client with an old roster can therefore reach the current
-//! one without trusting anyone else.
+//! For `RosterChanged` and `NodeRejoined`, the nodes of the previous roster have signed the tree head. For `RootActed`,
+//! the root in force has signed the envelope as its next act, and the nodes that the act names have signed the tree
+//! head. Within one history, versions have no gaps, so neither an old change nor a later one can pose as the next
+//! change. A client with an old roster can therefore reach the current one without trusting anyone else.
 //!
-//! Only an act that names a recovery leads to a new history of the journal. From then on heads of
-//! the earlier history are refused, so its nodes can prove nothing more.
+//! Only an act that names a recovery leads to a new history of the journal. From then on tree heads of the earlier
+//! history are refused, so its nodes can prove nothing more.
 
 use thiserror::Error;
 
@@ -45,7 +43,7 @@ pub enum BadLink {
         /// The version in the leaf.
         found: RosterEpoch,
     },
-    /// The link's receipt is invalid, or too few nodes and witnesses have signed its head.
+    /// The link's receipt is invalid, or too few nodes and witnesses have signed its tree head.
     #[error("the previous roster has not signed the change: {0}")]
     Receipt(#[from] ReceiptError),
     /// The root has not signed the act, or the act is for another organism.
@@ -77,7 +75,7 @@ pub fn roster_epoch_of(link: &Receipt) -> Option<RosterEpoch> {
 /// Whether a link claims to be an act of the root that replaces parties. Such a link needs no witnesses, because new
 /// witnesses cannot cosign before the other hosts have let them in.
 pub fn replaces_parties(link: &Receipt) -> bool {
-    matches!(Event::from_canonical(&link.leaf), Ok(Event::RootActed(act, ..)) if act.replacement().is_some())
+    matches!(Event::from_canonical(&link.leaf), Ok(Event::RootActed { act, .. }) if act.replacement().is_some())
 }
 
 /// A trusted roster, with what is needed to check the next link.
@@ -120,13 +118,13 @@ impl TrustedRoster {
         &self.roster
     }
 
-    /// The policy that follows from the roster: who must sign a head.
+    /// The policy that follows from the roster: who must sign a tree head.
     pub fn policy(&self) -> &Policy {
         &self.policy
     }
 
     /// Returns the next roster if `link` proves it. `required_signers` must have signed the link's
-    /// head. For an ordinary change, the signers come from this roster. For an act of the root, they
+    /// tree head. For an ordinary change, the signers come from this roster. For an act of the root, they
     /// come from the next roster.
     ///
     /// # Errors
@@ -138,7 +136,7 @@ impl TrustedRoster {
                 verify_for(link, &self.policy, required_signers)?;
                 self.follow_change(roster.clone())
             }
-            GovernanceChange::RootAct(act, envelope) => {
+            GovernanceChange::RootAct { act, envelope } => {
                 self.root.check(act, envelope).map_err(|why| match why {
                     NotApplied::OutOfOrder => BadLink::NotTheNextAct,
                     NotApplied::NotByTheRoot | NotApplied::OtherPins => BadLink::NotTheRoot,
@@ -150,9 +148,9 @@ impl TrustedRoster {
                 Ok(next)
             }
             GovernanceChange::Constitution(_)
-            | GovernanceChange::KeyActivated(..)
+            | GovernanceChange::KeyActivated { .. }
             | GovernanceChange::KeyVoided(_)
-            | GovernanceChange::Subject(..)
+            | GovernanceChange::Subject { .. }
             | GovernanceChange::Repository(_)
             | GovernanceChange::Epoch(_) => Err(BadLink::NotARosterChange),
         }

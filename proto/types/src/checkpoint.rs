@@ -4,9 +4,6 @@
 //! A checkpoint is the text that nodes and witnesses sign. It states the size of the journal and
 //! the root of its Merkle tree. A checkpoint of redlatch has exactly three lines. The format allows
 //! extension lines, but this module refuses them, because no auditor checks them.
-//!
-//! The first line is the *origin*. It names the organism, the history and the *stage*: whether the journal is for
-//! production or development, and whether it runs, or once ran, on one server.
 
 use std::fmt;
 use std::str::FromStr;
@@ -49,7 +46,7 @@ pub struct OriginError;
 
 /// Whether an organism's journal may authorise real actions, and which leaves come from one server.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
-pub enum Stage {
+pub enum DeploymentStage {
     /// Receipts need the signatures of nodes and witnesses.
     Production,
     /// A local organism. Its trust policy may have no witnesses.
@@ -66,7 +63,7 @@ pub enum Stage {
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub struct Origin {
     /// Production, development or one server.
-    pub stage: Stage,
+    pub stage: DeploymentStage,
     /// The organism that the journal belongs to.
     pub organism: OrganismId,
     /// Number of the journal's history. Starts at 0. Only restoring or recovering the journal
@@ -78,9 +75,9 @@ impl Genesis {
     /// The name of the journal's first history.
     pub fn origin(&self) -> Origin {
         let stage = match self.kind {
-            OrganismKind::Development => Stage::Development,
-            OrganismKind::Production if self.kernel.is_one_server() => Stage::OneServer,
-            OrganismKind::Production => Stage::Production,
+            OrganismKind::Development => DeploymentStage::Development,
+            OrganismKind::Production if self.kernel.is_one_server() => DeploymentStage::OneServer,
+            OrganismKind::Production => DeploymentStage::Production,
         };
         Origin { stage, organism: self.organism_id(), history: 0 }
     }
@@ -92,8 +89,10 @@ impl Origin {
     #[must_use]
     pub fn under(&self, kernel: &SafetyKernel, history: u64) -> Origin {
         let stage = match self.stage {
-            Stage::OneServer | Stage::Grown(_) => kernel.grown_at().map_or(Stage::OneServer, Stage::Grown),
-            Stage::Production | Stage::Development => self.stage,
+            DeploymentStage::OneServer | DeploymentStage::Grown(_) => {
+                kernel.grown_at().map_or(DeploymentStage::OneServer, DeploymentStage::Grown)
+            }
+            DeploymentStage::Production | DeploymentStage::Development => self.stage,
         };
         Origin { stage, organism: self.organism, history }
     }
@@ -101,9 +100,11 @@ impl Origin {
     /// Returns whether the leaf at `position` was written on one server or on separate servers.
     pub fn class_at(&self, position: u64) -> OrganismClass {
         match self.stage {
-            Stage::OneServer => OrganismClass::OneServer,
-            Stage::Grown(grown_at) if position < grown_at => OrganismClass::OneServer,
-            Stage::Grown(_) | Stage::Production | Stage::Development => OrganismClass::SeparateServers,
+            DeploymentStage::OneServer => OrganismClass::OneServer,
+            DeploymentStage::Grown(grown_at) if position < grown_at => OrganismClass::OneServer,
+            DeploymentStage::Grown(_) | DeploymentStage::Production | DeploymentStage::Development => {
+                OrganismClass::SeparateServers
+            }
         }
     }
 
@@ -125,18 +126,18 @@ impl Origin {
     }
 }
 
-impl Stage {
+impl DeploymentStage {
     /// Whether a later history of the same journal can have the stage `later`.
-    pub fn leads_to(self, later: Stage) -> bool {
-        self == later || matches!((self, later), (Stage::OneServer, Stage::Grown(_)))
+    pub fn leads_to(self, later: DeploymentStage) -> bool {
+        self == later || matches!((self, later), (DeploymentStage::OneServer, DeploymentStage::Grown(_)))
     }
 
     fn prefix(self) -> String {
         match self {
-            Stage::Production => PRODUCTION_PREFIX.to_owned(),
-            Stage::Development => DEVELOPMENT_PREFIX.to_owned(),
-            Stage::OneServer => ONE_SERVER_PREFIX.to_owned(),
-            Stage::Grown(grown_at) => format!("{GROWN_PREFIX}{grown_at}"),
+            DeploymentStage::Production => PRODUCTION_PREFIX.to_owned(),
+            DeploymentStage::Development => DEVELOPMENT_PREFIX.to_owned(),
+            DeploymentStage::OneServer => ONE_SERVER_PREFIX.to_owned(),
+            DeploymentStage::Grown(grown_at) => format!("{GROWN_PREFIX}{grown_at}"),
         }
     }
 }
@@ -153,12 +154,12 @@ impl FromStr for Origin {
     fn from_str(text: &str) -> Result<Origin, OriginError> {
         let mut parts = text.splitn(3, '/');
         let stage = match parts.next() {
-            Some(PRODUCTION_PREFIX) => Stage::Production,
-            Some(DEVELOPMENT_PREFIX) => Stage::Development,
-            Some(ONE_SERVER_PREFIX) => Stage::OneServer,
+            Some(PRODUCTION_PREFIX) => DeploymentStage::Production,
+            Some(DEVELOPMENT_PREFIX) => DeploymentStage::Development,
+            Some(ONE_SERVER_PREFIX) => DeploymentStage::OneServer,
             other => {
                 let grown_at = other.and_then(|it| it.strip_prefix(GROWN_PREFIX)).and_then(decode_decimal);
-                Stage::Grown(grown_at.ok_or(OriginError)?)
+                DeploymentStage::Grown(grown_at.ok_or(OriginError)?)
             }
         };
         let organism = parts.next().and_then(|part| part.parse::<Digest>().ok());
@@ -217,7 +218,7 @@ pub(crate) fn decode_hash(text: &str) -> Option<Digest> {
 mod tests {
     use super::*;
 
-    fn origin(stage: Stage, history: u64) -> Origin {
+    fn origin(stage: DeploymentStage, history: u64) -> Origin {
         Origin { stage, organism: OrganismId(Digest::of(b"organism")), history }
     }
 
@@ -225,10 +226,10 @@ mod tests {
     fn origins_have_one_spelling() {
         let id = Digest::of(b"organism").to_string();
         for (stage, prefix) in [
-            (Stage::Production, "redlatch"),
-            (Stage::Development, "redlatch-dev"),
-            (Stage::OneServer, "redlatch-one-server"),
-            (Stage::Grown(12), "redlatch-one-server-until-12"),
+            (DeploymentStage::Production, "redlatch"),
+            (DeploymentStage::Development, "redlatch-dev"),
+            (DeploymentStage::OneServer, "redlatch-one-server"),
+            (DeploymentStage::Grown(12), "redlatch-one-server-until-12"),
         ] {
             let text = format!("{prefix}/{id}/7");
             assert_eq!(origin(stage, 7).to_string(), text);
@@ -256,7 +257,8 @@ mod tests {
 
     #[test]
     fn a_checkpoint_has_three_lines_and_one_spelling() {
-        let checkpoint = Checkpoint { origin: origin(Stage::Production, 0), size: 42, root: Digest::of(b"r") };
+        let checkpoint =
+            Checkpoint { origin: origin(DeploymentStage::Production, 0), size: 42, root: Digest::of(b"r") };
         let text = checkpoint.to_string();
         assert_eq!(Checkpoint::parse(&text), Ok(checkpoint));
 

@@ -8,7 +8,7 @@
 use minicbor::{Decode, Encode, encode};
 
 /// Room for most records, so that encoding them allocates once.
-const RECORD_BYTES: usize = 512;
+const INITIAL_CAPACITY_BYTES: usize = 512;
 
 /// The bytes are not the canonical encoding of a value of the expected type.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -39,7 +39,7 @@ where
     T: Encode<()> + for<'b> Decode<'b, ()>,
 {
     fn to_canonical(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(RECORD_BYTES);
+        let mut bytes = Vec::with_capacity(INITIAL_CAPACITY_BYTES);
         minicbor::encode(self, &mut bytes).expect("encoding into memory cannot fail");
         bytes
     }

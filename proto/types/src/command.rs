@@ -1,11 +1,10 @@
-//! Commands to the journal, as they arrive before any check. Clients send commands, and so do *drivers*: the tasks that
-//! submit the next step. The leading node drives an intent, and the actuator drives a stop.
+//! Commands to the journal, as they arrive before any check. Clients send them. So do the leading node, which submits
+//! the steps of an intent, and the actuator, which submits those of a stop.
 //!
-//! A command is canonical CBOR. Its signed parts are [`Envelope`]s. Nothing in it is trusted:
-//! `admit` in the journal verifies every envelope, and `decide` compares the signers with the
-//! state. The drivers' steps (PREPARE, COMMIT, …) have no signature. Each such step refers to
-//! something that is authorised already, such as a transaction, and takes effect only if its target is in the expected
-//! state.
+//! A command is canonical CBOR. Its signed parts are [`Envelope`]s. Nothing in it is trusted: `admit` in the journal
+//! verifies every envelope, and `decide` compares the signers with the state. Steps such as PREPARE and COMMIT have no
+//! signature. Each refers to something that is authorised already, such as a transaction, and takes effect only if its
+//! target is in the expected state.
 
 use minicbor::{Decode, Encode};
 
@@ -16,14 +15,14 @@ use crate::records::{
 };
 use crate::sign::Envelope;
 
-/// Defines two enums from one list of commands: [`RawCommand`], whose variants carry the commands' contents, and
-/// [`CommandKind`], whose variants carry nothing.
+/// Defines two enums from one list of commands: [`RawCommand`], whose variants have the commands' contents, and
+/// [`CommandKind`], whose variants have no fields.
 macro_rules! commands {
-    ($($(#[doc = $doc:literal])+ #[n($number:tt)] $name:ident $(($($field:tt)*))?,)+) => {
+    ($($(#[doc = $doc:literal])+ #[n($number:tt)] $name:ident $(($($field:tt)*))? $({ $($named:tt)* })?,)+) => {
         /// A command that `admit` has not checked yet.
         #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
         pub enum RawCommand {
-            $($(#[doc = $doc])+ #[n($number)] $name $(($($field)*))?,)+
+            $($(#[doc = $doc])+ #[n($number)] $name $(($($field)*))? $({ $($named)* })?,)+
         }
 
         /// The kinds of commands. The numbers are those on the wire.
@@ -44,31 +43,65 @@ commands! {
     /// Start the organism. Signed by the offline root.
     #[n(1)]
     Bootstrap(#[n(0)] Envelope),
-    /// Move state time forward. Contains the clock readings of a majority of the nodes.
+    /// Move state time forward.
     #[n(2)]
-    Tick(#[n(0)] TickNumber, #[n(1)] Vec<Envelope>),
+    Tick {
+        /// Number of the tick.
+        #[n(0)]
+        tick: TickNumber,
+        /// The signed clock readings of a majority of the nodes.
+        #[n(1)]
+        readings: Vec<Envelope>,
+    },
     /// Activate the quorum's first key. Contains the confirmations of the four verifiers.
     #[n(3)]
     ActivateQuorumKey(#[n(0)] Vec<Envelope>),
-    /// Freeze an intent. Contains the signed envelope and the proposal's canonical bytes.
+    /// Freeze an intent.
     #[n(4)]
-    FreezeIntent(#[n(0)] Envelope, #[n(1)] Bytes),
+    FreezeIntent {
+        /// The signed header.
+        #[n(0)]
+        envelope: Envelope,
+        /// The proposal's canonical bytes.
+        #[n(1)]
+        payload: Bytes,
+    },
     /// Decide an intent by the verifiers' votes, and issue the capability. See [`Authorization`].
     #[n(5)]
     Authorize(#[n(0)] Box<Authorization>),
     /// PREPARE: use up the intent's capability, and store a transaction for it.
     #[n(6)]
-    Prepare(#[n(0)] IntentDigest, #[n(1)] CapabilityId),
+    Prepare {
+        /// The intent.
+        #[n(0)]
+        intent_digest: IntentDigest,
+        /// Its capability.
+        #[n(1)]
+        capability_id: CapabilityId,
+    },
     /// Write the commit marker.
     #[n(7)]
     Commit(#[n(0)] TransactionId),
-    /// End a transaction without an effect. The state must show that the reason is true.
+    /// End a transaction without an effect.
     #[n(8)]
-    Abort(#[n(0)] TransactionId, #[n(1)] AbortReason),
-    /// Withdraw an intent. Contains the proposer's signed envelope and the withdrawal's canonical
-    /// bytes.
+    Abort {
+        /// The transaction.
+        #[n(0)]
+        transaction_id: TransactionId,
+        /// Why. The state must show that the reason is true.
+        #[n(1)]
+        reason: AbortReason,
+    },
+    /// Withdraw an intent.
     #[n(9)]
-    Withdraw(#[n(0)] Envelope, #[n(1)] Bytes),
+    Withdraw {
+        /// The header, signed by the proposer.
+        #[n(0)]
+        envelope: Envelope,
+        /// The withdrawal's canonical bytes.
+        #[n(1)]
+        payload: Bytes,
+    },
     /// Claim an effect before making it. Signed by the executor.
     #[n(10)]
     ClaimEffect(#[n(0)] Envelope),
@@ -97,10 +130,16 @@ commands! {
     /// Write a `StateRoot` leaf at the end of this entry.
     #[n(18)]
     Checkpoint,
-    /// Ask the journal for a challenge, which a person signs to answer an intent. Contains the signed envelope and the
-    /// request's canonical bytes.
+    /// Ask the journal for a challenge, which a person signs to answer an intent.
     #[n(19)]
-    OpenChallenge(#[n(0)] Envelope, #[n(1)] Bytes),
+    OpenChallenge {
+        /// The signed header.
+        #[n(0)]
+        envelope: Envelope,
+        /// The request's canonical bytes.
+        #[n(1)]
+        payload: Bytes,
+    },
     /// Decide an intent by the approvals of persons, and issue the capability.
     #[n(20)]
     AuthorizeHuman(#[n(0)] Box<HumanAuthorization>),
@@ -119,10 +158,16 @@ commands! {
     /// Let a node that lost its disk return as a learner. Signed by its record key.
     #[n(25)]
     Rejoin(#[n(0)] Envelope),
-    /// Record that a test pulse passed the stop path. The sentinel has signed the pulse; the
-    /// actuator has signed that it stored the pulse.
+    /// Record that a test pulse passed the stop path.
     #[n(26)]
-    ProveStopPath(#[n(0)] Envelope, #[n(1)] Envelope),
+    ProveStopPath {
+        /// The sentinel's signed pulse.
+        #[n(0)]
+        pulse: Envelope,
+        /// The actuator's signed statement that it stored the pulse.
+        #[n(1)]
+        confirmation: Envelope,
+    },
     /// Record a boot (a numbered start) of a verifier. Signed by its vote key.
     #[n(27)]
     CountBoot(#[n(0)] Envelope),
@@ -132,9 +177,16 @@ commands! {
     /// Record that a person declines an intent. Signed by the person's authenticator.
     #[n(29)]
     RecordDecline(#[n(0)] Box<HumanDecline>),
-    /// Act on a mission. Contains the signed envelope and the command's canonical bytes.
+    /// Act on a mission.
     #[n(30)]
-    Mission(#[n(0)] Envelope, #[n(1)] Bytes),
+    Mission {
+        /// The signed header.
+        #[n(0)]
+        envelope: Envelope,
+        /// The command's canonical bytes.
+        #[n(1)]
+        payload: Bytes,
+    },
     /// Prove that a mission's current step or branch has met its contract. Contains the evidence that a runner signed.
     #[n(31)]
     VerifyMission(#[n(0)] Box<ContractEvidence>),
@@ -144,22 +196,42 @@ commands! {
     /// Take the next step in adding a node that persons have approved. Contains the roster after the step.
     #[n(33)]
     AdvanceRoster(#[n(0)] Box<Roster>),
-    /// Ask the runners for a named check. Contains the signed envelope and the request's canonical
-    /// bytes.
+    /// Ask the runners for a named check.
     #[n(34)]
-    RequestCheck(#[n(0)] Envelope, #[n(1)] Bytes),
+    RequestCheck {
+        /// The signed header.
+        #[n(0)]
+        envelope: Envelope,
+        /// The request's canonical bytes.
+        #[n(1)]
+        payload: Bytes,
+    },
     /// Record the result of a named check. Contains the gate receipt that a runner signed.
     #[n(35)]
     ReportCheck(#[n(0)] Envelope),
     /// Record what a gate has seen of its repository. Contains its signed report.
     #[n(36)]
     ReportGate(#[n(0)] Envelope),
-    /// Record evidence, or ask for it. Contains the signed envelope and the act's canonical bytes.
+    /// Record evidence, or ask for it.
     #[n(37)]
-    Evidence(#[n(0)] Envelope, #[n(1)] Bytes),
-    /// Ask for a landing, or act on such a request. Contains the signed envelope and the act's canonical bytes.
+    Evidence {
+        /// The signed header.
+        #[n(0)]
+        envelope: Envelope,
+        /// The act's canonical bytes.
+        #[n(1)]
+        payload: Bytes,
+    },
+    /// Ask for a landing, or act on such a request.
     #[n(38)]
-    Queue(#[n(0)] Envelope, #[n(1)] Bytes),
+    Queue {
+        /// The signed header.
+        #[n(0)]
+        envelope: Envelope,
+        /// The act's canonical bytes.
+        #[n(1)]
+        payload: Bytes,
+    },
 }
 
 /// The first byte of an enum in canonical CBOR: an array of two, which begins with the variant's

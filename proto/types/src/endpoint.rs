@@ -1,6 +1,6 @@
 //! A host and a port that a command in a sandbox may reach.
 //!
-//! Records list endpoints as *entries*. A long endpoint takes several, so read and write such a list only here.
+//! A long endpoint takes several entries in a record's list, so read and write such a list only here.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -57,7 +57,7 @@ pub fn parse_all(typed: &[String]) -> Result<Vec<Name>, BadEndpoint> {
 
 /// Converts the entries of a record into hosts as a person would type them.
 pub fn as_typed<'a>(hosts: impl IntoIterator<Item = &'a Name>) -> Vec<String> {
-    let texts = read_all(hosts).into_iter().map(|it| it.map_or_else(Name::to_string, |endpoint| endpoint.text));
+    let texts = read_all(hosts).into_iter().map(|entry| entry.map_or_else(Name::to_string, |endpoint| endpoint.text));
     texts.map(|it| it.replace('/', ":")).collect()
 }
 

@@ -96,7 +96,7 @@ number_id! {
     /// Number of a RED latch.
     LatchNumber;
     /// Number of a stop.
-    GroundNumber;
+    StopNumber;
     /// Version of the `AutonomyEpoch` record. Raising it voids all earlier capabilities.
     AutonomyEpoch;
     /// Version of the constitution in force.

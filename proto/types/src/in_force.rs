@@ -2,8 +2,8 @@
 //! cluster rebuilds it from proven events of the journal.
 //!
 //! ```text
-//!   genesis ─▶ GovernanceInForce ──RosterChanged · ConstitutionAmended · EpochPublished · … , each proven──▶ GovernanceInForce
-//!                        ──RootActed, signed by the root in force──▶ GovernanceInForce of the next organism epoch
+//!   genesis ─▶ GovernanceInForce ──RosterChanged · ConstitutionAmended · EpochPublished, each proven──▶ updated
+//!                                ──RootActed, signed by the root in force──▶ next organism epoch
 //! ```
 //!
 //! Each roster, constitution and act of the root names its predecessor: by an epoch, a digest, or
@@ -14,10 +14,9 @@
 //! The epoch of the quorum's key only grows, and the key becomes void when its verifiers are replaced. A newer
 //! autonomy epoch is accepted even if earlier events are missing, so that a stop never waits for them.
 //!
-//! A *recovery* is an act of the root that begins a new history after the nodes have lost the journal. It lists the
-//! earlier acts that the restored journal lacks. It also states a `last_number` that no epoch has reached, and all
-//! counters continue after that number. So a process can apply a recovery whether or not it has seen the lost changes,
-//! and arrives at the same governance in both cases.
+//! After the nodes have lost the journal, the root signs a recovery, which begins a new history. It lists the earlier
+//! acts that the restored journal lacks. All counters continue after its `last_number`, which no epoch has reached. So
+//! a process arrives at the same governance whether or not it has seen the lost changes.
 //!
 //! The journal has already checked every event. This module checks only the order.
 
@@ -90,7 +89,7 @@ pub struct GovernanceInForce {
     /// Positions of the root's acts after the last `EpochPublished` leaf. Each act raised the autonomy epoch by one.
     #[n(9)]
     pub acts_since: Vec<u64>,
-    /// Keys of the sentinels that the root has replaced. A stop (RED) that one of them has signed
+    /// Keys of the sentinels that the root has replaced. A RED that one of them has signed
     /// may still be in progress.
     #[n(10)]
     pub former_sentinels: Vec<PublicKey>,
@@ -134,7 +133,9 @@ impl AdmittedSubject {
     /// Returns the admissions in a list of subjects that the nodes have reported. Skips subjects without an admission.
     /// The list does not say which leaf an admission comes from, so each gets the position 0.
     pub fn of_all(subjects: &[ClientIdentity]) -> impl Iterator<Item = (&SubjectId, AdmittedSubject)> {
-        subjects.iter().filter_map(|it| Some((&it.subject_id, AdmittedSubject::of(it, it.admission.as_deref()?, 0))))
+        subjects.iter().filter_map(|subject| {
+            Some((&subject.subject_id, AdmittedSubject::of(subject, subject.admission.as_deref()?, 0)))
+        })
     }
 
     /// A subject's admission, as the leaf at `position` states it.
@@ -151,11 +152,11 @@ impl AdmittedSubject {
 
 /// What a proven event changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Applied {
+pub enum GovernanceUpdate {
     /// Nothing: the event is not relevant here, or it was applied before.
     Nothing,
     /// Something other than the roster, for example the constitution.
-    Terms,
+    Rules,
     /// The roster. From now on receipts need the signatures of other keys.
     Roster,
     /// The root has acted: it may have replaced keys and pins, and the organism epoch is higher.
@@ -211,14 +212,14 @@ impl GovernanceInForce {
     pub fn needs_order(event: &Event) -> bool {
         use GovernanceChange::{Epoch, Repository, Subject};
         let change = event.governance_change();
-        change.is_some_and(|it| !matches!(it, Epoch(_) | Subject(..) | Repository(_)))
+        change.is_some_and(|change| !matches!(change, Epoch(_) | Subject { .. } | Repository(_)))
     }
 
     /// Whether this leaf was applied before, or is older than what was applied.
     pub fn has_applied(&self, event: &Event, position: u64) -> bool {
         match event.governance_change() {
             Some(GovernanceChange::Epoch(_)) => position < self.epoch_next,
-            Some(GovernanceChange::Subject(subject, _)) => {
+            Some(GovernanceChange::Subject { subject, .. }) => {
                 let admitted = self.admitted.get(&subject.subject_id);
                 admitted.is_some_and(|it| position <= it.position)
             }
@@ -231,34 +232,34 @@ impl GovernanceInForce {
     ///
     /// # Errors
     /// [`NotApplied`] if the event is not a valid next change. Nothing has changed then.
-    pub fn take(&mut self, proven: &ProvenEvent) -> Result<Applied, NotApplied> {
+    pub fn take(&mut self, proven: &ProvenEvent) -> Result<GovernanceUpdate, NotApplied> {
         self.apply(proven.event(), proven.index())
     }
 
     /// Applies an event that the caller has proven, or will prove before it uses the result. The changes that may come
     /// in any order return early, so they do not advance `next`.
-    fn apply(&mut self, event: &Event, position: u64) -> Result<Applied, NotApplied> {
+    fn apply(&mut self, event: &Event, position: u64) -> Result<GovernanceUpdate, NotApplied> {
         if self.has_applied(event, position) {
-            return Ok(Applied::Nothing);
+            return Ok(GovernanceUpdate::Nothing);
         }
         let Some(change) = event.governance_change() else {
-            return Ok(Applied::Nothing);
+            return Ok(GovernanceUpdate::Nothing);
         };
         let applied = match change {
             GovernanceChange::Epoch(epoch) => {
                 // The autonomy epoch only rises, so it is accepted in any order. A stop must not
                 // wait for a missing event.
                 self.set_published_epoch(epoch, position);
-                return Ok(Applied::Terms);
+                return Ok(GovernanceUpdate::Rules);
             }
-            GovernanceChange::Subject(subject, admission) => {
+            GovernanceChange::Subject { subject, admission } => {
                 let admitted = AdmittedSubject::of(subject, admission, position);
                 self.admitted.insert(subject.subject_id.clone(), admitted);
-                return Ok(Applied::Terms);
+                return Ok(GovernanceUpdate::Rules);
             }
-            GovernanceChange::Repository(it) => {
-                self.repositories.insert(it.name.clone(), it.url.clone());
-                return Ok(Applied::Terms);
+            GovernanceChange::Repository(added) => {
+                self.repositories.insert(added.name.clone(), added.url.clone());
+                return Ok(GovernanceUpdate::Rules);
             }
             GovernanceChange::Roster(roster) => self.apply_roster(roster)?,
             GovernanceChange::Constitution(constitution) => {
@@ -266,26 +267,26 @@ impl GovernanceInForce {
                     return Err(NotApplied::OutOfOrder);
                 }
                 self.constitution = constitution.clone();
-                Applied::Terms
+                GovernanceUpdate::Rules
             }
-            GovernanceChange::KeyActivated(epoch, group_key, public_key_package_digest) => {
+            GovernanceChange::KeyActivated { epoch, group_key, package_digest } => {
                 if self.quorum_key.as_ref().is_some_and(|it| it.epoch >= epoch) {
                     return Err(NotApplied::OutOfOrder);
                 }
                 self.last_key_epoch = self.last_key_epoch.max(epoch);
-                self.quorum_key = Some(ActiveKey { epoch, group_key, public_key_package_digest });
-                Applied::Terms
+                self.quorum_key = Some(ActiveKey { epoch, group_key, public_key_package_digest: package_digest });
+                GovernanceUpdate::Rules
             }
             GovernanceChange::KeyVoided(epoch) => {
                 // Take the epoch from the event, because this process may have missed the key's activation.
                 self.last_key_epoch = self.last_key_epoch.max(epoch);
                 self.quorum_key = None;
-                Applied::Terms
+                GovernanceUpdate::Rules
             }
-            GovernanceChange::RootAct(act, envelope) => self.apply_root_act(act, envelope)?,
+            GovernanceChange::RootAct { act, envelope } => self.apply_root_act(act, envelope)?,
         };
         self.next = position.saturating_add(1);
-        if applied == Applied::Root {
+        if applied == GovernanceUpdate::Root {
             self.after_root_act(event.recovery(), position);
         }
         Ok(applied)
@@ -297,7 +298,9 @@ impl GovernanceInForce {
         if recovery.is_some() {
             // The new history uses the positions of the lost leaves again. An admission that kept the position of a
             // lost leaf would make `has_applied` ignore new leaves about its subject.
-            self.admitted.values_mut().for_each(|it| it.position = it.position.min(position));
+            for subject in self.admitted.values_mut() {
+                subject.position = subject.position.min(position);
+            }
         }
         match recovery {
             // A later epoch was published, which already includes this act.
@@ -319,11 +322,11 @@ impl GovernanceInForce {
         self.epoch_next = position.saturating_add(1);
     }
 
-    fn apply_roster(&mut self, roster: &Roster) -> Result<Applied, NotApplied> {
+    fn apply_roster(&mut self, roster: &Roster) -> Result<GovernanceUpdate, NotApplied> {
         if roster.roster_epoch != self.roster.roster_epoch.next() {
             return Err(NotApplied::OutOfOrder);
         }
-        let pinned = |it: &Roster| (it.sentinel.clone(), it.actuator.clone());
+        let pinned = |roster: &Roster| (roster.sentinel.clone(), roster.actuator.clone());
         if pinned(roster) != pinned(&self.roster) {
             return Err(NotApplied::OtherPins);
         }
@@ -334,7 +337,7 @@ impl GovernanceInForce {
             self.quorum_key = None;
         }
         self.replace_roster(roster);
-        Ok(Applied::Roster)
+        Ok(GovernanceUpdate::Roster)
     }
 
     /// Puts the roster into force. If the verifiers change, their key ends, even if someone
@@ -362,12 +365,12 @@ impl GovernanceInForce {
         self.root_in_force().check(act, envelope)
     }
 
-    fn apply_root_act(&mut self, act: &RootAct, envelope: &Envelope) -> Result<Applied, NotApplied> {
+    fn apply_root_act(&mut self, act: &RootAct, envelope: &Envelope) -> Result<GovernanceUpdate, NotApplied> {
         self.check_root_act(act, envelope)?;
         if act.only_adds_pins() {
             self.root_acts = act.number;
             self.replace_roster(&act.roster);
-            return Ok(Applied::Roster);
+            return Ok(GovernanceUpdate::Roster);
         }
         self.scope = self.root_in_force().after(act).scope;
         self.constitution = self.constitution.after_root_act(act);
@@ -381,7 +384,7 @@ impl GovernanceInForce {
             self.quorum_key = None;
             self.last_key_epoch = KeyEpoch(recovery.last_number);
         }
-        Ok(Applied::Root)
+        Ok(GovernanceUpdate::Root)
     }
 }
 

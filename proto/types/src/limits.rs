@@ -34,7 +34,7 @@ pub const CHALLENGE_TTL_MS: u64 = HOUR_MS;
 pub const CHALLENGES_PER_INTENT_MAX: usize = 16;
 /// Approvals that the journal records for one intent. Declines have the same limit.
 pub const APPROVALS_PER_INTENT_MAX: usize = 16;
-// A replay checks all recorded approvals of a decision as one command, and a command may carry at most
+// A replay checks all recorded approvals of a decision as one command, and a command may have at most
 // `CHALLENGES_PER_INTENT_MAX` approvals.
 const _: () = assert!(APPROVALS_PER_INTENT_MAX <= CHALLENGES_PER_INTENT_MAX);
 /// Enrolled keys of persons, including revoked ones.
@@ -232,8 +232,8 @@ pub const RUN_LIVE_LOG_BYTES_MAX: usize = 16 * 1_024;
 
 /// Leaves between two StateRoot leaves.
 pub const STATE_ROOT_EVERY_LEAVES: u64 = 4_096;
-/// Bytes of a signed tree head. Witnesses cosign no larger head, because the sentinel accepts no
-/// larger head as evidence in an alarm.
+/// Bytes of a signed tree head. Witnesses cosign no larger one, because the sentinel accepts no
+/// larger one as evidence in an alarm.
 pub const HEAD_BYTES_MAX: usize = 32 * 1_024;
 /// Hashes of a proof (tlog-proof, RFC 9162).
 pub const PROOF_HASHES_MAX: usize = 63;

@@ -1,17 +1,15 @@
-//! The mandate: exactly what a RED stops. A RED is a stop that the sentinel signs and the journal
-//! latches.
+//! The mandate: exactly what a RED stops.
 //!
 //! ```text
 //!   verdict in the RED ─────────────┐
-//!   intent that it is about, if any ┴─▶ mandate() ─▶ scopes to freeze · verbs · rollback plan of the intent
+//!   intent that it is about, if any ┴─▶ mandate() ─▶ scopes to stop · verbs · rollback plan of the intent
 //! ```
 //!
-//! The *verbs* are what the stop may do, such as revoke or roll back. They are a fixed set, and each only takes
-//! something away, so a mandate cannot permit anything. An intent *binds* a rollback plan: the plan is fixed as a part
-//! of the intent, and a RED can ask for no other.
+//! Each [`NegativeVerb`] only takes something away, so a mandate cannot permit anything. The rollback plan is a part of
+//! the intent, and a RED can ask for no other.
 //!
 //! The journal and the actuator call the same function and require equal results. If something in the RED is unknown or
-//! unreadable, or if the RED asks for a plan that the intent does not bind, the mandate freezes everything. A reader
+//! unreadable, or if the RED asks for a plan that is not the intent's, the mandate stops everything. A reader
 //! that does not understand a RED must never stop less than the sentinel asked for.
 
 use std::fmt;
@@ -24,11 +22,11 @@ use crate::limits::ADMISSION_LEVEL;
 use crate::reach::Reach;
 use crate::records::{Intent, RedScope, RedVerdict};
 
-/// A verb that a safety transaction may carry out. There are no others.
+/// Something that a stop may do. There is nothing else.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(index_only)]
 pub enum NegativeVerb {
-    /// Freeze the scope.
+    /// Stop the scope.
     #[n(1)]
     Freeze,
     /// Raise the autonomy epoch, which voids everything issued before.
@@ -43,7 +41,7 @@ pub enum NegativeVerb {
     /// Demote grants in scope.
     #[n(5)]
     Demote,
-    /// Roll back committed effects in scope by the plan that the intent binds.
+    /// Roll back committed effects in scope by the intent's plan.
     #[n(6)]
     Rollback,
 }
@@ -71,7 +69,7 @@ impl NegativeVerb {
     /// The verb for a number. `None` for a number that this build does not know. No positive verb
     /// has a number.
     pub fn from_number(number: u64) -> Option<NegativeVerb> {
-        NegativeVerb::ALL.into_iter().find(|v| v.number() == number)
+        NegativeVerb::ALL.into_iter().find(|verb| verb.number() == number)
     }
 }
 
@@ -92,19 +90,19 @@ impl fmt::Display for NegativeVerb {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct Mandate {
-    /// Scopes to freeze, ascending.
+    /// Scopes to stop, ascending.
     #[n(0)]
     pub scopes: Vec<RedScope>,
-    /// Allowed verbs, ascending. They always include the freeze and the epoch fence.
+    /// Allowed verbs, ascending. They always include `Freeze` and `FenceEpoch`.
     #[n(1)]
     pub verbs: Vec<NegativeVerb>,
-    /// The rollback plan, if the RED asks for one and the intent binds it.
+    /// The rollback plan, if the RED asks for one and it is the intent's.
     #[n(2)]
     pub rollback_candidate_plan_digest: Option<Digest>,
 }
 
 impl Mandate {
-    /// The widest mandate: freeze everything and raise the epoch, but revoke and roll back nothing.
+    /// The widest mandate: stop everything and raise the epoch, but revoke and roll back nothing.
     pub fn everything() -> Mandate {
         Mandate {
             scopes: vec![RedScope::Everything],
@@ -140,9 +138,9 @@ impl Mandate {
         Digest::of(&self.verbs.to_canonical())
     }
 
-    /// Whether the mandate rolls back the effect of this intent, by the plan that the intent binds.
+    /// Whether the mandate rolls back the effect of this intent, by the intent's plan.
     ///
-    /// A RED about one intent also freezes its proposer, but it rolls back only that intent. The
+    /// A RED about one intent also stops its proposer, but it rolls back only that intent. The
     /// proposer's other effects are not rolled back. A RED on a repository stops the promotions of its
     /// releases, but rolls back only effects in that repository.
     pub fn rolls_back(&self, intent: &Intent) -> bool {
@@ -168,7 +166,7 @@ pub fn covers(scope: &RedScope, intent: &Intent) -> bool {
 ///
 /// `verdict` has the bytes from the outbox entry. `source` is the frozen intent that the entry
 /// names, if the journal has it. The result is [`Mandate::everything`] if this build cannot read or
-/// does not know a part of the verdict, or if the intent does not bind the rollback.
+/// does not know a part of the verdict, or if the rollback plan is not the intent's.
 pub fn mandate(verdict: &Bytes, source: Option<&Intent>) -> Mandate {
     readable_mandate(verdict, source).unwrap_or_else(Mandate::everything)
 }
@@ -180,9 +178,9 @@ fn readable_mandate(verdict: &Bytes, source: Option<&Intent>) -> Option<Mandate>
     let scope = RedScope::from_kind_and_value(verdict.scope_kind, &verdict.scope_value)?;
     let mut scopes = vec![scope.clone()];
     if let RedScope::Intent(digest) = scope {
-        // A RED about one intent also freezes its proposer. Otherwise a subject could cause one new
+        // A RED about one intent also stops its proposer. Otherwise a subject could cause one new
         // epoch for each of its intents.
-        let intent = source.filter(|i| i.digest() == digest)?;
+        let intent = source.filter(|it| it.digest() == digest)?;
         scopes.push(RedScope::Subject(intent.proposer_subject_id.clone()));
     }
     let mut verbs = vec![NegativeVerb::Freeze, NegativeVerb::FenceEpoch];

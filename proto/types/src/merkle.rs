@@ -88,7 +88,7 @@ pub fn verify_inclusion(
     if index >= size {
         return Err(ProofError::IndexOutside { index, size });
     }
-    let shape = Shape::of(index, size - 1);
+    let shape = PathShape::of(index, size - 1);
     expect_length(proof, shape.inner + shape.border)?;
     let (inner, border) = proof.split_at(shape.inner);
     let top = climb_border(climb(*leaf, inner, index), border);
@@ -116,7 +116,7 @@ pub fn verify_consistency(
     // Both roots are computed from one start: the largest complete subtree that ends where the
     // older tree ends. If that subtree is the whole older tree, the proof omits it.
     let start_height = old_size.trailing_zeros();
-    let shape = Shape::of(old_size - 1, new_size - 1);
+    let shape = PathShape::of(old_size - 1, new_size - 1);
     let inner = shape.inner - start_height as usize;
     let (start, hashes) = match proof.split_first() {
         _ if old_size.is_power_of_two() => (*old_root, proof),
@@ -159,19 +159,19 @@ fn verify_trivial(
 
 /// The shape of the path from a leaf up to the root. Its first `inner` steps are below the point where it meets the
 /// path of the tree's last leaf. The remaining `border` steps go along the right edge, where only left siblings exist.
-struct Shape {
+struct PathShape {
     inner: usize,
     border: usize,
 }
 
-impl Shape {
+impl PathShape {
     /// The shape for the leaf at `index`, in a tree whose last leaf has the index `last`.
-    fn of(index: u64, last: u64) -> Shape {
+    fn of(index: u64, last: u64) -> PathShape {
         // The two paths meet just above the highest bit in which the indexes differ. Above that point, each set bit of
         // `index` is a level with a left sibling.
         let inner = u64::BITS - (index ^ last).leading_zeros();
         let above = index.checked_shr(inner).unwrap_or(0);
-        Shape { inner: inner as usize, border: above.count_ones() as usize }
+        PathShape { inner: inner as usize, border: above.count_ones() as usize }
     }
 }
 
@@ -190,7 +190,7 @@ fn expect_length(proof: &[Digest], expected: usize) -> Result<(), ProofError> {
 /// `path` belongs to one level, lowest bit first. A set bit means that the sibling is on the left.
 fn climb(start: Digest, siblings: &[Digest], path: u64) -> Digest {
     siblings.iter().enumerate().fold(start, |node, (level, sibling)| {
-        if bit(path, level) { node_hash(sibling, &node) } else { node_hash(&node, sibling) }
+        if is_bit_set(path, level) { node_hash(sibling, &node) } else { node_hash(&node, sibling) }
     })
 }
 
@@ -199,7 +199,7 @@ fn climb_left(start: Digest, siblings: &[Digest], path: u64) -> Digest {
     siblings.iter().enumerate().fold(
         start,
         |node, (level, sibling)| {
-            if bit(path, level) { node_hash(sibling, &node) } else { node }
+            if is_bit_set(path, level) { node_hash(sibling, &node) } else { node }
         },
     )
 }
@@ -211,7 +211,7 @@ fn climb_border(start: Digest, siblings: &[Digest]) -> Digest {
 
 /// Whether bit `level` of `path` is set. `level` is below [`PROOF_HASHES_MAX`], so the shift cannot
 /// overflow.
-fn bit(path: u64, level: usize) -> bool {
+fn is_bit_set(path: u64, level: usize) -> bool {
     (path >> level) & 1 == 1
 }
 

@@ -1,11 +1,9 @@
 //! C2SP signed notes (c2sp.org/signed-note, c2sp.org/tlog-cosignature).
 //!
-//! A note is a text, a blank line and signature lines. A signed head of the journal is a note whose text is a
-//! checkpoint.
-//! *Verifier keys* (vkeys) are C2SP's term for the public keys that check the signature lines. They say who may sign
-//! and with which algorithm. This module supports two algorithms: `0x01` is a log's Ed25519 signature over the text,
-//! and `0x04` is a cosignature with a time (`cosignature/v1`). Signature lines of other algorithms or unknown keys are
-//! kept and ignored.
+//! A note is a text, a blank line and signature lines. A signed tree head is a note whose text is a checkpoint.
+//!
+//! This module supports two algorithms: `0x01` is a log's Ed25519 signature over the text, and `0x04` is a cosignature
+//! with a time (`cosignature/v1`). Signature lines of other algorithms or unknown keys are kept and ignored.
 //!
 //! This module does not know which keys are trusted: [`crate::policy`] does. It accepts a note only
 //! if the note is spelled exactly as this module writes it.
@@ -22,7 +20,7 @@ use crate::sign::{NO_SIGNATURE, SigningKey};
 mod key;
 
 pub use key::{
-    Algorithm, COSIGNATURE_TIME_S_MAX, KEY_NAME_BYTES_MAX, KeyError, KeyId, KeyName, SignatureError, Statement,
+    Algorithm, COSIGNATURE_TIME_S_MAX, KEY_NAME_BYTES_MAX, KeyError, KeyId, KeyName, SignatureError, SignatureMeaning,
     VerifierKey,
 };
 
@@ -177,7 +175,10 @@ impl Note {
     /// [`NoteError`] if the text is not exactly what [`Note`]'s `Display` writes.
     pub fn parse(note: &str) -> Result<Note, NoteError> {
         check_characters(note)?;
-        let (text, lines) = split_note(note).ok_or(NoteError::NotWhole)?;
+        // The text ends at the last blank line, and keeps its own newline.
+        let blank = note.rfind("\n\n").ok_or(NoteError::NotWhole)?;
+        let text = note.get(..=blank).ok_or(NoteError::NotWhole)?;
+        let lines = note.get(blank + 2..).and_then(|it| it.strip_suffix('\n')).ok_or(NoteError::NotWhole)?;
         let mut signatures = Vec::new();
         for (index, line) in lines.split('\n').enumerate() {
             if index == NOTE_SIGNATURES_MAX {
@@ -198,15 +199,6 @@ impl Note {
     pub fn signatures(&self) -> &[SignatureLine] {
         &self.signatures
     }
-}
-
-/// Splits a note at its last blank line. Returns the text with its newline, and the signature lines
-/// without the last newline.
-fn split_note(note: &str) -> Option<(&str, &str)> {
-    let blank = note.rfind("\n\n")?;
-    let text = note.get(..=blank)?;
-    let lines = note.get(blank + 2..)?.strip_suffix('\n')?;
-    Some((text, lines))
 }
 
 fn check_characters(text: &str) -> Result<(), NoteError> {

@@ -1,8 +1,8 @@
 //! Matches paths with `*`, `**` and `?`. A proposer chooses the paths, so the matching time is limited to pattern
 //! length times path length.
 //!
-//! A pattern is a sequence of *parts*, each a wildcard or a literal byte. Matching runs it as a nondeterministic
-//! automaton: it reads the path byte by byte, and tracks the *active* parts, which may match the next byte.
+//! Matching runs the pattern as a nondeterministic automaton: it reads the path byte by byte, and tracks which of the
+//! pattern's wildcards and literal bytes may match the next byte.
 
 /// An invalid pattern.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -70,14 +70,14 @@ impl Pattern {
 
     /// Whether the pattern matches the whole path.
     pub fn matches(&self, path: &str) -> bool {
-        self.after(path).last() == Some(&true)
+        self.active_after(path).last() == Some(&true)
     }
 
     /// Whether every relative path that matches when appended to `one` also matches when appended to `other`. Both are
     /// folders, written as prefixes such as `src/`. The test is cautious: `true` is certain, but `false` may be wrong.
     pub fn is_narrower_in(&self, one: &str, other: &str) -> bool {
-        let after_one = self.after(one);
-        let after_other = self.after(other);
+        let after_one = self.active_after(one);
+        let after_other = self.active_after(other);
         // Every part that is active after `one` must also be active after `other`.
         after_one.iter().zip(&after_other).all(|(one, other)| !one || *other)
     }
@@ -86,19 +86,18 @@ impl Pattern {
     /// `**`, and that part is active after `folder`. So `false` may be wrong.
     pub fn matches_all_in(&self, folder: &str) -> bool {
         let last = self.parts.len() - 1;
-        self.parts[last] == Part::Anything && self.after(folder)[last]
+        self.parts[last] == Part::Anything && self.active_after(folder)[last]
     }
 
     /// The parts that may match next, after the bytes of `path`.
-    fn after(&self, path: &str) -> ActiveParts {
+    fn active_after(&self, path: &str) -> ActiveParts {
         // A part is active at the start if all parts before it may be empty.
         let mut is_reached = true;
-        let activate = |part: &Part| {
-            let is_active = is_reached;
+        let mut active = ActiveParts::with_capacity(self.parts.len() + 1);
+        for part in &self.parts {
+            active.push(is_reached);
             is_reached &= part.may_be_empty();
-            is_active
-        };
-        let mut active: ActiveParts = self.parts.iter().map(activate).collect();
+        }
         active.push(is_reached);
         for byte in path.bytes() {
             self.advance(&mut active, byte);

@@ -11,11 +11,11 @@
 //! quorum both
 //! ```
 //!
-//! Each node has two keys here: a *log* key that signs a head in the journal's name, and a *cosigner* key. The format
-//! calls every cosigner a `witness`, even if it is a node. A *vkey* is a public key with its name and algorithm.
+//! Each node has two keys here: one signs a tree head in the journal's name (`log`), and one cosigns it. The format
+//! calls every cosigner a `witness`, even if it is a node. `<vkey>` is the text of a [`VerifierKey`].
 //!
 //! A policy without witnesses ends with `quorum nodes`. It is accepted only if the origin starts
-//! with `redlatch-dev/`. A [`RequiredSigners`] says which group must have signed a head: the receipt
+//! with `redlatch-dev/`. A [`RequiredSigners`] says which group must have signed a tree head: the receipt
 //! of an event that permits nothing, such as a stop, needs only the nodes.
 //!
 //! C2SP policies of any other shape are refused. A policy is also refused if it repeats a key,
@@ -29,9 +29,9 @@ use std::fmt;
 use thiserror::Error;
 
 use crate::bytes::PublicKey;
-use crate::checkpoint::{Origin, Stage};
+use crate::checkpoint::{DeploymentStage, Origin};
 use crate::note::{Algorithm, KeyError, VerifierKey};
-use crate::records::Roster;
+use crate::records::{Roster, RosterVerifier};
 
 #[cfg(test)]
 pub(crate) mod fixtures;
@@ -39,7 +39,7 @@ mod parse;
 mod verdict;
 
 pub use parse::{LineError, POLICY_BYTES_MAX, ParseError};
-pub use verdict::{AcceptedHead, HeadError, InvalidHead, NotMet, RequiredSigners};
+pub use verdict::{AcceptedTreeHead, InvalidTreeHead, NotMet, RequiredSigners, TreeHeadError};
 
 /// Most log lines in a policy, and most members of a group.
 pub const POLICY_MEMBERS_MAX: usize = 32;
@@ -103,7 +103,7 @@ pub enum PolicyError {
         /// How many nodes there are.
         members: usize,
     },
-    /// The threshold is so low that, with one malicious witness, two contradicting heads could both reach it.
+    /// The threshold is so low that, with one malicious witness, two contradicting tree heads could both reach it.
     #[error("{threshold} of {members} witnesses do not exclude a fork with one bad witness")]
     WeakWitnesses {
         /// How many witnesses must sign.
@@ -121,7 +121,7 @@ pub enum PolicyError {
 
 /// A key that may cosign.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Member {
+pub struct GroupMember {
     /// The member's name in this policy.
     pub label: String,
     /// The member's key, of algorithm `0x04`.
@@ -130,11 +130,11 @@ pub struct Member {
 
 /// A group of cosigners: `threshold` of its `members` must cosign.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Group {
+pub struct CosignerGroup {
     /// How many different keys must have cosigned.
     pub threshold: usize,
     /// The keys that may cosign.
-    pub members: Vec<Member>,
+    pub members: Vec<GroupMember>,
 }
 
 /// A node's keys, as the roster lists them.
@@ -142,9 +142,9 @@ pub struct Group {
 pub struct NodeKeys {
     /// For example `node-1`.
     pub label: String,
-    /// Signs heads as the log.
+    /// Signs tree heads as the log.
     pub log: PublicKey,
-    /// Cosigns heads.
+    /// Cosigns tree heads.
     pub cosigner: PublicKey,
 }
 
@@ -153,17 +153,17 @@ pub struct NodeKeys {
 pub struct WitnessKey {
     /// For example `verifier-1`.
     pub label: String,
-    /// Cosigns heads.
+    /// Cosigns tree heads.
     pub key: PublicKey,
 }
 
-/// Who must have signed the heads of one journal.
+/// Who must have signed the tree heads of one journal.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Policy {
     origin: Origin,
     logs: Vec<VerifierKey>,
-    nodes: Group,
-    witnesses: Option<Group>,
+    nodes: CosignerGroup,
+    witnesses: Option<CosignerGroup>,
 }
 
 impl Policy {
@@ -171,7 +171,11 @@ impl Policy {
     ///
     /// # Errors
     /// [`PolicyError`] if the policy must not be used.
-    pub fn new(logs: Vec<VerifierKey>, nodes: Group, witnesses: Option<Group>) -> Result<Policy, PolicyError> {
+    pub fn new(
+        logs: Vec<VerifierKey>,
+        nodes: CosignerGroup,
+        witnesses: Option<CosignerGroup>,
+    ) -> Result<Policy, PolicyError> {
         let origin = common_origin(&logs)?;
         if logs.len() != nodes.members.len() {
             return Err(PolicyError::LogPerNode { logs: logs.len(), nodes: nodes.members.len() });
@@ -182,7 +186,7 @@ impl Policy {
         check_majority(&policy.nodes)?;
         match &policy.witnesses {
             Some(group) => check_witnesses(group)?,
-            None if origin.stage == Stage::Development => {}
+            None if origin.stage == DeploymentStage::Development => {}
             None => return Err(PolicyError::WitnessesRequired),
         }
         Ok(policy)
@@ -199,17 +203,17 @@ impl Policy {
             .map(|node| VerifierKey::new(origin.log_name(), Algorithm::Ed25519, node.log))
             .collect::<Result<_, _>>()?;
         let cosigners = nodes.iter().map(|node| (node.label.as_str(), node.cosigner));
-        let nodes = Group { threshold: nodes.len() / 2 + 1, members: named_members(origin, cosigners)? };
+        let nodes = CosignerGroup { threshold: nodes.len() / 2 + 1, members: named_members(origin, cosigners)? };
         let keys = witnesses.iter().map(|witness| (witness.label.as_str(), witness.key));
         let members = named_members(origin, keys)?;
-        let group = Group { threshold: WITNESS_THRESHOLD_MIN, members };
+        let group = CosignerGroup { threshold: WITNESS_THRESHOLD_MIN, members };
         Policy::new(logs, nodes, (!witnesses.is_empty()).then_some(group))
     }
 
     /// The policy for a whole roster. Its voters are the nodes, and its verifiers are the
     /// witnesses.
     pub fn of(origin: &Origin, roster: &Roster) -> Result<Policy, PolicyError> {
-        Policy::from_roster(origin, roster, true)
+        Policy::with_witnesses(origin, roster, &roster.verifiers)
     }
 
     /// The policy for the same journal under another roster. It has witnesses only if this policy
@@ -220,12 +224,14 @@ impl Policy {
 
     /// Like [`Policy::with_roster`], but for `origin`, which may name another history of the journal.
     pub fn for_roster(&self, origin: &Origin, roster: &Roster) -> Result<Policy, PolicyError> {
-        Ok(Policy::from_roster(origin, roster, self.witnesses.is_some())?.with_margins_of(self))
+        let witnesses = if self.witnesses.is_some() { roster.verifiers.as_slice() } else { &[] };
+        Ok(Policy::with_witnesses(origin, roster, witnesses)?.with_margins_of(self))
     }
 
     /// Raises the default thresholds of this policy by as much as those of `earlier` exceed its defaults.
     fn with_margins_of(mut self, earlier: &Policy) -> Policy {
-        let raise = |group: &mut Group, by: usize| group.threshold = group.members.len().min(group.threshold + by);
+        let raise =
+            |group: &mut CosignerGroup, by: usize| group.threshold = group.members.len().min(group.threshold + by);
         raise(&mut self.nodes, earlier.nodes.threshold.saturating_sub(earlier.nodes.members.len() / 2 + 1));
         if let Some((group, earlier)) = self.witnesses.as_mut().zip(earlier.witnesses.as_ref()) {
             raise(group, earlier.threshold.saturating_sub(WITNESS_THRESHOLD_MIN));
@@ -233,15 +239,15 @@ impl Policy {
         self
     }
 
-    fn from_roster(origin: &Origin, roster: &Roster, has_witnesses: bool) -> Result<Policy, PolicyError> {
+    fn with_witnesses(origin: &Origin, roster: &Roster, verifiers: &[RosterVerifier]) -> Result<Policy, PolicyError> {
         let nodes = roster.voters().map(|node| NodeKeys {
             label: node.name.to_string(),
             log: node.log_key,
             cosigner: node.cosigner_key,
         });
-        let verifiers = roster.verifiers.iter().filter(|_| has_witnesses);
-        let witnesses =
-            verifiers.map(|verifier| WitnessKey { label: verifier.verifier_id.to_string(), key: verifier.witness_key });
+        let witnesses = verifiers
+            .iter()
+            .map(|verifier| WitnessKey { label: verifier.verifier_id.to_string(), key: verifier.witness_key });
         let nodes: Vec<_> = nodes.collect();
         let witnesses: Vec<_> = witnesses.collect();
         Policy::of_roster(origin, &nodes, &witnesses)
@@ -250,7 +256,7 @@ impl Policy {
     /// Whether the policy's keys are the keys of this roster. If the policy has no witnesses, only the nodes' keys are
     /// compared.
     pub fn has_keys_of(&self, roster: &Roster) -> bool {
-        let keys = |members: &[Member]| members.iter().map(|it| *it.key.key()).collect();
+        let keys = |members: &[GroupMember]| members.iter().map(|it| *it.key.key()).collect();
         let voters: BTreeSet<PublicKey> = roster.voters().map(|it| it.cosigner_key).collect();
         let logs: BTreeSet<PublicKey> = roster.voters().map(|it| it.log_key).collect();
         let verifiers = roster.verifiers.iter().map(|it| it.witness_key);
@@ -266,7 +272,7 @@ impl Policy {
             })
     }
 
-    /// The journal whose heads the policy judges.
+    /// The journal whose tree heads the policy judges.
     pub fn origin(&self) -> &Origin {
         &self.origin
     }
@@ -277,12 +283,12 @@ impl Policy {
     }
 
     /// The nodes' cosigner keys.
-    pub fn nodes(&self) -> &Group {
+    pub fn nodes(&self) -> &CosignerGroup {
         &self.nodes
     }
 
     /// The witnesses' keys. `None` in a policy without witnesses.
-    pub fn witnesses(&self) -> Option<&Group> {
+    pub fn witnesses(&self) -> Option<&CosignerGroup> {
         self.witnesses.as_ref()
     }
 
@@ -292,7 +298,7 @@ impl Policy {
         logs.chain(self.members().map(|member| (member.label.as_str(), &member.key)))
     }
 
-    fn members(&self) -> impl Iterator<Item = &Member> {
+    fn members(&self) -> impl Iterator<Item = &GroupMember> {
         let witnesses = self.witnesses.iter().flat_map(|group| &group.members);
         self.nodes.members.iter().chain(witnesses)
     }
@@ -319,7 +325,7 @@ impl Policy {
 
     fn check_labels(&self) -> Result<(), PolicyError> {
         let mut labels = BTreeSet::new();
-        for Member { label, .. } in self.members() {
+        for GroupMember { label, .. } in self.members() {
             if !parse::is_label(label) || !labels.insert(label) {
                 return Err(PolicyError::BadLabel { label: label.clone() });
             }
@@ -332,11 +338,11 @@ impl Policy {
 fn named_members<'a>(
     origin: &Origin,
     keys: impl Iterator<Item = (&'a str, PublicKey)>,
-) -> Result<Vec<Member>, PolicyError> {
+) -> Result<Vec<GroupMember>, PolicyError> {
     keys.map(|(label, key)| {
         let name = origin.cosigner_name(label)?;
         let key = VerifierKey::new(name, Algorithm::Cosignature, key)?;
-        Ok(Member { label: label.to_owned(), key })
+        Ok(GroupMember { label: label.to_owned(), key })
     })
     .collect()
 }
@@ -355,7 +361,7 @@ fn common_origin(logs: &[VerifierKey]) -> Result<Origin, PolicyError> {
     first.name().as_str().parse().map_err(|_| PolicyError::BadOrigin)
 }
 
-fn check_threshold(group: &Group) -> Result<(), PolicyError> {
+fn check_threshold(group: &CosignerGroup) -> Result<(), PolicyError> {
     let threshold = group.threshold;
     let members = group.members.len();
     if members > POLICY_MEMBERS_MAX {
@@ -368,7 +374,7 @@ fn check_threshold(group: &Group) -> Result<(), PolicyError> {
 }
 
 /// Checks that the threshold is a majority. Two majorities always have a node in common.
-fn check_majority(group: &Group) -> Result<(), PolicyError> {
+fn check_majority(group: &CosignerGroup) -> Result<(), PolicyError> {
     check_threshold(group)?;
     let threshold = group.threshold;
     let members = group.members.len();
@@ -380,7 +386,7 @@ fn check_majority(group: &Group) -> Result<(), PolicyError> {
 
 /// Checks that two quorums of witnesses always have at least two members in common. One of these
 /// two may be malicious, and the other then prevents a fork.
-fn check_witnesses(group: &Group) -> Result<(), PolicyError> {
+fn check_witnesses(group: &CosignerGroup) -> Result<(), PolicyError> {
     check_threshold(group)?;
     let threshold = group.threshold;
     let members = group.members.len();
@@ -405,8 +411,8 @@ impl fmt::Display for Policy {
     }
 }
 
-fn write_group(f: &mut fmt::Formatter<'_>, name: &str, group: &Group) -> fmt::Result {
-    for Member { label, key } in &group.members {
+fn write_group(f: &mut fmt::Formatter<'_>, name: &str, group: &CosignerGroup) -> fmt::Result {
+    for GroupMember { label, key } in &group.members {
         writeln!(f, "witness {label} {key}")?;
     }
     write!(f, "group {name} {}", group.threshold)?;

@@ -1,8 +1,5 @@
-//! Decides whether the scope of a RED covers a piece of work.
-//!
-//! An *act* here is any work that a RED can stop, such as a step of an intent or a check. Its *reach* is everything
-//! that it involves: its intent, action classes, missions, realms and parties. A RED stops the act if the RED's scope
-//! names one of them.
+//! Decides whether the scope of a RED covers a piece of work, such as a step of an intent or a check. It does if the
+//! scope names something in the work's [`Reach`].
 //!
 //! This module computes the part of the reach that can be read from the intent itself. So the sentinel, the actuator
 //! and the gates can use it without the journal's state. The journal's module `scope` adds what only that state knows.
@@ -11,20 +8,20 @@ use crate::ids::{MissionId, Name, SubjectId};
 use crate::limits::{LATEST_LEVEL, SCOPE_LEVEL};
 use crate::records::{ActionClass, ClientIdentity, Intent, RedScope, ReleaseTerms};
 
-/// Everything by which a RED can name an act.
+/// Everything that a piece of work involves, and by which a RED can name it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Reach<'a> {
-    /// The intent, if the act is a step of one.
+    /// The intent, if the work is a step of one.
     pub intent: Option<&'a Intent>,
-    /// The classes of actions that the act serves.
+    /// The classes of actions that the work serves.
     pub classes: Vec<ActionClass>,
     /// The missions that it serves.
     pub missions: Vec<MissionId>,
     /// The repositories and realms that it changes or reads.
     pub realms: Vec<Name>,
-    /// The subjects that perform the act, or on whose statements it relies.
+    /// The subjects that perform the work, or on whose statements it relies.
     pub parties: Vec<SubjectId>,
-    /// Runners and reviewers on whose results the act may rely. A RED on one of them covers the act only until that
+    /// Runners and reviewers on whose results the work may rely. A RED on one of them covers the work only until that
     /// stop is complete: see `while_pending`. By then the stop has voided the intent, and a later intent cannot use
     /// their results.
     pub listed: Vec<SubjectId>,
@@ -79,7 +76,7 @@ impl<'a> Reach<'a> {
         Reach::of_landing_work(&subject.scopes, &subject.subject_id)
     }
 
-    /// Adds the reach of another act that this act serves, except for the other act's intent.
+    /// Adds the reach of other work that this work serves, except for its intent.
     pub fn add(&mut self, other: Reach<'_>) {
         self.classes.extend(other.classes);
         self.missions.extend(other.missions);
@@ -96,7 +93,7 @@ impl<'a> Reach<'a> {
         self
     }
 
-    /// Whether a RED of this scope stops the act.
+    /// Whether a RED of this scope stops the work.
     pub fn contains(&self, scope: &RedScope) -> bool {
         match scope {
             RedScope::Intent(digest) => self.intent.is_some_and(|it| it.digest() == *digest),
@@ -108,7 +105,7 @@ impl<'a> Reach<'a> {
         }
     }
 
-    /// Whether one of these scopes stops the act.
+    /// Whether one of these scopes stops the work.
     pub fn meets<'b>(&self, scopes: impl IntoIterator<Item = &'b RedScope>) -> bool {
         scopes.into_iter().any(|it| self.contains(it))
     }

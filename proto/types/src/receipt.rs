@@ -18,10 +18,6 @@
 //! — <key name> <base64 signature>         log, nodes and witnesses
 //! ```
 //!
-//! [`ReceiptError`] distinguishes two cases. *Invalid* means that no one should trust the receipt:
-//! it is damaged, forged or no receipt at all. *Policy not met* means that it is well-formed, but
-//! this policy requires other or more signatures.
-//!
 //! This module does not interpret the leaf. The caller knows the leaf's kind and chooses the
 //! [`RequiredSigners`].
 
@@ -33,7 +29,7 @@ use crate::bytes::Digest;
 use crate::checkpoint::{Checkpoint, CheckpointError, Origin, decode_hash};
 use crate::merkle::{self, PROOF_HASHES_MAX, ProofError};
 use crate::note::{Note, NoteError, decode_base64, decode_decimal, encode_base64};
-use crate::policy::{HeadError, InvalidHead, NotMet, Policy, RequiredSigners};
+use crate::policy::{InvalidTreeHead, NotMet, Policy, RequiredSigners, TreeHeadError};
 
 /// Longest receipt that is accepted, in bytes.
 pub const RECEIPT_BYTES_MAX: usize = 4 * 1024 * 1024;
@@ -80,9 +76,9 @@ pub enum InvalidReceipt {
     /// The proof does not show the leaf in the checkpoint's tree.
     #[error("the leaf is not in the tree: {0}")]
     Proof(#[from] ProofError),
-    /// A signature of the head is invalid.
+    /// A signature of the tree head is invalid.
     #[error(transparent)]
-    Head(#[from] InvalidHead),
+    Head(#[from] InvalidTreeHead),
 }
 
 /// Why a receipt is not accepted.
@@ -91,16 +87,16 @@ pub enum ReceiptError {
     /// No one should trust the receipt (exit code 1 of `receipt verify`).
     #[error("invalid receipt: {0}")]
     Invalid(#[from] InvalidReceipt),
-    /// This policy requires something else (exit code 3 of `receipt verify`).
+    /// The receipt is well-formed, but this policy requires other or more signatures (exit code 3 of `receipt verify`).
     #[error("policy not met: {0}")]
     NotMet(#[from] NotMet),
 }
 
-impl From<HeadError> for ReceiptError {
-    fn from(error: HeadError) -> ReceiptError {
+impl From<TreeHeadError> for ReceiptError {
+    fn from(error: TreeHeadError) -> ReceiptError {
         match error {
-            HeadError::Invalid(why) => ReceiptError::Invalid(why.into()),
-            HeadError::NotMet(why) => ReceiptError::NotMet(why),
+            TreeHeadError::Invalid(why) => ReceiptError::Invalid(why.into()),
+            TreeHeadError::NotMet(why) => ReceiptError::NotMet(why),
         }
     }
 }
@@ -113,7 +109,7 @@ pub struct TlogProof {
     /// Inclusion proof. It starts with the leaf's sibling and ends with the root's child.
     pub hashes: Vec<Digest>,
     /// The signed checkpoint.
-    pub head: Note,
+    pub tree_head: Note,
 }
 
 /// A leaf with its proof. It is not verified until [`verify`] accepts it.
@@ -128,7 +124,7 @@ pub struct Receipt {
 /// What a receipt proves. Only [`verify`] and [`verify_for`] create one.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
-pub struct Verified {
+pub struct VerifiedReceipt {
     /// The journal.
     pub origin: Origin,
     /// Zero-based position of the leaf.
@@ -137,18 +133,18 @@ pub struct Verified {
     pub size: u64,
     /// Root of that tree.
     pub root: Digest,
-    /// When the tree was seen, in seconds since 1970. See [`crate::policy::AcceptedHead::time_s`].
+    /// When the tree was seen, in seconds since 1970. See [`crate::policy::AcceptedTreeHead::time_s`].
     pub time_s: u64,
     /// The group of the policy that has signed.
     pub required_signers: RequiredSigners,
 }
 
 /// Verifies a receipt. The policy's quorum must have signed.
-pub fn verify(receipt: &Receipt, policy: &Policy) -> Result<Verified, ReceiptError> {
+pub fn verify(receipt: &Receipt, policy: &Policy) -> Result<VerifiedReceipt, ReceiptError> {
     verify_for(receipt, policy, RequiredSigners::Quorum)
 }
 
-/// Verifies a receipt. `required_signers` must have signed its head.
+/// Verifies a receipt. `required_signers` must have signed its tree head.
 ///
 /// # Errors
 /// [`ReceiptError::Invalid`] or [`ReceiptError::NotMet`]. If the leaf is not in the tree, the
@@ -157,13 +153,13 @@ pub fn verify_for(
     receipt: &Receipt,
     policy: &Policy,
     required_signers: RequiredSigners,
-) -> Result<Verified, ReceiptError> {
-    let TlogProof { index, hashes, head } = &receipt.proof;
-    let Checkpoint { size, root, .. } = Checkpoint::parse(head.text()).map_err(InvalidReceipt::from)?;
+) -> Result<VerifiedReceipt, ReceiptError> {
+    let TlogProof { index, hashes, tree_head } = &receipt.proof;
+    let Checkpoint { size, root, .. } = Checkpoint::parse(tree_head.text()).map_err(InvalidReceipt::from)?;
     let leaf = merkle::leaf_hash(&receipt.leaf);
     merkle::verify_inclusion(*index, size, &leaf, hashes, &root).map_err(InvalidReceipt::from)?;
-    let accepted = policy.accept(head, required_signers)?;
-    Ok(Verified {
+    let accepted = policy.accept(tree_head, required_signers)?;
+    Ok(VerifiedReceipt {
         origin: accepted.checkpoint.origin,
         index: *index,
         size,
@@ -183,7 +179,7 @@ impl Receipt {
             return Err(InvalidReceipt::NotText);
         }
         let text = str::from_utf8(bytes).map_err(|_| InvalidReceipt::NotText)?;
-        let mut lines = Lines(text);
+        let mut lines = UnreadLines(text);
         if lines.next() != Some(HEADER) {
             return Err(InvalidReceipt::NotATlogProof);
         }
@@ -193,13 +189,13 @@ impl Receipt {
         let index = lines.next().and_then(|line| line.strip_prefix(INDEX));
         let index = index.and_then(decode_decimal).ok_or(InvalidReceipt::NoIndex)?;
         let hashes = read_hashes(&mut lines)?;
-        let head = Note::parse(lines.0)?;
-        Checkpoint::parse(head.text())?;
-        Ok(Receipt { leaf, proof: TlogProof { index, hashes, head } })
+        let tree_head = Note::parse(lines.0)?;
+        Checkpoint::parse(tree_head.text())?;
+        Ok(Receipt { leaf, proof: TlogProof { index, hashes, tree_head } })
     }
 }
 
-fn read_hashes(lines: &mut Lines<'_>) -> Result<Vec<Digest>, InvalidReceipt> {
+fn read_hashes(lines: &mut UnreadLines<'_>) -> Result<Vec<Digest>, InvalidReceipt> {
     let mut hashes = Vec::new();
     loop {
         match lines.next().ok_or(InvalidReceipt::NoCheckpoint)? {
@@ -213,10 +209,10 @@ fn read_hashes(lines: &mut Lines<'_>) -> Result<Vec<Digest>, InvalidReceipt> {
     }
 }
 
-/// The unread rest of a text. A line without a newline does not count as a line.
-struct Lines<'a>(&'a str);
+/// A line without a newline does not count as a line.
+struct UnreadLines<'a>(&'a str);
 
-impl<'a> Lines<'a> {
+impl<'a> UnreadLines<'a> {
     fn next(&mut self) -> Option<&'a str> {
         let (line, rest) = self.0.split_once('\n')?;
         self.0 = rest;
@@ -227,10 +223,10 @@ impl<'a> Lines<'a> {
 /// Writes the receipt file.
 impl fmt::Display for Receipt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let TlogProof { index, hashes, head } = &self.proof;
+        let TlogProof { index, hashes, tree_head } = &self.proof;
         writeln!(f, "{HEADER}\n{EXTRA}{}\n{INDEX}{index}", encode_base64(&self.leaf))?;
         hashes.iter().try_for_each(|hash| writeln!(f, "{}", encode_base64(&hash.0)))?;
-        write!(f, "\n{head}")
+        write!(f, "\n{tree_head}")
     }
 }
 

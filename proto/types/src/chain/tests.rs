@@ -3,7 +3,7 @@
 
 use super::*;
 use crate::bytes::Digest;
-use crate::checkpoint::Stage;
+use crate::checkpoint::DeploymentStage;
 use crate::ids::{FailureDomain, Name, NodeId, OutboxEpoch, VerifierId};
 use crate::merkle::definition::{path, root};
 use crate::merkle::leaf_hash;
@@ -76,16 +76,16 @@ pub(crate) fn link(organism: &Organism, event: &Event, nodes: &[usize], witnesse
     let leaf = event.to_canonical();
     let hashes = [leaf_hash(b"before"), leaf_hash(&leaf)];
     let head = organism.head(&organism.checkpoint(2, root(&hashes)), nodes, witnesses);
-    Receipt { leaf, proof: TlogProof { index: 1, hashes: path(1, &hashes), head } }
+    Receipt { leaf, proof: TlogProof { index: 1, hashes: path(1, &hashes), tree_head: head } }
 }
 
 pub(crate) fn changed(roster: Roster) -> Event {
-    Event::RosterChanged(Box::new(roster))
+    Event::RosterChanged { roster: Box::new(roster) }
 }
 
 #[test]
 fn follows_a_change_signed_by_a_majority_of_the_previous_roster() {
-    let organism = Organism::new(Stage::Development, 4, 0);
+    let organism = Organism::new(DeploymentStage::Development, 4, 0);
     let first = trust(&organism, roster(&organism, 1, &[1, 2, 3]));
     let joined = changed(roster(&organism, 2, &[1, 2, 3, 4]));
     // Node 4 is not in the first roster, so its signature does not count.
@@ -106,21 +106,21 @@ fn follows_a_change_signed_by_a_majority_of_the_previous_roster() {
 
 #[test]
 fn rejects_old_and_skipped_changes() {
-    let organism = Organism::new(Stage::Development, 4, 0);
+    let organism = Organism::new(DeploymentStage::Development, 4, 0);
     let second = trust(&organism, roster(&organism, 2, &[1, 2, 3, 4]));
     for epoch in [1, 2, 4] {
         let event = changed(roster(&organism, epoch, &[1, 2, 3]));
         let refused = second.follow(&link(&organism, &event, &[0, 1, 2], &[]), RequiredSigners::Quorum);
         assert!(matches!(refused, Err(BadLink::NotTheNext { .. })), "{epoch}");
     }
-    let other = link(&organism, &Event::QuorumKeyVoided(crate::KeyEpoch(1)), &[0, 1, 2], &[]);
+    let other = link(&organism, &Event::QuorumKeyVoided { epoch: crate::KeyEpoch(1) }, &[0, 1, 2], &[]);
     let refused = second.follow(&other, RequiredSigners::Quorum);
     assert!(matches!(refused, Err(BadLink::NotARosterChange)));
 }
 
 #[test]
 fn a_production_policy_also_requires_the_witnesses() {
-    let organism = Organism::new(Stage::Production, 4, 4);
+    let organism = Organism::new(DeploymentStage::Production, 4, 4);
     let first = trust(&organism, roster(&organism, 1, &[1, 2, 3]));
     let event = changed(roster(&organism, 2, &[1, 2, 3, 4]));
     let unwitnessed = link(&organism, &event, &[0, 1], &[]);
@@ -152,18 +152,18 @@ fn act(organism: &Organism) -> RootAct {
 /// The leaf of an act that `signer` has signed.
 fn acted(scope: Scope, signer: [u8; 32], act: &RootAct) -> Event {
     let envelope = Envelope::seal(scope, &SigningKey::from_seed(signer), act);
-    let ground = crate::event::Ground {
-        number: crate::GroundNumber(1),
+    let ground = crate::event::StopInForce {
+        number: crate::StopNumber(1),
         scopes: Vec::new(),
-        cause: crate::event::GroundCause::RootAct(act.number),
+        cause: crate::event::StopCause::RootAct { number: act.number },
     };
-    Event::RootActed(Box::new(act.clone()), Some(ground), envelope)
+    Event::RootActed { act: Box::new(act.clone()), stop: Some(ground), envelope }
 }
 
 #[test]
 fn only_a_replacement_by_the_root_leads_past_lost_witnesses() {
     use crate::roster_chain::RosterChain;
-    let organism = Organism::new(Stage::Production, 4, 4);
+    let organism = Organism::new(DeploymentStage::Production, 4, 4);
     let mut chain = RosterChain::from(trust(&organism, roster(&organism, 1, &[1, 2, 3])));
     let before = roster(&organism, 2, &[1, 2, 3, 4]);
     let unwitnessed = link(&organism, &changed(before.clone()), &[0, 1], &[]);
@@ -190,7 +190,7 @@ fn only_a_replacement_by_the_root_leads_past_lost_witnesses() {
 
 #[test]
 fn follows_an_act_of_the_root_to_its_successor() {
-    let organism = Organism::new(Stage::Development, 4, 0);
+    let organism = Organism::new(DeploymentStage::Development, 4, 0);
     let first = trust(&organism, roster(&organism, 1, &[1, 2, 3]));
     let (scope, act) = (scope(&organism, 1), act(&organism));
     let follow = |scope: Scope, signer| {
@@ -220,7 +220,7 @@ fn follows_an_act_of_the_root_to_its_successor() {
 
 #[test]
 fn rejects_an_act_of_the_root_out_of_order() {
-    let organism = Organism::new(Stage::Development, 4, 0);
+    let organism = Organism::new(DeploymentStage::Development, 4, 0);
     let first = trust(&organism, roster(&organism, 1, &[1, 2, 3]));
     let changes: [fn(&mut RootAct); 4] = [
         |it| it.number = 2,
@@ -240,7 +240,7 @@ fn rejects_an_act_of_the_root_out_of_order() {
     assert!(matches!(refused, Err(BadLink::NotTheNextAct)));
     // The event contains another act than the signed one.
     let mut altered = acted(scope(&organism, 1), ROOT, &act(&organism));
-    if let Event::RootActed(act, ..) = &mut altered {
+    if let Event::RootActed { act, .. } = &mut altered {
         act.roster.nodes.pop();
     }
     let refused = first.follow(&link(&organism, &altered, &[0, 2], &[]), RequiredSigners::Quorum);
@@ -249,7 +249,7 @@ fn rejects_an_act_of_the_root_out_of_order() {
 
 #[test]
 fn an_act_of_the_root_needs_signatures_of_the_nodes_it_names() {
-    let organism = Organism::new(Stage::Production, 4, 4);
+    let organism = Organism::new(DeploymentStage::Production, 4, 4);
     let first = trust(&organism, roster(&organism, 1, &[1, 2, 3]));
     let event = acted(scope(&organism, 1), ROOT, &act(&organism));
     let follow = |nodes: &[usize], witnesses: &[usize], required_signers| {
@@ -309,7 +309,7 @@ pub(crate) fn recovery_link(organism: &Organism) -> Receipt {
 
 #[test]
 fn follows_a_recovery_from_every_roster_of_the_earlier_history() {
-    let organism = Organism::new(Stage::Development, 4, 0);
+    let organism = Organism::new(DeploymentStage::Development, 4, 0);
     let link_to_next = recovery_link(&organism);
     let follow = |epoch, voters: &[usize]| {
         let earlier = trust(&organism, roster(&organism, epoch, voters));
@@ -331,10 +331,10 @@ fn follows_a_recovery_from_every_roster_of_the_earlier_history() {
 
 #[test]
 fn a_policy_for_separate_servers_refuses_a_receipt_of_one_server() {
-    let organism = Organism::new(Stage::OneServer, 3, 4);
+    let organism = Organism::new(DeploymentStage::OneServer, 3, 4);
     let receipt = link(&organism, &changed(roster(&organism, 2, &[1, 2, 3])), &[0, 1], &[0, 1, 2]);
     assert!(verify_for(&receipt, &organism.policy(), RequiredSigners::Quorum).is_ok());
-    for stage in [Stage::Production, Stage::Grown(0)] {
+    for stage in [DeploymentStage::Production, DeploymentStage::Grown(0)] {
         let same_keys = Organism::new(stage, 3, 4).policy();
         assert!(matches!(verify_for(&receipt, &same_keys, RequiredSigners::Quorum), Err(ReceiptError::NotMet(_))));
     }
@@ -343,8 +343,8 @@ fn a_policy_for_separate_servers_refuses_a_receipt_of_one_server() {
 
 #[test]
 fn follows_the_growth_and_never_back() {
-    let small = Organism::new(Stage::OneServer, 4, 4);
-    let grown = Organism::new(Stage::Grown(1), 4, 4);
+    let small = Organism::new(DeploymentStage::OneServer, 4, 4);
+    let grown = Organism::new(DeploymentStage::Grown(1), 4, 4);
     let signed_in = |organism: &Organism, act: &RootAct| {
         link(&recovered(organism), &acted(scope(organism, LAST), ROOT, act), &[0, 2], &[0, 1, 2])
     };
@@ -364,9 +364,9 @@ fn follows_the_growth_and_never_back() {
 
 #[test]
 fn a_second_recovery_leads_past_the_first_one() {
-    let organism = Organism::new(Stage::Development, 4, 0);
+    let organism = Organism::new(DeploymentStage::Development, 4, 0);
     let first = acted(scope(&organism, LAST), ROOT, &recovery(&organism));
-    let Event::RootActed(_, _, envelope) = first else {
+    let Event::RootActed { envelope, .. } = first else {
         panic!("another event");
     };
     let last = 10 * LAST;
@@ -396,7 +396,7 @@ fn a_second_recovery_leads_past_the_first_one() {
 
 #[test]
 fn rejects_a_recovery_that_does_not_follow() {
-    let organism = Organism::new(Stage::Development, 4, 0);
+    let organism = Organism::new(DeploymentStage::Development, 4, 0);
     let follow = |epoch, signer, act: &RootAct, in_epoch| {
         let earlier = trust(&organism, roster(&organism, epoch, &[1, 2, 3]));
         let event = acted(scope(&organism, in_epoch), signer, act);
@@ -427,9 +427,9 @@ fn rejects_a_recovery_that_does_not_follow() {
 
 #[test]
 fn a_root_key_stays_replaced_if_its_act_was_lost() {
-    let organism = Organism::new(Stage::Development, 4, 0);
+    let organism = Organism::new(DeploymentStage::Development, 4, 0);
     let replaced = act(&organism);
-    let Event::RootActed(_, _, envelope) = acted(scope(&organism, 1), ROOT, &replaced) else {
+    let Event::RootActed { envelope, .. } = acted(scope(&organism, 1), ROOT, &replaced) else {
         panic!("another event");
     };
     let mut act = recovery(&organism);

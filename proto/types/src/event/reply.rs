@@ -12,13 +12,20 @@ use crate::refusal::Refusal;
 
 /// The outcome of an accepted command. A repeated command gets the same answer.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
-pub enum Accepted {
+pub enum Acceptance {
     /// The organism started.
     #[n(1)]
     Bootstrapped,
-    /// The tick with this number has moved state time to this value.
+    /// State time has moved forward.
     #[n(2)]
-    Ticked(#[n(0)] TickNumber, #[n(1)] u64),
+    Ticked {
+        /// Number of the tick.
+        #[n(0)]
+        tick: TickNumber,
+        /// The new state time.
+        #[n(1)]
+        state_time: u64,
+    },
     /// The quorum's key of this epoch is active.
     #[n(3)]
     QuorumKeyActivated(#[n(0)] KeyEpoch),
@@ -40,7 +47,7 @@ pub enum Accepted {
     /// The intent is withdrawn.
     #[n(9)]
     Withdrawn(#[n(0)] IntentDigest),
-    /// The effect is claimed under this fencing number.
+    /// The effect is claimed. The number is its fencing token.
     #[n(10)]
     EffectClaimed(#[n(0)] MarkerNumber),
     /// The outcome is recorded.
@@ -50,9 +57,13 @@ pub enum Accepted {
     /// latched before keep their numbers.
     #[n(12)]
     Latched(#[n(0)] Vec<LatchNumber>),
-    /// The attempt to carry out a stop is stored under this digest.
+    /// The attempt to carry out a stop is stored.
     #[n(13)]
-    SafetyStored(#[n(0)] Digest),
+    SafetyStored {
+        /// Digest of the attempt.
+        #[n(0)]
+        attempt_digest: Digest,
+    },
     /// The safety transaction has this id.
     #[n(14)]
     SafetyPrepared(#[n(0)] TransactionId),
@@ -71,55 +82,108 @@ pub enum Accepted {
     /// The challenge has this id.
     #[n(19)]
     ChallengeIssued(#[n(0)] ChallengeId),
-    /// The change is in force, at this autonomy epoch.
+    /// The change is in force.
     #[n(20)]
-    Activated(#[n(0)] TransactionId, #[n(1)] AutonomyEpoch),
-    /// The act of the root with this number is in force.
+    Activated {
+        /// Its transaction.
+        #[n(0)]
+        transaction_id: TransactionId,
+        /// The autonomy epoch at which it is in force.
+        #[n(1)]
+        autonomy_epoch: AutonomyEpoch,
+    },
+    /// The act of the root is in force.
     #[n(21)]
-    RootActed(#[n(0)] u64),
-    /// Commands of this feature level are allowed.
+    RootActed {
+        /// Number of the act.
+        #[n(0)]
+        number: u64,
+    },
+    /// Commands of a higher feature level are allowed.
     #[n(22)]
-    FeatureLevelRaised(#[n(0)] u64),
+    FeatureLevelRaised {
+        /// The new level.
+        #[n(0)]
+        level: u64,
+    },
     /// The node has returned as a learner.
     #[n(23)]
     Rejoined(#[n(0)] NodeId),
-    /// The stop path is proven up to this state time.
+    /// The stop path is proven.
     #[n(24)]
-    StopPathProven(#[n(0)] u64),
-    /// The journal has recorded this number as the verifier's latest boot.
+    StopPathProven {
+        /// The state time up to which it is proven.
+        #[n(0)]
+        proven_until: u64,
+    },
+    /// The verifier's latest boot is recorded.
     #[n(25)]
-    BootCounted(#[n(0)] u64),
+    BootCounted {
+        /// Number of the boot.
+        #[n(0)]
+        boot: u64,
+    },
     /// The approval of this intent is recorded.
     #[n(26)]
     ApprovalRecorded(#[n(0)] IntentDigest),
     /// The decline of this intent is recorded.
     #[n(27)]
     DeclineRecorded(#[n(0)] IntentDigest),
-    /// The command is recorded. Contains the mission's number, and the number of the mission's event that records the
-    /// command. The command may cause further events of the mission.
+    /// The command is recorded. It may cause further events of the mission.
     #[n(28)]
-    Mission(#[n(0)] MissionNumber, #[n(1)] u64),
-    /// The records of this many ended missions are confirmed.
+    Mission {
+        /// The mission.
+        #[n(0)]
+        mission: MissionNumber,
+        /// Number of the mission's event that records the command.
+        #[n(1)]
+        event_number: u64,
+    },
+    /// The records of ended missions are confirmed.
     #[n(29)]
-    MissionsRecorded(#[n(0)] u64),
+    MissionsRecorded {
+        /// How many missions.
+        #[n(0)]
+        count: u64,
+    },
     /// This roster is in force.
     #[n(30)]
     RosterAdvanced(#[n(0)] RosterEpoch),
-    /// The check is requested, and its job has this id.
+    /// The check is requested.
     #[n(31)]
-    CheckRequested(#[n(0)] Digest),
-    /// The result of the check job with this id is recorded.
+    CheckRequested {
+        /// Id of its job.
+        #[n(0)]
+        job_id: Digest,
+    },
+    /// The result of the check is recorded.
     #[n(32)]
-    CheckReported(#[n(0)] Digest),
-    /// The gate's report with this digest is recorded.
+    CheckReported {
+        /// Id of its job.
+        #[n(0)]
+        job_id: Digest,
+    },
+    /// The gate's report is recorded.
     #[n(33)]
-    GateReported(#[n(0)] Digest),
-    /// The act about evidence is recorded, and has this digest.
+    GateReported {
+        /// Digest of the report.
+        #[n(0)]
+        report_digest: Digest,
+    },
+    /// The act about evidence is recorded.
     #[n(34)]
-    Evidence(#[n(0)] Digest),
-    /// The landing request with this id is recorded, or an act on that request is recorded.
+    Evidence {
+        /// Digest of the act.
+        #[n(0)]
+        act_digest: Digest,
+    },
+    /// The landing request, or an act on it, is recorded.
     #[n(35)]
-    Queued(#[n(0)] Digest),
+    Queued {
+        /// Id of the request.
+        #[n(0)]
+        request_id: Digest,
+    },
 }
 
 /// The reply to a command: its outcome, or why nothing happened.
@@ -127,14 +191,14 @@ pub enum Accepted {
 pub enum Reply {
     /// The command was accepted, with this outcome.
     #[n(1)]
-    Accepted(#[n(0)] Accepted),
+    Accepted(#[n(0)] Acceptance),
     /// The command was refused. Nothing happened.
     #[n(2)]
     Refused(#[n(0)] Refusal),
 }
 
-impl From<Result<Accepted, Refusal>> for Reply {
-    fn from(result: Result<Accepted, Refusal>) -> Self {
+impl From<Result<Acceptance, Refusal>> for Reply {
+    fn from(result: Result<Acceptance, Refusal>) -> Self {
         match result {
             Ok(accepted) => Reply::Accepted(accepted),
             Err(refusal) => Reply::Refused(refusal),
@@ -142,7 +206,7 @@ impl From<Result<Accepted, Refusal>> for Reply {
     }
 }
 
-impl From<Reply> for Result<Accepted, Refusal> {
+impl From<Reply> for Result<Acceptance, Refusal> {
     fn from(reply: Reply) -> Self {
         match reply {
             Reply::Accepted(accepted) => Ok(accepted),

@@ -1,16 +1,13 @@
 //! Lets a process outside the cluster follow the journal through a recovery, by reading all leaves from the genesis on.
 //!
-//! A *recovery* is an act of the root that begins a new history from a backup. The *kept* leaves are those that the new
-//! history takes over from the earlier one.
-//!
 //! ```text
 //!   genesis ─▶ leaf 0, leaf 1, … ─▶ RootActed with a recovery ─▶ governance of the new history
 //!                    └─ Merkle root ─ must be the one that the root has signed in the act
 //! ```
 //!
 //! Receipts cannot do this job. No receipt of the earlier history can prove a leaf of the new one, and a witness signs
-//! in the new history only after it has itself followed the recovery. But the act states the Merkle root of all kept
-//! leaves. So the signature of the offline root proves these leaves, and no leaf can be left out.
+//! in the new history only after it has itself followed the recovery. But the act states the Merkle root of all leaves
+//! that it keeps from the backup. So the offline root's signature proves these leaves, and none can be left out.
 //!
 //! The result is valid only if the act itself is in the journal. The caller must check that with a
 //! receipt under the policy of the new history.
@@ -119,14 +116,14 @@ impl KeptLeaves {
         // tree.
         let event = Event::from_canonical(leaf).ok();
         let mut new_history = None;
-        if let Some(Event::RedLatched(receipt, ..)) = &event {
+        if let Some(Event::RedLatched { receipt, .. }) = &event {
             self.last_latch = self.last_latch.max(receipt.latch_epoch);
         }
-        if let Some(acted @ Event::RootActed(act, _, envelope)) = &event {
+        if let Some(acted @ Event::RootActed { act, envelope, .. }) = &event {
             self.follow_root(act, envelope)?;
             self.in_force.apply(acted, self.size())?;
             if let Some(recovery) = &act.recovery {
-                new_history = Some(Box::new(self.begin(act, recovery)));
+                new_history = Some(Box::new(self.begin_history(act, recovery)));
             }
         } else if let Some(event) = &event {
             self.in_force.apply(event, self.size())?;
@@ -139,8 +136,8 @@ impl KeptLeaves {
     /// and advances `known_root` past it. That second step is skipped for an act that this process has proven already.
     fn follow_root(&mut self, act: &RootAct, envelope: &Envelope) -> Result<(), NotApplied> {
         let recovery = act.recovery.as_ref();
-        let head = (self.size(), self.tree.root());
-        let keeps_leaves_so_far = recovery.is_none_or(|it| (it.kept.size, it.kept.root) == head);
+        let tree_head = (self.size(), self.tree.root());
+        let keeps_leaves_so_far = recovery.is_none_or(|recovery| (recovery.kept.size, recovery.kept.root) == tree_head);
         if !keeps_leaves_so_far {
             return Err(NotApplied::OutOfOrder);
         }
@@ -155,7 +152,7 @@ impl KeptLeaves {
     }
 
     /// Records the gap that the recovery leaves in the latch numbers, and returns the history that it begins.
-    fn begin(&mut self, act: &RootAct, recovery: &JournalRecovery) -> NewHistory {
+    fn begin_history(&mut self, act: &RootAct, recovery: &JournalRecovery) -> NewHistory {
         let last_number = LatchNumber(recovery.last_number);
         self.latch_gaps.insert(self.last_latch, last_number);
         self.last_latch = last_number;

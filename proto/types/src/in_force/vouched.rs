@@ -1,12 +1,11 @@
 //! Proves changes of the governance by the root's signature, when their witnesses are lost.
 //!
-//! A *reader* is a process that follows the journal. It applies changes of the governance in order, and for most
-//! changes it needs the witnesses' cosignatures. When an act of the root replaces lost witnesses, earlier changes may
-//! lack these cosignatures. The new witnesses cannot supply them, because they cosign only after they have applied that
-//! act.
+//! A process that follows the journal applies these changes in order, and for most it needs the witnesses'
+//! cosignatures. When an act of the root replaces lost witnesses, earlier changes may lack these cosignatures. The new
+//! witnesses cannot supply them, because they cosign only after they have applied that act.
 //!
-//! But the act states a *kept head*: the size and Merkle root of the leaves that it keeps. So the root's signature
-//! *vouches* for those leaves, and the reader takes the earlier changes from them.
+//! But the act states the size and Merkle root of the leaves that it keeps. So the root's signature vouches for those
+//! leaves, and the process takes the earlier changes from them.
 
 use super::{GovernanceInForce, NotApplied};
 use crate::codec::Canonical;
@@ -17,7 +16,7 @@ use crate::records::{JournalHead, RootAct, Roster};
 use crate::sign::Envelope;
 use crate::tree::Frontier;
 
-/// The leaves below the kept head of an act that replaces parties. They are unproven until all of them have been read.
+/// The leaves that an act of the root keeps when it replaces parties. They are unproven until all have been read.
 #[derive(Debug, Clone)]
 pub struct VouchedLeaves {
     act: RootAct,
@@ -28,10 +27,10 @@ pub struct VouchedLeaves {
 }
 
 impl VouchedLeaves {
-    /// Starts before the first leaf. `known` is the governance that the reader has proven. Returns `None` unless
+    /// Starts before the first leaf. `known` is the governance that the process has proven. Returns `None` unless
     /// `event` is an act of the root that replaces parties.
     pub fn new(event: &Event, known: &GovernanceInForce) -> Option<VouchedLeaves> {
-        let Event::RootActed(act, _, envelope) = event else {
+        let Event::RootActed { act, envelope, .. } = event else {
             return None;
         };
         Some(VouchedLeaves {
@@ -58,11 +57,11 @@ impl VouchedLeaves {
         self.tree.size()
     }
 
-    /// Takes the next leaf. Returns `None` while leaves below the kept head are missing. After the last leaf, returns
-    /// the reader's governance, updated with every change in these leaves that must be applied in order.
+    /// Takes the next leaf. Returns `None` while kept leaves are missing. After the last leaf, returns
+    /// the process's governance, updated with every change in these leaves that must be applied in order.
     ///
     /// # Errors
-    /// [`NotApplied`] if the root in force has not signed these leaves, or if they contain a recovery that the reader
+    /// [`NotApplied`] if the root in force has not signed these leaves, or if they contain a recovery that the process
     /// has not applied yet.
     pub fn take(&mut self, leaf: &[u8]) -> Result<Option<GovernanceInForce>, NotApplied> {
         let position = self.size();

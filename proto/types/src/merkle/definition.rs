@@ -27,9 +27,13 @@ pub(crate) fn path(index: usize, leaves: &[Digest]) -> Vec<Digest> {
     proof
 }
 
-/// The consistency proof between the first `old` leaves and all `leaves`: `SUBPROOF` of RFC 6962 §2.1.2. `whole` says
-/// that those `old` leaves are the whole older tree, whose root the proof omits. The outermost call passes `true`.
-pub(crate) fn subproof(old: usize, leaves: &[Digest], whole: bool) -> Vec<Digest> {
+/// The consistency proof between the first `old` leaves and all `leaves`: `PROOF` of RFC 6962 §2.1.2.
+pub(crate) fn consistency_proof(old: usize, leaves: &[Digest]) -> Vec<Digest> {
+    subproof(old, leaves, true)
+}
+
+/// `SUBPROOF` of the RFC. `whole` says that the `old` leaves are the whole older tree, whose root the proof omits.
+fn subproof(old: usize, leaves: &[Digest], whole: bool) -> Vec<Digest> {
     if old == leaves.len() {
         return if whole { Vec::new() } else { vec![root(leaves)] };
     }

@@ -6,7 +6,7 @@
 
 use proptest::prelude::*;
 
-use super::definition::{numbered_leaves, path, root, subproof};
+use super::definition::{consistency_proof, numbered_leaves, path, root};
 use super::*;
 
 /// The eight leaves that Certificate Transparency implementations test with.
@@ -147,7 +147,7 @@ fn every_proof_of_small_trees_verifies_and_proves_nothing_else() {
             }
         }
         for old in 1..=size {
-            let proof = subproof(old, &leaves[..size], true);
+            let proof = consistency_proof(old, &leaves[..size]);
             for claimed in 1..=size {
                 let old_root = root(&leaves[..claimed]);
                 let claim = verify_consistency(claimed as u64, &old_root, size as u64, &root_hash, &proof);
@@ -218,7 +218,7 @@ proptest! {
         let leaves = numbered_leaves(new);
         let old = old.index(new) + 1;
         let (mut old_root, mut new_root) = (root(&leaves[..old]), root(&leaves));
-        let mut proof = subproof(old, &leaves, true);
+        let mut proof = consistency_proof(old, &leaves);
         let (old, new) = (old as u64, new as u64);
         prop_assert_eq!(verify_consistency(old, &old_root, new, &new_root, &proof), Ok(()));
         match place.index(proof.len() + 2) {

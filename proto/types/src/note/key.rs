@@ -1,6 +1,5 @@
-//! Verifier keys: the public keys that check the signature lines of a note. They say who may sign and with which
-//! algorithm. The term comes from C2SP, and does not refer to redlatch's verifiers: the keys of nodes are verifier keys
-//! too.
+//! The public keys that check the signature lines of a note. The name [`VerifierKey`] comes from C2SP, and does not
+//! refer to redlatch's verifiers: nodes have such keys too.
 
 use std::fmt;
 use std::str::FromStr;
@@ -144,7 +143,7 @@ pub struct VerifierKey {
 
 /// What a verified signature line states.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Statement {
+pub enum SignatureMeaning {
     /// The log signed the text.
     Signed,
     /// The cosigner saw the text's tree head as the newest one of the log.
@@ -195,7 +194,7 @@ impl VerifierKey {
     /// # Errors
     /// [`SignatureError`]. If the line of a known key is invalid, the caller must refuse the whole
     /// note.
-    pub fn verify(&self, text: &str, line: &SignatureLine) -> Result<Statement, SignatureError> {
+    pub fn verify(&self, text: &str, line: &SignatureLine) -> Result<SignatureMeaning, SignatureError> {
         if !self.is_named_by(line) {
             return Err(SignatureError::OtherKey);
         }
@@ -203,19 +202,19 @@ impl VerifierKey {
             Algorithm::Ed25519 => {
                 let signature = signature_bytes(&line.signature)?;
                 sign::verify(&self.key, text.as_bytes(), &signature)?;
-                Ok(Statement::Signed)
+                Ok(SignatureMeaning::Signed)
             }
             Algorithm::Cosignature => self.verify_cosignature(text, &line.signature),
         }
     }
 
-    fn verify_cosignature(&self, text: &str, bytes: &[u8]) -> Result<Statement, SignatureError> {
+    fn verify_cosignature(&self, text: &str, bytes: &[u8]) -> Result<SignatureMeaning, SignatureError> {
         let (time, signature) = bytes.split_first_chunk::<TIMESTAMP_BYTES>().ok_or(SignatureError::WrongLength)?;
         let signature = signature_bytes(signature)?;
         let time_s = u64::from_be_bytes(*time);
         let message = cosigned_message(text, time_s)?;
         sign::verify(&self.key, message.as_bytes(), &signature)?;
-        Ok(Statement::Observed { time_s })
+        Ok(SignatureMeaning::Observed { time_s })
     }
 }
 

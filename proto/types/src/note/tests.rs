@@ -30,7 +30,7 @@ fn a_known_note_verifies_and_prints_unchanged() {
     let known: VerifierKey = KNOWN_KEY.parse().unwrap();
     let note = Note::parse(KNOWN_NOTE).unwrap();
     let [line] = note.signatures() else { panic!("one line") };
-    assert_eq!(known.verify(note.text(), line), Ok(Statement::Signed));
+    assert_eq!(known.verify(note.text(), line), Ok(SignatureMeaning::Signed));
     assert_eq!(note.to_string(), KNOWN_NOTE);
     assert_eq!(known.to_string(), KNOWN_KEY);
     assert_eq!(known.id().to_string(), "c74f20a3");
@@ -55,7 +55,7 @@ fn one_key_as_log_and_as_cosigner_has_two_ids_and_no_exchange() {
     let line = SignatureLine::by_cosigner(name("n"), &key(1), "text\n", 7).unwrap();
     assert_eq!(log.verify("text\n", &line), Err(SignatureError::OtherKey));
     let observed = cosigner.verify("text\n", &line);
-    assert_eq!(observed, Ok(Statement::Observed { time_s: 7 }));
+    assert_eq!(observed, Ok(SignatureMeaning::Observed { time_s: 7 }));
 
     let as_log = SignatureLine { key_id: log.id(), ..line.clone() };
     assert_eq!(log.verify("text\n", &as_log), Err(SignatureError::WrongLength));
@@ -192,7 +192,7 @@ fn the_text_ends_at_the_last_blank_line() {
     assert_eq!(Note::parse(&note.to_string()), Ok(note.clone()));
     assert_eq!(note.text(), text);
     let log = verifier("n", Algorithm::Ed25519, 1);
-    assert_eq!(log.verify(text, &note.signatures()[0]), Ok(Statement::Signed));
+    assert_eq!(log.verify(text, &note.signatures()[0]), Ok(SignatureMeaning::Signed));
 }
 
 #[test]

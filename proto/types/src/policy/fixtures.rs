@@ -1,9 +1,9 @@
-//! A small organism for tests: keys from fixed seeds, its policy, and heads with the signers that a
+//! A small organism for tests: keys from fixed seeds, its policy, and tree heads with the signers that a
 //! test chooses.
 
 use super::{NodeKeys, Policy, WitnessKey};
 use crate::bytes::Digest;
-use crate::checkpoint::{Checkpoint, Origin, Stage};
+use crate::checkpoint::{Checkpoint, DeploymentStage, Origin};
 use crate::ids::OrganismId;
 use crate::note::{Note, SignatureLine};
 use crate::sign::SigningKey;
@@ -25,14 +25,14 @@ fn keys(role: &str, count: usize) -> Vec<SigningKey> {
 
 impl Organism {
     pub(crate) fn production() -> Organism {
-        Organism::new(Stage::Production, 3, 4)
+        Organism::new(DeploymentStage::Production, 3, 4)
     }
 
     pub(crate) fn development() -> Organism {
-        Organism::new(Stage::Development, 3, 0)
+        Organism::new(DeploymentStage::Development, 3, 0)
     }
 
-    pub(crate) fn new(stage: Stage, nodes: usize, witnesses: usize) -> Organism {
+    pub(crate) fn new(stage: DeploymentStage, nodes: usize, witnesses: usize) -> Organism {
         let organism = OrganismId(Digest::of(b"organism"));
         Organism {
             origin: Origin { stage, organism, history: 0 },
@@ -85,7 +85,7 @@ impl Organism {
         SignatureLine::by_cosigner(name, key, text, TIME_S + index as u64).unwrap()
     }
 
-    /// A head that the first node has signed as the log. `nodes` and `witnesses` are the zero-based indexes of its
+    /// A tree head that the first node has signed as the log. `nodes` and `witnesses` are the zero-based indexes of its
     /// cosigners.
     pub(crate) fn head(&self, checkpoint: &Checkpoint, nodes: &[usize], witnesses: &[usize]) -> Note {
         let text = checkpoint.to_string();

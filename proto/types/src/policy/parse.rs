@@ -1,15 +1,14 @@
 //! Reads the text of a policy (c2sp.org/tlog-policy). [`Policy::new`] then checks whether the
 //! policy may be used.
 //!
-//! The parent module shows an example. In this format, a `witness` line declares any cosigner, whether node or
-//! verifier.
-//! A later `group` line assigns the cosigner to the group `nodes` or `witnesses`.
+//! The parent module shows an example. A `witness` line declares any cosigner, whether node or verifier. A later
+//! `group` line assigns the cosigner to the group `nodes` or `witnesses`.
 
 use std::collections::BTreeMap;
 
 use thiserror::Error;
 
-use super::{Group, Member, POLICY_MEMBERS_MAX, Policy, PolicyError};
+use super::{CosignerGroup, GroupMember, POLICY_MEMBERS_MAX, Policy, PolicyError};
 use crate::note::{KeyError, VerifierKey, decode_decimal};
 
 /// Longest policy that is accepted, in bytes.
@@ -97,30 +96,30 @@ impl Policy {
         }
         let text = str::from_utf8(bytes).map_err(|_| ParseError::NotText)?;
         let text = text.strip_suffix('\n').ok_or(ParseError::CutOff)?;
-        let mut draft = Draft::default();
+        let mut partial = PartialPolicy::default();
         for (index, line) in text.split('\n').enumerate() {
             let line_number = index + 1;
-            draft.read(line).map_err(|why| ParseError::Line { line: line_number, why })?;
+            partial.read(line).map_err(|why| ParseError::Line { line: line_number, why })?;
         }
-        draft.finish()
+        partial.finish()
     }
 }
 
 /// The lines that were read so far.
 #[derive(Default)]
-struct Draft {
+struct PartialPolicy {
     logs: Vec<VerifierKey>,
     /// Witnesses that are not in a group yet.
     ungrouped: BTreeMap<String, VerifierKey>,
-    nodes: Option<Group>,
-    witnesses: Option<Group>,
+    nodes: Option<CosignerGroup>,
+    witnesses: Option<CosignerGroup>,
     /// Whether the group `both` was read.
     has_both: bool,
     /// Whether the quorum line was read.
     has_quorum: bool,
 }
 
-impl Draft {
+impl PartialPolicy {
     fn read(&mut self, line: &str) -> Result<(), LineError> {
         if line.chars().any(|c| c.is_ascii_control() && c != '\t') {
             return Err(LineError::ControlCharacter);
@@ -184,11 +183,11 @@ impl Draft {
         if members.len() > POLICY_MEMBERS_MAX {
             return Err(LineError::TooMany);
         }
-        let mut group = Group { threshold, members: Vec::new() };
+        let mut group = CosignerGroup { threshold, members: Vec::new() };
         for label in members {
             let unknown = || LineError::UnknownName((*label).to_owned());
             let (label, key) = self.ungrouped.remove_entry(*label).ok_or_else(unknown)?;
-            group.members.push(Member { label, key });
+            group.members.push(GroupMember { label, key });
         }
         *target = Some(group);
         Ok(())

@@ -36,7 +36,7 @@ fn a_policy_reads_back_from_its_text() {
 #[test]
 fn stricter_thresholds_outlive_a_change_of_the_roster() {
     let thresholds = |it: Policy| (it.nodes.threshold, it.witnesses.unwrap().threshold);
-    let of_nodes = |nodes| Organism::new(Stage::Production, nodes, 4).policy();
+    let of_nodes = |nodes| Organism::new(DeploymentStage::Production, nodes, 4).policy();
     let mut strict = of_nodes(3);
     assert_eq!(thresholds(of_nodes(5).with_margins_of(&strict)), (3, 3));
     strict.nodes.threshold = 3;
@@ -147,12 +147,12 @@ fn a_threshold_of_zero_or_above_the_members_does_not_load() {
         assert_eq!(read(&other), Err(ParseError::Line { line: 7, why }));
     }
     for threshold in [0, 4, usize::MAX] {
-        let nodes = Group { threshold, ..policy.nodes.clone() };
+        let nodes = CosignerGroup { threshold, ..policy.nodes.clone() };
         let made = Policy::new(policy.logs.clone(), nodes, policy.witnesses.clone());
         assert_eq!(made, Err(PolicyError::BadThreshold { threshold, members: 3 }));
     }
     for threshold in [0, 5] {
-        let witnesses = Group { threshold, ..policy.witnesses.clone().unwrap() };
+        let witnesses = CosignerGroup { threshold, ..policy.witnesses.clone().unwrap() };
         let made = Policy::new(policy.logs.clone(), policy.nodes.clone(), Some(witnesses));
         assert_eq!(made, Err(PolicyError::BadThreshold { threshold, members: 4 }));
     }
@@ -175,12 +175,12 @@ fn rejects_thresholds_that_allow_disjoint_groups() {
         assert!(read(&stricter).is_ok());
     }
     for (count, good) in [(0, false), (2, false), (3, true), (4, true), (5, false), (6, false)] {
-        let organism = Organism::new(Stage::Production, 3, count);
+        let organism = Organism::new(DeploymentStage::Production, 3, count);
         let made = Policy::of_roster(&organism.origin, &organism.node_keys(), &organism.witness_keys());
         assert_eq!(made.is_ok(), good, "3 of {count}");
     }
     for nodes in 1..=7 {
-        let policy = Organism::new(Stage::Production, nodes, 4).policy();
+        let policy = Organism::new(DeploymentStage::Production, nodes, 4).policy();
         assert!(2 * policy.nodes().threshold > nodes);
     }
 }
@@ -190,7 +190,7 @@ fn a_policy_without_witnesses_is_for_development_only() {
     let text = Organism::development().policy().to_string();
     assert!(read(&text).is_ok());
 
-    let production = Organism::new(Stage::Production, 3, 0);
+    let production = Organism::new(DeploymentStage::Production, 3, 0);
     let made = Policy::of_roster(&production.origin, &production.node_keys(), &[]);
     assert_eq!(made, Err(PolicyError::WitnessesRequired));
 
@@ -286,7 +286,7 @@ fn rejects_a_label_that_would_not_parse() {
     }
 }
 
-fn accepted(policy: &Policy, head: &Note, required_signers: RequiredSigners) -> Result<u64, HeadError> {
+fn accepted(policy: &Policy, head: &Note, required_signers: RequiredSigners) -> Result<u64, TreeHeadError> {
     policy.accept(head, required_signers).map(|head| head.time_s)
 }
 
@@ -405,7 +405,7 @@ fn an_invalid_signature_of_a_known_key_invalidates_the_head() {
         let mut head = whole.clone();
         head.add(line).unwrap();
         let why = SignatureError::BadSignature(crate::sign::BadSignature);
-        let why = InvalidHead::Signature { name, why };
+        let why = InvalidTreeHead::Signature { name, why };
         for required_signers in [RequiredSigners::Quorum, RequiredSigners::Nodes] {
             assert_eq!(accepted(&policy, &head, required_signers), Err(why.clone().into()));
         }
@@ -413,7 +413,7 @@ fn an_invalid_signature_of_a_known_key_invalidates_the_head() {
     // A signature is not valid for another text.
     let moved = whole.to_string().replace(&text, &other_text);
     let moved = Note::parse(&moved).unwrap();
-    assert!(matches!(accepted(&policy, &moved, RequiredSigners::Nodes), Err(HeadError::Invalid(_))));
+    assert!(matches!(accepted(&policy, &moved, RequiredSigners::Nodes), Err(TreeHeadError::Invalid(_))));
 }
 
 #[test]
@@ -422,7 +422,7 @@ fn rejects_heads_of_other_journals_and_unsigned_heads() {
     let policy = organism.policy();
     let others = [
         Origin { history: 1, ..organism.origin },
-        Origin { stage: Stage::Development, ..organism.origin },
+        Origin { stage: DeploymentStage::Development, ..organism.origin },
         Origin { organism: OrganismId(Digest::of(b"other")), ..organism.origin },
     ];
     for found in others {
@@ -448,7 +448,7 @@ fn rejects_heads_of_other_journals_and_unsigned_heads() {
     let text = "no checkpoint\n".to_owned();
     let head = Note::new(text.clone(), organism.log_line(&text, 0)).unwrap();
     let judged = accepted(&policy, &head, RequiredSigners::Nodes);
-    assert!(matches!(judged, Err(HeadError::Invalid(InvalidHead::Checkpoint(_)))));
+    assert!(matches!(judged, Err(TreeHeadError::Invalid(InvalidTreeHead::Checkpoint(_)))));
 }
 
 proptest! {
@@ -478,9 +478,9 @@ proptest! {
         let nodes = signers.range(..3).count();
         let witnesses = signers.range(3..).count();
         let expected = if nodes < 2 {
-            Err(HeadError::NotMet(NotMet::NodesMissing { found: nodes, needed: 2 }))
+            Err(TreeHeadError::NotMet(NotMet::NodesMissing { found: nodes, needed: 2 }))
         } else if witnesses < 3 {
-            Err(HeadError::NotMet(NotMet::WitnessesMissing { found: witnesses, needed: 3 }))
+            Err(TreeHeadError::NotMet(NotMet::WitnessesMissing { found: witnesses, needed: 3 }))
         } else {
             Ok(())
         };

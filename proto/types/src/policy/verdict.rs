@@ -1,18 +1,18 @@
-//! Checks a signed head of the journal against a trust policy: one node must have signed it with its log key, and
+//! Checks a signed tree head against a trust policy: one node must have signed it with its log key, and
 //! enough nodes and witnesses must have cosigned it. The verification of every receipt ends with this check.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use thiserror::Error;
 
-use super::{Group, Policy};
+use super::{CosignerGroup, Policy};
 use crate::bytes::PublicKey;
 use crate::checkpoint::{Checkpoint, CheckpointError, Origin};
-use crate::note::{Note, SignatureError, Statement};
+use crate::note::{Note, SignatureError, SignatureMeaning};
 
-/// Why no policy can accept a head: it is damaged or forged.
+/// Why no policy can accept a tree head: it is damaged or forged.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
-pub enum InvalidHead {
+pub enum InvalidTreeHead {
     /// The text is not a checkpoint.
     #[error(transparent)]
     Checkpoint(#[from] CheckpointError),
@@ -26,16 +26,16 @@ pub enum InvalidHead {
     },
 }
 
-/// Why a policy does not accept a valid head. Another policy may accept it, or this one after more
+/// Why a policy does not accept a valid tree head. Another policy may accept it, or this one after more
 /// signatures.
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 pub enum NotMet {
-    /// The head is for another journal, or for another history of this journal.
+    /// The tree head is for another journal, or for another history of this journal.
     #[error("the head belongs to {found}, but the policy is for {expected}")]
     OtherOrigin {
         /// The journal that the policy is for.
         expected: Origin,
-        /// The journal that the head is for.
+        /// The journal that the tree head is for.
         found: Origin,
     },
     /// No log key of the policy signed.
@@ -59,13 +59,13 @@ pub enum NotMet {
     },
 }
 
-/// Why a head is not accepted.
+/// Why a tree head is not accepted.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
-pub enum HeadError {
-    /// The head is invalid under every policy.
+pub enum TreeHeadError {
+    /// The tree head is invalid under every policy.
     #[error("invalid: {0}")]
-    Invalid(#[from] InvalidHead),
-    /// The head may be valid, but this policy requires something else.
+    Invalid(#[from] InvalidTreeHead),
+    /// The tree head may be valid, but this policy requires something else.
     #[error("policy not met: {0}")]
     NotMet(#[from] NotMet),
 }
@@ -80,29 +80,33 @@ pub enum RequiredSigners {
     Nodes,
 }
 
-/// A head that the required signers have signed. Only [`Policy::accept`] creates one.
+/// A tree head that the required signers have signed. Only [`Policy::accept`] creates one.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
-pub struct AcceptedHead {
+pub struct AcceptedTreeHead {
     /// The tree head.
     pub checkpoint: Checkpoint,
-    /// When the nodes cosigned the head, in seconds since 1970. If the threshold is n, this is the
+    /// When the nodes cosigned the tree head, in seconds since 1970. If the threshold is n, this is the
     /// n-th latest of their times, so a minority of wrong clocks cannot move it into the future.
     pub time_s: u64,
-    /// Who has signed the head.
+    /// Who has signed the tree head.
     pub required_signers: RequiredSigners,
 }
 
 impl Policy {
-    /// Checks a signed head. If the line of a known key is invalid, the whole head is invalid.
+    /// Checks a signed tree head. If the line of a known key is invalid, the whole head is invalid.
     /// Lines of unknown keys are ignored. Each key counts once, even if it has several lines.
-    pub fn accept(&self, head: &Note, required_signers: RequiredSigners) -> Result<AcceptedHead, HeadError> {
-        let checkpoint = Checkpoint::parse(head.text()).map_err(InvalidHead::from)?;
+    pub fn accept(
+        &self,
+        tree_head: &Note,
+        required_signers: RequiredSigners,
+    ) -> Result<AcceptedTreeHead, TreeHeadError> {
+        let checkpoint = Checkpoint::parse(tree_head.text()).map_err(InvalidTreeHead::from)?;
         if checkpoint.origin != self.origin {
             return Err(NotMet::OtherOrigin { expected: self.origin, found: checkpoint.origin }.into());
         }
-        let signers = self.signers(head)?;
-        if !signers.log {
+        let signers = self.signers(tree_head)?;
+        if !signers.has_log {
             return Err(NotMet::NoLogSignature.into());
         }
         let times = signers.times(&self.nodes);
@@ -120,22 +124,23 @@ impl Policy {
                 return Err(NotMet::WitnessesMissing { found, needed }.into());
             }
         }
-        Ok(AcceptedHead { checkpoint, time_s, required_signers })
+        Ok(AcceptedTreeHead { checkpoint, time_s, required_signers })
     }
 
     /// Verifies the signature lines of all keys that the policy knows.
-    fn signers(&self, head: &Note) -> Result<Signers, InvalidHead> {
-        let mut signers = Signers { log: false, observed: BTreeMap::new() };
-        for line in head.signatures() {
+    fn signers(&self, tree_head: &Note) -> Result<Signers, InvalidTreeHead> {
+        let mut signers = Signers { has_log: false, cosigned_at: BTreeMap::new() };
+        for line in tree_head.signatures() {
             let Some((name, key)) = self.keys().find(|(_, key)| key.is_named_by(line)) else {
                 continue;
             };
-            let statement =
-                key.verify(head.text(), line).map_err(|why| InvalidHead::Signature { name: name.to_owned(), why })?;
+            let statement = key
+                .verify(tree_head.text(), line)
+                .map_err(|why| InvalidTreeHead::Signature { name: name.to_owned(), why })?;
             match statement {
-                Statement::Signed => signers.log = true,
-                Statement::Observed { time_s } => {
-                    let latest = signers.observed.entry(*key.key()).or_insert(time_s);
+                SignatureMeaning::Signed => signers.has_log = true,
+                SignatureMeaning::Observed { time_s } => {
+                    let latest = signers.cosigned_at.entry(*key.key()).or_insert(time_s);
                     *latest = time_s.max(*latest);
                 }
             }
@@ -144,19 +149,19 @@ impl Policy {
     }
 }
 
-/// The valid signers of a head.
+/// The valid signers of a tree head.
 struct Signers {
     /// Whether one of the policy's log keys has signed.
-    log: bool,
+    has_log: bool,
     /// For each key, the latest time of its cosignatures.
-    observed: BTreeMap<PublicKey, u64>,
+    cosigned_at: BTreeMap<PublicKey, u64>,
 }
 
 impl Signers {
     /// The times of the group's members that cosigned, latest first. Each key counts once.
-    fn times(&self, group: &Group) -> Vec<u64> {
-        let keys: BTreeSet<&PublicKey> = group.members.iter().map(|m| m.key.key()).collect();
-        let mut times: Vec<u64> = keys.iter().filter_map(|key| self.observed.get(*key)).copied().collect();
+    fn times(&self, group: &CosignerGroup) -> Vec<u64> {
+        let keys: BTreeSet<&PublicKey> = group.members.iter().map(|member| member.key.key()).collect();
+        let mut times: Vec<u64> = keys.iter().filter_map(|key| self.cosigned_at.get(*key)).copied().collect();
         times.sort_unstable_by(|a, b| b.cmp(a));
         times
     }

@@ -28,11 +28,11 @@ fn receipt_of(organism: &Organism, size: u8, index: u8, nodes: &[usize], witness
     let hashes: Vec<Digest> = (0..size).map(|n| leaf_hash(&leaf(n))).collect();
     let checkpoint = organism.checkpoint(size.into(), root(&hashes));
     let head = organism.head(&checkpoint, nodes, witnesses);
-    let proof = TlogProof { index: index.into(), hashes: path(index.into(), &hashes), head };
+    let proof = TlogProof { index: index.into(), hashes: path(index.into(), &hashes), tree_head: head };
     Receipt { leaf: leaf(index), proof }
 }
 
-fn check(receipt: &str, policy: &Policy) -> Result<Verified, ReceiptError> {
+fn check(receipt: &str, policy: &Policy) -> Result<VerifiedReceipt, ReceiptError> {
     verify(&Receipt::parse(receipt.as_bytes())?, policy)
 }
 
@@ -47,7 +47,7 @@ fn the_frozen_samples_verify_and_match_new_receipts() {
         let policy = Policy::parse(policy.as_bytes()).unwrap();
         let verified = check(text, &policy).unwrap();
         let read = Receipt::parse(text.as_bytes()).unwrap();
-        let expected = Verified {
+        let expected = VerifiedReceipt {
             origin: organism.origin,
             index: 4,
             size: 6,
@@ -98,8 +98,8 @@ fn tells_an_invalid_receipt_from_an_unmet_policy() {
     assert_eq!(verify(&moved, &policy), Err(why));
 
     let mut resigned = whole;
-    let foreign = receipt_of(&production, 7, 4, &[2], &[]).proof.head;
-    resigned.proof.head.add(foreign.signatures()[1].clone()).unwrap();
+    let foreign = receipt_of(&production, 7, 4, &[2], &[]).proof.tree_head;
+    resigned.proof.tree_head.add(foreign.signatures()[1].clone()).unwrap();
     assert!(matches!(
         check_for(&resigned, RequiredSigners::Quorum),
         Err(ReceiptError::Invalid(InvalidReceipt::Head(_)))

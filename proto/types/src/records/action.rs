@@ -10,9 +10,8 @@
 //! ```
 //!
 //! Every action changes exactly one resource. It takes effect only if the resource has the expected
-//! version and, outside the journal, the expected *head*: its current value, such as a ref's
-//! commit. A resource has a realm, for example a repository, and a path in it. Permissions name
-//! the realm and a prefix of the path.
+//! version and, outside the journal, the expected head, such as a ref's commit. A resource has a realm, for example a
+//! repository, and a path in it. Permissions name the realm and a prefix of the path.
 
 use std::fmt;
 
@@ -31,7 +30,7 @@ use super::human::EnrolledKey;
 use super::roster::{AllowedBuilds, RosterNode, RosterVerifier};
 use crate::bytes::{Bytes, Digest};
 use crate::codec::Canonical;
-use crate::ids::{GrantId, GroundNumber, HumanKeyId, Name, NodeId, ResourceId, SubjectId, TransactionId};
+use crate::ids::{GrantId, HumanKeyId, Name, NodeId, ResourceId, StopNumber, SubjectId, TransactionId};
 
 /// The realm of the organism's own parts, which the journal stores. No repository may have this
 /// name.
@@ -58,7 +57,7 @@ pub enum ActionPayload {
     /// Change the nodes, one at a time.
     #[n(6)]
     RosterChange(#[n(0)] Box<RosterPayload>),
-    /// Release what a stop has frozen.
+    /// End stops.
     #[n(7)]
     ResetFrozen(#[n(0)] ResetPayload),
     /// Accept a block: a part of a system's architecture.
@@ -161,9 +160,16 @@ pub enum GrantPayload {
     /// Give a grant, or raise one by one tier. Requires a dataset and a rollback.
     #[n(1)]
     Promote(#[n(0)] PromotionPayload),
-    /// Lower a grant to this tier.
+    /// Lower a grant.
     #[n(2)]
-    Demote(#[n(0)] GrantId, #[n(1)] Tier),
+    Demote {
+        /// The grant.
+        #[n(0)]
+        grant_id: GrantId,
+        /// Its new tier.
+        #[n(1)]
+        tier: Tier,
+    },
     /// Revoke a grant.
     #[n(3)]
     Revoke(#[n(0)] GrantId),
@@ -210,7 +216,14 @@ pub enum RosterPayload {
     Remove(#[n(0)] NodeId),
     /// A node gets a new admission.
     #[n(4)]
-    Readmit(#[n(0)] NodeId, #[n(1)] Box<TlsAdmission>),
+    Readmit {
+        /// The node.
+        #[n(0)]
+        node_id: NodeId,
+        /// The new admission.
+        #[n(1)]
+        admission: Box<TlsAdmission>,
+    },
     /// Replace the lists of builds that nodes and verifiers may run.
     #[n(5)]
     Builds(#[n(0)] AllowedBuilds),
@@ -222,7 +235,7 @@ pub enum RosterPayload {
 pub struct ResetPayload {
     /// The stops to end, ascending: all that cover the scope.
     #[n(0)]
-    pub grounds: Vec<GroundNumber>,
+    pub grounds: Vec<StopNumber>,
     /// What went wrong and how it was repaired, for people and for the sentinel.
     #[n(1)]
     pub cause: Text,
@@ -263,10 +276,24 @@ pub enum SubjectPayload {
     AddRepository(#[n(0)] Box<RepositoryPayload>),
     /// Give a subject other scopes. Nothing else changes.
     #[n(6)]
-    Rescope(#[n(0)] SubjectId, #[n(1)] Vec<Name>),
+    Rescope {
+        /// The subject.
+        #[n(0)]
+        subject_id: SubjectId,
+        /// Its new scopes.
+        #[n(1)]
+        scopes: Vec<Name>,
+    },
     /// Give a subject a new admission. Nothing else changes.
     #[n(7)]
-    Readmit(#[n(0)] SubjectId, #[n(1)] Box<TlsAdmission>),
+    Readmit {
+        /// The subject.
+        #[n(0)]
+        subject_id: SubjectId,
+        /// The new admission.
+        #[n(1)]
+        admission: Box<TlsAdmission>,
+    },
 }
 
 /// Payload of `key_change`.
@@ -277,7 +304,14 @@ pub enum KeyPayload {
     Enrol(#[n(0)] EnrolledKey),
     /// Replace a key of the same person.
     #[n(2)]
-    Rotate(#[n(0)] HumanKeyId, #[n(1)] EnrolledKey),
+    Rotate {
+        /// Id of the old key.
+        #[n(0)]
+        old_id: HumanKeyId,
+        /// The new key.
+        #[n(1)]
+        key: EnrolledKey,
+    },
     /// Revoke a key permanently.
     #[n(3)]
     Revoke(#[n(0)] HumanKeyId),
@@ -434,7 +468,7 @@ impl ActionPayload {
     }
 
     /// The resource's head before the effect, and its head after the effect. `None` for an action inside the journal.
-    pub fn swap(&self) -> Option<(&Bytes, &Bytes)> {
+    pub fn old_and_new_head(&self) -> Option<(&Bytes, &Bytes)> {
         match self {
             ActionPayload::Land(land) => Some((&land.old, &land.new)),
             ActionPayload::ReleasePromote(swap)
@@ -517,13 +551,13 @@ impl<A: Encode<()>, B: Encode<()>> CanonicalPair for (&A, &B) {
 /// How to undo an effect if a stop asks for it. Part of the intent.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum RollbackPlan {
-    /// Move the ref back to its old value. If the ref has moved since, freeze it.
+    /// Move the ref back to its old value. If the ref has moved since, stop it.
     #[n(1)]
     MoveRefBack,
-    /// Freeze the ref. People decide what to do.
+    /// Stop the ref. People decide what to do.
     #[n(2)]
     FreezeRef,
-    /// Add a commit that restores exactly the old files. If the ref has a later change that is not undone, freeze the
+    /// Add a commit that restores exactly the old files. If the ref has a later change that is not undone, stop the
     /// ref instead. This plan is for forges, where a ref is never moved back.
     #[n(3)]
     Revert,

@@ -1,4 +1,4 @@
-//! Records for what persons add after the founding: parties and repositories. An *admission* lets a party connect with
+//! Records for what persons add after the founding: parties and repositories. An admitted party can connect with
 //! its own TLS key, without a certificate from the organism's certificate authority.
 
 use base64::Engine as _;
@@ -57,7 +57,7 @@ impl TlsAdmission {
 /// A short text that two people compare by voice: 24 hexadecimal digits in groups of four.
 pub fn fingerprint(digest: &Digest) -> String {
     let groups = digest.0.chunks(2).take(6);
-    let groups: Vec<String> = groups.map(|it| format!("{:02x}{:02x}", it[0], it[1])).collect();
+    let groups: Vec<String> = groups.map(|pair| format!("{:02x}{:02x}", pair[0], pair[1])).collect();
     groups.join(" ")
 }
 

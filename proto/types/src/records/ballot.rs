@@ -1,10 +1,9 @@
 //! The blind ballot, in which four verifiers vote on an intent, and the quorum's key.
 //!
-//! A vote is an ordinary signed record, but the verifier withholds its body at first. It sends a
-//! [`SealedVote`] with the body's digest (the *seal*) and the signature. The body contains 32
-//! random bytes, the salt, so no one can guess the verdict from the digest. The verifier opens its
-//! vote only after the list of seals (the *sheet*) is fixed. So no verifier sees another vote
-//! before its own.
+//! A vote is an ordinary signed record, but the verifier withholds its body at first. It sends a [`SealedVote`] with
+//! the body's digest and the signature. The body contains a random salt, so no one can guess the verdict from the
+//! digest. The verifier opens its vote only after the [`SealList`] is fixed. So no verifier sees another vote before
+//! its own.
 
 use std::fmt;
 
@@ -114,12 +113,12 @@ impl SealList {
 
     /// Whether the lines are strictly ascending, so that no voter appears twice.
     pub fn is_sorted_set(&self) -> bool {
-        self.seals.windows(2).all(|w| w[0].verifier_id < w[1].verifier_id)
+        self.seals.windows(2).all(|pair| pair[0].verifier_id < pair[1].verifier_id)
     }
 
     /// The seal of `verifier`.
     pub fn seal_of(&self, verifier: &VerifierId) -> Option<&Digest> {
-        self.seals.iter().find(|l| l.verifier_id == *verifier).map(|l| &l.seal)
+        self.seals.iter().find(|line| line.verifier_id == *verifier).map(|line| &line.seal)
     }
 
     /// The lines whose votes are not in `counted`: sealed but not opened. Ascending by voter.

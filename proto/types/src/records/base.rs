@@ -132,7 +132,7 @@ words! {
         5 GrantChange "grant_change",
         /// Change the roster of nodes.
         6 RosterChange "roster_change",
-        /// Release a frozen scope.
+        /// End the stop of a scope.
         7 ResetFrozen "reset_frozen",
         /// Accept a block: a part of a system's architecture.
         8 BlockRatify "block_ratify",
@@ -152,7 +152,7 @@ words! {
 }
 
 words! {
-    /// The risk of an action. The journal assigns it from its *registry*, the table that classifies all actions.
+    /// The risk of an action. The journal assigns it from its table that classifies all actions.
     RiskClass {
         /// The intent's rollback plan can undo the effect.
         1 Low "low",

@@ -1,5 +1,5 @@
-//! Two kinds of heartbeats (*beats*). The sentinel, which can stop everything, sends its beats to the actuator, which
-//! enforces stops. The actuator sends a *permit beat* to a gate that asks whether a push may go through.
+//! Two kinds of heartbeats. The sentinel sends its heartbeats to the actuator. The actuator sends its own to a gate
+//! that asks whether a push may go through.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ use crate::bytes::Digest;
 use crate::ids::OutboxEpoch;
 use crate::mandate::covers;
 
-/// The sentinel's beat to the actuator. It names the last RED (signed stop) in the sentinel's
+/// The sentinel's beat to the actuator. It names the last RED in the sentinel's
 /// outbox. If the actuator knows fewer REDs, a RED has not arrived yet. If the actuator knows more,
 /// the sentinel's disk was rolled back.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
@@ -35,7 +35,7 @@ pub struct SentinelBeat {
 
 words! {
     /// What the actuator knows about the sentinel.
-    SentinelLine {
+    SentinelHealth {
         /// Beats are fresh, and every signed RED has arrived.
         1 Beating "beating",
         /// There is no fresh beat.
@@ -55,12 +55,12 @@ pub struct PermitBeat {
     /// The gate's nonce.
     #[n(0)]
     pub nonce: Digest,
-    /// All scopes that the actuator blocks (*holds*), ascending.
+    /// All scopes that the actuator blocks, ascending.
     #[n(1)]
     pub held: Vec<RedScope>,
     /// State of the sentinel. A gate permits nothing unless it is `beating`.
     #[n(2)]
-    pub sentinel: SentinelLine,
+    pub sentinel: SentinelHealth,
     /// Number of the last RED that the actuator has stored. 0 if there is none.
     #[n(3)]
     pub seen_outbox_epoch: OutboxEpoch,
@@ -70,6 +70,6 @@ impl PermitBeat {
     /// Whether an executor may act on `intent`: the sentinel beats, and the actuator holds no scope
     /// that covers the intent.
     pub fn permits(&self, intent: &Intent) -> bool {
-        self.sentinel == SentinelLine::Beating && !self.held.iter().any(|s| covers(s, intent))
+        self.sentinel == SentinelHealth::Beating && !self.held.iter().any(|scope| covers(scope, intent))
     }
 }

@@ -1,5 +1,4 @@
-//! The common binding set: fields of an intent that every decision, capability and transaction
-//! repeats. An intent is a frozen request for one action.
+//! The fields of an intent that every decision, capability and transaction repeats.
 
 use minicbor::{Decode, Encode};
 

@@ -1,8 +1,6 @@
 //! Blocks: named parts of a repository, with the checks that a landing needs if it touches them.
 //!
-//! A block's *boundary* is its paths, and its *contract* is its checks. Each of the two has a version. A block's
-//! *scope* is what a runner signs about the block in one candidate commit, above all whether the commit touches the
-//! block.
+//! A block has two versions: one of its paths (`boundary_version`), and one of its checks (`contract_version`).
 //!
 //! ```text
 //!   persons ──RepositoryBlock──▶ constitution ──▶ runner ──BlockScope──▶ journal ──BlockReceipt──▶ intent, marker
@@ -35,10 +33,10 @@ pub struct RepositoryBlock {
     /// apply to other refs too, because each check lists its own refs.
     #[n(1)]
     pub branch: GitRef,
-    /// The boundary: patterns of files and folders.
+    /// Patterns of its files and folders.
     #[n(2)]
     pub paths: Vec<Text>,
-    /// The contract: the checks that the block adds.
+    /// The checks that the block adds.
     #[n(3)]
     pub checks: Vec<CheckRule>,
     /// Begins at 1, and rises with each change of `branch` or `paths`.
@@ -59,9 +57,16 @@ pub enum BlockPayload {
     /// Add a block, or replace the block of this name. It must have the next versions.
     #[n(1)]
     Ratify(#[n(0)] RepositoryBlock),
-    /// Archive a block. Contains its repository and its name.
+    /// Archive a block.
     #[n(2)]
-    Archive(#[n(0)] Name, #[n(1)] Name),
+    Archive {
+        /// Its repository.
+        #[n(0)]
+        repository: Name,
+        /// Its name.
+        #[n(1)]
+        name: Name,
+    },
 }
 
 /// What a runner signs about one block in a candidate. Verifiers compute it again.
@@ -71,10 +76,10 @@ pub struct BlockScope {
     /// Name of the block.
     #[n(0)]
     pub name: Name,
-    /// Version of its boundary.
+    /// Version of its paths.
     #[n(1)]
     pub boundary_version: u64,
-    /// Version of its contract.
+    /// Version of its checks.
     #[n(2)]
     pub contract_version: u64,
     /// Digest of path, mode and object id of the block's files. [`Digest::ZERO`] if no runner has seen the candidate.
@@ -150,11 +155,12 @@ impl RepositoryBlock {
         let changed = || changed.iter().map(String::as_str);
         let entries = listing.split_inclusive('\0');
         let members: String = entries
-            .filter(|it| it.split_once('\t').is_some_and(|(_, path)| is_member(path.trim_end_matches('\0'))))
+            .filter(|entry| entry.split_once('\t').is_some_and(|(_, path)| is_member(path.trim_end_matches('\0'))))
             .collect();
         BlockScope {
             resolution_hash: Digest::of_parts(&[b"redlatch/v1/block-resolution\0", members.as_bytes()]),
-            is_touched: changed().any(is_member) || self.checks.iter().any(|it| it.first_defining(changed()).is_some()),
+            is_touched: changed().any(is_member)
+                || self.checks.iter().any(|check| check.first_defining(changed()).is_some()),
             // This supplies the block's name and versions.
             ..self.scope_in(&[])
         }
@@ -197,7 +203,7 @@ impl Constitution {
 
     /// The blocks of a repository that are not archived. Each receipt of a named check has a scope for each of them.
     pub fn ratified_blocks<'a>(&'a self, repository: &'a Name) -> impl Iterator<Item = &'a RepositoryBlock> {
-        self.blocks.iter().filter(|it| it.branch.repository == *repository && !it.is_archived())
+        self.blocks.iter().filter(|block| block.branch.repository == *repository && !block.is_archived())
     }
 
     /// All named checks, including those of blocks.
@@ -214,15 +220,15 @@ impl Constitution {
     /// repository's blocks, so a change of any block raises it. That is needed because a new boundary can include files
     /// of any candidate.
     pub fn block_versions(&self, repository: &Name) -> (u64, u64) {
-        let blocks = self.blocks.iter().filter(|it| it.branch.repository == *repository);
-        blocks.fold(FIRST_VERSIONS, |(boundary, contract), it| {
-            (boundary.saturating_add(it.boundary_version), contract.saturating_add(it.contract_version))
+        let blocks = self.blocks.iter().filter(|block| block.branch.repository == *repository);
+        blocks.fold(FIRST_VERSIONS, |(boundary, contract), block| {
+            (boundary.saturating_add(block.boundary_version), contract.saturating_add(block.contract_version))
         })
     }
 
     /// The boundary version and the contract version that a proposal of this action must expect.
     pub fn versions_for(&self, payload: &ActionPayload) -> (u64, u64) {
-        payload.land().map_or(FIRST_VERSIONS, |it| self.block_versions(&it.resource.repository))
+        payload.land().map_or(FIRST_VERSIONS, |land| self.block_versions(&land.resource.repository))
     }
 
     /// Returns `block` with the versions that its ratification must state. A version rises by one if its part differs
@@ -232,8 +238,8 @@ impl Constitution {
         let next = |version: u64, has_changed: bool| version.saturating_add(has_changed.into());
         RepositoryBlock {
             boundary_version: old
-                .map_or(1, |it| next(it.boundary_version, it.paths != block.paths || it.branch != block.branch)),
-            contract_version: old.map_or(1, |it| next(it.contract_version, it.checks != block.checks)),
+                .map_or(1, |old| next(old.boundary_version, old.paths != block.paths || old.branch != block.branch)),
+            contract_version: old.map_or(1, |old| next(old.contract_version, old.checks != block.checks)),
             ..block
         }
     }
@@ -242,15 +248,15 @@ impl Constitution {
     pub fn after_block_change(&self, change: &BlockPayload) -> Result<Constitution, BadBlock> {
         let block = match change {
             BlockPayload::Ratify(block) => self.check_ratification(block).map(|()| block.clone())?,
-            BlockPayload::Archive(repository, name) => {
+            BlockPayload::Archive { repository, name } => {
                 let old = self.block(repository, name).filter(|it| !it.is_archived()).ok_or(BadBlock::Unknown)?;
                 self.with_next_versions(RepositoryBlock { paths: Vec::new(), checks: Vec::new(), ..old.clone() })
             }
         };
         let mut next = self.successor();
-        next.blocks.retain(|it| !it.is_named(&block.branch.repository, &block.name));
+        next.blocks.retain(|other| !other.is_named(&block.branch.repository, &block.name));
         next.blocks.push(block);
-        next.blocks.sort_by_key(|it| (it.branch.repository.clone(), it.name.clone()));
+        next.blocks.sort_by_key(|block| (block.branch.repository.clone(), block.name.clone()));
         (next.blocks.to_canonical().len() <= BLOCKS_BYTES_MAX).then_some(next).ok_or(BadBlock::Size)
     }
 

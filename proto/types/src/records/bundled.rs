@@ -1,8 +1,8 @@
 //! Payloads that bundle several changes into one decision of persons, such as a new subject together with its keys and
 //! its first grant.
 //!
-//! No payload here has an action class of its own. A new class would change the digest of the registry, the journal's
-//! table that classifies all actions.
+//! No payload here has an action class of its own. A new class would change the digest of the journal's table that
+//! classifies all actions.
 
 use minicbor::{Decode, Encode};
 
@@ -122,9 +122,11 @@ impl SubjectPayload {
             SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) => it.clone(),
             SubjectPayload::Admit(it) => it.subject.clone(),
             SubjectPayload::AddRepository(it) => it.gate.clone(),
-            SubjectPayload::Rescope(id, scopes) => ClientIdentity { scopes: scopes.clone(), ..enrolled(id)?.clone() },
-            SubjectPayload::Readmit(id, admission) => {
-                ClientIdentity { admission: Some(admission.clone()), ..enrolled(id)?.clone() }
+            SubjectPayload::Rescope { subject_id, scopes } => {
+                ClientIdentity { scopes: scopes.clone(), ..enrolled(subject_id)?.clone() }
+            }
+            SubjectPayload::Readmit { subject_id, admission } => {
+                ClientIdentity { admission: Some(admission.clone()), ..enrolled(subject_id)?.clone() }
             }
             SubjectPayload::Revoke(_) => return None,
         })
@@ -163,8 +165,8 @@ impl ActionPayload {
         };
         let keys = admit.human_keys.iter().cloned().map(KeyPayload::Enrol);
         let grants = admit.grant.iter().cloned().map(GrantPayload::Promote);
-        let keys = keys.map(|it| ActionPayload::KeyChange(Box::new(it)));
-        keys.chain(grants.map(|it| ActionPayload::GrantChange(Box::new(it)))).collect()
+        let keys = keys.map(|key| ActionPayload::KeyChange(Box::new(key)));
+        keys.chain(grants.map(|grant| ActionPayload::GrantChange(Box::new(grant)))).collect()
     }
 
     /// Returns the subjects that gain from an admission, a renewal or a restoration. They may neither propose nor
@@ -183,7 +185,7 @@ impl ActionPayload {
         match &**change {
             GrantPayload::Renew(it) => vec![&it.subject_id],
             GrantPayload::Restore(restoration) => restoration.grants.iter().map(|grant| &grant.subject_id).collect(),
-            GrantPayload::Promote(_) | GrantPayload::Demote(..) | GrantPayload::Revoke(_) => Vec::new(),
+            GrantPayload::Promote(_) | GrantPayload::Demote { .. } | GrantPayload::Revoke(_) => Vec::new(),
         }
     }
 
@@ -199,13 +201,13 @@ impl ActionPayload {
                 SubjectPayload::Enrol(it) | SubjectPayload::Rotate(it) => it.admission.is_some(),
                 SubjectPayload::Admit(_)
                 | SubjectPayload::AddRepository(_)
-                | SubjectPayload::Rescope(..)
-                | SubjectPayload::Readmit(..) => true,
+                | SubjectPayload::Rescope { .. }
+                | SubjectPayload::Readmit { .. } => true,
                 SubjectPayload::Revoke(_) => false,
             },
             ActionPayload::RosterChange(change) => match &**change {
                 RosterPayload::Join(it) => it.admission.is_some() || it.joining.is_some(),
-                RosterPayload::Readmit(..) | RosterPayload::Builds(_) => true,
+                RosterPayload::Readmit { .. } | RosterPayload::Builds(_) => true,
                 RosterPayload::Promote(_) | RosterPayload::Remove(_) => false,
             },
             ActionPayload::VerifierSetChange(seats) => seats.iter().any(|it| it.admission.is_some()),

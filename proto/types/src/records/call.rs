@@ -89,7 +89,7 @@ pub struct CallExit {
 
 /// Whether an argument or input may have this name.
 pub fn is_parameter_name(name: &str) -> bool {
-    let is_allowed = |it: u8| it.is_ascii_alphanumeric() || b"_-".contains(&it);
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
     name.starts_with(|it: char| it.is_ascii_alphabetic()) && name.len() <= 64 && name.bytes().all(is_allowed)
 }
 

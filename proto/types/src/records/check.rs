@@ -113,7 +113,7 @@ impl CheckTerms {
         self.has_hosts()
             && !traffic.is_empty()
             && traffic.refused.len() <= CHECK_HOSTS_MAX
-            && traffic.contacted.iter().all(|it| self.hosts.contains(it) || self.setup_hosts.contains(it))
+            && traffic.contacted.iter().all(|host| self.hosts.contains(host) || self.setup_hosts.contains(host))
     }
 }
 
@@ -175,7 +175,8 @@ impl CheckRule {
     /// Whether a landing on this ref needs the check.
     pub fn covers(&self, branch: &GitRef) -> bool {
         let mut prefixes = self.ref_prefixes.iter();
-        self.repository == branch.repository && prefixes.any(|it| branch.reference.as_str().starts_with(it.as_str()))
+        self.repository == branch.repository
+            && prefixes.any(|prefix| branch.reference.as_str().starts_with(prefix.as_str()))
     }
 
     /// The first of `paths` that is a defining path, or lies in a folder that is one. Letter case is ignored, because
@@ -188,9 +189,9 @@ impl CheckRule {
     /// Checks the fields.
     pub fn validate(&self) -> Result<(), BadCheck> {
         let is_bounded = |len: usize| (1..=CHECK_LISTED_MAX).contains(&len);
-        let is_branch = |it: &Text| it.as_str().starts_with("refs/heads/");
+        let is_branch = |prefix: &Text| prefix.as_str().starts_with("refs/heads/");
         let is_pattern = |it: &Text| Pattern::new(it.as_str()).is_ok();
-        let are_paths = |it: &[Text], max| it.len() <= max && it.iter().all(is_pattern);
+        let are_paths = |paths: &[Text], max| paths.len() <= max && paths.iter().all(is_pattern);
         let is_blank = |it: &Text| it.as_str().trim().is_empty();
         let terms = &self.terms;
         if !is_bounded(self.ref_prefixes.len()) || !self.ref_prefixes.iter().all(is_branch) {
@@ -225,7 +226,7 @@ impl CheckRule {
     fn has_valid_options(&self) -> bool {
         let CheckOptions { protection, tries, allows_overlay } = self.options;
         let needs_sandbox = protection != TestProtection::Paths || allows_overlay;
-        tries.is_none_or(|it| (1..=CHECK_TRIES_MAX).contains(&it)) && (!needs_sandbox || self.terms.ci.is_none())
+        tries.is_none_or(|count| (1..=CHECK_TRIES_MAX).contains(&count)) && (!needs_sandbox || self.terms.ci.is_none())
     }
 }
 
@@ -245,7 +246,7 @@ fn are_hosts(entries: &[Name]) -> bool {
 /// is ignored. An invalid pattern matches every path.
 pub fn path_matcher(patterns: &[Text]) -> impl Fn(&str) -> bool + use<> {
     let texts = patterns.iter().map(|it| it.as_str().to_lowercase());
-    let texts = texts.flat_map(|it| [format!("{it}/**"), it]);
+    let texts = texts.flat_map(|text| [format!("{text}/**"), text]);
     let patterns: Vec<_> = texts.map(|it| Pattern::new(&it)).collect();
     move |path| {
         let path = path.to_lowercase();
@@ -256,21 +257,21 @@ pub fn path_matcher(patterns: &[Text]) -> impl Fn(&str) -> bool + use<> {
     }
 }
 
-/// The protected branch from which a new branch starts, and the head of that protected branch.
+/// The protected branch from which a new branch starts, and the tip of that protected branch.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 #[cbor(map)]
 pub struct BaseBranch {
     /// Full name of the branch.
     #[n(0)]
     pub reference: Text,
-    /// Full object id of its head in the journal.
+    /// Full object id of its tip in the journal.
     #[n(1)]
     pub head: Bytes,
 }
 
 impl LandPayload {
-    /// The commit with which the candidate is compared: the head of `base` if a new branch starts there, and otherwise
-    /// the ref's old head. Empty for a new ref without a base.
+    /// The commit with which the candidate is compared: the tip of `base` if a new branch starts there, and otherwise
+    /// the ref's old tip. Empty for a new ref without a base.
     pub fn base_commit<'a>(&'a self, base: Option<&'a BaseBranch>) -> &'a Bytes {
         base.map_or(&self.old, |it| &it.head)
     }
@@ -369,8 +370,8 @@ pub struct CheckReport {
 impl GateReceipt {
     /// Id of the job that the receipt answers. `None` unless it is about a named check.
     pub fn job_id(&self) -> Option<Digest> {
-        let checked = self.check.as_ref()?;
-        Some(job_id(&self.release_candidate_digest, &checked.base_commit, &checked.definition_digest))
+        let report = self.check.as_ref()?;
+        Some(job_id(&self.release_candidate_digest, &report.base_commit, &report.definition_digest))
     }
 }
 

@@ -9,7 +9,7 @@
 //!   leaf proves it.
 //! - A record never contains its own digest. [`crate::Digest::of`] computes it from the
 //!   canonical bytes.
-//! - Zero means *unspecified* and is refused. Enum numbers therefore start at 1.
+//! - Enum numbers start at 1. Zero would be an unset value, and is refused.
 //! - Times are milliseconds of state time since the Unix epoch. If a field's name contains `clock`,
 //!   its time is from the sender's own clock.
 
